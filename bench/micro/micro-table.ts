@@ -10,7 +10,7 @@
 
 import { copyInto, equalBytes } from '../../native-free-shm/bytes.ts';
 import { Arena, createArenaMemory } from '../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../native-free-shm/memory/handle.ts';
 import { ExpiryHeap } from '../../native-free-shm/tables/expiry-heap.ts';
 import { HalfSipHash } from '../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../native-free-shm/tables/hash-table.ts';
@@ -51,7 +51,7 @@ function best(name: string, operations: number, run: () => number, note = ''): v
   report(name, (min / operations) * 1e6, note);
 }
 
-function newEntry(i: number): number {
+function newEntry(i: number): Handle {
   const handle = arena.allocate(16 + KEY_BYTES + valueBytes);
   const words = arena.i32[segmentOf(handle)];
   const at = wordIndex(handle);
@@ -77,7 +77,7 @@ function load(): void {
   for (let i = 0; i < keys; i++) {
     hashes[i] = hasher.hash(text, keyStart(i), keyStart(i) + KEY_BYTES);
     entries[i] = newEntry(i);
-    table.insert(root, hashes[i], entries[i]);
+    table.insert(root, hashes[i], entries[i] as Handle);
     if ((i & 63) !== 0) continue;
     const now = performance.now();
     longest = Math.max(longest, now - last);
@@ -118,8 +118,8 @@ function changes(): void {
     for (let i = 0; i < keys; i++) {
       const k = order[i];
       const next = newEntry(k);
-      table.replace(root, hashes[k], entries[k], next);
-      arena.release(entries[k]);
+      table.replace(root, hashes[k], entries[k] as Handle, next);
+      arena.release(entries[k] as Handle);
       entries[k] = next;
     }
     return 0;
@@ -134,7 +134,7 @@ function changes(): void {
     return yes;
   });
   best('willChange', keys, () => {
-    for (let i = 0; i < keys; i++) arena.willChange(entries[i]);
+    for (let i = 0; i < keys; i++) arena.willChange(entries[i] as Handle);
     return 0;
   });
   let random = 88172645;
@@ -156,7 +156,7 @@ function deadlines(): void {
   const heap = new ExpiryHeap(arena, 3);
   const heapRoot = heap.create();
   const start = performance.now();
-  for (let i = 0; i < keys; i++) heap.push(heapRoot, 1e12 + i, entries[order[i]]);
+  for (let i = 0; i < keys; i++) heap.push(heapRoot, 1e12 + i, entries[order[i]] as Handle);
   report('deadline push, ascending', ((performance.now() - start) / keys) * 1e6);
   const popStart = performance.now();
   for (let i = 0; i < keys; i++) heap.remove(heapRoot, 0);
@@ -167,8 +167,8 @@ function removals(): void {
   const start = performance.now();
   for (let i = 0; i < keys; i++) {
     const k = order[i];
-    table.remove(root, hashes[k], entries[k]);
-    arena.release(entries[k]);
+    table.remove(root, hashes[k], entries[k] as Handle);
+    arena.release(entries[k] as Handle);
   }
   report('remove + release', ((performance.now() - start) / keys) * 1e6);
 }

@@ -59,7 +59,7 @@ import {
   SLAB_PAGES,
 } from './arena-layout.ts';
 import { FreeRuns, pagesInOneRun } from './free-runs.ts';
-import { byteIndex, pageHandle, pageOf, segmentOf, wordIndex } from './handle.ts';
+import { byteIndex, type Handle, pageHandle, pageOf, segmentOf, wordIndex } from './handle.ts';
 import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
 import { PinnedBlocks } from './pinned-blocks.ts';
 import type { PageTable } from './segment-views.ts';
@@ -229,7 +229,7 @@ export class Arena {
    * Allocates an uninitialized block of at least `bytes` bytes and returns its handle. Throws ArenaFullError if there
    * is no memory.
    */
-  allocate(bytes: number): number {
+  allocate(bytes: number): Handle {
     this.mustBeWritable();
     if (bytes > MAX_SMALL_BYTES) return this.allocateRun(bytes);
     const { ctl } = this;
@@ -239,9 +239,9 @@ export class Arena {
     const table = this.tableParts[slab >>> PAGE_SEGMENT_SHIFT];
     const at = (slab & PAGE_INDEX_MASK) << 2;
     const free = table[at + PAGE_FREE_HEAD];
-    let handle: number;
+    let handle: Handle;
     if (free !== 0) {
-      handle = (pageHandle(slab) + free - 1) | 0;
+      handle = ((pageHandle(slab) + free - 1) | 0) as Handle;
       const words = this.i32[segmentOf(handle)];
       const word = wordIndex(handle);
       table[at + PAGE_FREE_HEAD] = words[word];
@@ -249,7 +249,7 @@ export class Arena {
     } else {
       const granule = table[at + PAGE2_BUMP];
       table[at + PAGE2_BUMP] = granule + CLASS_GRANULES[sizeClass];
-      handle = (pageHandle(slab) + granule) | 0;
+      handle = ((pageHandle(slab) + granule) | 0) as Handle;
     }
     if (++table[at + PAGE2_LIVE] === CLASS_BLOCKS[sizeClass]) this.unlinkSlab(slab, sizeClass);
     this.count(CLASS_BYTES[sizeClass], 1);
@@ -259,7 +259,7 @@ export class Arena {
   }
 
   /** Allocates a block like `allocate`, and fills it with zeros. */
-  allocateZeroed(bytes: number): number {
+  allocateZeroed(bytes: number): Handle {
     const handle = this.allocate(bytes);
     const start = byteIndex(handle);
     this.buf[segmentOf(handle)].fill(0, start, start + this.blockBytes(handle));
@@ -267,7 +267,7 @@ export class Arena {
   }
 
   /** Frees a block. Throws if `handle` is not a live block. */
-  release(handle: number): void {
+  release(handle: Handle): void {
     this.mustBeWritable();
     if (this.accounts !== null) this.accounts[this.account] -= this.blockBytes(handle);
     if (this.ctl[CTL_CAPTURE] !== 0) {
@@ -282,7 +282,7 @@ export class Arena {
    * Frees a block whose release the capture sink deferred. Unlike `release`, it does not notify the sink or update the
    * accounts.
    */
-  releaseHeld(handle: number): void {
+  releaseHeld(handle: Handle): void {
     const table = this.tableParts[segmentOf(handle)];
     const page = pageOf(handle);
     const meta = table[(page & PAGE_INDEX_MASK) << 2];
@@ -308,7 +308,7 @@ export class Arena {
   }
 
   /** Returns the usable bytes of a live block. */
-  blockBytes(handle: number): number {
+  blockBytes(handle: Handle): number {
     const meta = this.tableParts[segmentOf(handle)][(pageOf(handle) & PAGE_INDEX_MASK) << 2];
     if ((meta & KIND_MASK) === KIND_SLAB) return CLASS_BYTES[meta >>> SLAB_CLASS_SHIFT];
     if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
@@ -319,7 +319,7 @@ export class Arena {
    * Returns true if the block can be reused for `bytes` bytes without waste. Up to 4 KiB the size class must be the
    * same. A longer block must be at least half full, so that a growing string keeps its slack.
    */
-  fits(handle: number, bytes: number): boolean {
+  fits(handle: Handle, bytes: number): boolean {
     const block = this.blockBytes(handle);
     if (bytes > block) return false;
     return block <= PAGE_BYTES ? CLASS_BYTES[CLASS_OF[(bytes + 15) >> 4]] === block : bytes * 2 >= block;
@@ -330,7 +330,7 @@ export class Arena {
    * at most 80 % full, and the next allocation of its size class would come from another existing slab. Long blocks,
    * the only ones that can be pinned, are never relocated.
    */
-  isInSparseSlab(handle: number): boolean {
+  isInSparseSlab(handle: Handle): boolean {
     const page = pageOf(handle);
     const meta = this.table.get(page, PAGE_META);
     if ((meta & KIND_MASK) !== KIND_SLAB) return false;
@@ -346,7 +346,7 @@ export class Arena {
    * Allocates an uninitialized, pinned long block that no data structure refers to yet, so that the caller can fill it
    * without the latch. The caller must then call `adopt`, or `unpin` to discard it. Returns 0 if there is no memory.
    */
-  allocatePrivate(bytes: number): number {
+  allocatePrivate(bytes: number): Handle {
     this.mustBeWritable();
     if (bytes <= MAX_SMALL_BYTES) throw new RangeError(`arena: ${bytes} bytes are too few for a private block`);
     const handle = this.findRun(bytes);
@@ -357,7 +357,7 @@ export class Arena {
   }
 
   /** Returns a view of the first `bytes` bytes of a block. Used to fill a block from `allocatePrivate`. */
-  bytesOf(handle: number, bytes: number): Buffer {
+  bytesOf(handle: Handle, bytes: number): Buffer {
     const start = byteIndex(handle);
     return this.buf[segmentOf(handle)].subarray(start, start + bytes);
   }
@@ -365,7 +365,7 @@ export class Arena {
   /**
    * Converts a block from `allocatePrivate` into an ordinary live block. The caller must link it into a data structure.
    */
-  adopt(handle: number): void {
+  adopt(handle: Handle): void {
     this.mutations++;
     if (this.accounts !== null) this.accounts[this.account] += this.blockBytes(handle);
     this.pinned.removeOrphan(handle);
@@ -376,19 +376,19 @@ export class Arena {
    * Pins a long block: its contents stay unchanged until `unpin`, so they can be copied without the latch. Does not
    * increment `mutations`.
    */
-  pin(handle: number): void {
+  pin(handle: Handle): void {
     if ((this.table.get(pageOf(handle), PAGE_META) & KIND_MASK) !== KIND_RUN)
       throw new Error(`arena: handle ${handle} cannot be pinned`);
     this.pinned.pin(handle);
   }
 
   /** Removes one pin. Any thread may call it, with or without the latch. */
-  unpin(handle: number): void {
+  unpin(handle: Handle): void {
     this.pinned.unpin(handle);
   }
 
   /** Returns true if the block is pinned. The caller must then modify a copy, not the block itself. */
-  isPinned(handle: number): boolean {
+  isPinned(handle: Handle): boolean {
     return (this.table.get(pageOf(handle), PAGE_META) & KIND_MASK) === KIND_RUN && this.pinned.pins(handle) !== 0;
   }
 
@@ -415,7 +415,7 @@ export class Arena {
   }
 
   /** Must be called before bytes of a live block change (rule "announce before changing"). */
-  willChange(handle: number): void {
+  willChange(handle: Handle): void {
     this.mustBeWritable();
     this.mutations++;
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChange(handle);
@@ -425,7 +425,7 @@ export class Arena {
    * Like `willChange`, but announces a modification of only `bytes` bytes at `offset`, so that the capture sink can
    * copy just that range of a long block.
    */
-  willChangePart(handle: number, offset: number, bytes: number): void {
+  willChangePart(handle: Handle, offset: number, bytes: number): void {
     this.mustBeWritable();
     this.mutations++;
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChangePart(handle, offset, bytes);
@@ -452,11 +452,11 @@ export class Arena {
    * The root handle through which background work finds its structures, or 0. An undo restores it. Without the latch,
    * it may only be compared with 0.
    */
-  get anchor(): number {
-    return this.ctl[CTL_ANCHOR];
+  get anchor(): Handle {
+    return this.ctl[CTL_ANCHOR] as Handle;
   }
 
-  set anchor(handle: number) {
+  set anchor(handle: Handle) {
     this.mustBeWritable();
     this.ctl[CTL_ANCHOR] = handle;
   }
@@ -486,11 +486,11 @@ export class Arena {
     return this.captureSink;
   }
 
-  private captureChange(handle: number): void {
+  private captureChange(handle: Handle): void {
     this.sink().changing(handle, this.buf[segmentOf(handle)], byteIndex(handle), this.blockBytes(handle));
   }
 
-  private captureChangePart(handle: number, offset: number, bytes: number): void {
+  private captureChangePart(handle: Handle, offset: number, bytes: number): void {
     const start = byteIndex(handle);
     this.sink().changingPart(handle, this.buf[segmentOf(handle)], start, this.blockBytes(handle), offset, bytes);
   }
@@ -558,13 +558,13 @@ export class Arena {
     let free = this.table.get(slab, PAGE_FREE_HEAD);
     for (let i = 0; free !== 0 && i <= SLAB_GRANULES; i++) {
       if (free === granule + 1) return true;
-      const handle = (pageHandle(slab) + free - 1) | 0;
+      const handle = ((pageHandle(slab) + free - 1) | 0) as Handle;
       free = this.i32[segmentOf(handle)][wordIndex(handle)];
     }
     return false;
   }
 
-  private allocateRun(bytes: number): number {
+  private allocateRun(bytes: number): Handle {
     const handle = this.findRun(bytes);
     if (handle === 0) throw new ArenaFullError(bytes);
     if (this.accounts !== null) this.accounts[this.account] += this.blockBytes(handle);
@@ -572,7 +572,7 @@ export class Arena {
   }
 
   /** Allocates a live run and returns its handle, or 0 if there is no space. */
-  private findRun(bytes: number): number {
+  private findRun(bytes: number): Handle {
     const pages = Math.ceil(bytes / PAGE_BYTES);
     this.freeOrphans(ORPHANS_PER_ALLOCATION);
     const page = pages <= PAGES_PER_SEGMENT ? this.takePages(pages) : 0;
@@ -585,7 +585,7 @@ export class Arena {
     return handle;
   }
 
-  private releaseRun(handle: number, meta: number): void {
+  private releaseRun(handle: Handle, meta: number): void {
     if ((meta & KIND_MASK) !== KIND_RUN || (handle & 255) !== 0) throw notLive(handle);
     if (this.table.get(pageOf(handle), PAGE2_OWNER) !== this.ctl[CTL_OWNER]) throw notLive(handle);
     if (this.pinned.pins(handle) === 0) return this.freeRun(handle, meta);
@@ -593,7 +593,7 @@ export class Arena {
     this.pinned.addOrphan(handle);
   }
 
-  private freeRun(handle: number, meta: number): void {
+  private freeRun(handle: Handle, meta: number): void {
     const pages = meta >>> RUN_PAGES_SHIFT;
     this.ctl[CTL_USED_PAGES] -= pages;
     this.pool.give(pageOf(handle), pages);
@@ -601,6 +601,6 @@ export class Arena {
   }
 }
 
-function notLive(handle: number): Error {
+function notLive(handle: Handle): Error {
   return new Error(`arena: handle ${handle} is not a live block`);
 }

@@ -48,7 +48,7 @@ import {
   SLAB_PAGES,
 } from './arena-layout.ts';
 import { BIN_LOWEST, binOf } from './free-runs.ts';
-import { segmentOf, wordIndex } from './handle.ts';
+import { type Handle, segmentOf, wordIndex } from './handle.ts';
 import { PagePool, POOL_LISTS } from './page-pool.ts';
 import type { PageTable } from './segment-views.ts';
 import { CLASS_BLOCKS, CLASS_BYTES, CLASS_COUNT, CLASS_GRANULES } from './size-classes.ts';
@@ -67,7 +67,7 @@ export interface MemoryReport {
 }
 
 /** Checks the arena. Calls `visit` with the handle of every live block. */
-export function checkMemory(memory: ArenaMemory, visit: (handle: number) => void = () => {}): MemoryReport {
+export function checkMemory(memory: ArenaMemory, visit: (handle: Handle) => void = () => {}): MemoryReport {
   return new Walk(memory, visit).run();
 }
 
@@ -76,7 +76,7 @@ class Walk {
   private readonly counts: Float64Array;
   private readonly table: PageTable;
   private readonly segments: readonly Int32Array[];
-  private readonly visit: (handle: number) => void;
+  private readonly visit: (handle: Handle) => void;
   private readonly poolCtl: Int32Array;
   /** Maps first page to length for the free runs that were found in the page table but not yet in a free list. */
   private readonly freeRuns = new Map<number, number>();
@@ -84,7 +84,7 @@ class Walk {
   private readonly openSlabs = new Map<number, number>();
   private readonly report: MemoryReport = { liveBytes: 0, liveBlocks: 0, freePages: 0, freeRuns: 0, slabs: 0 };
 
-  constructor(memory: ArenaMemory, visit: (handle: number) => void) {
+  constructor(memory: ArenaMemory, visit: (handle: Handle) => void) {
     this.ctl = new Int32Array(memory.control, 0, CONTROL_WORDS);
     this.counts = new Float64Array(memory.control, CONTROL_F64_BYTE);
     const pool = PagePool.of(memory.pool);
@@ -188,7 +188,7 @@ class Walk {
       if (granule % step !== 0 || granule >= bump || free.has(granule))
         fail(page, `invalid free block at granule ${granule}`);
       free.add(granule);
-      const handle = (page * GRANULES_PER_PAGE + granule) | 0;
+      const handle = ((page * GRANULES_PER_PAGE + granule) | 0) as Handle;
       const words = this.segments[segmentOf(handle)];
       const at = wordIndex(handle);
       if (words[at + FREE_MARK] !== (FREE_MAGIC ^ handle)) fail(page, `free block at granule ${granule} was written`);
@@ -200,7 +200,7 @@ class Walk {
   private live(granule: number, bytes: number): void {
     this.report.liveBlocks++;
     this.report.liveBytes += bytes;
-    this.visit(granule | 0);
+    this.visit((granule | 0) as Handle);
   }
 
   private checkList(ctl: Int32Array, kind: number): void {

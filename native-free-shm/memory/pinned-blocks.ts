@@ -20,7 +20,7 @@
  * Invariant 4: a thread abandons a private block just by unpinning it, because only the pin keeps the block allocated.
  */
 import { CTL_ORPHANS, PAGE_NEXT, PAGE_PINS, PAGE_PREV } from './arena-layout.ts';
-import { pageHandle, pageOf } from './handle.ts';
+import { type Handle, pageHandle, pageOf } from './handle.ts';
 import type { PageTable } from './segment-views.ts';
 
 /** The pins and orphans of one arena. Methods take block handles; `unpin` throws if the block has no pin. */
@@ -33,21 +33,21 @@ export class PinnedBlocks {
     this.table = table;
   }
 
-  pin(handle: number): void {
+  pin(handle: Handle): void {
     this.table.add(pageOf(handle), PAGE_PINS, 1);
   }
 
-  unpin(handle: number): void {
+  unpin(handle: Handle): void {
     const before = this.table.add(pageOf(handle), PAGE_PINS, -1);
     if (before <= 0) throw new Error(`arena: block ${handle} was not pinned`);
   }
 
-  pins(handle: number): number {
+  pins(handle: Handle): number {
     return this.table.load(pageOf(handle), PAGE_PINS);
   }
 
   /** Adds an unreferenced live run to the orphan list. */
-  addOrphan(handle: number): void {
+  addOrphan(handle: Handle): void {
     const { ctl, table } = this;
     const page = pageOf(handle);
     const head = ctl[CTL_ORPHANS];
@@ -57,7 +57,7 @@ export class PinnedBlocks {
     ctl[CTL_ORPHANS] = page;
   }
 
-  removeOrphan(handle: number): void {
+  removeOrphan(handle: Handle): void {
     const { ctl, table } = this;
     const page = pageOf(handle);
     const next = table.get(page, PAGE_NEXT);
@@ -69,7 +69,7 @@ export class PinnedBlocks {
   }
 
   /** Returns the handle of the first unpinned orphan among the first `max` entries of the orphan list, or 0. */
-  firstUnpinned(max: number): number {
+  firstUnpinned(max: number): Handle {
     const { ctl, table } = this;
     let checked = 0;
     for (let page = ctl[CTL_ORPHANS]; page !== 0 && checked < max; page = table.get(page, PAGE_NEXT)) {

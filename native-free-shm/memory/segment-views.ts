@@ -8,7 +8,7 @@
  * to a load that is ten times slower, so latches and locks call `PagePool.follow` to create the views in advance.
  */
 import { MAX_SEGMENTS, PAGE_INDEX_MASK, PAGE_SEGMENT_SHIFT } from './arena-layout.ts';
-import { segmentOf } from './handle.ts';
+import { type Handle, segmentOf } from './handle.ts';
 
 /**
  * The segment views of one type. `length` and iteration cover only the segments whose views this thread has created.
@@ -42,7 +42,7 @@ export class SegmentViews<View> extends Array<View> {
  * Returns the view of the segment that a possibly invalid handle points to, or undefined if this thread has no such
  * view. Never creates views.
  */
-export function guessWords(segments: readonly Int32Array[], handle: number): Int32Array | undefined {
+export function guessWords(segments: readonly Int32Array[], handle: Handle): Int32Array | undefined {
   const segment = segmentOf(handle);
   return segment < segments.length ? segments[segment] : undefined;
 }

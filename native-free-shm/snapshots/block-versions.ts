@@ -20,7 +20,7 @@
  * Invariant 2: no change waits or fails because of a reader. If memory runs out, readers are aborted, oldest first.
  */
 import type { Arena } from '../memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
+import { byteIndex, type Handle, type HandleField, segmentOf, type WordIn, wordIndex } from '../memory/handle.ts';
 import { MAX_SMALL_BYTES } from '../memory/size-classes.ts';
 import { HashTable } from '../tables/hash-table.ts';
 import { BlockView } from './block-view.ts';
@@ -38,8 +38,18 @@ export const BLOCK_VERSION_WORDS = 8;
  * Int32 word offsets in version and reader records. Both store a Float64 epoch in words 4 and 5. `id` and `kind` form a
  * version's hash table key.
  */
-const VERSION = { hash: 0, keyBytes: 1, id: 2, kind: 3, older: 6, next: 7, copy: 8, bytes: 9, isHeld: 10 } as const;
-const READER = { older: 0, newer: 1, first: 2, granules: 3 } as const;
+const VERSION = {
+  hash: 0,
+  keyBytes: 1,
+  id: 2,
+  kind: 3,
+  older: 6 as HandleField,
+  next: 7 as HandleField,
+  copy: 8 as HandleField,
+  bytes: 9,
+  isHeld: 10,
+} as const;
+const READER = { older: 0 as HandleField, newer: 1 as HandleField, first: 2 as HandleField, granules: 3 } as const;
 const EPOCH_BYTE = 16;
 const RECORD_BYTES = 48;
 const KEY_BYTES = 8;
@@ -77,20 +87,20 @@ export class BlockVersions implements CaptureSink {
     live.captureSink = this;
   }
 
-  private get(record: number, word: number): number {
-    return this.store.i32[segmentOf(record)][wordIndex(record) + word];
+  private get<Field extends number>(record: Handle, word: Field): WordIn<Field> {
+    return this.store.i32[segmentOf(record)][wordIndex(record) + word] as WordIn<Field>;
   }
 
-  private set(record: number, word: number, value: number): void {
+  private set(record: Handle, word: number, value: number): void {
     this.store.i32[segmentOf(record)][wordIndex(record) + word] = value;
   }
 
   /** Returns the epoch of a record, or 0 if `record` is 0. */
-  private epochOf(record: number): number {
+  private epochOf(record: Handle): number {
     return record === 0 ? 0 : this.store.view[segmentOf(record)].getFloat64(byteIndex(record) + EPOCH_BYTE, true);
   }
 
-  private newRecord(epoch: number): number {
+  private newRecord(epoch: number): Handle {
     const record = this.store.allocate(RECORD_BYTES);
     for (let word = 0; word < RECORD_BYTES / 4; word++) this.set(record, word, 0);
     this.store.view[segmentOf(record)].setFloat64(byteIndex(record) + EPOCH_BYTE, epoch, true);
@@ -129,29 +139,29 @@ export class BlockVersions implements CaptureSink {
    * Begins a reader and returns its handle. Check `hasCapacity` first. `epoch` must be greater than all earlier ones.
    * From now on `limitBytes` applies to all readers and shards together.
    */
-  begin(epoch: number, limitBytes: number): number {
+  begin(epoch: number, limitBytes: number): Handle {
     const { words } = this;
     if (words[WORD.table] === 0) words[WORD.table] = this.table.create();
     // Use at most an eighth of the pool, because the CopyOnWriteStore and the logs also need pages.
     words[WORD.limit] = Math.min(limitBytes, this.store.pool.capacityBytes / 8);
     const reader = this.newRecord(epoch);
-    this.link(words[WORD.newest], reader);
+    this.link(words[WORD.newest] as Handle, reader);
     this.link(reader, 0);
     if (words[WORD.readers]++ === 0) this.live.beginCapture();
     return reader;
   }
 
-  private link(older: number, newer: number): void {
+  private link(older: Handle, newer: Handle): void {
     const { words } = this;
     if (older === 0) words[WORD.oldest] = newer;
     else this.set(older, READER.newer, newer);
     if (newer === 0) words[WORD.newest] = older;
     else this.set(newer, READER.older, older);
-    words[WORD.oldestEpoch] = this.epochOf(words[WORD.oldest]);
+    words[WORD.oldestEpoch] = this.epochOf(words[WORD.oldest] as Handle);
   }
 
   /** Ends an open reader. Its versions are freed or passed on later, by `collect`. */
-  end(reader: number): void {
+  end(reader: Handle): void {
     const { words } = this;
     this.link(this.get(reader, READER.older), this.get(reader, READER.newer));
     words[WORD.needed] -= (this.get(reader, READER.granules) >>> 0) * GRANULE_BYTES;
@@ -161,13 +171,13 @@ export class BlockVersions implements CaptureSink {
   }
 
   endAll(): void {
-    while (this.readers > 0) this.end(this.words[WORD.oldest]);
+    while (this.readers > 0) this.end(this.words[WORD.oldest] as Handle);
   }
 
   private enforceLimit(): void {
     if (this.uncheckedBytes < BYTES_PER_CHECK) return;
     this.uncheckedBytes = 0;
-    while (this.readers > 0 && this.isOverLimit()) this.end(this.words[WORD.oldest]);
+    while (this.readers > 0 && this.isOverLimit()) this.end(this.words[WORD.oldest] as Handle);
   }
 
   /**
@@ -184,19 +194,19 @@ export class BlockVersions implements CaptureSink {
 
   // ---- versions
 
-  private newest(id: number, kind: number): number {
+  private newest(id: number, kind: number): Handle {
     this.keyWords[0] = id;
     this.keyWords[1] = kind;
-    return this.table.find(this.words[WORD.table], hashOfHandle(id), this.key, 0, KEY_BYTES);
+    return this.table.find(this.words[WORD.table] as Handle, hashOfHandle(id), this.key, 0, KEY_BYTES);
   }
 
   /**
    * Adds a version that accounts for `bytes` bytes, and returns its handle. Returns 0 if no reader needs a new version,
    * or if memory has run out, which aborts all readers.
    */
-  private add(id: number, kind: number, bytes: number): number {
+  private add(id: number, kind: number, bytes: number): Handle {
     const { words, table } = this;
-    const reader = words[WORD.newest];
+    const reader = words[WORD.newest] as Handle;
     if (reader === 0) return 0;
     const older = this.newest(id, kind);
     if (this.epochOf(older) >= this.epochOf(reader)) return 0;
@@ -212,14 +222,14 @@ export class BlockVersions implements CaptureSink {
     this.set(version, VERSION.kind, kind);
     this.set(version, VERSION.older, older);
     this.set(version, VERSION.bytes, bytes);
-    if (older === 0) table.insert(words[WORD.table], hash, version);
-    else table.replace(words[WORD.table], hash, older, version);
+    if (older === 0) table.insert(words[WORD.table] as Handle, hash, version);
+    else table.replace(words[WORD.table] as Handle, hash, older, version);
     this.give(version, reader);
     this.enforceLimit();
     return version;
   }
 
-  private give(version: number, reader: number): void {
+  private give(version: Handle, reader: Handle): void {
     const bytes = RECORD_BYTES + this.get(version, VERSION.bytes);
     this.set(version, VERSION.next, this.get(reader, READER.first));
     this.set(reader, READER.first, version);
@@ -232,8 +242,8 @@ export class BlockVersions implements CaptureSink {
    * Returns the store handle of the block copy that the open reader with this epoch must read, or 0 if it must read the
    * live block.
    */
-  copyOf(handle: number, epoch: number): number {
-    let copy = 0;
+  copyOf(handle: Handle, epoch: number): Handle {
+    let copy: Handle = 0;
     for (let v = this.newest(handle, BLOCK); this.epochOf(v) >= epoch; v = this.get(v, VERSION.older))
       copy = this.get(v, VERSION.copy);
     return copy;
@@ -254,9 +264,9 @@ export class BlockVersions implements CaptureSink {
    */
   collect(budget: number): boolean {
     const { words } = this;
-    const reader = words[WORD.ended];
+    const reader = words[WORD.ended] as Handle;
     if (reader === 0) return false;
-    let heir = words[WORD.newest];
+    let heir = words[WORD.newest] as Handle;
     while (this.epochOf(heir) > this.epochOf(reader)) heir = this.get(heir, READER.older);
     let version = this.get(reader, READER.first);
     for (; version !== 0 && budget > 0; budget--) {
@@ -274,28 +284,28 @@ export class BlockVersions implements CaptureSink {
     return words[WORD.ended] !== 0;
   }
 
-  private free(version: number): void {
-    const id = this.get(version, VERSION.id);
+  private free(version: Handle): void {
+    const id = this.get(version, VERSION.id) as Handle;
     const older = this.get(version, VERSION.older);
     let newer = this.newest(id, this.get(version, VERSION.kind));
     if (newer !== version) {
       while (this.get(newer, VERSION.older) !== version) newer = this.get(newer, VERSION.older);
       this.set(newer, VERSION.older, older);
-    } else if (older !== 0) this.table.replace(this.words[WORD.table], hashOfHandle(id), version, older);
-    else this.table.remove(this.words[WORD.table], hashOfHandle(id), version);
+    } else if (older !== 0) this.table.replace(this.words[WORD.table] as Handle, hashOfHandle(id), version, older);
+    else this.table.remove(this.words[WORD.table] as Handle, hashOfHandle(id), version);
     if (this.get(version, VERSION.isHeld) !== 0) this.releaseHeld(id, this.get(version, VERSION.bytes));
     if (this.get(version, VERSION.copy) !== 0) this.store.release(this.get(version, VERSION.copy));
     this.store.release(version);
   }
 
-  private releaseHeld(handle: number, bytes: number): void {
+  private releaseHeld(handle: Handle, bytes: number): void {
     const { file, live } = this;
     file.countHeldByOthers(-bytes);
     const isKept = file.isCapturing && file.releasing(handle, live.buf[segmentOf(handle)], byteIndex(handle), bytes);
     if (!isKept) live.releaseHeld(handle);
   }
 
-  private keepBytes(handle: number, buf: Buffer, start: number, bytes: number): void {
+  private keepBytes(handle: Handle, buf: Buffer, start: number, bytes: number): void {
     const version = this.add(handle, BLOCK, bytes);
     if (version === 0) return;
     const copy = this.store.allocate(bytes);
@@ -305,19 +315,19 @@ export class BlockVersions implements CaptureSink {
 
   // ---- CaptureSink
 
-  allocated(handle: number): void {
+  allocated(handle: Handle): void {
     if (this.file.isCapturing) this.file.allocated(handle);
     // Add an empty version for a new long block, so that its next change is not copied. For a short block the version
     // record would cost as much as the copy.
     if (this.readers > 0 && this.live.blockBytes(handle) > MAX_SMALL_BYTES) this.add(handle, BLOCK, 0);
   }
 
-  changing(handle: number, buf: Buffer, start: number, bytes: number): void {
+  changing(handle: Handle, buf: Buffer, start: number, bytes: number): void {
     if (this.file.isCapturing) this.file.changing(handle, buf, start, bytes);
     this.keepBytes(handle, buf, start, bytes);
   }
 
-  changingPart(handle: number, buf: Buffer, start: number, bytes: number): void {
+  changingPart(handle: Handle, buf: Buffer, start: number, bytes: number): void {
     this.changing(handle, buf, start, bytes);
   }
 
@@ -325,13 +335,13 @@ export class BlockVersions implements CaptureSink {
    * Preserves a block that is being released. A short block is copied, so that its memory can be reused; a long block
    * stays allocated in the arena.
    */
-  releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean {
+  releasing(handle: Handle, buf: Buffer, start: number, bytes: number): boolean {
     if (bytes <= MAX_SMALL_BYTES) this.keepBytes(handle, buf, start, bytes);
     else if (this.hold(handle, bytes)) return true;
     return this.file.isCapturing && this.file.releasing(handle, buf, start, bytes);
   }
 
-  private hold(handle: number, bytes: number): boolean {
+  private hold(handle: Handle, bytes: number): boolean {
     const version = this.add(handle, BLOCK, bytes);
     if (version === 0) return false;
     this.set(version, VERSION.isHeld, 1);
@@ -353,7 +363,7 @@ export class VersionView extends BlockView {
     this.epoch = epoch;
   }
 
-  open(handle: number): void {
+  open(handle: Handle): void {
     const copy = this.versions.copyOf(handle, this.epoch);
     const arena = copy === 0 ? this.versions.live : this.versions.store;
     const at = copy === 0 ? handle : copy;

@@ -3,7 +3,7 @@
  * written against BlockView works with both.
  */
 import type { Arena } from '../memory/arena.ts';
-import { byteIndex, segmentOf } from '../memory/handle.ts';
+import { byteIndex, type Handle, segmentOf } from '../memory/handle.ts';
 
 /** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
 export abstract class BlockView {
@@ -20,7 +20,7 @@ export abstract class BlockView {
   }
 
   /** Points `buf`, `view`, `i32` and `byte` at the block with this handle. */
-  abstract open(handle: number): void;
+  abstract open(handle: Handle): void;
   /** Returns an independent view of the same state, so that two blocks can be open at once. */
   abstract another(): BlockView;
 }
@@ -34,7 +34,7 @@ export class LiveView extends BlockView {
     this.arena = arena;
   }
 
-  open(handle: number): void {
+  open(handle: Handle): void {
     const segment = segmentOf(handle);
     this.buf = this.arena.buf[segment];
     this.view = this.arena.view[segment];

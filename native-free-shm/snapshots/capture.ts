@@ -8,19 +8,20 @@
  * Invariant 2: a block whose release the sink has deferred keeps its handle and contents until the sink calls
  *              Arena.releaseHeld.
  */
+import type { Handle } from '../memory/handle.ts';
 export interface CaptureSink {
   /** Reports that a block was allocated. */
-  allocated(handle: number): void;
+  allocated(handle: Handle): void;
   /**
    * Reports that the block, bytes `start … start + bytes` of `buf`, may change from now on. May be called repeatedly
    * for a block.
    */
-  changing(handle: number, buf: Buffer, start: number, bytes: number): void;
+  changing(handle: Handle, buf: Buffer, start: number, bytes: number): void;
   /** Works like `changing`, but only `partBytes` bytes from `offset` on may change. */
-  changingPart(handle: number, buf: Buffer, start: number, bytes: number, offset: number, partBytes: number): void;
+  changingPart(handle: Handle, buf: Buffer, start: number, bytes: number, offset: number, partBytes: number): void;
   /**
    * Reports that the block is about to be released. Returns true to defer the release; the sink must then call
    * Arena.releaseHeld later.
    */
-  releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean;
+  releasing(handle: Handle, buf: Buffer, start: number, bytes: number): boolean;
 }

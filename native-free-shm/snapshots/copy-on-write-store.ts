@@ -16,7 +16,7 @@
  * Invariant 2: an entry with a copy or with HELD remains until the snapshot is cleared, even if the handle is reused.
  */
 import { Arena, ArenaFullError, type ArenaMemory, createArenaIn } from '../memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { PoolMemory } from '../memory/page-pool.ts';
 import { HashTable } from '../tables/hash-table.ts';
 import { BlockView } from './block-view.ts';
@@ -147,7 +147,7 @@ export class CopyOnWriteStore implements CaptureSink {
    */
   clear(budget: number): boolean {
     if (this.words[0] === 0) return false;
-    const more = this.table.releaseStep(this.words[0], budget, this.releaseEntry);
+    const more = this.table.releaseStep(this.words[0] as Handle, budget, this.releaseEntry);
     if (!more) {
       this.words[0] = 0;
       this.counts[0] = 0;
@@ -165,14 +165,14 @@ export class CopyOnWriteStore implements CaptureSink {
     this.gauge.add(granules - reported);
   }
 
-  private readonly releaseEntry = (entry: number): void => {
+  private readonly releaseEntry = (entry: Handle): void => {
     const i32 = this.store.i32[segmentOf(entry)];
     const w = wordIndex(entry);
     if ((i32[w + 1] & HELD) !== 0) {
-      this.counts[0] -= this.live.blockBytes(i32[w + 3]);
-      this.live.releaseHeld(i32[w + 3]);
+      this.counts[0] -= this.live.blockBytes(i32[w + 3] as Handle);
+      this.live.releaseHeld(i32[w + 3] as Handle);
     }
-    if (i32[w + 2] !== 0) this.store.release(i32[w + 2]);
+    if (i32[w + 2] !== 0) this.store.release(i32[w + 2] as Handle);
     this.store.release(entry);
   };
 
@@ -194,19 +194,19 @@ export class CopyOnWriteStore implements CaptureSink {
     return this.words[0] !== 0;
   }
 
-  entryOf(handle: number): number {
+  entryOf(handle: Handle): Handle {
     if (this.words[0] === 0) return 0;
     this.key.writeInt32LE(handle, 0);
-    return this.table.find(this.words[0], hashOfHandle(handle), this.key, 0, KEY_BYTES);
+    return this.table.find(this.words[0] as Handle, hashOfHandle(handle), this.key, 0, KEY_BYTES);
   }
 
   /** Returns the store handle of the block's copy, or 0 if the live block still has its old contents. */
-  copyOf(handle: number): number {
+  copyOf(handle: Handle): Handle {
     const entry = this.entryOf(handle);
-    return entry === 0 ? 0 : this.store.i32[segmentOf(entry)][wordIndex(entry) + 2];
+    return entry === 0 ? 0 : (this.store.i32[segmentOf(entry)][wordIndex(entry) + 2] as Handle);
   }
 
-  private addEntry(handle: number, flags: number, copy: number): void {
+  private addEntry(handle: Handle, flags: number, copy: Handle): void {
     const entry = this.store.allocate(ENTRY_BYTES);
     const i32 = this.store.i32[segmentOf(entry)];
     const w = wordIndex(entry);
@@ -215,18 +215,18 @@ export class CopyOnWriteStore implements CaptureSink {
     i32[w + 1] = KEY_BYTES | flags;
     i32[w + 2] = copy;
     i32[w + 3] = handle;
-    this.table.insert(this.words[0], hash, entry);
+    this.table.insert(this.words[0] as Handle, hash, entry);
   }
 
   // ---- CaptureSink
 
-  allocated(handle: number): void {
+  allocated(handle: Handle): void {
     if (this.entryOf(handle) !== 0 || !this.reserve(0)) return;
     this.addEntry(handle, 0, 0);
     this.countKept();
   }
 
-  changing(handle: number, buf: Buffer, start: number, bytes: number): void {
+  changing(handle: Handle, buf: Buffer, start: number, bytes: number): void {
     if (this.entryOf(handle) !== 0 || !this.reserve(bytes)) return;
     const copy = this.store.allocate(bytes);
     buf.copy(this.store.buf[segmentOf(copy)], byteIndex(copy), start, start + bytes);
@@ -234,11 +234,11 @@ export class CopyOnWriteStore implements CaptureSink {
     this.countKept();
   }
 
-  changingPart(handle: number, buf: Buffer, start: number, bytes: number): void {
+  changingPart(handle: Handle, buf: Buffer, start: number, bytes: number): void {
     this.changing(handle, buf, start, bytes);
   }
 
-  releasing(handle: number, _buf: Buffer, _start: number, bytes: number): boolean {
+  releasing(handle: Handle, _buf: Buffer, _start: number, bytes: number): boolean {
     const entry = this.entryOf(handle);
     if (entry === 0) {
       if (!this.reserve(0)) return false;
@@ -251,7 +251,7 @@ export class CopyOnWriteStore implements CaptureSink {
     const w = wordIndex(entry);
     if ((i32[w + 1] & HELD) !== 0) throw new Error(`snapshot: block ${handle} is released twice`);
     if (i32[w + 2] === 0) {
-      this.table.remove(this.words[0], i32[w], entry);
+      this.table.remove(this.words[0] as Handle, i32[w], entry);
       this.store.release(entry);
     }
     return false;
@@ -294,7 +294,7 @@ export class SnapshotView extends BlockView {
     this.snapshot = snapshot;
   }
 
-  open(handle: number): void {
+  open(handle: Handle): void {
     const copy = this.snapshot.copyOf(handle);
     const arena = copy === 0 ? this.live : this.snapshot.store;
     const at = copy === 0 ? handle : copy;

@@ -24,7 +24,7 @@
  *              releases at keep.
  */
 import type { Arena } from '../memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
+import { byteIndex, type Handle, type HandleArray, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { CaptureSink } from './capture.ts';
 
 const FRESH = 1;
@@ -51,9 +51,9 @@ export class UndoLog implements CaptureSink {
   private readonly arena: Arena;
   private sinkBefore: CaptureSink | null = null;
   private snapshot: CaptureSink | null = null;
-  private anchor = 0;
+  private anchor: Handle = 0;
   private count = 0;
-  private handles!: Int32Array;
+  private handles!: HandleArray;
   private states!: Uint8Array;
   private offsets!: Float64Array;
   private lengths!: Int32Array;
@@ -65,7 +65,7 @@ export class UndoLog implements CaptureSink {
   private copyWords!: Int32Array;
   private copied = 0;
   private longCopiedBytes = 0;
-  private readonly longCopies = new Map<number, Buffer>();
+  private readonly longCopies = new Map<Handle, Buffer>();
 
   constructor(arena: Arena) {
     this.arena = arena;
@@ -153,7 +153,7 @@ export class UndoLog implements CaptureSink {
   /** Resizes the parallel arrays to the given number of entries, preserving the existing entries. */
   private ensureCapacity(entries: number): void {
     const { count, handles, states, offsets, lengths, lineOffsets, lineLengths } = this;
-    this.handles = new Int32Array(entries);
+    this.handles = new Int32Array(entries) as HandleArray;
     this.states = new Uint8Array(entries);
     this.offsets = new Float64Array(entries);
     this.lengths = new Int32Array(entries);
@@ -173,7 +173,7 @@ export class UndoLog implements CaptureSink {
   }
 
   /** Returns the slot of the handle, or the empty slot where it belongs. */
-  private slotFor(handle: number): number {
+  private slotFor(handle: Handle): number {
     const { slots, handles } = this;
     const mask = slots.length - 1;
     let slot = Math.imul(handle ^ (handle >>> 15), 0x9e3779b1) >>> 8;
@@ -181,13 +181,13 @@ export class UndoLog implements CaptureSink {
     return slot;
   }
 
-  private stateOf(handle: number): number {
+  private stateOf(handle: Handle): number {
     const slot = this.slotFor(handle);
     return this.slots[slot] === 0 ? 0 : this.states[this.slots[slot] - 1];
   }
 
   /** Returns the index of the handle's entry, creating an entry with state 0 if there is none. */
-  private entryOf(handle: number): number {
+  private entryOf(handle: Handle): number {
     let slot = this.slotFor(handle);
     if (this.slots[slot] !== 0) return this.slots[slot] - 1;
     if (this.count === this.handles.length) {
@@ -210,7 +210,7 @@ export class UndoLog implements CaptureSink {
   }
 
   /** Appends the first `bytes` bytes (a multiple of 16) at `handle` to `copies`, and returns their offset there. */
-  private copy(buf: Buffer, handle: number, bytes: number): number {
+  private copy(buf: Buffer, handle: Handle, bytes: number): number {
     const offset = this.copied;
     if (offset + bytes > this.copies.length) {
       const before = this.copies;
@@ -232,7 +232,7 @@ export class UndoLog implements CaptureSink {
     return offset;
   }
 
-  private copyLine(handle: number, buf: Buffer, bytes: number): void {
+  private copyLine(handle: Handle, buf: Buffer, bytes: number): void {
     const entry = this.entryOf(handle);
     if ((this.states[entry] & LINE) !== 0) return;
     this.lineOffsets[entry] = this.copy(buf, handle, bytes);
@@ -242,14 +242,14 @@ export class UndoLog implements CaptureSink {
 
   // ---- CaptureSink
 
-  allocated(handle: number): void {
+  allocated(handle: Handle): void {
     // Call entryOf in a separate statement, because it may reallocate `states`.
     const entry = this.entryOf(handle);
     this.states[entry] |= FRESH;
     this.snapshot?.allocated(handle);
   }
 
-  changing(handle: number, buf: Buffer, start: number, bytes: number): void {
+  changing(handle: Handle, buf: Buffer, start: number, bytes: number): void {
     const entry = this.entryOf(handle);
     if ((this.states[entry] & (FRESH | OLD)) === 0) {
       this.states[entry] |= OLD;
@@ -264,17 +264,17 @@ export class UndoLog implements CaptureSink {
     this.snapshot?.changing(handle, buf, start, bytes);
   }
 
-  changingPart(handle: number, buf: Buffer, start: number, bytes: number, offset: number, partBytes: number): void {
+  changingPart(handle: Handle, buf: Buffer, start: number, bytes: number, offset: number, partBytes: number): void {
     if (bytes <= SHORT_BYTES) return this.changing(handle, buf, start, bytes);
     if ((this.stateOf(handle) & (FRESH | OLD)) === 0) {
       for (let line = offset & -LINE_BYTES; line < offset + partBytes; line += LINE_BYTES) {
-        this.copyLine(handle + (line >>> 4), buf, Math.min(LINE_BYTES, bytes - line));
+        this.copyLine((handle + (line >>> 4)) as Handle, buf, Math.min(LINE_BYTES, bytes - line));
       }
     }
     this.snapshot?.changingPart(handle, buf, start, bytes, offset, partBytes);
   }
 
-  releasing(handle: number, buf: Buffer, start: number, bytes: number): boolean {
+  releasing(handle: Handle, buf: Buffer, start: number, bytes: number): boolean {
     const entry = this.entryOf(handle);
     const state = this.states[entry];
     if ((state & FRESH) !== 0) {

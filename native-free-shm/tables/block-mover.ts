@@ -12,7 +12,7 @@
  *              captures see it like any other change.
  */
 import type { Arena } from '../memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { HashTable } from './hash-table.ts';
 import type { OrderedTree } from './ordered-tree.ts';
 
@@ -28,11 +28,11 @@ const MAX_CAPTURED_BYTES = 128 * 1024;
  * Moves an entry and updates all references to it, except the reference in the table or tree that is being traversed.
  * Returns the entry's new handle.
  */
-export type EntryMove = (entry: number) => number;
+export type EntryMove = (entry: Handle) => Handle;
 /**
  * Moves the blocks that an entry refers to. Returns true if it was interrupted and must be resumed in the next step.
  */
-export type ContentsMove = (entry: number) => boolean;
+export type ContentsMove = (entry: Handle) => boolean;
 
 /**
  * The state of one defragmentation pass over an arena. The traversal methods return true if they were interrupted and
@@ -58,7 +58,7 @@ export class BlockMover {
    * If the block is in a sparse slab, copies it and returns the copy's handle; otherwise returns `handle`. The caller
    * must update the references and then release the old block.
    */
-  copy(handle: number): number {
+  copy(handle: Handle): Handle {
     const { arena } = this;
     this.budget--;
     if (!arena.isInSparseSlab(handle)) {
@@ -78,7 +78,7 @@ export class BlockMover {
    * Moves the block if it is in a sparse slab, and returns its current handle. The caller must update all references to
    * it.
    */
-  readonly move = (handle: number): number => {
+  readonly move = (handle: Handle): Handle => {
     const next = this.copy(handle);
     if (next !== handle) this.arena.release(handle);
     return next;
@@ -88,10 +88,10 @@ export class BlockMover {
    * Moves the block whose handle is in word `word` of `owner`, and updates that word. Returns the handle, which is 0 if
    * there is no block.
    */
-  moveAt(owner: number, word: number): number {
+  moveAt(owner: Handle, word: number): Handle {
     const words = this.arena.i32[segmentOf(owner)];
     const at = wordIndex(owner) + word;
-    const handle = words[at];
+    const handle = words[at] as Handle;
     if (handle === 0 || !this.mayChange(owner)) return handle;
     const next = this.move(handle);
     if (next === handle) return handle;
@@ -104,7 +104,7 @@ export class BlockMover {
    * Returns false if modifying this block would make an active capture copy more than MAX_CAPTURED_BYTES. `handle` may
    * be 0.
    */
-  mayChange(handle: number): boolean {
+  mayChange(handle: Handle): boolean {
     return handle === 0 || !this.arena.capturing() || this.arena.blockBytes(handle) <= MAX_CAPTURED_BYTES;
   }
 
@@ -148,7 +148,7 @@ export class BlockMover {
    * Moves the nodes of a tree, but not its root. Without `moveEntry` the entries stay. Root 0 means that there is no
    * tree.
    */
-  moveTree(tree: OrderedTree, root: number, moveEntry?: EntryMove): boolean {
+  moveTree(tree: OrderedTree, root: Handle, moveEntry?: EntryMove): boolean {
     return root !== 0 && this.repeat((cursor) => tree.moveLeaf(root, cursor, this, moveEntry));
   }
 
@@ -156,17 +156,17 @@ export class BlockMover {
    * Moves the blocks of a table, but not its root. Without `moveEntry` the entries stay. Root 0 means that there is no
    * table.
    */
-  moveTable(table: HashTable, root: number, moveEntry?: EntryMove, moveContents?: ContentsMove): boolean {
+  moveTable(table: HashTable, root: Handle, moveEntry?: EntryMove, moveContents?: ContentsMove): boolean {
     if (root !== 0) table.moveDirectory(root, this);
     return this.moveChains(table, root, moveEntry, moveContents);
   }
 
   /** Works like `moveTable`, but leaves the directory and the pages in their place. */
-  moveChains(table: HashTable, root: number, moveEntry?: EntryMove, moveContents?: ContentsMove): boolean {
+  moveChains(table: HashTable, root: Handle, moveEntry?: EntryMove, moveContents?: ContentsMove): boolean {
     if (root === 0) return false;
     return this.repeat((cursor) => {
       table.moveOverflows(root, cursor, this);
-      const entries: number[] = [];
+      const entries: Handle[] = [];
       const next = table.scan(root, cursor, (entry) => entries.push(entry));
       return moveEntry !== undefined && this.moveEntries(table, root, entries, moveEntry, moveContents) ? null : next;
     });
@@ -178,13 +178,13 @@ export class BlockMover {
    */
   private moveEntries(
     table: HashTable,
-    root: number,
-    entries: readonly number[],
+    root: Handle,
+    entries: readonly Handle[],
     moveEntry: EntryMove,
     moveContents?: ContentsMove,
   ): boolean {
     const interrupted = this.positions.pop();
-    const first = interrupted === undefined ? 0 : entries.indexOf(interrupted);
+    const first = interrupted === undefined ? 0 : entries.indexOf(interrupted as Handle);
     if (first < 0) return false;
     for (let i = first; i < entries.length; i++) {
       const old = entries[i];

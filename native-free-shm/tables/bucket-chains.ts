@@ -12,7 +12,7 @@
  */
 
 import type { Arena } from '../memory/arena.ts';
-import { segmentOf, wordIndex } from '../memory/handle.ts';
+import { type Handle, type HandleArray, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { BlockMover } from './block-mover.ts';
 
 const SLOTS = 12;
@@ -29,11 +29,11 @@ export class BucketChains {
    * The selected chain: the handle of the page that contains its home bucket, and the bucket's word offset in that
    * page.
    */
-  private home = 0;
+  private home: Handle = 0;
   private homeWord = 0;
-  private entries = new Int32Array(64);
+  private entries = new Int32Array(64) as HandleArray;
   private entryCount = 0;
-  private overflows = new Int32Array(16);
+  private overflows = new Int32Array(16) as HandleArray;
   private overflowCount = 0;
   /** Overflow buckets that `fill` has used. */
   private overflowsUsed = 0;
@@ -44,7 +44,7 @@ export class BucketChains {
   }
 
   /** Selects the chain whose home bucket begins at word `word` of the block `page`. */
-  open(page: number, word: number): void {
+  open(page: Handle, word: number): void {
     this.home = page;
     this.homeWord = word;
   }
@@ -53,23 +53,23 @@ export class BucketChains {
    * Calls `willChangePart` for the bucket at word index `at` of the segment, so that a capture need not copy the whole
    * page.
    */
-  private announceChange(block: number, at: number): void {
+  private announceChange(block: Handle, at: number): void {
     this.arena.willChangePart(block, (at - wordIndex(block)) << 2, BUCKET_BYTES);
   }
 
-  clear(page: number, word: number): void {
+  clear(page: Handle, word: number): void {
     const words = this.segments[segmentOf(page)];
     const at = wordIndex(page) + word;
     for (let i = 0; i < BUCKET_WORDS; i++) words[at + i] = 0;
   }
 
   /** Adds an entry. Returns the number of overflow buckets added (0 or 1). */
-  add(hash: number, entry: number): number {
+  add(hash: number, entry: Handle): number {
     let block = this.home;
     let at = wordIndex(block) + this.homeWord;
     let words = this.segments[segmentOf(block)];
     while (words[at + NEXT] !== 0) {
-      block = words[at + NEXT];
+      block = words[at + NEXT] as Handle;
       at = wordIndex(block);
       words = this.segments[segmentOf(block)];
     }
@@ -87,7 +87,7 @@ export class BucketChains {
   }
 
   /** Replaces `oldEntry` by `newEntry`. */
-  exchange(hash: number, oldEntry: number, newEntry: number): void {
+  exchange(hash: number, oldEntry: Handle, newEntry: Handle): void {
     let block = this.home;
     let at = wordIndex(block) + this.homeWord;
     for (;;) {
@@ -98,7 +98,7 @@ export class BucketChains {
         words[at + HANDLES + slot] = newEntry;
         return;
       }
-      block = words[at + NEXT];
+      block = words[at + NEXT] as Handle;
       if (block === 0) throw notInTable(hash, oldEntry);
       at = wordIndex(block);
     }
@@ -108,13 +108,13 @@ export class BucketChains {
    * Removes an entry and fills the gap with the chain's last one. Returns the number of overflow buckets freed (0 or
    * 1).
    */
-  remove(hash: number, entry: number): number {
+  remove(hash: number, entry: Handle): number {
     let block = this.home;
     let at = wordIndex(block) + this.homeWord;
     let words = this.segments[segmentOf(block)];
     let slot = this.slotOf(words, at, entry);
     while (slot < 0) {
-      block = words[at + NEXT];
+      block = words[at + NEXT] as Handle;
       if (block === 0) throw notInTable(hash, entry);
       at = wordIndex(block);
       words = this.segments[segmentOf(block)];
@@ -123,19 +123,25 @@ export class BucketChains {
     let last = block;
     let lastAt = at;
     let lastWords = words;
-    let before = 0;
+    let before: Handle = 0;
     let beforeAt = 0;
     while (lastWords[lastAt + NEXT] !== 0) {
       before = last;
       beforeAt = lastAt;
-      last = lastWords[lastAt + NEXT];
+      last = lastWords[lastAt + NEXT] as Handle;
       lastAt = wordIndex(last);
       lastWords = this.segments[segmentOf(last)];
     }
     const lastSlot = this.slotsUsed(lastWords, lastAt) - 1;
     this.announceChange(block, at);
     this.announceChange(last, lastAt);
-    this.put(words, at, slot, this.tagAt(lastWords, lastAt, lastSlot), lastWords[lastAt + HANDLES + lastSlot]);
+    this.put(
+      words,
+      at,
+      slot,
+      this.tagAt(lastWords, lastAt, lastSlot),
+      lastWords[lastAt + HANDLES + lastSlot] as Handle,
+    );
     this.put(lastWords, lastAt, lastSlot, 0, 0);
     if (lastSlot > 0 || last === this.home) return 0;
     this.unlinkLast(last, before, beforeAt);
@@ -143,12 +149,12 @@ export class BucketChains {
   }
 
   /** Frees the empty last bucket of the chain. `before` is the bucket in front of it, or 0 if that is unknown. */
-  private unlinkLast(last: number, before: number, beforeAt: number): void {
+  private unlinkLast(last: Handle, before: Handle, beforeAt: number): void {
     if (before === 0) {
       before = this.home;
       beforeAt = wordIndex(before) + this.homeWord;
       while (this.segments[segmentOf(before)][beforeAt + NEXT] !== last) {
-        before = this.segments[segmentOf(before)][beforeAt + NEXT];
+        before = this.segments[segmentOf(before)][beforeAt + NEXT] as Handle;
         beforeAt = wordIndex(before);
       }
     }
@@ -162,7 +168,7 @@ export class BucketChains {
     let words = this.segments[segmentOf(this.home)];
     let at = wordIndex(this.home) + this.homeWord;
     let length = 0;
-    for (let next = words[at + NEXT]; next !== 0; next = words[at + NEXT]) {
+    for (let next = words[at + NEXT] as Handle; next !== 0; next = words[at + NEXT] as Handle) {
       length += SLOTS;
       words = this.segments[segmentOf(next)];
       at = wordIndex(next);
@@ -171,24 +177,25 @@ export class BucketChains {
   }
 
   /** Returns the entry at `index`, which must exist. */
-  entryAt(index: number): number {
+  entryAt(index: number): Handle {
     let words = this.segments[segmentOf(this.home)];
     let at = wordIndex(this.home) + this.homeWord;
     for (; index >= SLOTS; index -= SLOTS) {
-      const next = words[at + NEXT];
+      const next = words[at + NEXT] as Handle;
       words = this.segments[segmentOf(next)];
       at = wordIndex(next);
     }
-    return words[at + HANDLES + index];
+    return words[at + HANDLES + index] as Handle;
   }
 
-  visit(visit: (entry: number) => void): void {
+  visit(visit: (entry: Handle) => void): void {
     let block = this.home;
     let at = wordIndex(block) + this.homeWord;
     while (block !== 0) {
       const words = this.segments[segmentOf(block)];
-      for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++) visit(words[at + HANDLES + slot]);
-      block = words[at + NEXT];
+      for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++)
+        visit(words[at + HANDLES + slot] as Handle);
+      block = words[at + NEXT] as Handle;
       at = wordIndex(block);
     }
   }
@@ -201,10 +208,10 @@ export class BucketChains {
 
   /** Frees the chain's overflow buckets, but not their entries. */
   releaseOverflows(): void {
-    let next = this.segments[segmentOf(this.home)][wordIndex(this.home) + this.homeWord + NEXT];
+    let next = this.segments[segmentOf(this.home)][wordIndex(this.home) + this.homeWord + NEXT] as Handle;
     while (next !== 0) {
       const block = next;
-      next = this.segments[segmentOf(block)][wordIndex(block) + NEXT];
+      next = this.segments[segmentOf(block)][wordIndex(block) + NEXT] as Handle;
       this.arena.release(block);
     }
   }
@@ -233,9 +240,9 @@ export class BucketChains {
       const words = this.segments[segmentOf(block)];
       if (this.entryCount + SLOTS > this.entries.length) this.entries = longer(this.entries);
       for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++) {
-        this.entries[this.entryCount++] = words[at + HANDLES + slot];
+        this.entries[this.entryCount++] = words[at + HANDLES + slot] as Handle;
       }
-      block = words[at + NEXT];
+      block = words[at + NEXT] as Handle;
       if (block === 0) return;
       if (this.overflowCount === this.overflows.length) this.overflows = longer(this.overflows);
       this.overflows[this.overflowCount++] = block;
@@ -247,7 +254,7 @@ export class BucketChains {
    * Splits the collected entries: entries whose hash has `bit` clear go to the selected chain, and the rest go to the
    * empty bucket at word `word` of block `page`. Returns the number of overflow buckets freed.
    */
-  split(bit: number, page: number, word: number): number {
+  split(bit: number, page: Handle, word: number): number {
     const { entries, segments } = this;
     let stay = 0;
     // Partition in place: entries that move are swapped to the end.
@@ -272,7 +279,7 @@ export class BucketChains {
     return this.releaseUnused();
   }
 
-  private fill(page: number, word: number, from: number, to: number): void {
+  private fill(page: Handle, word: number, from: number, to: number): void {
     let block = page;
     for (;;) {
       const words = this.segments[segmentOf(block)];
@@ -306,7 +313,7 @@ export class BucketChains {
       const words = this.segments[segmentOf(block)];
       const used = this.slotsUsed(words, at);
       for (let slot = 0; slot < SLOTS; slot++) {
-        const entry = words[at + HANDLES + slot];
+        const entry = words[at + HANDLES + slot] as Handle;
         const tag = this.tagAt(words, at, slot);
         if (slot >= used) {
           if (entry !== 0 || tag !== 0) throw new Error(`bucket in ${block}: slot ${slot} is half free`);
@@ -318,7 +325,7 @@ export class BucketChains {
           throw new Error(`bucket in ${block}: entry ${entry} is in the wrong place`);
       }
       count += used;
-      const next = words[at + NEXT];
+      const next = words[at + NEXT] as Handle;
       if (next !== 0 && used < SLOTS) throw new Error(`bucket in ${block}: gap before an overflow bucket`);
       if (used === 0 && block !== this.home) throw new Error(`overflow bucket ${block} is empty`);
       if (next === 0) return count;
@@ -333,7 +340,7 @@ export class BucketChains {
     return used;
   }
 
-  private slotOf(words: Int32Array, at: number, entry: number): number {
+  private slotOf(words: Int32Array, at: number, entry: Handle): number {
     for (let slot = 0; slot < SLOTS; slot++) if (words[at + HANDLES + slot] === entry) return slot;
     return -1;
   }
@@ -342,7 +349,7 @@ export class BucketChains {
     return (words[at + (slot >> 2)] >>> ((slot & 3) << 3)) & 255;
   }
 
-  private put(words: Int32Array, at: number, slot: number, tag: number, entry: number): void {
+  private put(words: Int32Array, at: number, slot: number, tag: number, entry: Handle): void {
     const shift = (slot & 3) << 3;
     words[at + (slot >> 2)] = (words[at + (slot >> 2)] & ~(255 << shift)) | (tag << shift);
     words[at + HANDLES + slot] = entry;
@@ -354,12 +361,12 @@ function tagOf(hash: number): number {
   return top === 0 ? 1 : top;
 }
 
-function longer(array: Int32Array<ArrayBuffer>): Int32Array<ArrayBuffer> {
-  const next = new Int32Array(array.length * 2);
+function longer(array: HandleArray): HandleArray {
+  const next = new Int32Array(array.length * 2) as HandleArray;
   next.set(array);
   return next;
 }
 
-function notInTable(hash: number, entry: number): Error {
+function notInTable(hash: number, entry: Handle): Error {
   return new Error(`table: entry ${entry} with hash ${hash} is not in its home chain`);
 }

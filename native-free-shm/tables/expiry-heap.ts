@@ -17,7 +17,7 @@
 
 import type { Arena } from '../memory/arena.ts';
 import type { LayoutField } from '../memory/arena-layout.ts';
-import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../memory/handle.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
 import type { BlockMover } from './block-mover.ts';
 
@@ -48,7 +48,7 @@ export class ExpiryHeap {
   private readonly arena: Arena;
   private readonly backWord: number;
   /** The location of a node, set by `goTo`. */
-  private page = 0;
+  private page: Handle = 0;
   private expiries: Float64Array;
   private expiryAt = 0;
   private handles: Int32Array;
@@ -63,7 +63,7 @@ export class ExpiryHeap {
   }
 
   /** Creates an empty heap; returns its root. */
-  create(): number {
+  create(): Handle {
     const root = this.arena.allocate(ROOT_BYTES);
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
@@ -72,13 +72,13 @@ export class ExpiryHeap {
   }
 
   /** Returns an upper bound of the bytes that `pushes` pushes allocate. `root` 0 means a new heap. */
-  growthBytes(root: number, pushes: number): number {
+  growthBytes(root: Handle, pushes: number): number {
     const pages = root === 0 ? 0 : this.arena.i32[segmentOf(root)][wordIndex(root) + DIRECTORY_PAGES];
     return pushes * NODE_BYTES + PAGE_BYTES * 4 + pages * 16 + FIRST_DIRECTORY_PAGES * 8 + ROOT_BYTES;
   }
 
   /** Adds an entry with an expiry time in unix ms and writes its position into the entry. */
-  push(root: number, expiry: number, entry: number): void {
+  push(root: Handle, expiry: number, entry: Handle): void {
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     this.arena.willChange(root);
@@ -89,15 +89,15 @@ export class ExpiryHeap {
   }
 
   /** Changes the expiry time of the entry at `position`. */
-  update(root: number, position: number, expiry: number): void {
+  update(root: Handle, position: number, expiry: number): void {
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     this.goTo(r, at, position);
-    this.replaceNode(r, at, position, this.expiries[this.expiryAt], expiry, this.handles[this.handleAt]);
+    this.replaceNode(r, at, position, this.expiries[this.expiryAt], expiry, this.handles[this.handleAt] as Handle);
   }
 
   /** Removes the entry at `position`. */
-  remove(root: number, position: number): void {
+  remove(root: Handle, position: number): void {
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     const last = r[at + COUNT] - 1;
@@ -107,30 +107,30 @@ export class ExpiryHeap {
     const removed = this.expiries[this.expiryAt];
     this.goTo(r, at, last);
     const expiry = this.expiries[this.expiryAt];
-    const entry = this.handles[this.handleAt];
+    const entry = this.handles[this.handleAt] as Handle;
     r[at + COUNT] = last;
     if (position !== last) this.replaceNode(r, at, position, removed, expiry, entry);
     this.dropCapacity(r, at, last);
   }
 
   /** Records that the entry at `position` has moved to another block. It keeps its expiry time. */
-  moved(root: number, position: number, newEntry: number): void {
+  moved(root: Handle, position: number, newEntry: Handle): void {
     this.goTo(this.arena.i32[segmentOf(root)], wordIndex(root), position);
     this.put(position, this.expiries[this.expiryAt], newEntry);
   }
 
   /** Moves the directory, or the only page, out of a sparse slab. The pages of a directory are too long for slabs. */
-  moveDirectory(root: number, mover: BlockMover): void {
+  moveDirectory(root: Handle, mover: BlockMover): void {
     mover.moveAt(root, DIRECTORY);
   }
 
   /** Returns the position of an entry that is in a heap. */
-  positionOf(entry: number): number {
+  positionOf(entry: Handle): number {
     return this.arena.i32[segmentOf(entry)][wordIndex(entry) + this.backWord];
   }
 
   /** Returns the earliest expiry time, or Infinity if the heap is empty. */
-  firstExpiry(root: number): number {
+  firstExpiry(root: Handle): number {
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     if (r[at + COUNT] === 0) return Number.POSITIVE_INFINITY;
@@ -139,27 +139,27 @@ export class ExpiryHeap {
   }
 
   /** Returns the entry with the earliest expiry time, or 0 if the heap is empty. */
-  firstEntry(root: number): number {
+  firstEntry(root: Handle): Handle {
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     if (r[at + COUNT] === 0) return 0;
     this.goTo(r, at, 0);
-    return this.handles[this.handleAt];
+    return this.handles[this.handleAt] as Handle;
   }
 
   /** Returns the expiry time at a position below count, for sampling. Positions are ordered only by invariant 1. */
-  expiryAtPosition(root: number, position: number): number {
+  expiryAtPosition(root: Handle, position: number): number {
     this.goTo(this.arena.i32[segmentOf(root)], wordIndex(root), position);
     return this.expiries[this.expiryAt];
   }
 
   /** Returns the entry at a position below count. */
-  entryAtPosition(root: number, position: number): number {
+  entryAtPosition(root: Handle, position: number): Handle {
     this.goTo(this.arena.i32[segmentOf(root)], wordIndex(root), position);
-    return this.handles[this.handleAt];
+    return this.handles[this.handleAt] as Handle;
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.arena.i32[segmentOf(root)][wordIndex(root) + COUNT];
   }
 
@@ -167,7 +167,7 @@ export class ExpiryHeap {
    * Returns the bytes of root, directory and pages. It reads only the root and follows no handle, so it is safe without
    * the latch.
    */
-  bytes(root: number): number {
+  bytes(root: Handle): number {
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     const pages = r[at + PAGES];
@@ -177,24 +177,24 @@ export class ExpiryHeap {
   }
 
   /** Frees the heap and its root, but not the entries. Takes about 100 ns per 4096 entries. */
-  releaseAll(root: number): void {
+  releaseAll(root: Handle): void {
     const arena = this.arena;
     const r = arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     for (let page = 0; page < r[at + PAGES]; page++) arena.release(this.pageOf(r, at, page));
-    if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);
+    if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY] as Handle);
     arena.release(root);
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number): void {
+  check(root: Handle): void {
     const r = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     const count = r[at + COUNT];
     for (let position = 0; position < count; position++) {
       this.goTo(r, at, position);
       const expiry = this.expiries[this.expiryAt];
-      const entry = this.handles[this.handleAt];
+      const entry = this.handles[this.handleAt] as Handle;
       const back = this.arena.i32[segmentOf(entry)][wordIndex(entry) + this.backWord];
       if (back !== position) throw new Error(`heap ${root}: entry ${entry} at ${position} has back word ${back}`);
       if (position === 0) continue;
@@ -213,19 +213,19 @@ export class ExpiryHeap {
     position: number,
     before: number,
     expiry: number,
-    entry: number,
+    entry: Handle,
   ): void {
     if (expiry < before) this.siftUp(r, at, position, expiry, entry);
     else this.siftDown(r, at, position, expiry, entry);
   }
 
-  private siftUp(r: Int32Array, at: number, position: number, expiry: number, entry: number): void {
+  private siftUp(r: Int32Array, at: number, position: number, expiry: number, entry: Handle): void {
     while (position > 0) {
       const parent = (position - 1) >> 2;
       this.goTo(r, at, parent);
       const above = this.expiries[this.expiryAt];
       if (above <= expiry) break;
-      const moving = this.handles[this.handleAt];
+      const moving = this.handles[this.handleAt] as Handle;
       this.goTo(r, at, position);
       this.put(position, above, moving);
       position = parent;
@@ -234,7 +234,7 @@ export class ExpiryHeap {
     this.put(position, expiry, entry);
   }
 
-  private siftDown(r: Int32Array, at: number, position: number, expiry: number, entry: number): void {
+  private siftDown(r: Int32Array, at: number, position: number, expiry: number, entry: Handle): void {
     const count = r[at + COUNT];
     for (;;) {
       const first = position * 4 + 1;
@@ -242,13 +242,13 @@ export class ExpiryHeap {
       const end = Math.min(first + 4, count);
       let min = expiry;
       let leastAt = position;
-      let leastEntry = 0;
+      let leastEntry: Handle = 0;
       for (let child = first; child < end; child++) {
         this.goTo(r, at, child);
         if (this.expiries[this.expiryAt] >= min) continue;
         min = this.expiries[this.expiryAt];
         leastAt = child;
-        leastEntry = this.handles[this.handleAt];
+        leastEntry = this.handles[this.handleAt] as Handle;
       }
       if (leastAt === position) break;
       this.goTo(r, at, position);
@@ -263,7 +263,7 @@ export class ExpiryHeap {
    * Writes the node at `position` and updates the entry's back word. The caller must have called `goTo` for that
    * position.
    */
-  private put(position: number, expiry: number, entry: number): void {
+  private put(position: number, expiry: number, entry: Handle): void {
     const arena = this.arena;
     const start = byteIndex(this.page);
     arena.willChangePart(this.page, this.expiryAt * 8 - start, 8);
@@ -286,10 +286,10 @@ export class ExpiryHeap {
     this.handleAt = start + (number === 0 ? r[at + FIRST_CAPACITY] : PAGE_NODES) * 2 + index;
   }
 
-  private pageOf(r: Int32Array, at: number, number: number): number {
-    const directory = r[at + DIRECTORY];
+  private pageOf(r: Int32Array, at: number, number: number): Handle {
+    const directory = r[at + DIRECTORY] as Handle;
     if (r[at + DIRECTORY_PAGES] === 0) return directory;
-    return this.arena.i32[segmentOf(directory)][wordIndex(directory) + number];
+    return this.arena.i32[segmentOf(directory)][wordIndex(directory) + number] as Handle;
   }
 
   /** Ensures that there is memory for `position`, one past the last. */
@@ -314,7 +314,7 @@ export class ExpiryHeap {
       r[at + PAGES] = pages - 1;
       if (pages === 2) this.dropDirectory(r, at);
     } else if (count === 0) {
-      this.arena.release(r[at + DIRECTORY]);
+      this.arena.release(r[at + DIRECTORY] as Handle);
       r[at + DIRECTORY] = 0;
       r[at + FIRST_CAPACITY] = 0;
       r[at + PAGES] = 0;
@@ -322,7 +322,7 @@ export class ExpiryHeap {
   }
 
   private dropDirectory(r: Int32Array, at: number): void {
-    const directory = r[at + DIRECTORY];
+    const directory = r[at + DIRECTORY] as Handle;
     r[at + DIRECTORY] = this.pageOf(r, at, 0);
     r[at + DIRECTORY_PAGES] = 0;
     this.arena.release(directory);
@@ -339,7 +339,7 @@ export class ExpiryHeap {
       toExpiries[(start >> 1) + position] = this.expiries[this.expiryAt];
       toHandles[start + capacity * 2 + position] = this.handles[this.handleAt];
     }
-    if (r[at + DIRECTORY] !== 0) arena.release(r[at + DIRECTORY]);
+    if (r[at + DIRECTORY] !== 0) arena.release(r[at + DIRECTORY] as Handle);
     r[at + DIRECTORY] = page;
     r[at + FIRST_CAPACITY] = capacity;
     r[at + PAGES] = 1;
@@ -350,7 +350,7 @@ export class ExpiryHeap {
     const pages = r[at + PAGES];
     const capacity = r[at + DIRECTORY_PAGES];
     if (pages >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
-    const directory = r[at + DIRECTORY];
+    const directory = r[at + DIRECTORY] as Handle;
     arena.willChange(directory);
     arena.i32[segmentOf(directory)][wordIndex(directory) + pages] = arena.allocate(PAGE_BYTES);
     r[at + PAGES] = pages + 1;
@@ -362,7 +362,7 @@ export class ExpiryHeap {
     const to = arena.i32[segmentOf(next)];
     const toAt = wordIndex(next);
     for (let page = 0; page < r[at + PAGES]; page++) to[toAt + page] = this.pageOf(r, at, page);
-    if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);
+    if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY] as Handle);
     r[at + DIRECTORY] = next;
     r[at + DIRECTORY_PAGES] = capacity;
   }

@@ -29,7 +29,7 @@
 import { LastView } from '../bytes.ts';
 import type { Arena } from '../memory/arena.ts';
 import type { LayoutField } from '../memory/arena-layout.ts';
-import { byteIndex, segmentOf, wordIndex } from '../memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../memory/handle.ts';
 import { guessWords } from '../memory/segment-views.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
 import type { BlockMover } from './block-mover.ts';
@@ -121,7 +121,7 @@ export class HashTable {
    * Returns an upper bound of the bytes that `inserts` inserts allocate, not counting entries. `root` 0 means a new
    * table.
    */
-  growthBytes(root: number, inserts: number): number {
+  growthBytes(root: Handle, inserts: number): number {
     const pages = root === 0 ? 0 : this.segments[segmentOf(root)][wordIndex(root) + DIRECTORY_PAGES];
     // Allow one overflow bucket and a quarter of a home bucket per insert. Count the growth of the first page (3 pages
     // in total), the next page and the next directories only once.
@@ -131,7 +131,7 @@ export class HashTable {
   }
 
   /** Creates an empty table; returns its root. */
-  create(): number {
+  create(): Handle {
     const root = this.arena.allocate(ROOT_BYTES);
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
@@ -140,17 +140,17 @@ export class HashTable {
   }
 
   /** Returns the entry with the key bytes[start … end), or 0. `hash` is the hash of these bytes. */
-  find(root: number, hash: number, bytes: Uint8Array, start: number, end: number): number {
+  find(root: Handle, hash: number, bytes: Uint8Array, start: number, end: number): Handle {
     const segments = this.segments;
     const r = segments[segmentOf(root)];
     const rootAt = wordIndex(root);
-    let page = r[rootAt + DIRECTORY];
+    let page = r[rootAt + DIRECTORY] as Handle;
     if (page === 0) return 0;
     const mask = r[rootAt + MASK];
     let home = hash & mask;
     if (home < r[rootAt + SPLIT]) home = hash & ((mask << 1) | 1);
     if (r[rootAt + DIRECTORY_PAGES] !== 0)
-      page = segments[segmentOf(page)][wordIndex(page) + (home >>> PAGE_BUCKETS_SHIFT)];
+      page = segments[segmentOf(page)][wordIndex(page) + (home >>> PAGE_BUCKETS_SHIFT)] as Handle;
     let words = segments[segmentOf(page)];
     let at = wordIndex(page) + ((home & (PAGE_BUCKETS - 1)) << 4);
     const top = hash >>> 24;
@@ -163,14 +163,14 @@ export class HashTable {
         let hits = (differing - LOW_BITS) & ~differing & HIGH_BITS;
         while (hits !== 0) {
           const slot = (31 - Math.clz32(hits & -hits)) >> 3;
-          const entry = words[at + HANDLES + (group << 2) + slot];
+          const entry = words[at + HANDLES + (group << 2) + slot] as Handle;
           const e = segments[segmentOf(entry)];
           const entryAt = wordIndex(entry);
           if (e[entryAt] === hash && entry !== 0 && this.hasKey(e, entryAt, entry, bytes, start, end)) return entry;
           hits &= hits - 1;
         }
       }
-      const next = words[at + OVERFLOW];
+      const next = words[at + OVERFLOW] as Handle;
       if (next === 0) return 0;
       words = segments[segmentOf(next)];
       at = wordIndex(next);
@@ -181,27 +181,27 @@ export class HashTable {
    * Returns a handle that points at the home bucket of `hash`, or 0, without reading the bucket. May be called without
    * the latch, but the result may then be stale or invalid.
    */
-  bucketOf(root: number, hash: number): number {
+  bucketOf(root: Handle, hash: number): Handle {
     const r = guessWords(this.segments, root);
     if (r === undefined) return 0;
     const rootAt = wordIndex(root);
     const mask = r[rootAt + MASK];
     let home = hash & mask;
     if (home < r[rootAt + SPLIT]) home = hash & ((mask << 1) | 1);
-    let page = r[rootAt + DIRECTORY];
+    let page = r[rootAt + DIRECTORY] as Handle;
     if (r[rootAt + DIRECTORY_PAGES] !== 0) {
       const directory = guessWords(this.segments, page);
       if (directory === undefined) return 0;
-      page = directory[wordIndex(page) + (home >>> PAGE_BUCKETS_SHIFT)];
+      page = directory[wordIndex(page) + (home >>> PAGE_BUCKETS_SHIFT)] as Handle;
     }
-    return page + ((home & (PAGE_BUCKETS - 1)) << 2);
+    return (page + ((home & (PAGE_BUCKETS - 1)) << 2)) as Handle;
   }
 
   /**
    * Returns the first entry in `bucket` whose tag matches `hash`, or 0, without comparing keys. May be called without
    * the latch, but the result may then be stale or invalid.
    */
-  likelyIn(bucket: number, hash: number): number {
+  likelyIn(bucket: Handle, hash: number): Handle {
     const words = guessWords(this.segments, bucket);
     if (words === undefined) return 0;
     const at = wordIndex(bucket);
@@ -210,7 +210,7 @@ export class HashTable {
     for (let group = 0; group < 3; group++) {
       const differing = words[at + group] ^ tags;
       const hits = (differing - LOW_BITS) & ~differing & HIGH_BITS;
-      if (hits !== 0) return words[at + HANDLES + (group << 2) + ((31 - Math.clz32(hits & -hits)) >> 3)];
+      if (hits !== 0) return words[at + HANDLES + (group << 2) + ((31 - Math.clz32(hits & -hits)) >> 3)] as Handle;
     }
     return 0;
   }
@@ -219,7 +219,7 @@ export class HashTable {
   private hasKey(
     e: Int32Array,
     entryAt: number,
-    entry: number,
+    entry: Handle,
     bytes: Uint8Array,
     start: number,
     end: number,
@@ -259,7 +259,7 @@ export class HashTable {
   /**
    * Inserts an entry. The caller must already have written its header and key, and the key must not be in the table.
    */
-  insert(root: number, hash: number, entry: number): void {
+  insert(root: Handle, hash: number, entry: Handle): void {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     this.arena.willChange(root);
@@ -272,14 +272,14 @@ export class HashTable {
   }
 
   /** Replaces `oldEntry` by `newEntry`, which has the same key. */
-  replace(root: number, hash: number, oldEntry: number, newEntry: number): void {
+  replace(root: Handle, hash: number, oldEntry: Handle, newEntry: Handle): void {
     const at = wordIndex(root);
     this.goHome(this.segments[segmentOf(root)], at, hash);
     this.chains.exchange(hash, oldEntry, newEntry);
   }
 
   /** Removes an entry, but does not free its block. Throws if it is absent. */
-  remove(root: number, hash: number, entry: number): void {
+  remove(root: Handle, hash: number, entry: Handle): void {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     this.arena.willChange(root);
@@ -289,17 +289,17 @@ export class HashTable {
     for (let i = 0; i < STEPS && this.isSparse(r, at, count); i++) if (!this.merge(r, at)) break;
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.segments[segmentOf(root)][wordIndex(root) + COUNT];
   }
 
   /** Returns the number of buckets, not counting overflow buckets. */
-  bucketCount(root: number): number {
+  bucketCount(root: Handle): number {
     return this.buckets(this.segments[segmentOf(root)], wordIndex(root));
   }
 
   /** Returns true if rehashStep has something to do. */
-  rehashing(root: number): boolean {
+  rehashing(root: Handle): boolean {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     return this.isCrowded(r, at) || this.isSparse(r, at, r[at + COUNT]) || this.hasSpareCapacity(r, at);
@@ -309,7 +309,7 @@ export class HashTable {
    * Maintenance: splits or merges up to `steps` buckets if the load factor is out of range. Returns true if more work
    * remains.
    */
-  rehashStep(root: number, steps: number): boolean {
+  rehashStep(root: Handle, steps: number): boolean {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     this.arena.willChange(root);
@@ -333,7 +333,7 @@ export class HashTable {
    * Presizes the table for `entries` entries, adding up to `steps` buckets per call. Returns true if more work remains.
    * This is cheaper than growing later, because splitting an empty bucket moves no entries.
    */
-  prepareStep(root: number, entries: number, steps: number): boolean {
+  prepareStep(root: Handle, entries: number, steps: number): boolean {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     this.arena.willChange(root);
@@ -351,7 +351,7 @@ export class HashTable {
    * in Redis's dictScan, so an entry that is present throughout the scan is visited at least once even if the table
    * grows or shrinks. `visit` must not modify the table.
    */
-  scan(root: number, cursor: number, visit: (entry: number) => void): number {
+  scan(root: Handle, cursor: number, visit: (entry: Handle) => void): number {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     if (r[at + DIRECTORY] === 0) return 0;
@@ -363,7 +363,7 @@ export class HashTable {
   }
 
   /** Moves the overflow buckets that `scan` visits with this cursor out of sparse slabs. */
-  moveOverflows(root: number, cursor: number, mover: BlockMover): void {
+  moveOverflows(root: Handle, cursor: number, mover: BlockMover): void {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     if (r[at + OVERFLOWS] === 0) return;
@@ -375,7 +375,7 @@ export class HashTable {
   }
 
   /** Moves the directory, or the only page, out of a sparse slab. The pages of a directory are too long for slabs. */
-  moveDirectory(root: number, mover: BlockMover): void {
+  moveDirectory(root: Handle, mover: BlockMover): void {
     mover.moveAt(root, DIRECTORY);
   }
 
@@ -383,7 +383,7 @@ export class HashTable {
    * Returns a random entry, or 0 if the table is empty. The distribution is uniform, except for entries in chains of
    * more than 28 entries.
    */
-  randomEntry(root: number, random32: () => number): number {
+  randomEntry(root: Handle, random32: () => number): Handle {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     if (r[at + COUNT] === 0) return 0;
@@ -409,7 +409,7 @@ export class HashTable {
    * Returns the number of entries, which is at least 1 unless the table is empty. Much cheaper than repeated
    * `randomEntry` calls, because each bucket access is a cache miss.
    */
-  sampleEntries(root: number, random: number, into: Int32Array, max: number): number {
+  sampleEntries(root: Handle, random: number, into: Int32Array, max: number): number {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     const { chains } = this;
@@ -436,7 +436,7 @@ export class HashTable {
    * Frees a table that is no longer in use, up to `budget` buckets per call. The caller frees the entries in `visit`.
    * Returns false when everything is freed, including the root.
    */
-  releaseStep(root: number, budget: number, visit: (entry: number) => void): boolean {
+  releaseStep(root: Handle, budget: number, visit: (entry: Handle) => void): boolean {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     const arena = this.arena;
@@ -452,7 +452,7 @@ export class HashTable {
     }
     if (left > 0) return true;
     if (r[at + DIRECTORY] !== 0) arena.release(this.pageOf(r, at, 0));
-    if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY]);
+    if (r[at + DIRECTORY_PAGES] !== 0) arena.release(r[at + DIRECTORY] as Handle);
     arena.release(root);
     return false;
   }
@@ -461,7 +461,7 @@ export class HashTable {
    * Returns the bytes of root, directory, pages and overflow buckets, without entries. It reads only the root and
    * follows no handle, so it is safe without the latch.
    */
-  bytes(root: number): number {
+  bytes(root: Handle): number {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     let bytes = ROOT_BYTES + r[at + OVERFLOWS] * BUCKET_BYTES;
@@ -472,7 +472,7 @@ export class HashTable {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number): void {
+  check(root: Handle): void {
     const r = this.segments[segmentOf(root)];
     const at = wordIndex(root);
     const mask = r[at + MASK];
@@ -522,13 +522,13 @@ export class HashTable {
     this.chains.open(this.pageOf(r, at, bucket), (bucket & (PAGE_BUCKETS - 1)) << 4);
   }
 
-  private pageOf(r: Int32Array, at: number, bucket: number): number {
-    const directory = r[at + DIRECTORY];
+  private pageOf(r: Int32Array, at: number, bucket: number): Handle {
+    const directory = r[at + DIRECTORY] as Handle;
     if (r[at + DIRECTORY_PAGES] === 0) return directory;
-    return this.segments[segmentOf(directory)][wordIndex(directory) + (bucket >>> PAGE_BUCKETS_SHIFT)];
+    return this.segments[segmentOf(directory)][wordIndex(directory) + (bucket >>> PAGE_BUCKETS_SHIFT)] as Handle;
   }
 
-  private visitBucket(r: Int32Array, at: number, bucket: number, visit: (entry: number) => void): void {
+  private visitBucket(r: Int32Array, at: number, bucket: number, visit: (entry: Handle) => void): void {
     this.goTo(r, at, bucket);
     this.chains.visit(visit);
   }
@@ -587,10 +587,10 @@ export class HashTable {
     return true;
   }
 
-  private dropLastPage(r: Int32Array, at: number, bucket: number, page: number): void {
+  private dropLastPage(r: Int32Array, at: number, bucket: number, page: Handle): void {
     this.arena.release(page);
     if (bucket > PAGE_BUCKETS) return;
-    const directory = r[at + DIRECTORY];
+    const directory = r[at + DIRECTORY] as Handle;
     r[at + DIRECTORY] = this.pageOf(r, at, 0);
     r[at + DIRECTORY_PAGES] = 0;
     this.arena.release(directory);
@@ -610,7 +610,7 @@ export class HashTable {
   /** Reallocates the table's only page with capacity for `buckets` buckets, or more if the size class allows. */
   private resizeFirstPage(r: Int32Array, at: number, buckets: number): void {
     const arena = this.arena;
-    const from = r[at + DIRECTORY];
+    const from = r[at + DIRECTORY] as Handle;
     const used = Math.min(this.buckets(r, at), PAGE_BUCKETS);
     buckets = Math.min(Math.max(buckets, used), PAGE_BUCKETS);
     const to = arena.allocate(buckets * BUCKET_BYTES);
@@ -625,14 +625,14 @@ export class HashTable {
     const arena = this.arena;
     const capacity = r[at + DIRECTORY_PAGES];
     if (pageNumber >= capacity) this.growDirectory(r, at, capacity === 0 ? FIRST_DIRECTORY_PAGES : capacity * 2);
-    const directory = r[at + DIRECTORY];
+    const directory = r[at + DIRECTORY] as Handle;
     arena.willChange(directory);
     this.segments[segmentOf(directory)][wordIndex(directory) + pageNumber] = arena.allocate(PAGE_BYTES);
   }
 
   private growDirectory(r: Int32Array, at: number, pages: number): void {
     const arena = this.arena;
-    const old = r[at + DIRECTORY];
+    const old = r[at + DIRECTORY] as Handle;
     const capacity = r[at + DIRECTORY_PAGES];
     const next = arena.allocate(pages * 4);
     const to = this.segments[segmentOf(next)];

@@ -29,7 +29,7 @@
  *              block is announced with willChange.
  */
 
-import { segmentOf, wordIndex } from '../memory/handle.ts';
+import { type Handle, type HandleArray, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { BlockMover, EntryMove } from './block-mover.ts';
 import { checkTree } from './tree-check.ts';
 import {
@@ -69,11 +69,11 @@ export type { TieBreak } from './tree-nodes.ts';
 
 /**
  * Operates on the counted B+ trees of one arena. Each tree is identified by its root handle; all share this object's
- * cursor.
+ * cursor. `Entry` is the type of the int32 that each element stores beside its key.
  */
-export class OrderedTree extends TreeNodes {
+export class OrderedTree<Entry extends number = Handle> extends TreeNodes<Entry> {
   /** The cursor's state: the current leaf, the index in it, the element's rank, and cached views of the leaf. */
-  private leaf = 0;
+  private leaf: Handle = 0;
   private index = 0;
   private filled = 0;
   private position = 0;
@@ -83,7 +83,7 @@ export class OrderedTree extends TreeNodes {
   private entriesAt = 0;
 
   /** Creates an empty tree; returns its root. */
-  create(): number {
+  create(): Handle {
     const root = this.arena.allocate(ROOT_BYTES);
     const r = this.i32[segmentOf(root)];
     const at = wordIndex(root);
@@ -91,7 +91,7 @@ export class OrderedTree extends TreeNodes {
     return root;
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.i32[segmentOf(root)][wordIndex(root) + COUNT];
   }
 
@@ -99,7 +99,7 @@ export class OrderedTree extends TreeNodes {
    * Inserts the element (key, entry). The owner must have set its probe to this entry's value. Throws if the element
    * already exists, or if the key is NaN.
    */
-  insert(root: number, key: number, entry: number): void {
+  insert(root: Handle, key: number, entry: Entry): void {
     if (Number.isNaN(key)) throw new RangeError('tree: NaN is not a key');
     if (this.count(root) === 0) return this.insertAt(root, 0, 0, key, entry);
     const leaf = this.descend(root, key);
@@ -112,7 +112,7 @@ export class OrderedTree extends TreeNodes {
    * Appends an element that the caller knows to sort after all others. Needs no probe, because it compares no entries.
    * Throws if `key` is less than the last key.
    */
-  append(root: number, key: number, entry: number): void {
+  append(root: Handle, key: number, entry: Entry): void {
     if (this.count(root) === 0) return this.insert(root, key, entry);
     const leaf = this.descendToLast(root);
     const at = wordIndex(leaf);
@@ -123,7 +123,7 @@ export class OrderedTree extends TreeNodes {
   }
 
   /** Works like `append` for each of the sorted `entries`, but updates the inner nodes only once per leaf. */
-  appendAll(root: number, entries: Int32Array, keyOf: (entry: number) => number): void {
+  appendAll(this: OrderedTree, root: Handle, entries: HandleArray, keyOf: (entry: Handle) => number): void {
     for (let next = 0; next < entries.length; ) {
       // `append` adds a leaf if necessary, and announces the changes of the root and the last leaf.
       this.append(root, keyOf(entries[next]), entries[next++]);
@@ -148,7 +148,7 @@ export class OrderedTree extends TreeNodes {
    * Inserts an element at `index` of `leaf`, which must be the leaf that the last descent reached, or 0 if the tree is
    * empty.
    */
-  private insertAt(root: number, leaf: number, index: number, key: number, entry: number): void {
+  private insertAt(root: Handle, leaf: Handle, index: number, key: number, entry: Entry): void {
     const { arena, i32 } = this;
     const r = i32[segmentOf(root)];
     const rootAt = wordIndex(root);
@@ -170,7 +170,7 @@ export class OrderedTree extends TreeNodes {
   }
 
   /** Removes the element that matches `key` and the owner's probe. Returns its entry, or 0 if there is none. */
-  remove(root: number, key: number): number {
+  remove(root: Handle, key: number): Entry | 0 {
     if (this.count(root) === 0) return 0;
     const leaf = this.descend(root, key);
     const index = this.indexIn(leaf, key, false);
@@ -178,7 +178,7 @@ export class OrderedTree extends TreeNodes {
   }
 
   /** Removes the element with this rank, 0 … count - 1; returns its entry. Needs no probe. */
-  removeRank(root: number, rank: number): number {
+  removeRank(root: Handle, rank: number): Entry {
     const leaf = this.descendToRank(root, rank);
     return this.removeAt(root, leaf, rank - this.before);
   }
@@ -186,7 +186,7 @@ export class OrderedTree extends TreeNodes {
   /**
    * Removes the element at `index` of `leaf`, which must be the leaf that the last descent reached. Returns its entry.
    */
-  private removeAt(root: number, leaf: number, index: number): number {
+  private removeAt(root: Handle, leaf: Handle, index: number): Entry {
     const { arena, i32 } = this;
     const r = i32[segmentOf(root)];
     const rootAt = wordIndex(root);
@@ -202,7 +202,7 @@ export class OrderedTree extends TreeNodes {
       return entry;
     }
     if (index === 0) {
-      const first = words[at + HEADER_WORDS + words[at + CAPACITY] * 2];
+      const first = words[at + HEADER_WORDS + words[at + CAPACITY] * 2] as Entry;
       this.setFirsts(this.depth - 1, this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64], first);
     }
     if (words[at + FILLED] <= LEAF_HALF) this.mergeUpwards(r, rootAt, this.depth);
@@ -213,7 +213,7 @@ export class OrderedTree extends TreeNodes {
    * Replaces the entry handle of the element that matches `key` and the owner's probe. The old entry must still be
    * readable by the tie-break. Throws if there is no such element.
    */
-  replaceEntry(root: number, key: number, entry: number): void {
+  replaceEntry(root: Handle, key: number, entry: Entry): void {
     const leaf = this.count(root) === 0 ? 0 : this.descend(root, key);
     const index = leaf === 0 ? 0 : this.indexIn(leaf, key, false);
     if (leaf === 0 || !this.isProbe(leaf, index, key)) throw new Error('tree: no such element');
@@ -227,51 +227,51 @@ export class OrderedTree extends TreeNodes {
   // ---- cursor: each method returns false, and leaves the cursor unchanged, if there is no such element
 
   /** Moves to the first element >= (key, probe), or > (key, probe) if `after` is true. */
-  seek(root: number, key: number, after: boolean): boolean {
+  seek(root: Handle, key: number, after: boolean): boolean {
     if (this.count(root) === 0) return false;
     const leaf = this.descend(root, key);
     const index = this.indexIn(leaf, key, after);
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     if (index < words[at + FILLED]) this.setCursor(leaf, index, this.before + index);
-    else if (words[at + NEXT] !== 0) this.setCursor(words[at + NEXT], 0, this.before + index);
+    else if (words[at + NEXT] !== 0) this.setCursor(words[at + NEXT] as Handle, 0, this.before + index);
     else return false;
     return true;
   }
 
   /** Moves to the element with this rank, 0 … count - 1. */
-  seekRank(root: number, rank: number): boolean {
+  seekRank(root: Handle, rank: number): boolean {
     const r = this.i32[segmentOf(root)];
     const rootAt = wordIndex(root);
     if (!(rank >= 0 && rank < r[rootAt + COUNT])) return false;
-    let node = r[rootAt + TOP];
+    let node = r[rootAt + TOP] as Handle;
     let left = rank;
     for (let level = r[rootAt + HEIGHT]; level > 0; level--) {
       const words = this.i32[segmentOf(node)];
       const at = wordIndex(node);
       let child = 0;
       while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
-      node = words[at + CHILDREN + child];
+      node = words[at + CHILDREN + child] as Handle;
     }
     this.setCursor(node, left, rank);
     return true;
   }
 
-  rank(_root: number): number {
+  rank(_root: Handle): number {
     return this.position;
   }
 
-  first(root: number): boolean {
-    const leaf = this.i32[segmentOf(root)][wordIndex(root) + FIRST_LEAF];
+  first(root: Handle): boolean {
+    const leaf = this.i32[segmentOf(root)][wordIndex(root) + FIRST_LEAF] as Handle;
     if (leaf === 0) return false;
     this.setCursor(leaf, 0, 0);
     return true;
   }
 
-  last(root: number): boolean {
+  last(root: Handle): boolean {
     const r = this.i32[segmentOf(root)];
     const rootAt = wordIndex(root);
-    const leaf = r[rootAt + LAST_LEAF];
+    const leaf = r[rootAt + LAST_LEAF] as Handle;
     if (leaf === 0) return false;
     this.setCursor(leaf, this.i32[segmentOf(leaf)][wordIndex(leaf) + FILLED] - 1, r[rootAt + COUNT] - 1);
     return true;
@@ -284,7 +284,7 @@ export class OrderedTree extends TreeNodes {
       this.position++;
       return true;
     }
-    const next = this.i32[segmentOf(this.leaf)][wordIndex(this.leaf) + NEXT];
+    const next = this.i32[segmentOf(this.leaf)][wordIndex(this.leaf) + NEXT] as Handle;
     if (next === 0) return false;
     this.setCursor(next, 0, this.position + 1);
     return true;
@@ -297,15 +297,15 @@ export class OrderedTree extends TreeNodes {
       this.position--;
       return true;
     }
-    const previous = this.i32[segmentOf(this.leaf)][wordIndex(this.leaf) + PREVIOUS];
+    const previous = this.i32[segmentOf(this.leaf)][wordIndex(this.leaf) + PREVIOUS] as Handle;
     if (previous === 0) return false;
     const filled = this.i32[segmentOf(previous)][wordIndex(previous) + FILLED];
     this.setCursor(previous, filled - 1, this.position - 1);
     return true;
   }
 
-  entry(): number {
-    return this.entries[this.entriesAt + this.index];
+  entry(): Entry {
+    return this.entries[this.entriesAt + this.index] as Entry;
   }
 
   key(): number {
@@ -318,17 +318,17 @@ export class OrderedTree extends TreeNodes {
    * Frees a tree that is no longer in use, up to `budget` leaves per call, without reading entries. Returns false when
    * everything is freed, including the root.
    */
-  releaseStep(root: number, budget: number): boolean {
+  releaseStep(root: Handle, budget: number): boolean {
     const { arena, i32, pathNode } = this;
     const r = i32[segmentOf(root)];
     const rootAt = wordIndex(root);
     for (; budget > 0 && r[rootAt + TOP] !== 0; budget--) {
-      let node = r[rootAt + TOP];
+      let node = r[rootAt + TOP] as Handle;
       let depth = 0;
       for (; depth < r[rootAt + HEIGHT]; depth++) {
         const at = wordIndex(node);
         pathNode[depth] = node;
-        node = i32[segmentOf(node)][at + CHILDREN + i32[segmentOf(node)][at + FILLED] - 1];
+        node = i32[segmentOf(node)][at + CHILDREN + i32[segmentOf(node)][at + FILLED] - 1] as Handle;
       }
       for (;;) {
         arena.release(node);
@@ -347,11 +347,11 @@ export class OrderedTree extends TreeNodes {
   }
 
   /** Returns the bytes of root and nodes. */
-  bytes(root: number): number {
+  bytes(root: Handle): number {
     const r = this.i32[segmentOf(root)];
     const rootAt = wordIndex(root);
     if (r[rootAt + TOP] === 0) return ROOT_BYTES;
-    if (r[rootAt + HEIGHT] === 0) return ROOT_BYTES + this.arena.blockBytes(r[rootAt + TOP]);
+    if (r[rootAt + HEIGHT] === 0) return ROOT_BYTES + this.arena.blockBytes(r[rootAt + TOP] as Handle);
     return ROOT_BYTES + r[rootAt + LEAVES] * LEAF_BYTES + r[rootAt + INNERS] * INNER_BYTES;
   }
 
@@ -360,7 +360,7 @@ export class OrderedTree extends TreeNodes {
    * Without `root`, the bound holds for any tree, but is much larger for many inserts, because each insert might split
    * a different full leaf.
    */
-  growthBytes(inserts: number, root?: number): number {
+  growthBytes(inserts: number, root?: Handle): number {
     let fullNodes = inserts;
     if (root === 0) {
       fullNodes = 0;
@@ -378,11 +378,11 @@ export class OrderedTree extends TreeNodes {
   }
 
   /** Throws on a broken invariant; `visit` gets the elements in order. For tests and DEBUG. */
-  check(root: number, visit: (key: number, entry: number) => void = () => {}): void {
-    checkTree(this.arena, root, visit);
+  check(root: Handle, visit: (key: number, entry: Entry) => void = () => {}): void {
+    checkTree(this.arena, root, visit as (key: number, entry: number) => void);
   }
 
-  private setCursor(leaf: number, index: number, position: number): void {
+  private setCursor(leaf: Handle, index: number, position: number): void {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     this.leaf = leaf;
@@ -402,7 +402,7 @@ export class OrderedTree extends TreeNodes {
    * or 0 when done. It proceeds from the last entry to the first, so that appends cannot prolong the traversal, and
    * stops within the leaf when the mover's budget is exhausted. `moveEntry` must not use this object.
    */
-  moveLeaf(root: number, cursor: number, mover: BlockMover, moveEntry?: EntryMove): number {
+  moveLeaf(this: OrderedTree, root: Handle, cursor: number, mover: BlockMover, moveEntry?: EntryMove): number {
     const count = this.count(root);
     if (count === 0) return 0;
     const rank = (cursor > 0 && cursor < count ? cursor : count) - 1;
@@ -421,26 +421,26 @@ export class OrderedTree extends TreeNodes {
   /**
    * Updates the references to a leaf that has moved: in its neighbours, or in the root if it is the first or last leaf.
    */
-  private relinkLeaf(root: number, leaf: number): void {
+  private relinkLeaf(root: Handle, leaf: Handle): void {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     if (words[at + PREVIOUS] === 0) this.setWord(root, FIRST_LEAF, leaf);
-    else this.setWord(words[at + PREVIOUS], NEXT, leaf);
+    else this.setWord(words[at + PREVIOUS] as Handle, NEXT, leaf);
     if (words[at + NEXT] === 0) this.setWord(root, LAST_LEAF, leaf);
-    else this.setWord(words[at + NEXT], PREVIOUS, leaf);
+    else this.setWord(words[at + NEXT] as Handle, PREVIOUS, leaf);
   }
 
   /**
    * Moves the entries of the leaf that the last descent reached, from index `last` downwards, until the budget is
    * exhausted; always processes at least one. Returns the number of entries that remain.
    */
-  private moveEntries(leaf: number, last: number, mover: BlockMover, moveEntry: EntryMove): number {
+  private moveEntries(this: OrderedTree, leaf: Handle, last: number, mover: BlockMover, moveEntry: EntryMove): number {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     const first = HEADER_WORDS + words[at + CAPACITY] * 2;
     for (let index = last; index >= 0; index--) {
       if (index < last && mover.budget <= 0) return index + 1;
-      const entry = moveEntry(words[at + first + index]);
+      const entry = moveEntry(words[at + first + index] as Handle);
       if (entry === words[at + first + index]) continue;
       this.setWord(leaf, first + index, entry);
       if (index === 0) this.setFirsts(this.depth - 1, this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64], entry);
@@ -448,14 +448,14 @@ export class OrderedTree extends TreeNodes {
     return 0;
   }
 
-  private setWord(block: number, word: number, value: number): void {
+  private setWord(block: Handle, word: number, value: Handle): void {
     this.arena.willChange(block);
     this.i32[segmentOf(block)][wordIndex(block) + word] = value;
   }
 
   // ---- growth
 
-  private openFirstLeaf(r: Int32Array, rootAt: number): number {
+  private openFirstLeaf(r: Int32Array, rootAt: number): Handle {
     const leaf = this.newLeaf(FIRST_CAPACITY);
     r[rootAt + TOP] = leaf;
     r[rootAt + FIRST_LEAF] = leaf;
@@ -465,7 +465,7 @@ export class OrderedTree extends TreeNodes {
     return leaf;
   }
 
-  private growOnlyLeaf(r: Int32Array, rootAt: number, leaf: number): number {
+  private growOnlyLeaf(r: Int32Array, rootAt: number, leaf: Handle): Handle {
     const capacity = this.i32[segmentOf(leaf)][wordIndex(leaf) + CAPACITY];
     const wide = this.newLeaf(
       capacity < SECOND_CAPACITY ? SECOND_CAPACITY : capacity < THIRD_CAPACITY ? THIRD_CAPACITY : LEAF_CAPACITY,
@@ -483,14 +483,14 @@ export class OrderedTree extends TreeNodes {
    * Splits a full leaf and inserts the new element at `index`. An insert at either end of the tree leaves the existing
    * elements together in one full leaf, so that sorted inserts fill leaves completely.
    */
-  private splitLeaf(root: number, leaf: number, index: number, key: number, entry: number): void {
+  private splitLeaf(root: Handle, leaf: Handle, index: number, key: number, entry: Entry): void {
     const { arena, i32 } = this;
     const right = this.newLeaf(LEAF_CAPACITY);
     const words = i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     const rightWords = i32[segmentOf(right)];
     const rightAt = wordIndex(right);
-    const next = words[at + NEXT];
+    const next = words[at + NEXT] as Handle;
     const isAscending = next === 0 && index === LEAF_CAPACITY;
     const isDescending = words[at + PREVIOUS] === 0 && index === 0;
     const keep = isAscending ? LEAF_CAPACITY : isDescending ? 0 : LEAF_HALF;
@@ -523,8 +523,8 @@ export class OrderedTree extends TreeNodes {
   private addChild(
     r: Int32Array,
     rootAt: number,
-    left: number,
-    right: number,
+    left: Handle,
+    right: Handle,
     isAscending: boolean,
     isDescending: boolean,
   ): void {
@@ -563,11 +563,11 @@ export class OrderedTree extends TreeNodes {
   // ---- shrinking
 
   /** Unlinks a leaf and frees it. */
-  private dropLeaf(r: Int32Array, rootAt: number, leaf: number): void {
+  private dropLeaf(r: Int32Array, rootAt: number, leaf: Handle): void {
     const { arena, i32 } = this;
     const at = wordIndex(leaf);
-    const previous = i32[segmentOf(leaf)][at + PREVIOUS];
-    const next = i32[segmentOf(leaf)][at + NEXT];
+    const previous = i32[segmentOf(leaf)][at + PREVIOUS] as Handle;
+    const next = i32[segmentOf(leaf)][at + NEXT] as Handle;
     if (previous === 0) {
       r[rootAt + FIRST_LEAF] = next;
     } else {
@@ -597,7 +597,7 @@ export class OrderedTree extends TreeNodes {
       this.closeSlot(node, pathAt[depth]);
       if (words[at + FILLED] > 0) {
         if (pathAt[depth] === 0)
-          this.setFirsts(depth - 1, f64[segmentOf(node)][(at >> 1) + HEADER_F64], words[at + FIRSTS]);
+          this.setFirsts(depth - 1, f64[segmentOf(node)][(at >> 1) + HEADER_F64], words[at + FIRSTS] as Entry);
         return depth;
       }
       arena.release(node);
@@ -624,7 +624,7 @@ export class OrderedTree extends TreeNodes {
       else break;
     }
     while (r[rootAt + HEIGHT] > 0) {
-      const top = r[rootAt + TOP];
+      const top = r[rootAt + TOP] as Handle;
       const at = wordIndex(top);
       if (i32[segmentOf(top)][at + FILLED] > 1) return;
       r[rootAt + TOP] = i32[segmentOf(top)][at + CHILDREN];
@@ -635,12 +635,12 @@ export class OrderedTree extends TreeNodes {
   }
 
   /** Merges child `slot` + 1 into child `slot`. */
-  private merge(r: Int32Array, rootAt: number, parent: number, slot: number, isLeaf: boolean): void {
+  private merge(r: Int32Array, rootAt: number, parent: Handle, slot: number, isLeaf: boolean): void {
     const { arena, i32 } = this;
     const words = i32[segmentOf(parent)];
     const at = wordIndex(parent);
-    const left = words[at + CHILDREN + slot];
-    const right = words[at + CHILDREN + slot + 1];
+    const left = words[at + CHILDREN + slot] as Handle;
+    const right = words[at + CHILDREN + slot + 1] as Handle;
     const leftAt = wordIndex(left);
     arena.willChange(left);
     arena.willChange(parent);

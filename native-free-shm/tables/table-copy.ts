@@ -4,7 +4,7 @@
  * cache misses (group prefetching, Chen et al., 2004).
  */
 import type { Arena } from '../memory/arena.ts';
-import { segmentOf, wordIndex } from '../memory/handle.ts';
+import { type Handle, type HandleArray, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { HashTable } from './hash-table.ts';
 
 const BATCH_ENTRIES = 64;
@@ -14,7 +14,7 @@ const BUCKETS_PER_STEP = 1024;
 const MAX_LOOP_BYTES = 256;
 
 /** Copies `block` from arena `from` to arena `to`, and returns the new handle. The memory must have been reserved. */
-export function copyBlock(from: Arena, block: number, to: Arena): number {
+export function copyBlock(from: Arena, block: Handle, to: Arena): Handle {
   const bytes = from.blockBytes(block);
   const copy = to.allocate(bytes);
   if (bytes > MAX_LOOP_BYTES) {
@@ -30,25 +30,25 @@ export function copyBlock(from: Arena, block: number, to: Arena): number {
 }
 
 /** Replaces each block of arena `from` by its copy in arena `to`, like `copyBlock`. */
-export function copyBlocks(from: Arena, blocks: Int32Array, to: Arena): void {
+export function copyBlocks(from: Arena, blocks: HandleArray, to: Arena): void {
   for (let i = 0; i < blocks.length; i++) blocks[i] = copyBlock(from, blocks[i], to);
 }
 
 /** The entries to copy: a started TableWalk or TreeWalk. */
 interface EntryWalk {
   readonly count: number;
-  next(): number;
+  next(): Handle;
 }
 
 /** Copies the entries of one kind of table. */
 interface EntryCopier {
   /** Returns the memory that the blocks of a source entry use. */
-  bytesOf(entry: number): number;
+  bytesOf(entry: Handle): number;
   /**
    * Replaces each source entry by its copy. The entries use `bytes` in total. Must first reserve the memory for the
    * copies and their insertion, and may throw then.
    */
-  copyAll(entries: Int32Array, bytes: number): void;
+  copyAll(entries: HandleArray, bytes: number): void;
 }
 
 /** Fills one empty table. */
@@ -60,13 +60,13 @@ export class TableCopy {
   private readonly from: Arena;
   private readonly to: Arena;
   private readonly table: HashTable;
-  private readonly root: number;
-  private readonly entries = new Int32Array(BATCH_ENTRIES);
+  private readonly root: Handle;
+  private readonly entries = new Int32Array(BATCH_ENTRIES) as HandleArray;
   private readonly hashes = new Int32Array(BATCH_ENTRIES);
-  private readonly buckets = new Int32Array(BATCH_ENTRIES);
+  private readonly buckets = new Int32Array(BATCH_ENTRIES) as HandleArray;
 
   /** `table` and `root` are the empty table in arena `to`. */
-  constructor(from: Arena, to: Arena, table: HashTable, root: number) {
+  constructor(from: Arena, to: Arena, table: HashTable, root: Handle) {
     this.from = from;
     this.to = to;
     this.table = table;

@@ -2,6 +2,7 @@
  * Iterates over the entries of a HashTable through a BlockView. The table, as seen through that view, must not change
  * during the iteration.
  */
+import type { Handle } from '../memory/handle.ts';
 import type { BlockView } from '../snapshots/block-view.ts';
 
 const COUNT = 0;
@@ -22,13 +23,13 @@ export class TableWalk {
   count = 0;
   buckets = 0;
   private readonly blocks: BlockView;
-  private directory = 0;
+  private directory: Handle = 0;
   private hasPages = false;
   private mask = 0;
   private bucket = 0;
   private endBucket = 0;
   /** Position of the walk: block, first word of the bucket in it, next slot. */
-  private block = 0;
+  private block: Handle = 0;
   private word = 0;
   private slot = 0;
 
@@ -38,7 +39,7 @@ export class TableWalk {
   }
 
   /** Starts a walk; root 0 is an empty table. */
-  start(root: number): void {
+  start(root: Handle): void {
     this.count = 0;
     this.buckets = this.endBucket = 0;
     this.bucket = -1;
@@ -48,7 +49,7 @@ export class TableWalk {
     blocks.open(root);
     const { i32 } = blocks;
     const at = blocks.byte >> 2;
-    this.directory = i32[at + DIRECTORY];
+    this.directory = i32[at + DIRECTORY] as Handle;
     if (this.directory === 0) return;
     this.count = i32[at + COUNT];
     this.mask = i32[at + MASK];
@@ -70,7 +71,7 @@ export class TableWalk {
   }
 
   /** Returns the next entry, or 0 at the end. */
-  next(): number {
+  next(): Handle {
     const blocks = this.blocks;
     for (;;) {
       if (this.block === 0 && !this.openBucket()) return 0;
@@ -78,12 +79,12 @@ export class TableWalk {
       const { i32 } = blocks;
       const at = (blocks.byte >> 2) + this.word;
       // A bucket's entries are contiguous from slot 0, so an empty slot marks the end of the bucket.
-      const entry = this.slot < SLOTS ? i32[at + HANDLES + this.slot] : 0;
+      const entry = this.slot < SLOTS ? (i32[at + HANDLES + this.slot] as Handle) : 0;
       if (entry !== 0) {
         this.slot++;
         return entry;
       }
-      this.block = i32[at + OVERFLOW];
+      this.block = i32[at + OVERFLOW] as Handle;
       this.word = 0;
       this.slot = 0;
     }
@@ -94,7 +95,7 @@ export class TableWalk {
     this.block = this.directory;
     if (this.hasPages) {
       this.blocks.open(this.directory);
-      this.block = this.blocks.i32[(this.blocks.byte >> 2) + (this.bucket >>> PAGE_BUCKETS_SHIFT)];
+      this.block = this.blocks.i32[(this.blocks.byte >> 2) + (this.bucket >>> PAGE_BUCKETS_SHIFT)] as Handle;
     }
     this.word = (this.bucket & PAGE_BUCKETS_MASK) << BUCKET_SHIFT;
     this.slot = 0;

@@ -1,6 +1,6 @@
 /** Throws on a broken invariant of an OrderedTree (ordered-tree.ts). For tests and DEBUG. */
 import type { Arena } from '../memory/arena.ts';
-import { doubleIndex, segmentOf, wordIndex } from '../memory/handle.ts';
+import { doubleIndex, type Handle, segmentOf, type WordIn, wordIndex } from '../memory/handle.ts';
 import {
   CAPACITY,
   CHILDREN,
@@ -22,7 +22,7 @@ import {
 } from './tree-nodes.ts';
 
 /** Checks the tree at `root`, and calls `visit` with each of its elements. Throws at the first broken invariant. */
-export function checkTree(arena: Arena, root: number, visit: (key: number, entry: number) => void): void {
+export function checkTree(arena: Arena, root: Handle, visit: (key: number, entry: number) => void): void {
   new TreeCheck(arena, visit).run(root);
 }
 
@@ -31,8 +31,8 @@ class TreeCheck {
   private readonly visit: (key: number, entry: number) => void;
   private leaves = 0;
   private inners = 0;
-  private firstLeaf = 0;
-  private lastLeaf = 0;
+  private firstLeaf: Handle = 0;
+  private lastLeaf: Handle = 0;
   private lastKey = Number.NEGATIVE_INFINITY;
 
   constructor(arena: Arena, visit: (key: number, entry: number) => void) {
@@ -40,8 +40,8 @@ class TreeCheck {
     this.visit = visit;
   }
 
-  run(root: number): void {
-    const word = (at: number): number => this.word(root, at);
+  run(root: Handle): void {
+    const word = <Field extends number>(at: Field): WordIn<Field> => this.word(root, at);
     const top = word(TOP);
     const height = word(HEIGHT);
     const count = top === 0 ? 0 : this.node(top, height);
@@ -56,27 +56,27 @@ class TreeCheck {
     if (this.leaves !== word(LEAVES) || this.inners !== word(INNERS)) throw new Error('tree: nodes miscounted');
   }
 
-  private word(block: number, at: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + at];
+  private word<Field extends number>(block: Handle, at: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + at] as WordIn<Field>;
   }
 
-  private key(node: number, slot: number): number {
+  private key(node: Handle, slot: number): number {
     return this.arena.f64[segmentOf(node)][doubleIndex(node) + HEADER_F64 + slot];
   }
 
-  private entry(leaf: number, slot: number): number {
+  private entry(leaf: Handle, slot: number): number {
     return this.word(leaf, HEADER_WORDS + this.word(leaf, CAPACITY) * 2 + slot);
   }
 
   /** Checks a node and everything below it; returns the number of elements. */
-  private node(node: number, height: number): number {
+  private node(node: Handle, height: number): number {
     const filled = this.word(node, FILLED);
     if (filled < 1 || filled > (height === 0 ? this.word(node, CAPACITY) : INNER_CAPACITY))
       throw new Error(`tree: node ${node} has ${filled} slots`);
     return height === 0 ? this.leaf(node, filled) : this.inner(node, filled, height);
   }
 
-  private leaf(leaf: number, filled: number): number {
+  private leaf(leaf: Handle, filled: number): number {
     if (this.word(leaf, PREVIOUS) !== this.lastLeaf) throw new Error('tree: broken back link');
     if (this.lastLeaf === 0) this.firstLeaf = leaf;
     else if (this.word(this.lastLeaf, NEXT) !== leaf) throw new Error('tree: broken link');
@@ -91,11 +91,11 @@ class TreeCheck {
     return filled;
   }
 
-  private inner(node: number, filled: number, height: number): number {
+  private inner(node: Handle, filled: number, height: number): number {
     this.inners++;
     let count = 0;
     for (let i = 0; i < filled; i++) {
-      const child = this.word(node, CHILDREN + i);
+      const child = this.word(node, CHILDREN + i) as Handle;
       const entry = height === 1 ? this.entry(child, 0) : this.word(child, FIRSTS);
       if (this.key(child, 0) !== this.key(node, i) || entry !== this.word(node, FIRSTS + i))
         throw new Error(`tree: node ${node} stores the wrong first element for child ${i}`);

@@ -1,10 +1,10 @@
 /** Operations on single nodes of an OrderedTree (ordered-tree.ts): searching them and moving slots. */
 import type { Arena } from '../memory/arena.ts';
 import type { LayoutField } from '../memory/arena-layout.ts';
-import { segmentOf, wordIndex } from '../memory/handle.ts';
+import { type Handle, type HandleArray, type HandleField, segmentOf, wordIndex } from '../memory/handle.ts';
 
 export const COUNT = 0;
-export const TOP = 1;
+export const TOP = 1 as HandleField;
 export const HEIGHT = 2;
 export const FIRST_LEAF = 3;
 export const LAST_LEAF = 4;
@@ -59,25 +59,25 @@ export const TREE_ROOT_FIELDS: readonly LayoutField[] = [
  * Orders elements with equal keys by comparing them with a *probe*: a value that the tree's owner sets before each tree
  * operation.
  */
-export interface TieBreak {
+export interface TieBreak<Entry = Handle> {
   /**
    * Returns a negative number if `entry` comes before the probe, 0 if it is the probed element, and a positive number
    * if it comes after.
    */
-  compare(entry: number): number;
+  compare(entry: Entry): number;
 }
 
 /** The base class of OrderedTree. It keeps the path of the last descent, which the next descent overwrites. */
-export class TreeNodes {
+export class TreeNodes<Entry extends number> {
   protected readonly arena: Arena;
   protected readonly i32: readonly Int32Array[];
   protected readonly f64: readonly Float64Array[];
-  private readonly tie: TieBreak;
+  private readonly tie: TieBreak<Entry>;
   /**
    * The path of the last descent. `pathNode` lists the inner nodes from the top, `pathAt` the child slot taken in each,
    * `depth` is the path's length, and `before` is the number of elements that precede the leaf.
    */
-  protected readonly pathNode = new Int32Array(MAX_HEIGHT);
+  protected readonly pathNode = new Int32Array(MAX_HEIGHT) as HandleArray;
   protected readonly pathAt = new Int32Array(MAX_HEIGHT);
   protected depth = 0;
   protected before = 0;
@@ -85,7 +85,7 @@ export class TreeNodes {
   private firstKey = Number.NaN;
   private firstEntry = 0;
 
-  constructor(arena: Arena, tie: TieBreak) {
+  constructor(arena: Arena, tie: TieBreak<Entry>) {
     this.arena = arena;
     this.i32 = arena.i32;
     this.f64 = arena.f64;
@@ -96,12 +96,12 @@ export class TreeNodes {
    * Descends to the leaf that contains or would contain (key, probe), records the path, and returns the leaf. The tree
    * must not be empty.
    */
-  protected descend(root: number, key: number): number {
+  protected descend(root: Handle, key: number): Handle {
     const { i32, f64, tie, pathNode, pathAt } = this;
     const r = i32[segmentOf(root)];
     const rootAt = wordIndex(root);
     const height = r[rootAt + HEIGHT];
-    let node = r[rootAt + TOP];
+    let node = r[rootAt + TOP] as Handle;
     let before = 0;
     for (let depth = 0; depth < height; depth++) {
       const words = i32[segmentOf(node)];
@@ -114,14 +114,14 @@ export class TreeNodes {
       while (low < high) {
         const middle = (low + high) >>> 1;
         const k = keys[keysAt + middle];
-        if (k < key || (k === key && tie.compare(words[at + FIRSTS + middle]) <= 0)) low = middle + 1;
+        if (k < key || (k === key && tie.compare(words[at + FIRSTS + middle] as Entry) <= 0)) low = middle + 1;
         else high = middle;
       }
       const child = low - 1;
       for (let i = 0; i < child; i++) before += words[at + COUNTS + i];
       pathNode[depth] = node;
       pathAt[depth] = child;
-      node = words[at + CHILDREN + child];
+      node = words[at + CHILDREN + child] as Handle;
     }
     this.depth = height;
     this.before = before;
@@ -129,12 +129,12 @@ export class TreeNodes {
   }
 
   /** Descends to the leaf with the element of this rank, 0 … count - 1, and sets the path. */
-  protected descendToRank(root: number, rank: number): number {
+  protected descendToRank(root: Handle, rank: number): Handle {
     const { i32, pathNode, pathAt } = this;
     const r = i32[segmentOf(root)];
     const rootAt = wordIndex(root);
     const height = r[rootAt + HEIGHT];
-    let node = r[rootAt + TOP];
+    let node = r[rootAt + TOP] as Handle;
     let left = rank;
     for (let depth = 0; depth < height; depth++) {
       const words = i32[segmentOf(node)];
@@ -143,7 +143,7 @@ export class TreeNodes {
       while (left >= words[at + COUNTS + child]) left -= words[at + COUNTS + child++];
       pathNode[depth] = node;
       pathAt[depth] = child;
-      node = words[at + CHILDREN + child];
+      node = words[at + CHILDREN + child] as Handle;
     }
     this.depth = height;
     this.before = rank - left;
@@ -151,18 +151,18 @@ export class TreeNodes {
   }
 
   /** Returns the last leaf of a tree that is not empty, and records the descent path. */
-  protected descendToLast(root: number): number {
+  protected descendToLast(root: Handle): Handle {
     const { i32, pathNode, pathAt } = this;
     const r = i32[segmentOf(root)];
     const rootAt = wordIndex(root);
-    let node = r[rootAt + TOP];
+    let node = r[rootAt + TOP] as Handle;
     this.depth = r[rootAt + HEIGHT];
     for (let depth = 0; depth < this.depth; depth++) {
       const words = i32[segmentOf(node)];
       const at = wordIndex(node);
       pathNode[depth] = node;
       pathAt[depth] = words[at + FILLED] - 1;
-      node = words[at + CHILDREN + pathAt[depth]];
+      node = words[at + CHILDREN + pathAt[depth]] as Handle;
     }
     return node;
   }
@@ -171,7 +171,7 @@ export class TreeNodes {
    * Binary search in a leaf: returns the number of elements that sort before (key, probe), including an equal element
    * if `after` is true.
    */
-  protected indexIn(leaf: number, key: number, after: boolean): number {
+  protected indexIn(leaf: Handle, key: number, after: boolean): number {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     const keys = this.f64[segmentOf(leaf)];
@@ -184,7 +184,7 @@ export class TreeNodes {
       const k = keys[keysAt + middle];
       let isBefore = k < key;
       if (k === key) {
-        const order = this.tie.compare(words[entriesAt + middle]);
+        const order = this.tie.compare(words[entriesAt + middle] as Entry);
         isBefore = order < 0 || (after && order === 0);
       }
       if (isBefore) low = middle + 1;
@@ -193,11 +193,11 @@ export class TreeNodes {
     return low;
   }
 
-  protected isProbe(leaf: number, index: number, key: number): boolean {
+  protected isProbe(leaf: Handle, index: number, key: number): boolean {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     if (index >= words[at + FILLED] || this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64 + index] !== key) return false;
-    return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index]) === 0;
+    return this.tie.compare(words[at + HEADER_WORDS + words[at + CAPACITY] * 2 + index] as Entry) === 0;
   }
 
   /** Adds `change` to the subtree element counts along the descent path. */
@@ -214,7 +214,7 @@ export class TreeNodes {
    * Updates the first element that the inner node at `depth` stores for its child on the descent path, and propagates
    * it upwards while that child is its parent's first.
    */
-  protected setFirsts(depth: number, key: number, entry: number): void {
+  protected setFirsts(depth: number, key: number, entry: Entry): void {
     const { arena, i32, f64, pathNode, pathAt } = this;
     for (; depth >= 0; depth--) {
       const node = pathNode[depth];
@@ -226,14 +226,14 @@ export class TreeNodes {
     }
   }
 
-  protected readFirst(node: number, height: number): void {
+  protected readFirst(node: Handle, height: number): void {
     const words = this.i32[segmentOf(node)];
     const at = wordIndex(node);
     this.firstKey = this.f64[segmentOf(node)][(at >> 1) + HEADER_F64];
     this.firstEntry = words[height === 0 ? at + HEADER_WORDS + words[at + CAPACITY] * 2 : at + FIRSTS];
   }
 
-  protected newLeaf(capacity: number): number {
+  protected newLeaf(capacity: number): Handle {
     const leaf = this.arena.allocate((HEADER_WORDS + capacity * 3) * 4);
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
@@ -244,7 +244,7 @@ export class TreeNodes {
     return leaf;
   }
 
-  protected elementsOf(node: number, height: number): number {
+  protected elementsOf(node: Handle, height: number): number {
     const words = this.i32[segmentOf(node)];
     const at = wordIndex(node);
     const filled = words[at + FILLED];
@@ -255,7 +255,7 @@ export class TreeNodes {
   }
 
   /** Moves the children from slot `keep` on to the new node `sibling`. */
-  protected moveChildren(node: number, keep: number, sibling: number): void {
+  protected moveChildren(node: Handle, keep: number, sibling: Handle): void {
     const words = this.i32[segmentOf(node)];
     const at = wordIndex(node);
     this.i32[segmentOf(sibling)][wordIndex(sibling) + FILLED] = 0;
@@ -263,7 +263,7 @@ export class TreeNodes {
     words[at + FILLED] = keep;
   }
 
-  protected appendChildren(node: number, from: number, to: number): void {
+  protected appendChildren(node: Handle, from: number, to: Handle): void {
     const words = this.i32[segmentOf(node)];
     const at = wordIndex(node);
     const keys = this.f64[segmentOf(node)];
@@ -284,7 +284,7 @@ export class TreeNodes {
    * Inserts `child`, which is `height` levels above the leaves, at `slot` of an inner node that is not full. The caller
    * must have called willChange for `node`.
    */
-  protected putChild(node: number, slot: number, child: number, height: number): void {
+  protected putChild(node: Handle, slot: number, child: Handle, height: number): void {
     const words = this.i32[segmentOf(node)];
     const at = wordIndex(node);
     const keys = this.f64[segmentOf(node)];
@@ -303,7 +303,7 @@ export class TreeNodes {
     words[at + FILLED]++;
   }
 
-  protected copyElements(from: number, start: number, end: number, to: number, toStart: number): void {
+  protected copyElements(from: Handle, start: number, end: number, to: Handle, toStart: number): void {
     const words = this.i32[segmentOf(from)];
     const at = wordIndex(from);
     const keys = this.f64[segmentOf(from)];
@@ -320,7 +320,7 @@ export class TreeNodes {
     }
   }
 
-  protected putElement(leaf: number, index: number, key: number, entry: number): void {
+  protected putElement(leaf: Handle, index: number, key: number, entry: Entry): void {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     const keys = this.f64[segmentOf(leaf)];
@@ -336,13 +336,13 @@ export class TreeNodes {
     words[at + FILLED]++;
   }
 
-  protected removeElement(leaf: number, index: number): number {
+  protected removeElement(leaf: Handle, index: number): Entry {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
     const keys = this.f64[segmentOf(leaf)];
     const keysAt = (at >> 1) + HEADER_F64;
     const entriesAt = at + HEADER_WORDS + words[at + CAPACITY] * 2;
-    const entry = words[entriesAt + index];
+    const entry = words[entriesAt + index] as Entry;
     this.arena.willChange(leaf);
     const last = --words[at + FILLED];
     for (let i = index; i < last; i++) {
@@ -352,7 +352,7 @@ export class TreeNodes {
     return entry;
   }
 
-  protected closeSlot(node: number, slot: number): void {
+  protected closeSlot(node: Handle, slot: number): void {
     const words = this.i32[segmentOf(node)];
     const at = wordIndex(node);
     const keys = this.f64[segmentOf(node)];
@@ -370,12 +370,12 @@ export class TreeNodes {
   /**
    * Returns the filled slots of the children `slot` and `slot` + 1 together, or Infinity if the second does not exist.
    */
-  protected filledBoth(parent: number, slot: number): number {
+  protected filledBoth(parent: Handle, slot: number): number {
     const words = this.i32[segmentOf(parent)];
     const at = wordIndex(parent);
     if (slot + 1 >= words[at + FILLED]) return Number.POSITIVE_INFINITY;
-    const left = words[at + CHILDREN + slot];
-    const right = words[at + CHILDREN + slot + 1];
+    const left = words[at + CHILDREN + slot] as Handle;
+    const right = words[at + CHILDREN + slot + 1] as Handle;
     return this.i32[segmentOf(left)][wordIndex(left) + FILLED] + this.i32[segmentOf(right)][wordIndex(right) + FILLED];
   }
 }

@@ -2,6 +2,7 @@
  * Iterates over the elements of an OrderedTree in order, through a BlockView. The tree, as seen through that view, must
  * not change during the iteration.
  */
+import type { Handle } from '../memory/handle.ts';
 import type { BlockView } from '../snapshots/block-view.ts';
 
 const COUNT = 0;
@@ -16,7 +17,7 @@ export class TreeWalk {
   /** Number of elements. */
   count = 0;
   private readonly blocks: BlockView;
-  private leaf = 0;
+  private leaf: Handle = 0;
   private index = 0;
 
   /** `blocks` must not be shared with other readers. */
@@ -25,7 +26,7 @@ export class TreeWalk {
   }
 
   /** Starts a walk; root 0 is an empty tree. */
-  start(root: number): void {
+  start(root: Handle): void {
     this.count = 0;
     this.leaf = 0;
     this.index = 0;
@@ -33,11 +34,11 @@ export class TreeWalk {
     this.blocks.open(root);
     const at = this.blocks.byte >> 2;
     this.count = this.blocks.i32[at + COUNT];
-    this.leaf = this.blocks.i32[at + FIRST_LEAF];
+    this.leaf = this.blocks.i32[at + FIRST_LEAF] as Handle;
   }
 
   /** Returns the next entry, or 0 at the end. */
-  next(): number {
+  next(): Handle {
     const blocks = this.blocks;
     while (this.leaf !== 0) {
       blocks.open(this.leaf);
@@ -46,9 +47,9 @@ export class TreeWalk {
       const index = this.index;
       if (index < i32[at + FILLED]) {
         this.index = index + 1;
-        return i32[at + HEADER_WORDS + (i32[at + CAPACITY] << 1) + index];
+        return i32[at + HEADER_WORDS + (i32[at + CAPACITY] << 1) + index] as Handle;
       }
-      this.leaf = i32[at + NEXT];
+      this.leaf = i32[at + NEXT] as Handle;
       this.index = 0;
     }
     return 0;

@@ -1,5 +1,6 @@
 /** DUMP and RESTORE, which use Redis's RDB-based serialization format. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { NEVER_FITS } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Prepared } from '../../engine/api/command-steps.ts';
@@ -165,7 +166,7 @@ export function createKey(
   value: RdbValueReader,
   reader: RdbReader,
   expiry: number,
-): number {
+): Handle {
   const { ks } = value;
   const hash = ctx.hashOf(arg);
   const { buf } = ctx.args;

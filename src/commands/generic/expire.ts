@@ -3,6 +3,7 @@
  * already passed.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
@@ -100,7 +101,7 @@ export function expire(
  * Sets the expiry of key argument 1, whose entry is `h`, to `expiry` in Unix ms. Signals the change and journals
  * PEXPIREAT.
  */
-export function setExpiry(ctx: CommandContext, args: Args, h: number, expiry: number): void {
+export function setExpiry(ctx: CommandContext, args: Args, h: Handle, expiry: number): void {
   ctx.ks.setExpiry(ctx.db, h, expiry);
   ctx.signalModified(1, GENERIC_EVENT.expire);
   const effect = ctx.effect(1, 3);

@@ -7,6 +7,7 @@
  */
 
 import { equalBytes } from '../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { copyBlock } from '../../../native-free-shm/tables/table-copy.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Prepared, SteppedCopy } from '../../engine/api/command-steps.ts';
@@ -36,7 +37,7 @@ function sameBytes(args: Args, a: number, b: number): boolean {
 }
 
 /** Returns true if the value of entry `h` is copied byte for byte. */
-function isSingleBlock(ks: Keyspace, h: number): boolean {
+function isSingleBlock(ks: Keyspace, h: Handle): boolean {
   return ks.typeOf(h) === TYPE_STRING || dataTypeOf(ks.typeOf(h)).copy(ks.encodingOf(h)) === 'block';
 }
 
@@ -48,9 +49,9 @@ function isSingleBlock(ks: Keyspace, h: number): boolean {
 function writeCopy(
   ctx: CommandContext,
   from: Keyspace,
-  h: number,
+  h: Handle,
   dbTo: number,
-  old: number,
+  old: Handle,
   reply: ReplyWriter,
   { build, stepsResult }: Prepared,
 ): boolean {
@@ -73,7 +74,7 @@ function writeCopy(
 }
 
 /** Stores a byte-for-byte copy in `ctx.ks` for `writeCopy`. Returns the new entry, or an error message. */
-function storeBlock(ctx: CommandContext, from: Keyspace, h: number, dbTo: number, old: number): number | string {
+function storeBlock(ctx: CommandContext, from: Keyspace, h: Handle, dbTo: number, old: Handle): Handle | string {
   const { ks: to, args } = ctx;
   const type = from.typeOf(h);
   const bytes = type === TYPE_STRING ? from.valueBytes(h) : from.memoryOf(h, 0);
@@ -98,8 +99,8 @@ function storeBuilt(
   build: PayloadBuild,
   expiry: number,
   dbTo: number,
-  old: number,
-): number | string {
+  old: Handle,
+): Handle | string {
   const { ks: to, args } = ctx;
   const { reader, value } = build;
   const outcome = build.take();
@@ -115,7 +116,7 @@ function storeBuilt(
  * Throws if the destination (key argument `arg` in database `dbTo`) falls under a different memory rule than key
  * argument 1, and entry `h` of `from` is too large to ever fit that rule.
  */
-function checkMemoryRule(ctx: CommandContext, from: Keyspace, h: number, arg: number, dbTo: number): void {
+function checkMemoryRule(ctx: CommandContext, from: Keyspace, h: Handle, arg: number, dbTo: number): void {
   const { memoryRules: rules, args } = ctx;
   if (rules === null) return;
   const ruleOf = (db: number, at: number): number => rules.ruleOf(db, args.buf, args.starts[at], args.ends[at]);

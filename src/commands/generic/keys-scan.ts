@@ -5,6 +5,7 @@
  * the shards in order. A key that exists throughout the iteration is returned at least once.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { removeExpiredKey } from '../../engine/api/records/expired-keys.ts';
 import { isReported, reportedSpaces } from '../../engine/api/reported-shards.ts';
@@ -41,13 +42,13 @@ export function scanShard(args: Args, spaces: readonly Keyspace[], db: number): 
 }
 
 /** Returns true for an entry that SCAN, KEYS and RANDOMKEY omit although it has not expired. */
-function isUnlisted(ctx: CommandContext, ks: Keyspace, h: number): boolean {
+function isUnlisted(ctx: CommandContext, ks: Keyspace, h: Handle): boolean {
   return ks.isInternal(h) || ctx.isHidden(ks, h);
 }
 
 /** The entries of the hash table bucket that SCAN is currently visiting. */
-const bucket: number[] = [];
-const collect = (entry: number): void => {
+const bucket: Handle[] = [];
+const collect = (entry: Handle): void => {
   bucket.push(entry);
 };
 
@@ -72,7 +73,7 @@ export function nextReported(ctx: CommandContext, shard: number, isTagged: boole
 export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const error = readRequest(args);
   if (error !== null) return reply.error(error);
-  const entries: number[] = [];
+  const entries: Handle[] = [];
   const owners: Keyspace[] = [];
   const isTagged = hasHashTag(ctx, args, request.patternAt);
   const first = Math.floor(request.cursor / SHARD_STEP);
@@ -103,7 +104,7 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 }
 
 /** Replies with the key of entry `h` as a bulk string. */
-export function replyKey(reply: ReplyWriter, ks: Keyspace, h: number): void {
+export function replyKey(reply: ReplyWriter, ks: Keyspace, h: Handle): void {
   ks.key(h);
   reply.bulk(ks.kBuf, ks.kStart, ks.kEnd);
 }
@@ -112,9 +113,9 @@ export function replyKey(reply: ReplyWriter, ks: Keyspace, h: number): void {
  * Calls `visit` for every entry of database `db` in `spaces`. The caller must hold their latches, and `visit` must not
  * modify them.
  */
-export function forEachEntry(spaces: readonly Keyspace[], db: number, visit: (ks: Keyspace, h: number) => void): void {
+export function forEachEntry(spaces: readonly Keyspace[], db: number, visit: (ks: Keyspace, h: Handle) => void): void {
   for (const ks of spaces) {
-    const visitEntry = (h: number): void => visit(ks, h);
+    const visitEntry = (h: Handle): void => visit(ks, h);
     let cursor = 0;
     do cursor = ks.scan(db, cursor, visitEntry);
     while (cursor !== 0);
@@ -123,7 +124,7 @@ export function forEachEntry(spaces: readonly Keyspace[], db: number, visit: (ks
 
 export function keys(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   request.pattern.set(args.buf, args.starts[1], args.ends[1]);
-  const entries: number[] = [];
+  const entries: Handle[] = [];
   const owners: Keyspace[] = [];
   forEachEntry(reportedSpaces(ctx, hasHashTag(ctx, args, 1)), ctx.db, (ks, h) => {
     if (ctx.isExpired(ks, h) || !request.matches(ks, h) || isUnlisted(ctx, ks, h)) return;
@@ -166,7 +167,7 @@ export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter):
  */
 function replyRandomLiveKey(ctx: CommandContext, reply: ReplyWriter): void {
   let seen = 0;
-  let chosen = 0;
+  let chosen: Handle = 0;
   let owner = ctx.ks;
   forEachEntry(reportedSpaces(ctx), ctx.db, (ks, h) => {
     if (ctx.isExpired(ks, h) || isUnlisted(ctx, ks, h) || ctx.random32() % ++seen !== 0) return;

@@ -1,5 +1,6 @@
 /** OBJECT. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
@@ -20,7 +21,7 @@ const NO_FREQUENCY = `ERR An LFU maxmemory policy is not selected, access freque
 const NO_IDLE_TIME = `ERR An LFU maxmemory policy is selected, idle time not tracked.${SWITCHING}`;
 
 /** Returns Redis's name for the encoding of a value. */
-export function encodingName(ks: Keyspace, h: number): string {
+export function encodingName(ks: Keyspace, h: Handle): string {
   const type = ks.typeOf(h);
   if (type !== TYPE_STRING) return ks.values.kind(type).encodingName(ks.encodingOf(h));
   if (ks.isRaw(h)) return 'raw';

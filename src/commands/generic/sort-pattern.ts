@@ -4,6 +4,7 @@
  */
 
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
@@ -74,7 +75,7 @@ export class SortPattern {
    * Looks up the key name in `this.key` and sets `ctx.ks` to its keyspace. Returns the entry, or 0 if it is absent or
    * expired.
    */
-  private find(ctx: CommandContext, length: number): number {
+  private find(ctx: CommandContext, length: number): Handle {
     // Hide the internal session keys of CLIENT ONCE: the replies stored in them may come from databases that this user
     // must not read.
     if (isSessionKey(this.key, 0, length)) return 0;
@@ -89,7 +90,7 @@ export class SortPattern {
     return h;
   }
 
-  private load(ctx: CommandContext, ks: Keyspace, h: number): boolean {
+  private load(ctx: CommandContext, ks: Keyspace, h: Handle): boolean {
     const { field } = this;
     if (field.length === 0) {
       if (ks.typeOf(h) !== TYPE_STRING) return false;

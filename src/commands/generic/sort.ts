@@ -1,5 +1,6 @@
 /** SORT and SORT_RO. Elements and weights are copied to private memory and sorted there. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reservePayloadRecord } from '../../engine/api/long-records.ts';
@@ -70,7 +71,7 @@ export function sort(ctx: CommandContext, args: Args, mayStore: boolean, reply: 
 }
 
 /** Copies the elements of the list, set or sorted set in entry `h` to `elements`. */
-function load(ks: Keyspace, h: number, type: number, isBackwards: boolean): void {
+function load(ks: Keyspace, h: Handle, type: number, isBackwards: boolean): void {
   const root = ks.structure(h);
   const encoding = ks.encodingOf(h);
   if (type === TYPE_SET) {

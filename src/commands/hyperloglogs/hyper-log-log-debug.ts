@@ -1,5 +1,6 @@
 /** PFDEBUG and PFSELFTEST. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { reused } from '../../env/module-state.ts';
@@ -40,7 +41,7 @@ export function pfdebug(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 }
 
 /** Converts the value to the dense encoding. Returns false after an error reply. */
-function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean {
+function makeDense(ctx: CommandContext, h: Handle, reply: ReplyWriter): boolean {
   const { ks } = ctx;
   if (!scratch.load(ks.vBuf, ks.vStart, ks.vEnd) || !scratch.makeDense()) return reply.reject(DAMAGED, false);
   storeBytes(ctx, 2, scratch.buf, scratch.length, KEEP_EXPIRY, h, true);
@@ -51,7 +52,7 @@ function makeDense(ctx: CommandContext, h: number, reply: ReplyWriter): boolean 
   return true;
 }
 
-function replyRegisters(ctx: CommandContext, h: number, reply: ReplyWriter): void {
+function replyRegisters(ctx: CommandContext, h: Handle, reply: ReplyWriter): void {
   const { ks } = ctx;
   if (isDense(ks.vBuf, ks.vStart)) scratch.load(ks.vBuf, ks.vStart, ks.vEnd);
   else if (!makeDense(ctx, h, reply)) return;

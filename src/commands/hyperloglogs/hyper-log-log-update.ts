@@ -3,6 +3,7 @@
  * then stored.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
@@ -43,7 +44,7 @@ const union = new HyperLogLogUnion();
  * Loads the value of entry `h` with `ks.value`. Returns true if it has the header of a HyperLogLog, or false after an
  * error reply.
  */
-export function openHyperLogLog(ks: Keyspace, h: number, reply: ReplyWriter): boolean {
+export function openHyperLogLog(ks: Keyspace, h: Handle, reply: ReplyWriter): boolean {
   if (ks.typeOf(h) !== TYPE_STRING) return reply.reject(ERR.WRONGTYPE, false);
   ks.value(h);
   if (isHyperLogLog(ks.vBuf, ks.vStart, ks.vEnd)) return true;
@@ -89,12 +90,12 @@ function addToScratch(ctx: CommandContext, args: Args, first: number): number {
 }
 
 /** Stores `scratch` as the value of key argument `arg`, with its cached cardinality invalidated. */
-function storeScratch(ctx: CommandContext, arg: number, old: number): void {
+function storeScratch(ctx: CommandContext, arg: number, old: Handle): void {
   scratch.invalidateCachedCardinality();
   storeBytes(ctx, arg, scratch.buf, scratch.length, KEEP_EXPIRY, old, true);
 }
 
-function addToDense(ctx: CommandContext, args: Args, h: number): number {
+function addToDense(ctx: CommandContext, args: Args, h: Handle): number {
   const { ks } = ctx;
   let outcome: number = RAISE.kept;
   for (let i = 2; i < args.count; i++) {
@@ -110,7 +111,7 @@ function addToDense(ctx: CommandContext, args: Args, h: number): number {
   return outcome;
 }
 
-function addToSparse(ctx: CommandContext, args: Args, h: number): number {
+function addToSparse(ctx: CommandContext, args: Args, h: Handle): number {
   const { ks } = ctx;
   const { buf, starts, ends, count } = args;
   // Most elements change no register, so copy the value to `scratch` only at the first element that does.
@@ -157,7 +158,7 @@ function replyCardinality(cardinality: number, reply: ReplyWriter): void {
  * Caches the cardinality in the value and journals the PFCOUNT, so that a replay gives the same bytes. Does nothing if
  * that needs an allocation or the journal is full: a read command must neither allocate nor wait.
  */
-function cacheCardinality(ctx: CommandContext, h: number, cardinality: number): void {
+function cacheCardinality(ctx: CommandContext, h: Handle, cardinality: number): void {
   const { ks } = ctx;
   if (ctx.readView !== null) return;
   if (!Number.isSafeInteger(cardinality) || ks.vEnd - ks.vStart > MAX_SPARSE_BYTES) return;

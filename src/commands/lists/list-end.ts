@@ -1,4 +1,5 @@
 /** Helpers for the list commands: parsing LEFT and RIGHT, the keyspace events for each end, and finishing a removal. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import { GENERIC_EVENT, type KeyEvent, LIST_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -26,7 +27,7 @@ export function pushEvent(atTail: boolean): KeyEvent {
  * Finishes a removal from the open list at key argument `arg`, whose entry is `h`: stores its new root, or removes the
  * key if the list is empty, and signals `event`.
  */
-export function finishRemoval(ctx: CommandContext, arg: number, h: number, event: KeyEvent, changes: number): void {
+export function finishRemoval(ctx: CommandContext, arg: number, h: Handle, event: KeyEvent, changes: number): void {
   const { ks } = ctx;
   const { lists } = ks.values;
   if (lists.length() === 0) {

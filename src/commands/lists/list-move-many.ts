@@ -8,6 +8,7 @@
  * The move is journaled as a pop and a push, because Redis 7 does not support the command.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reserveRecord } from '../../engine/api/long-records.ts';
@@ -137,7 +138,7 @@ function replyBlock(isReversed: boolean, reply: ReplyWriter): void {
 }
 
 /** Pushes the elements in `block` to the list at key argument 2, whose entry is `h`. Creates the list if `h` is 0. */
-function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boolean): void {
+function push(ctx: CommandContext, h: Handle, toTail: boolean, isReversed: boolean): void {
   const ks = ctx.space(2);
   const { lists } = ks.values;
   const { count, memberBytes } = block;
@@ -154,7 +155,7 @@ function push(ctx: CommandContext, h: number, toTail: boolean, isReversed: boole
   ctx.signalModified(2, pushEvent(toTail), count);
 }
 
-function remove(ctx: CommandContext, h: number, request: MoveManyRequest, index: number, count: number): void {
+function remove(ctx: CommandContext, h: Handle, request: MoveManyRequest, index: number, count: number): void {
   const ks = ctx.space(1);
   const { lists } = ks.values;
   lists.open(ks.structure(h), ks.encodingOf(h));

@@ -1,6 +1,7 @@
 /** LMOVE and RPOPLPUSH. BLMOVE and BRPOPLPUSH also use `moveElement`. */
 
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reserveRecord } from '../../engine/api/long-records.ts';
@@ -63,7 +64,7 @@ export function moveElement(
 }
 
 /** Copies the first or last element of the source list into `movedElement` and returns its length. */
-function copyEndElement(ctx: CommandContext, from: number, source: number, fromTail: boolean): number {
+function copyEndElement(ctx: CommandContext, from: number, source: Handle, fromTail: boolean): number {
   const ks = ctx.space(from);
   const { lists } = ks.values;
   lists.open(ks.structure(source), ks.encodingOf(source));
@@ -76,7 +77,7 @@ function copyEndElement(ctx: CommandContext, from: number, source: number, fromT
   return bytes;
 }
 
-function removeEnd(ctx: CommandContext, from: number, source: number, fromTail: boolean): void {
+function removeEnd(ctx: CommandContext, from: number, source: Handle, fromTail: boolean): void {
   const { ks } = ctx;
   const { lists } = ks.values;
   lists.open(ks.structure(source), ks.encodingOf(source));
@@ -85,7 +86,7 @@ function removeEnd(ctx: CommandContext, from: number, source: number, fromTail: 
 }
 
 /** Moves the element within one list. It is pushed first, so the list never becomes empty. */
-function rotate(ctx: CommandContext, h: number, bytes: number, fromTail: boolean, toTail: boolean): void {
+function rotate(ctx: CommandContext, h: Handle, bytes: number, fromTail: boolean, toTail: boolean): void {
   const { ks } = ctx;
   const { lists } = ks.values;
   lists.open(ks.structure(h), ks.encodingOf(h));

@@ -1,5 +1,6 @@
 /** LPUSH, RPUSH, LPUSHX, RPUSHX, LINSERT and LSET. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -21,7 +22,7 @@ const SMALL_GROWTH_BYTES = 640 * 1024;
 export function pushBytes(
   ctx: CommandContext,
   arg: number,
-  h: number,
+  h: Handle,
   buf: Buffer,
   start: number,
   end: number,
@@ -37,7 +38,7 @@ export function pushBytes(
 }
 
 /** Stores the open list as the value of key argument `arg`, creating the key if `h` is 0. */
-function link(ctx: CommandContext, arg: number, h: number): void {
+function link(ctx: CommandContext, arg: number, h: Handle): void {
   const ks = ctx.space(arg);
   const { lists } = ks.values;
   if (h !== 0) return ks.setStructure(ctx.db, h, lists.root, lists.encoding);

@@ -2,6 +2,7 @@
  * Digests of single keys and of the whole data set: the same 20 bytes as in Redis. Tests use them to compare the data
  * of two servers.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
@@ -23,7 +24,7 @@ function bigEndian(n: number): Buffer {
 /**
  * Mixes the type and value of entry `h` into the digest, and whether the key has an expiry, but not the expiry time.
  */
-function addValue(digest: Buffer, ks: Keyspace, h: number): void {
+function addValue(digest: Buffer, ks: Keyspace, h: Handle): void {
   const type = ks.typeOf(h);
   mixInto(digest, bigEndian(type));
   if (type === TYPE_STRING) {

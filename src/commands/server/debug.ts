@@ -1,5 +1,6 @@
 /** DEBUG: commands for tests and debugging. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import { replyHelp } from '../../engine/api/help-reply.ts';
@@ -125,7 +126,7 @@ export function debugCheck(ctx: CommandContext, _args: Args, reply: ReplyWriter)
       ks.expiries.check(db);
       ks.checkSizes(db);
       if (ks.slots === null) continue;
-      const entries = new Set<number>();
+      const entries = new Set<Handle>();
       ks.forEach(db, (h) => entries.add(h));
       ks.slots.check(db, entries);
     }

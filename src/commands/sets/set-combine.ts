@@ -3,6 +3,7 @@
  * private memory before they change a key.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reused } from '../../env/module-state.ts';
@@ -28,7 +29,7 @@ const SINK = { reply: 0, collector: 1, nowhere: 2 } as const;
 /** An input set. A missing key is an empty set. */
 class SetInput {
   sets: Sets | null = null;
-  root = 0;
+  root: Handle = 0;
   encoding = 0;
   count = 0;
   /** A temporary hash index of the members (see `listpackIndex`), or null. */

@@ -1,5 +1,6 @@
 /** SPOP and SRANDMEMBER. Members are sampled uniformly. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reserveRecord } from '../../engine/api/long-records.ts';
@@ -53,7 +54,7 @@ export function spop(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   popSome(ctx, args, entry, count, reply);
 }
 
-function popAll(ctx: CommandContext, entry: number, present: number, reply: ReplyWriter): void {
+function popAll(ctx: CommandContext, entry: Handle, present: number, reply: ReplyWriter): void {
   const { ks } = ctx;
   replyMembers(ks.values.sets, ks.structure(entry), ks.encodingOf(entry), reply);
   ks.remove(ctx.db, entry);
@@ -66,7 +67,7 @@ function popAll(ctx: CommandContext, entry: number, present: number, reply: Repl
  * Pops `count` random members, replies with them and journals SREM. The caller must already have picked the first
  * member.
  */
-function popSome(ctx: CommandContext, args: Args, entry: number, count: number, reply: ReplyWriter): void {
+function popSome(ctx: CommandContext, args: Args, entry: Handle, count: number, reply: ReplyWriter): void {
   const { ks } = ctx;
   const { sets } = ks.values;
   const { buf, starts, ends } = args;
@@ -117,7 +118,7 @@ export function srandmember(ctx: CommandContext, args: Args, reply: ReplyWriter)
 function replyDistinct(
   ctx: CommandContext,
   sets: Sets,
-  root: number,
+  root: Handle,
   encoding: number,
   count: number,
   reply: ReplyWriter,
@@ -150,7 +151,7 @@ function sampleGap(wanted: number, rest: number, random: number): number {
 }
 
 /** Replies with `wanted` distinct random members of a hash table set, using rejection sampling. */
-function replyPicked(ctx: CommandContext, sets: Sets, root: number, wanted: number, reply: ReplyWriter): void {
+function replyPicked(ctx: CommandContext, sets: Sets, root: Handle, wanted: number, reply: ReplyWriter): void {
   const seen = new Set<number>();
   while (seen.size < wanted) {
     const entry = sets.pick(root, SET_ENCODING.table, ctx.random32);

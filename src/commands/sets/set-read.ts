@@ -1,5 +1,6 @@
 /** SISMEMBER, SMISMEMBER, SCARD and SMEMBERS. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { replyListpack } from '../../engine/api/listpack-replies.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
@@ -44,7 +45,7 @@ export function smembers(ctx: CommandContext, _args: Args, reply: ReplyWriter): 
 }
 
 /** Replies with all members. */
-export function replyMembers(sets: Sets, root: number, encoding: number, reply: ReplyWriter): void {
+export function replyMembers(sets: Sets, root: Handle, encoding: number, reply: ReplyWriter): void {
   const count = sets.count(root, encoding);
   reply.set(count);
   if (encoding === SET_ENCODING.list) {

@@ -1,5 +1,6 @@
 /** The set iterator that SSCAN passes to `scanMembers`. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { reused } from '../../env/module-state.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
@@ -21,7 +22,7 @@ export const SET_WALK: MemberWalk = {
     return replies;
   },
   scan: ({ ks, entry }, cursor, visit) => ks.values.sets.table.scan(ks.structure(entry), cursor, visit),
-  replyAt({ ks }, position, pattern, reply) {
+  replyAt({ ks }, position: Handle, pattern, reply) {
     const { sets } = ks.values;
     sets.loadEntry(position);
     if (!pattern.fits(sets.mBuf, sets.mStart, sets.mEnd)) return 0;

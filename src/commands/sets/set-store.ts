@@ -1,5 +1,6 @@
 /** Helpers for the set commands: reserving memory, creating a set, storing a result, and deleting an emptied set. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reservePayloadRecord } from '../../engine/api/long-records.ts';
@@ -25,7 +26,7 @@ const PAGE_BLOCK_BYTES = 192 * 1024;
  */
 export function reserveMembers(
   ctx: CommandContext,
-  entry: number,
+  entry: Handle,
   members: number,
   memberBytes: number,
   reply: ReplyWriter,
@@ -44,7 +45,7 @@ export function reserveMembers(
 }
 
 /** Creates key argument `arg`, which must not exist, with the open set as its value. Returns the new entry. */
-export function createSet(ctx: CommandContext, arg: number, sets: Sets): number {
+export function createSet(ctx: CommandContext, arg: number, sets: Sets): Handle {
   const { buf, starts, ends } = ctx.args;
   const { root, encoding } = sets;
   const hash = ctx.hashOf(arg);
@@ -60,7 +61,7 @@ export function createSet(ctx: CommandContext, arg: number, sets: Sets): number 
 export function finishRemoval(
   ctx: CommandContext,
   arg: number,
-  entry: number,
+  entry: Handle,
   sets: Sets,
   event: KeyEvent,
   changes: number,
@@ -80,7 +81,7 @@ export function finishRemoval(
 export function storeEmptyResult(
   ctx: CommandContext,
   arg: number,
-  old: number,
+  old: Handle,
   recordsValue: boolean,
   reply: ReplyWriter,
 ): void {

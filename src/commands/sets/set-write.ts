@@ -1,5 +1,6 @@
 /** SADD, SREM and SMOVE. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -86,7 +87,7 @@ export function smove(ctx: CommandContext, args: Args, reply: ReplyWriter): void
  * Adds argument 3 to the set `target` at key argument 2, and creates the set if `target` is 0. Returns false if the
  * member was already present.
  */
-function addTo(ctx: CommandContext, target: number, args: Args): boolean {
+function addTo(ctx: CommandContext, target: Handle, args: Args): boolean {
   const ks = ctx.space(2);
   const { sets } = ks.values;
   const { buf, starts, ends } = args;

@@ -1,6 +1,7 @@
 /** ZADD and ZINCRBY. */
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -170,7 +171,7 @@ function lengthsFit(args: Args, first: number, step: number, reply: ReplyWriter)
 }
 
 /** Creates key argument 1 with the open sorted set, and returns its entry. */
-function createAt(ctx: CommandContext, args: Args): number {
+function createAt(ctx: CommandContext, args: Args): Handle {
   const { ks } = ctx;
   const { root, encoding } = ks.values.sortedSets;
   const { buf, starts, ends } = args;

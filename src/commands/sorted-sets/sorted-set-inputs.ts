@@ -1,5 +1,6 @@
 /** An input of ZUNION, ZINTER and ZDIFF: a sorted set, a set, or an absent key. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { reused } from '../../env/module-state.ts';
@@ -37,7 +38,7 @@ export class CombineInput implements ElementVisitor {
   /** The score of the member that `find` has found. */
   score = 0;
   private ks: Keyspace | null = null;
-  private root = 0;
+  private root: Handle = 0;
   private encoding = 0;
   private type = TYPE_SORTED_SET;
   /** A temporary hash index of the elements (see `listpackIndex`), or null. */

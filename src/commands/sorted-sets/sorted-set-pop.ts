@@ -1,5 +1,6 @@
 /** ZPOPMIN, ZPOPMAX and ZMPOP, and the helpers that their blocking variants share. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -54,7 +55,7 @@ export function popElements(
 
 function replyElements(
   sets: SortedSets,
-  root: number,
+  root: Handle,
   encoding: number,
   rank: number,
   count: number,

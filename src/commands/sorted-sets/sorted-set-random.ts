@@ -1,6 +1,7 @@
 /** ZRANDMEMBER. */
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
@@ -46,7 +47,7 @@ function replyElement(sets: SortedSets, withScores: boolean, reply: ReplyWriter)
 function replyRepeated(
   ctx: CommandContext,
   sets: SortedSets,
-  root: number,
+  root: Handle,
   encoding: number,
   count: number,
   withScores: boolean,
@@ -68,7 +69,7 @@ function replyRepeated(
 function replyDistinct(
   ctx: CommandContext,
   sets: SortedSets,
-  root: number,
+  root: Handle,
   encoding: number,
   count: number,
   withScores: boolean,

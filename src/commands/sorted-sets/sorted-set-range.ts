@@ -1,5 +1,6 @@
 /** ZRANGE, its deprecated variants, and ZRANGESTORE. Every kind of range is first converted to a range of ranks. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -98,7 +99,7 @@ class RangeRequest {
   }
 
   /** Converts the parsed range and LIMIT to the ranks `from` and `to` within the given sorted set. */
-  resolve(sets: SortedSets, root: number, encoding: number): void {
+  resolve(sets: SortedSets, root: Handle, encoding: number): void {
     if (this.by === BY.rank) {
       const count = sets.count(root, encoding);
       this.ranks.resolve(this.start, this.stop, count);
@@ -136,7 +137,7 @@ export function zrange(ctx: CommandContext, args: Args, by: number, direction: n
 /** Writes `count` elements, the first one being at `rank`. */
 function replyRanks(
   sets: SortedSets,
-  root: number,
+  root: Handle,
   encoding: number,
   rank: number,
   count: number,

@@ -1,5 +1,6 @@
 /** ZSCAN. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { MemberWalk } from '../../engine/api/member-scan.ts';
 import { formatG17 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -27,7 +28,7 @@ export const SORTED_SET_WALK: MemberWalk = {
     const { index } = ks.values.sortedSets;
     return index.table.scan(index.tableOf(ks.structure(entry)), cursor, visit);
   },
-  replyAt({ ks }, position, pattern, reply, namesOnly) {
+  replyAt({ ks }, position: Handle, pattern, reply, namesOnly) {
     const sets = ks.values.sortedSets;
     sets.loadEntry(position);
     if (!replyIfMatched(sets, pattern, reply)) return 0;

@@ -1,5 +1,6 @@
 /** XADD and XTRIM. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -21,7 +22,7 @@ const id = new StreamId();
 const lastId = new StreamId();
 
 /** Creates key argument `arg` with the stream `root`. */
-export function putStream(ctx: CommandContext, args: Args, arg: number, root: number): void {
+export function putStream(ctx: CommandContext, args: Args, arg: number, root: Handle): void {
   const { starts, ends, buf } = args;
   ctx.ks.createStructure(ctx.db, ctx.hashOf(arg), buf, starts[arg], ends[arg], TYPE_STREAM, root, 0, NO_EXPIRY, 0);
 }
@@ -50,7 +51,7 @@ function chooseId(nowMs: number): boolean {
  * Chooses the ID of the new entry and validates the entry. Returns an error message if it cannot be added, otherwise
  * null.
  */
-function prepareEntry(streams: Streams, root: number, nowMs: number, bytes: number): string | null {
+function prepareEntry(streams: Streams, root: Handle, nowMs: number, bytes: number): string | null {
   if (root === 0) lastId.setZero();
   else streams.loadId(root, STREAM_LAST_ID, lastId);
   if (lastId.isMax()) return 'ERR The stream has exhausted the last possible ID, unable to add more items';
@@ -107,14 +108,14 @@ export function xadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
  * Handles a duplicate idempotent XADD: replies with `id`, the entry that the producer added earlier, and counts the
  * duplicate.
  */
-function replyDuplicate(ctx: CommandContext, args: Args, streams: Streams, root: number, reply: ReplyWriter): void {
+function replyDuplicate(ctx: CommandContext, args: Args, streams: Streams, root: Handle, reply: ReplyWriter): void {
   replyId(reply, id);
   trimming.idempotent.record(ctx, args, streams, root, id, true);
   ctx.countChanges();
 }
 
 /** Records XADD with the generated id and exact trimming. */
-function addEffect(ctx: CommandContext, args: Args, streams: Streams, root: number, first: number): void {
+function addEffect(ctx: CommandContext, args: Args, streams: Streams, root: Handle, first: number): void {
   const effect = ctx.effect(1, 3 + trimming.effectArguments + args.count - first);
   effect.argText('XADD');
   effectArgument(effect, args, 1);

@@ -1,5 +1,6 @@
 /** XCLAIM and XAUTOCLAIM. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -109,7 +110,7 @@ function hasCapacity(ctx: CommandContext, args: Args, entries: number, reply: Re
  * Removes an entry that has been deleted from the stream from the group's pending entries list (PEL), and journals
  * XACK.
  */
-function removeDeletedFromPending(ctx: CommandContext, args: Args, entry: number, entryId: StreamId): void {
+function removeDeletedFromPending(ctx: CommandContext, args: Args, entry: Handle, entryId: StreamId): void {
   access.streams.groups.acknowledge(access.group, entry);
   effectAcknowledged(ctx, args, KEY, GROUP, entryId);
   ctx.countChanges();
@@ -158,7 +159,7 @@ export function xclaim(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
  * Claims the entry `id` for the consumer if the options allow it. Returns true if it did; the cursor is then at the
  * entry.
  */
-function claim(ctx: CommandContext, args: Args, consumer: number): boolean {
+function claim(ctx: CommandContext, args: Args, consumer: Handle): boolean {
   const { streams, group, root } = access;
   const { groups } = streams;
   const { pending } = groups;
@@ -214,7 +215,7 @@ export function xautoclaim(ctx: CommandContext, args: Args, reply: ReplyWriter):
  * Completes the reply of XAUTOCLAIM, whose array of claimed entries starts at `mark`. Inserts the next cursor before
  * that array (the ID of pending entry `next`, or 0-0 if `next` is 0), and appends the deleted IDs.
  */
-function finishAutoClaimReply(reply: ReplyWriter, mark: number, next: number, deleted: readonly StreamId[]): void {
+function finishAutoClaimReply(reply: ReplyWriter, mark: number, next: Handle, deleted: readonly StreamId[]): void {
   reply.array(deleted.length);
   for (const deletedId of deleted) replyId(reply, deletedId);
   id.copy(ZERO_ID);

@@ -2,6 +2,7 @@
  * Journal records for the consumer group commands. They describe the resulting state rather than the original command.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { NO_WRITER } from '../../engine/api/records/record-writer.ts';
 import type { Args } from '../../resp/args.ts';
@@ -26,8 +27,8 @@ export function effectClaim(
   key: number,
   groupName: number,
   streams: Streams,
-  group: number,
-  entry: number,
+  group: Handle,
+  entry: Handle,
 ): void {
   const { groups } = streams;
   const { pending } = groups;
@@ -59,7 +60,7 @@ export function effectGroup(
   key: number,
   groupName: number,
   streams: Streams,
-  group: number,
+  group: Handle,
 ): void {
   const effect = ctx.effect(key, 7);
   if (effect === NO_WRITER) return;
@@ -93,7 +94,7 @@ export function effectConsumer(
  * Records `XDEL key id …`, or with a group `XACK key group id …`, in several records if there are many ids. The key is
  * argument 1.
  */
-export function effectIds(ctx: CommandContext, args: Args, streams: Streams, group: number, ids: StreamIdList): void {
+export function effectIds(ctx: CommandContext, args: Args, streams: Streams, group: Handle, ids: StreamIdList): void {
   const { groups } = streams;
   for (let from = 0; from < ids.count; from += IDS_PER_RECORD) {
     const until = Math.min(from + IDS_PER_RECORD, ids.count);

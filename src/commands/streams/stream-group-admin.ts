@@ -1,5 +1,6 @@
 /** XGROUP. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import { reused } from '../../env/module-state.ts';
@@ -58,7 +59,7 @@ function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: b
  * Returns the ENTRIESREAD option, capped at the number of entries ever added to the stream, because a group cannot have
  * read more.
  */
-function cappedEntriesRead(root: number, entriesRead: bigint): bigint {
+function cappedEntriesRead(root: Handle, entriesRead: bigint): bigint {
   const added = access.streams.exactEntriesAdded(root);
   // A negative entries-added counter has overflowed, and is not used as a cap.
   return added >= 0n && entriesRead > added ? added : entriesRead;

@@ -1,5 +1,6 @@
 /** Look-up of consumer groups. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
@@ -14,9 +15,9 @@ import { effectConsumer } from './stream-effects.ts';
 /** Looks up and holds the stream and the consumer group of the running command. */
 export class GroupAccess {
   streams!: Streams;
-  root = 0;
+  root: Handle = 0;
   /** The group, or 0 if it is absent. */
-  group = 0;
+  group: Handle = 0;
 
   /** Looks up key argument `key` and the group named by argument `name`. Returns false after a WRONGTYPE reply. */
   open(ctx: CommandContext, args: Args, key: number, name: number, isWrite: boolean, reply: ReplyWriter): boolean {
@@ -26,7 +27,7 @@ export class GroupAccess {
   }
 
   /** Works like `open` for entry `h` of `ctx.ks`, which is a stream or 0. */
-  openEntry(ctx: CommandContext, args: Args, h: number, name: number): void {
+  openEntry(ctx: CommandContext, args: Args, h: Handle, name: number): void {
     this.streams = streamsOf(ctx);
     this.root = h === 0 ? 0 : ctx.ks.structure(h);
     this.group =
@@ -43,12 +44,12 @@ export class GroupAccess {
   }
 
   /** Returns the consumer named by argument `name`, or 0 if it is absent. */
-  consumer(args: Args, name: number): number {
+  consumer(args: Args, name: number): Handle {
     return this.streams.groups.findConsumer(this.group, args.buf, args.starts[name], args.ends[name]);
   }
 
   /** Finds or creates the consumer whose name follows argument `groupName`, and updates its seen time. */
-  openConsumer(ctx: CommandContext, args: Args, key: number, groupName: number): number {
+  openConsumer(ctx: CommandContext, args: Args, key: number, groupName: number): Handle {
     const { groups } = this.streams;
     const name = groupName + 1;
     const found = this.consumer(args, name);

@@ -7,6 +7,7 @@
  * only the streams whose shard latches are held.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { WORK_PER_STEP } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -27,7 +28,7 @@ import { claimIdle, idleEntries, nextIdleCheckMs } from './stream-idle-claim.ts'
 import { finishStreams, replyStreamName, reserveForIds } from './stream-read.ts';
 import { StreamReadRequest } from './stream-read-request.ts';
 
-const NONE: readonly number[] = [];
+const NONE: readonly Handle[] = [];
 const request = new StreamReadRequest();
 /**
  * For each key, the ID after which to read the consumer's pending entries. The maximum ID stands for `>`, which reads
@@ -132,7 +133,7 @@ function resolve(ctx: CommandContext, args: Args, i: number, reply: ReplyWriter)
 }
 
 /** Points `access` to the group in the stream of entry `h`. Returns false if the key or the group does not exist. */
-function openGroup(ctx: CommandContext, args: Args, h: number): boolean {
+function openGroup(ctx: CommandContext, args: Args, h: Handle): boolean {
   access.openEntry(ctx, args, h, request.group);
   return access.group !== 0;
 }
@@ -144,7 +145,7 @@ function hasNewEntries(): boolean {
 }
 
 /** Returns up to `max` pending entries that have been idle long enough for the CLAIM option, or none without CLAIM. */
-function claimableEntries(ctx: CommandContext, max: number): readonly number[] {
+function claimableEntries(ctx: CommandContext, max: number): readonly Handle[] {
   if (request.claimIdleMs < 0) return NONE;
   return idleEntries(access.streams, access.root, access.group, ctx.nowMs, request.claimIdleMs, max);
 }
@@ -216,7 +217,7 @@ function replyNewEntries(
   ctx: CommandContext,
   args: Args,
   key: number,
-  consumer: number,
+  consumer: Handle,
   max: number,
   reply: ReplyWriter,
 ): number {
@@ -245,7 +246,7 @@ function replyNewEntries(
 }
 
 /** Adds the entry to the consumer's pending entries list and journals the delivery. */
-function deliver(ctx: CommandContext, args: Args, key: number, consumer: number, id: StreamId): void {
+function deliver(ctx: CommandContext, args: Args, key: number, consumer: Handle, id: StreamId): void {
   const { streams, group } = access;
   const { groups } = streams;
   // The entry is already pending if XGROUP SETID has moved the group back.
@@ -259,7 +260,7 @@ function deliver(ctx: CommandContext, args: Args, key: number, consumer: number,
  * Redelivers the consumer's pending entries starting at `start`. An entry that was deleted from the stream is returned
  * with null in place of its fields.
  */
-function replyHistory(ctx: CommandContext, args: Args, key: number, consumer: number, reply: ReplyWriter): void {
+function replyHistory(ctx: CommandContext, args: Args, key: number, consumer: Handle, reply: ReplyWriter): void {
   const { streams, root, group } = access;
   const { groups } = streams;
   const { pending } = groups;

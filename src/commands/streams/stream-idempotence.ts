@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -63,7 +64,7 @@ export class IdempotentAdd {
    * Returns true if the producer has already added this entry, and loads its stream ID into `found`. `root` is the root
    * of the stream, or 0 if the key does not exist.
    */
-  find(ctx: CommandContext, streams: Streams, root: number, found: StreamId): boolean {
+  find(ctx: CommandContext, streams: Streams, root: Handle, found: StreamId): boolean {
     const own = root === 0 ? 0 : streams.producersOf(root);
     if (own === 0) return false;
     const since = retentionStartMs(streams, own, ctx.nowMs);
@@ -71,13 +72,13 @@ export class IdempotentAdd {
   }
 
   /** Returns the maximum number of bytes that `record` may allocate. */
-  growthBytes(streams: Streams, root: number): number {
+  growthBytes(streams: Streams, root: Handle): number {
     const own = root === 0 ? 0 : streams.producersOf(root);
     return streams.producers.growthBytes(own, this.producer, this.entryId);
   }
 
   /** Stores and journals that the producer has added the entry `id`, or has resent it if `isRepetition`. */
-  record(ctx: CommandContext, args: Args, streams: Streams, root: number, id: StreamId, isRepetition: boolean): void {
+  record(ctx: CommandContext, args: Args, streams: Streams, root: Handle, id: StreamId, isRepetition: boolean): void {
     recordId(ctx, args, streams, root, this.producer, this.entryId, id, isRepetition);
   }
 }

@@ -2,6 +2,7 @@
  * The CLAIM option of XREADGROUP: before reading new entries, the consumer claims pending entries that have been idle
  * for a minimum time, including those of other consumers.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -22,14 +23,14 @@ const id = new StreamId();
  */
 export function idleEntries(
   streams: Streams,
-  root: number,
-  group: number,
+  root: Handle,
+  group: Handle,
   nowMs: number,
   minIdleMs: number,
   max: number,
-): number[] {
+): Handle[] {
   const { pending } = streams.groups;
-  const found: number[] = [];
+  const found: Handle[] = [];
   let isMore = pending.byTime.tree.first(pending.openByTime(group));
   for (; isMore && found.length < max; isMore = pending.byTime.tree.next()) {
     const entry = pending.byTime.tree.entry();
@@ -50,10 +51,10 @@ export function claimIdle(
   key: number,
   groupName: number,
   streams: Streams,
-  root: number,
-  group: number,
-  consumer: number,
-  entries: readonly number[],
+  root: Handle,
+  group: Handle,
+  consumer: Handle,
+  entries: readonly Handle[],
   reply: ReplyWriter,
 ): void {
   const { groups } = streams;
@@ -75,7 +76,7 @@ export function claimIdle(
 /**
  * Returns the Unix time in ms at which a blocked client should recheck for entries that have been idle for `minIdleMs`.
  */
-export function nextIdleCheckMs(streams: Streams, group: number, nowMs: number, minIdleMs: number): number {
+export function nextIdleCheckMs(streams: Streams, group: Handle, nowMs: number, minIdleMs: number): number {
   const { pending } = streams.groups;
   const next = pending.byTime.deliveredAfter(pending.byTimeOf(group), nowMs - minIdleMs);
   // An entry that is delivered from now on needs at least `minIdleMs` to become idle, so it is enough to recheck then.

@@ -1,5 +1,6 @@
 /** XINFO. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -33,7 +34,7 @@ function replyCount(reply: ReplyWriter, count: bigint | null): void {
   else reply.bigInteger(count);
 }
 
-function replyField(reply: ReplyWriter, name: string, streams: Streams, root: number, which: number): void {
+function replyField(reply: ReplyWriter, name: string, streams: Streams, root: Handle, which: number): void {
   reply.bulkText(name);
   streams.loadId(root, which, id);
   replyId(reply, id);
@@ -72,7 +73,7 @@ function refuseForm(args: Args, reply: ReplyWriter): number {
   return reply.reject(wrongFormError(args, 'XINFO'), Number.NaN);
 }
 
-function replyCommon(reply: ReplyWriter, streams: Streams, root: number): void {
+function replyCommon(reply: ReplyWriter, streams: Streams, root: Handle): void {
   const nodes = streams.nodesOf(root);
   reply.bulkText('length');
   reply.integer(streams.length(root));
@@ -90,7 +91,7 @@ function replyCommon(reply: ReplyWriter, streams: Streams, root: number): void {
 const tracked = { producers: 0, ids: 0 };
 
 /** Writes the settings and statistics of the stream's idempotent producers as map entries. */
-function replyProducers(reply: ReplyWriter, streams: Streams, root: number, nowMs: number): void {
+function replyProducers(reply: ReplyWriter, streams: Streams, root: Handle, nowMs: number): void {
   const { producers } = streams;
   const own = streams.producersOf(root);
   tracked.producers = tracked.ids = 0;
@@ -109,7 +110,7 @@ function replyProducers(reply: ReplyWriter, streams: Streams, root: number, nowM
   }
 }
 
-function replySummary(reply: ReplyWriter, streams: Streams, root: number): void {
+function replySummary(reply: ReplyWriter, streams: Streams, root: Handle): void {
   const table = streams.groupsOf(root);
   reply.bulkText('groups');
   reply.integer(table === 0 ? 0 : streams.groups.groupTable.count(table));
@@ -119,14 +120,14 @@ function replySummary(reply: ReplyWriter, streams: Streams, root: number): void 
   replyEdge(reply, streams, root, true);
 }
 
-function replyEdge(reply: ReplyWriter, streams: Streams, root: number, isLast: boolean): void {
+function replyEdge(reply: ReplyWriter, streams: Streams, root: Handle, isLast: boolean): void {
   const { cursor } = streams;
   cursor.begin(streams.nodesOf(root), ZERO_ID, MAX_ID, isLast);
   if (cursor.next()) replyEntry(reply, cursor);
   else reply.null();
 }
 
-function replyEntries(reply: ReplyWriter, streams: Streams, root: number, count: number): void {
+function replyEntries(reply: ReplyWriter, streams: Streams, root: Handle, count: number): void {
   const { cursor } = streams;
   reply.bulkText('entries');
   const mark = reply.mark();
@@ -141,7 +142,7 @@ function replyEntries(reply: ReplyWriter, streams: Streams, root: number, count:
 
 // ---- FULL
 
-function replyFullGroups(reply: ReplyWriter, streams: Streams, root: number, count: number): void {
+function replyFullGroups(reply: ReplyWriter, streams: Streams, root: Handle, count: number): void {
   const { groups } = streams;
   const found = groups.groupsByName(streams.groupsOf(root));
   reply.bulkText('groups');
@@ -160,14 +161,14 @@ function replyFullGroups(reply: ReplyWriter, streams: Streams, root: number, cou
   }
 }
 
-function replyGroupName(reply: ReplyWriter, streams: Streams, group: number): void {
+function replyGroupName(reply: ReplyWriter, streams: Streams, group: Handle): void {
   const { groups } = streams;
   groups.groupName(group);
   reply.bulkText('name');
   reply.bulk(groups.nBuf, groups.nStart, groups.nEnd);
 }
 
-function replyProgress(reply: ReplyWriter, streams: Streams, root: number, group: number): void {
+function replyProgress(reply: ReplyWriter, streams: Streams, root: Handle, group: Handle): void {
   const { groups } = streams;
   reply.bulkText('last-delivered-id');
   groups.loadLastId(group, id);
@@ -184,7 +185,7 @@ function replyProgress(reply: ReplyWriter, streams: Streams, root: number, group
  * Replies with up to `count` entries of the pending entries list `tree`. A group's list (`isGroup`) also shows each
  * entry's consumer.
  */
-function replyPending(reply: ReplyWriter, streams: Streams, tree: number, count: number, isGroup: boolean): void {
+function replyPending(reply: ReplyWriter, streams: Streams, tree: Handle, count: number, isGroup: boolean): void {
   const { groups } = streams;
   const { pending } = groups;
   const mark = reply.mark();
@@ -202,7 +203,7 @@ function replyPending(reply: ReplyWriter, streams: Streams, tree: number, count:
   reply.arrayBefore(mark, entries);
 }
 
-function replyFullConsumers(reply: ReplyWriter, streams: Streams, group: number, count: number): void {
+function replyFullConsumers(reply: ReplyWriter, streams: Streams, group: Handle, count: number): void {
   const { groups } = streams;
   const consumers = groups.consumersByName(group);
   reply.bulkText('consumers');

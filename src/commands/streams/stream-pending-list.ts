@@ -1,5 +1,6 @@
 /** XPENDING and XACK. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -79,7 +80,7 @@ function replySummary(reply: ReplyWriter): void {
  * Replies with the name of the consumer that owns a pending entry, or with an empty string if XNACK has released the
  * entry.
  */
-export function replyConsumer(reply: ReplyWriter, groups: StreamGroups, entry: number): void {
+export function replyConsumer(reply: ReplyWriter, groups: StreamGroups, entry: Handle): void {
   const consumer = groups.pending.entries.consumerOf(entry);
   if (consumer === 0) return reply.bulkText('');
   groups.consumerName(consumer);
@@ -87,7 +88,7 @@ export function replyConsumer(reply: ReplyWriter, groups: StreamGroups, entry: n
 }
 
 /** Replies with up to `count` entries between `from` and `to` of `tree`, the PEL of a group or of a consumer. */
-function replyRange(ctx: CommandContext, tree: number, minIdleMs: number, count: number, reply: ReplyWriter): void {
+function replyRange(ctx: CommandContext, tree: Handle, minIdleMs: number, count: number, reply: ReplyWriter): void {
   const { groups } = access.streams;
   const { pending } = groups;
   const mark = reply.mark();

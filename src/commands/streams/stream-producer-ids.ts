@@ -2,6 +2,7 @@
  * The per-stream table of idempotent IDs: XCFGSET, XIDMPRECORD, and the recording of IDs for XADD
  * (stream-idempotence.ts).
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -30,17 +31,17 @@ const present = new StreamId();
  * Returns how long idempotent IDs are retained, in seconds. `own` is the root of the stream's producer table, or 0 if
  * it has none, in which case the server's default applies.
  */
-export function idmpDuration(streams: Streams, own: number): number {
+export function idmpDuration(streams: Streams, own: Handle): number {
   return own === 0 ? streams.limits.streamIdmpDuration : streams.producers.duration(own);
 }
 
 /** Returns the max number of ids that are kept for each producer. */
-export function idmpMaxSize(streams: Streams, own: number): number {
+export function idmpMaxSize(streams: Streams, own: Handle): number {
   return own === 0 ? streams.limits.streamIdmpMaxSize : streams.producers.maxIds(own);
 }
 
 /** Returns the earliest Unix time in ms that is still within the retention period of idempotent IDs. */
-export function retentionStartMs(streams: Streams, own: number, nowMs: number): number {
+export function retentionStartMs(streams: Streams, own: Handle, nowMs: number): number {
   return nowMs - idmpDuration(streams, own) * MS_PER_S + 1;
 }
 
@@ -52,7 +53,7 @@ export function recordId(
   ctx: CommandContext,
   args: Args,
   streams: Streams,
-  root: number,
+  root: Handle,
   producer: Buffer,
   idempotentId: Buffer,
   entryId: StreamId,
@@ -80,7 +81,7 @@ export function recordId(
 }
 
 /** Journals the stream's idempotency settings as XCFGSET, because the server's defaults may differ during a replay. */
-function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: number): void {
+function effectLimits(ctx: CommandContext, args: Args, streams: Streams, root: Handle): void {
   const own = streams.producersOf(root);
   const effect = ctx.effect(1, 6);
   effect.argText('XCFGSET');

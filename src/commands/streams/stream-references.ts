@@ -3,6 +3,7 @@
  * consumer groups still reference. A group references the entries that are pending in it and the entries that it has
  * not read yet.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import { MAX_ID, StreamId } from '../../storage/types/streams/stream-id.ts';
@@ -31,7 +32,7 @@ export class GroupReferences implements TrimFilter {
   private streams!: Streams;
   private ctx!: CommandContext;
   private args!: Args;
-  private groups: readonly number[] = [];
+  private groups: readonly Handle[] = [];
   /** For each group, the IDs that `drop` has acknowledged and `recordDropped` has not yet journaled. */
   private readonly dropped: StreamIdList[] = [];
   /** The smallest last delivered ID of all groups. Every group has read the entries up to this ID. */
@@ -40,7 +41,7 @@ export class GroupReferences implements TrimFilter {
   private protects = false;
 
   /** Prepares for a command on the stream at key argument 1. `choice` is one of REFERENCES. */
-  open(ctx: CommandContext, args: Args, streams: Streams, root: number, choice: number): void {
+  open(ctx: CommandContext, args: Args, streams: Streams, root: Handle, choice: number): void {
     this.ctx = ctx;
     this.args = args;
     this.streams = streams;

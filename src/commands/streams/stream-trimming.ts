@@ -1,5 +1,6 @@
 /** The options of XADD and XTRIM. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -138,7 +139,7 @@ export class StreamTrimming {
   }
 
   /** Trims the stream of argument 1 and returns the number of deleted entries. */
-  apply(ctx: CommandContext, args: Args, streams: Streams, root: number): number {
+  apply(ctx: CommandContext, args: Args, streams: Streams, root: Handle): number {
     if (this.strategy === TRIM.none) return 0;
     const { strategy, maxLength, minId } = this;
     const limit = this.limitOf(streams);
@@ -167,7 +168,7 @@ export class StreamTrimming {
    * in a replay. A DELREF or ACKED trim is written as MINID of the first remaining entry; `recordRest` journals its
    * other effects.
    */
-  writeExact(effect: RecordWriter, streams: Streams, root: number): void {
+  writeExact(effect: RecordWriter, streams: Streams, root: Handle): void {
     if (this.strategy === TRIM.none) return;
     const byLength = this.strategy === TRIM.maxLength && !this.isSelective;
     effect.argText(byLength ? 'MAXLEN' : 'MINID');

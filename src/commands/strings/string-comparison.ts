@@ -2,6 +2,7 @@
  * The conditions IFEQ, IFNE, IFDEQ and IFDNE of SET and DELEX, and DIGEST. A digest is XXH3 in 16 hexadecimal digits.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -27,13 +28,13 @@ export function isComparable(args: Args, arg: number, bits: number, reply: Reply
  * Returns true if the string in entry `h` satisfies the IFEQ, IFNE, IFDEQ or IFDNE condition in `bits` against argument
  * `arg`.
  */
-export function comparisonHolds(ks: Keyspace, h: number, args: Args, arg: number, bits: number): boolean {
+export function comparisonHolds(ks: Keyspace, h: Handle, args: Args, arg: number, bits: number): boolean {
   const isEqual =
     (bits & BY_DIGEST) === 0 ? equalsArgument(ks, h, args, arg) : args.equalsIgnoreCase(arg, digestOf(ks, h));
   return isEqual === ((bits & FOR_EQUAL) !== 0);
 }
 
-function digestOf(ks: Keyspace, h: number): string {
+function digestOf(ks: Keyspace, h: Handle): string {
   ks.value(h);
   return digestText(ks.vBuf, ks.vStart, ks.vEnd);
 }

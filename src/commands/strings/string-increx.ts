@@ -4,6 +4,7 @@
  * the command.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
@@ -213,7 +214,7 @@ function storeResult(
   args: Args,
   text: string,
   expiry: number,
-  h: number,
+  h: Handle,
   event: typeof STRING_EVENT.incrby,
 ): void {
   if (expiry >= 0 && expiry <= ctx.expiryMs) {

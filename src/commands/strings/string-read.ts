@@ -1,5 +1,6 @@
 /** GET, STRLEN, GETRANGE, GETEX and GETDEL. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
@@ -66,7 +67,7 @@ export function getex(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   if ((options.bits & OPTION.persist) !== 0) persistKey(ctx, args, h);
 }
 
-function persistKey(ctx: CommandContext, args: Args, h: number): void {
+function persistKey(ctx: CommandContext, args: Args, h: Handle): void {
   if (ctx.ks.expiryOf(h) === NO_EXPIRY) return;
   ctx.ks.setExpiry(ctx.db, h, NO_EXPIRY);
   ctx.signalModified(1, GENERIC_EVENT.persist);

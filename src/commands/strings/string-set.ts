@@ -1,4 +1,5 @@
 /** SET, SETNX, SETEX, PSETEX and GETSET. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
@@ -52,7 +53,7 @@ function setWithOptions(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
 }
 
 /** Returns true if the old entry `h` (0 if absent) meets NX, XX or a comparison, or if none of them is given. */
-function conditionMet(ks: Keyspace, h: number, args: Args, bits: number): boolean {
+function conditionMet(ks: Keyspace, h: Handle, args: Args, bits: number): boolean {
   if ((bits & OPTION.nx) !== 0) return h === 0;
   if ((bits & OPTION.xx) !== 0) return h !== 0;
   if ((bits & COMPARISONS) === 0) return true;
@@ -72,7 +73,7 @@ export function setWithExpiry(
   keyArg: number,
   valueArg: number,
   expiry: number,
-  h: number,
+  h: Handle,
   isExpireFirst = false,
 ): void {
   if (expiry >= 0 && expiry <= ctx.expiryMs) {

@@ -1,6 +1,7 @@
 /** Helpers that reply with, store and resize string values. Shared by the string, bitmap and HyperLogLog commands. */
 
 import { equalBytes } from '../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
@@ -18,13 +19,13 @@ const SMALL_GROWTH_BYTES = 64 * 1024;
 const GROWTH_SLACK_BYTES = 3 * 1024 * 1024;
 
 /** Returns true if `h` is absent (0) or a string, or false after a WRONGTYPE reply. */
-export function isStringOrAbsent(ks: Keyspace, h: number, reply: ReplyWriter): boolean {
+export function isStringOrAbsent(ks: Keyspace, h: Handle, reply: ReplyWriter): boolean {
   if (h === 0 || ks.typeOf(h) === TYPE_STRING) return true;
   return reply.reject(ERR.WRONGTYPE, false);
 }
 
 /** Returns true if the string `h` equals argument `arg`. */
-export function equalsArgument(ks: Keyspace, h: number, args: Args, arg: number): boolean {
+export function equalsArgument(ks: Keyspace, h: Handle, args: Args, arg: number): boolean {
   const length = args.length(arg);
   if (ks.valueBytes(h) !== length) return false;
   ks.value(h);
@@ -32,7 +33,7 @@ export function equalsArgument(ks: Keyspace, h: number, args: Args, arg: number)
 }
 
 /** Replies with the string in entry `h` of `ctx.ks`, or with null if `h` is 0. */
-export function replyValue(ctx: CommandContext, h: number, reply: ReplyWriter): void {
+export function replyValue(ctx: CommandContext, h: Handle, reply: ReplyWriter): void {
   if (h === 0) return reply.null();
   const ks = ctx.ks;
   ks.value(h);
@@ -43,7 +44,7 @@ export function replyValue(ctx: CommandContext, h: number, reply: ReplyWriter): 
  * Replies with bytes [start, end) of the string `h`, which `ks.value` has loaded. Long ranges are copied after the
  * latch is released.
  */
-export function replyBytes(ctx: CommandContext, h: number, start: number, end: number, reply: ReplyWriter): void {
+export function replyBytes(ctx: CommandContext, h: Handle, start: number, end: number, reply: ReplyWriter): void {
   const ks = ctx.ks;
   if (end - start > MAX_LATCHED_BYTES) ctx.large.reply(ks, h, start, end, reply);
   else reply.bulkView(ks.vView, ks.vBuf, start, end);
@@ -59,7 +60,7 @@ export function store(
   keyArg: number,
   valueArg: number,
   expiry: number,
-  old: number,
+  old: Handle,
 ): void {
   const { buf, starts, ends } = args;
   const from = starts[valueArg];
@@ -79,7 +80,7 @@ function storePrivate(
   keyArg: number,
   valueArg: number,
   expiry: number,
-  old: number,
+  old: Handle,
 ): boolean {
   const block = ctx.large.privateOf(valueArg);
   if (block === 0) return false;
@@ -92,7 +93,7 @@ function storePrivate(
 }
 
 /** Removes key argument `keyArg`, whose entry is `h`, and journals a DEL. */
-export function removeKey(ctx: CommandContext, keyArg: number, h: number): void {
+export function removeKey(ctx: CommandContext, keyArg: number, h: Handle): void {
   ctx.effectDelete(keyArg);
   ctx.ks.remove(ctx.db, h);
   ctx.signalModified(keyArg, GENERIC_EVENT.del);
@@ -108,7 +109,7 @@ export function storeBytes(
   bytes: Buffer,
   length: number,
   expiry: number,
-  old: number,
+  old: Handle,
   raw: boolean,
 ): void {
   const { buf, starts, ends } = ctx.args;
@@ -163,7 +164,7 @@ export function reserveFor(ctx: CommandContext, valueBytes: number, reply: Reply
  * `reserveFor` first. The keyspace's `vBuf`, `vStart` and `vEnd` then cover the value, and the caller may write through
  * them.
  */
-export function resize(ctx: CommandContext, keyArg: number, h: number, valueBytes: number): void {
+export function resize(ctx: CommandContext, keyArg: number, h: Handle, valueBytes: number): void {
   const { ks, db } = ctx;
   const hash = ctx.hashOf(keyArg);
   if (h === 0) {

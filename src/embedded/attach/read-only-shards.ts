@@ -4,6 +4,7 @@
  * runs the command instead. This also covers commands that are added in the future.
  */
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { OperationContext, type OperationContextDeps } from '../../engine/api/operation-context.ts';
 import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
@@ -63,13 +64,13 @@ export class ReadOnlyContext extends OperationContext {
     this.mayBlock = false;
   }
 
-  override findRead(arg: number): number {
+  override findRead(arg: number): Handle {
     const h = this.findPeek(arg);
     if (h !== 0 && this.settings.evictsByReads) this.reportUse(arg, h);
     return h;
   }
 
-  private reportUse(arg: number, h: number): void {
+  private reportUse(arg: number, h: Handle): void {
     const { ks } = this;
     const { usage } = ks;
     if (usage.mode === USAGE.recency && ks.clockOf(h) === usage.clockAt(usage.seconds)) return;
@@ -81,7 +82,7 @@ export class ReadOnlyContext extends OperationContext {
    * cannot advance the shard's time. A server command that read the clock slightly earlier could still extend the key's
    * TTL, and the key would then reappear (rule "time per shard").
    */
-  override isExpired(ks: Keyspace, h: number): boolean {
+  override isExpired(ks: Keyspace, h: Handle): boolean {
     if (!super.isExpired(ks, h)) return false;
     return ks.expiryOf(h) <= this.headerTimes[ks.shard][SHARD_F64.newestMs] || refuse();
   }

@@ -13,6 +13,7 @@
  *              (`detachPrivates`, `attachPrivates`).
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../resp/args.ts';
 import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -24,7 +25,7 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 export interface PrivateBlocks {
   readonly arenas: Arena[];
   readonly args: number[];
-  readonly handles: number[];
+  readonly handles: Handle[];
   bytes: number;
 }
 
@@ -40,7 +41,7 @@ export class LargeValues {
   /** The total size of the pinned values that have yet to be inserted into the reply. */
   pinnedBytes = 0;
   private readonly outArenas: Arena[] = [];
-  private readonly outHandles: number[] = [];
+  private readonly outHandles: Handle[] = [];
   private readonly outSources: Buffer[] = [];
   private readonly outStarts: number[] = [];
   private readonly outEnds: number[] = [];
@@ -58,12 +59,12 @@ export class LargeValues {
    * is pinned now and copied after the latches are released. Until then, nothing may be inserted before the current end
    * of the reply.
    */
-  reply(ks: Keyspace, h: number, start: number, end: number, reply: ReplyWriter): void {
+  reply(ks: Keyspace, h: Handle, start: number, end: number, reply: ReplyWriter): void {
     this.replyBlock(ks.arena, ks.largeBlock(h), ks.vBuf, start, end, reply);
   }
 
   /** Works like `reply` for source[start, end) in the long block `handle`. */
-  replyBlock(arena: Arena, handle: number, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
+  replyBlock(arena: Arena, handle: Handle, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
     const bytes = this.pinnedBytes + end - start;
     if (reply.isTruncated || reply.pos + bytes > reply.max) return reply.truncate(bytes);
     this.pinnedBytes = bytes;
@@ -127,7 +128,7 @@ export class LargeValues {
   }
 
   /** Returns the private block with the bytes of argument `arg`, or 0. */
-  privateOf(arg: number): number {
+  privateOf(arg: number): Handle {
     if (this.privates === null) return 0;
     const i = this.privates.args.indexOf(arg);
     return i < 0 ? 0 : this.privates.handles[i];

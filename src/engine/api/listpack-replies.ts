@@ -1,6 +1,6 @@
 /** Writes consecutive listpack elements to a reply, for LRANGE, SMEMBERS, HGETALL and similar commands. */
 
-import { segmentOf } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CompactList } from '../../storage/types/encodings/compact-list.ts';
 
@@ -20,7 +20,7 @@ const END = 0xff;
  */
 export function replyListpack(
   list: CompactList,
-  h: number,
+  h: Handle,
   at: number,
   count: number,
   reply: ReplyWriter,

@@ -3,6 +3,7 @@
  * by hash bucket (HashTable.scan).
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { GlobPattern } from '../../storage/keyspace/patterns/glob-pattern.ts';
@@ -26,15 +27,15 @@ export interface MemberWalk {
   /** Writes all members that match. Returns the number of elements written. */
   replyAll(ctx: CommandContext, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
   /** Visits the members in the bucket of the cursor. Returns the next cursor, 0 at the end. */
-  scan(ctx: CommandContext, cursor: number, visit: (position: number) => void): number;
+  scan(ctx: CommandContext, cursor: number, visit: (position: Handle) => void): number;
   /** Writes one member, if it matches. Returns the number of elements written. */
   replyAt(ctx: CommandContext, position: number, pattern: GlobPattern, reply: ReplyWriter, namesOnly: boolean): number;
 }
 
 const request = new ScanRequest(2);
 /** The positions of the members that the running call found. */
-const positions: number[] = [];
-const collect = (position: number): void => {
+const positions: Handle[] = [];
+const collect = (position: Handle): void => {
   positions.push(position);
 };
 

@@ -15,6 +15,7 @@
  */
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -133,7 +134,7 @@ export class OperationContext implements RecordingOperation {
   /** Keyspace of the last lookup. */
   ks: Keyspace;
   /** The entry that typedRead or typedWrite found, or 0 if the key does not exist. */
-  entry = 0;
+  entry: Handle = 0;
   /** The number of changes made by the running command. If it is 0, the command itself is not recorded. */
   dirty = 0;
   /** CLIENT NO-TOUCH: reads do not update the access time. */
@@ -593,7 +594,7 @@ export class OperationContext implements RecordingOperation {
    * Looks up key argument `arg` for reading. Returns its entry, or 0 if the key does not exist or has expired. Removes
    * an expired key, counts a keyspace hit or miss, and updates the access time.
    */
-  findRead(arg: number): number {
+  findRead(arg: number): Handle {
     const h = this.findWriteIn(this.db, arg);
     if (h === 0) {
       this.counters[MISSES]++;
@@ -606,7 +607,7 @@ export class OperationContext implements RecordingOperation {
   }
 
   /** Works like findRead, but does not update the access time. */
-  findPeek(arg: number): number {
+  findPeek(arg: number): Handle {
     const h = this.findWriteIn(this.db, arg);
     this.counters[h === 0 ? COUNTER.keyspaceMisses : COUNTER.keyspaceHits]++;
     if (h === 0 && this.listening !== 0) this.listeners!.missed(this, this.ks, arg);
@@ -614,13 +615,13 @@ export class OperationContext implements RecordingOperation {
   }
 
   /** Like findRead, but for commands that write. Does not count a keyspace hit or miss. */
-  findWrite(arg: number): number {
+  findWrite(arg: number): Handle {
     const h = this.findWriteIn(this.db, arg);
     if (h !== 0 && !this.noTouch) this.ks.touchWritten(h);
     return h;
   }
 
-  findWriteIn(db: number, arg: number): number {
+  findWriteIn(db: number, arg: number): Handle {
     if (this.readView !== null) return this.findInView(this.readView, db, arg);
     const ks = (this.ks = this.spaces[this.shardOfArg[arg]]);
     const args = this.args;
@@ -631,12 +632,12 @@ export class OperationContext implements RecordingOperation {
     return 0;
   }
 
-  private findInView(readView: ReadView, db: number, arg: number): number {
+  private findInView(readView: ReadView, db: number, arg: number): Handle {
     const { buf, starts, ends } = this.args;
     return readView.find(this, this.shardOfArg[arg], db, this.hashes[arg], buf.subarray(starts[arg], ends[arg]));
   }
 
-  isExpired(ks: Keyspace, h: number): boolean {
+  isExpired(ks: Keyspace, h: Handle): boolean {
     const expiry = ks.expiryOf(h);
     return expiry >= 0 && expiry <= this.nowMs && !this.origin.obeysUpstream;
   }
@@ -647,7 +648,7 @@ export class OperationContext implements RecordingOperation {
   }
 
   /** See Placement.hides. */
-  isHidden(ks: Keyspace, h: number): boolean {
+  isHidden(ks: Keyspace, h: Handle): boolean {
     return this.placement?.hides(ks, h) === true;
   }
 
@@ -694,11 +695,11 @@ export class OperationContext implements RecordingOperation {
 
   /** Enables or disables the `new` keyspace event (flag n of notify-keyspace-events). */
   signalNewKeys(on: boolean): void {
-    const onNewKey = (ks: Keyspace, db: number, h: number): void => this.signalNewKey(ks, db, h);
+    const onNewKey = (ks: Keyspace, db: number, h: Handle): void => this.signalNewKey(ks, db, h);
     for (const ks of this.spaces) ks.onNewKey = on ? onNewKey : null;
   }
 
-  private signalNewKey(ks: Keyspace, db: number, h: number): void {
+  private signalNewKey(ks: Keyspace, db: number, h: Handle): void {
     // Do not emit the event for keys that are being loaded.
     if (db >= ks.databases) return;
     if ((this.process[PROCESS.state] & STATE.loading) !== 0) return;
@@ -753,7 +754,7 @@ export class OperationContext implements RecordingOperation {
   }
 
   /** Starts a record for a change to entry `h` that is not the effect of a command, such as expiry or eviction. */
-  recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter {
+  recordOnEntry(ks: Keyspace, db: number, h: Handle, argc: number): RecordWriter {
     this.changes?.addKey(ks.shard, ks.hashOf(h));
     this.versions?.markEntry(ks, db, h);
     return this.records.start(this, ks, db, argc);

@@ -3,6 +3,7 @@
  * a key.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { CommandContext } from './command-context.ts';
@@ -13,7 +14,7 @@ const NO_TYPE = -1;
  * Returns the type of entry `old` (0 if the key does not exist), to pass to `signalOverwrite` as `oldType`. Call it
  * before the entry is replaced.
  */
-export function replacedType(ks: Keyspace, old: number): number {
+export function replacedType(ks: Keyspace, old: Handle): number {
   return old === 0 ? NO_TYPE : ks.typeOf(old);
 }
 

@@ -3,6 +3,7 @@
  * NOSCORES of ZSCAN.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { type Args, MAX_TEXT_BYTES } from '../../resp/args.ts';
 import { digitsValue, parseInteger, parseLong } from '../../resp/numbers.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
@@ -85,14 +86,14 @@ export class ScanRequest {
   }
 
   /** Returns true if the key of entry `h` matches the MATCH pattern. */
-  matches(ks: Keyspace, h: number): boolean {
+  matches(ks: Keyspace, h: Handle): boolean {
     if (this.pattern.isAll) return true;
     ks.key(h);
     return this.pattern.fits(ks.kBuf, ks.kStart, ks.kEnd);
   }
 
   /** Returns true if entry `h` passes both the MATCH and the TYPE filter. */
-  wants(ks: Keyspace, h: number, args: Args): boolean {
+  wants(ks: Keyspace, h: Handle, args: Args): boolean {
     if (this.type !== 0 && !args.equalsIgnoreCase(this.type, typeName(ks.typeOf(h)).toLowerCase())) return false;
     return this.matches(ks, h);
   }

@@ -23,7 +23,7 @@
 
 import { tableCapacity } from '../../../native-free-shm/available-memory.ts';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { lockWord, underWordLock, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
@@ -106,10 +106,10 @@ export class SubscriptionRegistry {
   private readonly workers: number;
   private readonly nameAt: number;
   /** The registry entries that match the record being published. Only the first `matchCount` elements are valid. */
-  private readonly matches: number[] = [];
+  private readonly matches: Handle[] = [];
   private matchCount = 0;
   /** Maps an entry to the bytes of the log that it has used since this thread's burst began. */
-  private readonly burstBytes = new Map<number, number>();
+  private readonly burstBytes = new Map<Handle, number>();
 
   constructor(memory: RegistryMemory, worker: number, workers: number, hashKey: [number, number]) {
     this.words = new Int32Array(memory.control);
@@ -156,9 +156,9 @@ export class SubscriptionRegistry {
     const hash = this.hasher.hash(name, 0, name.length);
     let entry = this.find(tableOf(topic, name), name, 0, name.length);
     if (entry === 0) {
-      if (!arena.reserve(table.growthBytes(words[rootAt], 1) + this.nameAt + name.length + 64)) return false;
+      if (!arena.reserve(table.growthBytes(words[rootAt] as Handle, 1) + this.nameAt + name.length + 64)) return false;
       words[rootAt] ||= table.create();
-      entry = this.create(words[rootAt], hash, name);
+      entry = this.create(words[rootAt] as Handle, hash, name);
       this.setWord(entry, ENTRY_TOPIC, topic);
       this.countName(topic, name, 1);
     }
@@ -166,7 +166,7 @@ export class SubscriptionRegistry {
     const counts = this.countsOf(entry);
     arena.i32[segmentOf(entry)][counts + this.worker] += by;
     if (by > 0 || this.receivers(entry) > 0) return true;
-    table.remove(words[rootAt], hash, entry);
+    table.remove(words[rootAt] as Handle, hash, entry);
     arena.release(entry);
     this.countName(topic, name, -1);
     return true;
@@ -179,7 +179,7 @@ export class SubscriptionRegistry {
     if (topic === TOPIC.channel && isEventChannel(name)) Atomics.add(words, EVENT_CHANNELS, by);
   }
 
-  private create(root: number, hash: number, name: Buffer): number {
+  private create(root: Handle, hash: number, name: Buffer): Handle {
     const { arena } = this;
     const entry = arena.allocateZeroed(this.nameAt + name.length);
     const at = wordIndex(entry);
@@ -192,11 +192,11 @@ export class SubscriptionRegistry {
   }
 
   /** Returns the Int32 index of the first count of an entry. */
-  private countsOf(entry: number): number {
+  private countsOf(entry: Handle): number {
     return wordIndex(entry) + COUNT_WORDS_AT;
   }
 
-  private receivers(entry: number): number {
+  private receivers(entry: Handle): number {
     const i32 = this.arena.i32[segmentOf(entry)];
     const at = this.countsOf(entry);
     let sum = 0;
@@ -355,7 +355,7 @@ export class SubscriptionRegistry {
     return isWanted;
   }
 
-  private overrun(log: EventLog, entry: number): void {
+  private overrun(log: EventLog, entry: Handle): void {
     const at = this.nameStart(entry);
     const name = this.arena.buf[segmentOf(entry)];
     const topic = this.word(entry, ENTRY_TOPIC);
@@ -369,38 +369,38 @@ export class SubscriptionRegistry {
 
   // ---- entries
 
-  private setLastRecord(entry: number, position: number): void {
+  private setLastRecord(entry: Handle, position: number): void {
     const high = Math.floor((position + 1) / LOW_RANGE);
     this.setWord(entry, LAST_HIGH, high);
     this.setWord(entry, LAST_LOW, position + 1 - high * LOW_RANGE);
   }
 
-  private find(table: number, buf: Buffer, start: number, end: number): number {
-    const root = this.words[ROOTS + table];
+  private find(table: number, buf: Buffer, start: number, end: number): Handle {
+    const root = this.words[ROOTS + table] as Handle;
     this.arena.pool.follow();
     return root === 0 ? 0 : this.table.find(root, this.hasher.hash(buf, start, end), buf, start, end);
   }
 
-  private word(entry: number, index: number): number {
+  private word(entry: Handle, index: number): number {
     return this.arena.i32[segmentOf(entry)][wordIndex(entry) + index];
   }
 
-  private setWord(entry: number, index: number, value: number): void {
+  private setWord(entry: Handle, index: number, value: number): void {
     this.arena.i32[segmentOf(entry)][wordIndex(entry) + index] = value;
   }
 
-  private nameStart(entry: number): number {
+  private nameStart(entry: Handle): number {
     return byteIndex(entry) + this.nameAt;
   }
 
-  private nameBytes(entry: number): number {
+  private nameBytes(entry: Handle): number {
     return this.arena.i32[segmentOf(entry)][wordIndex(entry) + 1] & 0xffffff;
   }
 
-  private forEach(topic: number, visit: (entry: number) => void): void {
+  private forEach(topic: number, visit: (entry: Handle) => void): void {
     if (this.words[ROOTS + topic] === 0) return;
     let cursor = 0;
-    do cursor = this.table.scan(this.words[ROOTS + topic], cursor, visit);
+    do cursor = this.table.scan(this.words[ROOTS + topic] as Handle, cursor, visit);
     while (cursor !== 0);
   }
 
@@ -409,7 +409,7 @@ export class SubscriptionRegistry {
    * only during the call.
    */
   forEachName(topic: number, visit: (bytes: Buffer, start: number, end: number) => void): void {
-    const visitEntry = (entry: number): void => {
+    const visitEntry = (entry: Handle): void => {
       const at = this.nameStart(entry);
       visit(this.arena.buf[segmentOf(entry)], at, at + this.nameBytes(entry));
     };

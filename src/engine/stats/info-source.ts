@@ -3,6 +3,7 @@
  * for other threads.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { LinkState } from '../../storage/backlog/link-state.ts';
@@ -44,8 +45,8 @@ export interface InfoSpace {
   /** Bytes of the keys of each memory rule. */
   readonly accounts: { bytesOf(rule: number): number };
   /** Returns the hash table of a database, or 0 if it has none. */
-  root(db: number): number;
-  readonly table: { bytes(root: number): number };
+  root(db: number): Handle;
+  readonly table: { bytes(root: Handle): number };
   /** The index by hash slot, if there is one. */
   readonly slots?: { readonly bytes: number } | null;
 }

@@ -7,6 +7,7 @@
  * A filter that contains layers imported from Redis uses encoding version 2. After `items`, that version stores the
  * number of imported layers, and the capacity, hashes and bytes of each.
  */
+import type { Handle, WordIn } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -43,10 +44,10 @@ export const BLOOM_TYPE: DataType = {
 
 function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   const view = blocks.another();
-  let [directory, bytes, page] = [0, 0, 0];
-  const word = (block: number, index: number): number => {
+  let [directory, bytes, page]: [Handle, number, number] = [0, 0, 0];
+  const word = <Field extends number>(block: Handle, index: Field): WordIn<Field> => {
     view.open(block);
-    return view.i32[(view.byte >> 2) + index];
+    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
   };
   return {
     rdbType: () => RDB_TYPE.moduleValue,
@@ -62,7 +63,7 @@ function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     step(budget) {
       for (; page < pageCount(bytes); page++, budget--) {
         if (budget <= 0) return true;
-        const block = word(directory, page);
+        const block = word(directory, page) as Handle;
         if (block === 0) continue;
         writeNumberPart(out, page);
         out.length(MODULE_PART.string);
@@ -107,7 +108,7 @@ function* readFilter(from: RdbReader, sink: ValueSink, hasRedisLayers = false): 
   }
 }
 
-function digestFilter(digest: Buffer, ks: Keyspace, root: number): void {
+function digestFilter(digest: Buffer, ks: Keyspace, root: Handle): void {
   const filters = filtersOf(ks);
   const bytes = filters.word(root, ROOT.bytes);
   mixInto(digest, Buffer.from(SAVED_WORDS.map((index) => filters.word(root, index)).join(' ')));

@@ -10,6 +10,7 @@
  * hash function.
  */
 import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
@@ -81,7 +82,7 @@ function decodeRedisHeader(header: Buffer): Header | null {
  * Returns the next BF.SCANDUMP chunk (the first run of allocated pages at or after byte `offset`) and its iterator.
  * Returns iterator 0 and an empty chunk when no allocated page is left.
  */
-function chunkAt(ks: Keyspace, root: number, offset: number): [iterator: number, chunk: Buffer] {
+function chunkAt(ks: Keyspace, root: Handle, offset: number): [iterator: number, chunk: Buffer] {
   const filters = filtersOf(ks);
   const bytes = filters.word(root, ROOT.bytes);
   const parts: Buffer[] = [];

@@ -1,5 +1,6 @@
 /** The handlers of the BF commands. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { MIN_REFUSED_VALUE_BYTES } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -39,7 +40,7 @@ function defaultsOf(ctx: CommandContext): FilterParameters {
 /**
  * Returns the root block of the filter that the last key lookup found (`ctx.entry`), or 0 if the key does not exist.
  */
-function foundRoot({ ks, entry }: CommandContext): number {
+function foundRoot({ ks, entry }: CommandContext): Handle {
   return entry === 0 ? 0 : ks.structure(entry);
 }
 
@@ -47,7 +48,7 @@ function foundRoot({ ks, entry }: CommandContext): number {
  * Reserves memory for `count` more items in the filter that the last key lookup found. If the key does not exist,
  * creates a filter of `newShape`. Returns the root block, or 0 after writing an error reply.
  */
-function prepare(ctx: CommandContext, newShape: Shape | null, count: number, reply: ReplyWriter): number {
+function prepare(ctx: CommandContext, newShape: Shape | null, count: number, reply: ReplyWriter): Handle {
   const { ks, args } = ctx;
   const filters = filtersOf(ks);
   const found = foundRoot(ctx);
@@ -65,7 +66,7 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
  * Stores an empty filter under the key in argument 1 and returns its root block. The caller must have reserved the
  * memory.
  */
-export function createFilter(ctx: CommandContext, shape: Shape, items: number): number {
+export function createFilter(ctx: CommandContext, shape: Shape, items: number): Handle {
   const { ks } = ctx;
   const root = filtersOf(ks).create(shape, items);
   const { buf, starts, ends } = ctx.args;
@@ -180,12 +181,12 @@ export function bfInsert(ctx: CommandContext, args: Args, reply: ReplyWriter): v
  * Returns the root block of the filter whose key is argument 1, or 0. As in Redis, a key of another type is treated as
  * an empty filter.
  */
-function findFilterRoot(ctx: CommandContext): number {
+function findFilterRoot(ctx: CommandContext): Handle {
   const h = ctx.findRead(1);
   return h !== 0 && ctx.ks.typeOf(h) === TYPE_BLOOM ? ctx.ks.structure(h) : 0;
 }
 
-function replyHas(ctx: CommandContext, root: number, arg: number, reply: ReplyWriter): void {
+function replyHas(ctx: CommandContext, root: Handle, arg: number, reply: ReplyWriter): void {
   const { buf, starts, ends } = ctx.args;
   reply.boolean(root !== 0 && filtersOf(ctx.ks).has(root, buf, starts[arg], ends[arg]));
 }

@@ -11,6 +11,7 @@
  *            bits are therefore the complete state.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField } from '../../../native-free-shm/memory/handle.ts';
 import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -44,9 +45,9 @@ export const ROOT = {
   totalCapacity: 5,
   bytes: 6,
   pageBytes: 7,
-  directory: 8,
+  directory: 8 as HandleField,
   redisLayers: 9,
-  table: 10,
+  table: 10 as HandleField,
 } as const;
 /** Word indexes within one entry of the table of Redis layers. */
 const LAYER = { capacity: 0, hashes: 1, bytes: 2 } as const;
@@ -111,20 +112,20 @@ export class Filters implements ValueKind {
   }
 
   /** Returns word `index` of a block as an unsigned 32-bit integer. */
-  word(block: number, index: number): number {
+  word(block: Handle, index: number): number {
     return this.handle(block, index) >>> 0;
   }
 
-  private handle(block: number, index: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
+  private handle(block: Handle, index: number): Handle {
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as Handle;
   }
 
-  private setWord(block: number, index: number, value: number): void {
+  private setWord(block: Handle, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
     this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 
-  shape(root: number): Shape {
+  shape(root: Handle): Shape {
     const [capacity, expansion] = [this.word(root, ROOT.capacity), this.word(root, ROOT.expansion)];
     const shape = { capacity, expansion, hashes: this.word(root, ROOT.hashes) };
     const length = this.word(root, ROOT.redisLayers);
@@ -132,7 +133,7 @@ export class Filters implements ValueKind {
     return { ...shape, redisLayers: Array.from({ length }, (_, layer) => this.redisLayer(root, layer)) };
   }
 
-  private redisLayer(root: number, layer: number): RedisLayer {
+  private redisLayer(root: Handle, layer: number): RedisLayer {
     const word = (index: number): number => this.word(this.handle(root, ROOT.table), layer * LAYER_WORDS + index);
     return { capacity: word(LAYER.capacity), hashes: word(LAYER.hashes), bytes: word(LAYER.bytes) };
   }
@@ -141,7 +142,7 @@ export class Filters implements ValueKind {
    * Allocates a filter with no bits set, an item count of `items` and enough layers for that count. Returns its root
    * block.
    */
-  create(shape: Shape, items: number): number {
+  create(shape: Shape, items: number): Handle {
     const root = this.arena.allocateZeroed(ROOT_BYTES);
     const extent = extentFor(shape, items);
     this.setWord(root, ROOT.capacity, shape.capacity);
@@ -154,7 +155,7 @@ export class Filters implements ValueKind {
     return root;
   }
 
-  private createTable(root: number, layers: readonly RedisLayer[]): void {
+  private createTable(root: Handle, layers: readonly RedisLayer[]): void {
     const table = this.arena.allocateZeroed(4 * LAYER_WORDS * layers.length);
     this.setWord(root, ROOT.redisLayers, layers.length);
     this.setWord(root, ROOT.table, table);
@@ -165,19 +166,19 @@ export class Filters implements ValueKind {
     }
   }
 
-  private setExtent(root: number, { layers, capacity, bytes }: Extent): void {
+  private setExtent(root: Handle, { layers, capacity, bytes }: Extent): void {
     this.setWord(root, ROOT.layers, layers);
     this.setWord(root, ROOT.totalCapacity, capacity);
     this.setWord(root, ROOT.bytes, bytes);
   }
 
   /** Returns the handle of a page, or 0 if the page is not allocated. */
-  page(root: number, page: number): number {
+  page(root: Handle, page: number): Handle {
     return this.handle(this.handle(root, ROOT.directory), page);
   }
 
   /** Allocates a zeroed block for a page that is not allocated yet, and returns its handle. */
-  addPage(root: number, page: number): number {
+  addPage(root: Handle, page: number): Handle {
     const bytes = pageLength(this.word(root, ROOT.bytes), page);
     const block = this.arena.allocateZeroed(bytes);
     this.setWord(this.handle(root, ROOT.directory), page, block);
@@ -189,7 +190,7 @@ export class Filters implements ValueKind {
    * Copies a prefix of `bytes` into the bit array at byte `offset`, stopping at the end of that page. Returns the
    * number of bytes consumed. Writing only zeros does not allocate the page.
    */
-  writeInPage(root: number, offset: number, bytes: Buffer): number {
+  writeInPage(root: Handle, offset: number, bytes: Buffer): number {
     const [page, start] = [Math.floor(offset / PAGE_BYTES), offset % PAGE_BYTES];
     const part = bytes.subarray(0, PAGE_BYTES - start);
     if (this.page(root, page) === 0 && part.equals(NO_BITS.subarray(0, part.length))) return part.length;
@@ -204,7 +205,7 @@ export class Filters implements ValueKind {
    * Returns true if the item buf[start, end) may have been added. False positives are possible; false negatives are
    * not.
    */
-  has(root: number, buf: Buffer, start: number, end: number): boolean {
+  has(root: Handle, buf: Buffer, start: number, end: number): boolean {
     const directory = this.handle(root, ROOT.directory);
     const table = this.handle(root, ROOT.table);
     const redisLayers = this.word(root, ROOT.redisLayers);
@@ -232,7 +233,7 @@ export class Filters implements ValueKind {
     return false;
   }
 
-  private isSet(directory: number, bit: number): boolean {
+  private isSet(directory: Handle, bit: number): boolean {
     const block = this.handle(directory, ((bit >>> 3) / PAGE_BYTES) >>> 0);
     if (block === 0) return false;
     const byte = this.arena.buf[segmentOf(block)][byteIndex(block) + ((bit >>> 3) % PAGE_BYTES)];
@@ -243,7 +244,7 @@ export class Filters implements ValueKind {
    * Adds the item buf[start, end) and returns one of ADD. With `overfills`, a full filter also sets the item's bits,
    * but does not increment its item count.
    */
-  add(root: number, buf: Buffer, start: number, end: number, overfills: boolean): number {
+  add(root: Handle, buf: Buffer, start: number, end: number, overfills: boolean): number {
     if (this.has(root, buf, start, end)) return ADD.known;
     const items = this.word(root, ROOT.items);
     if (items < this.word(root, ROOT.totalCapacity) || this.grow(root)) this.setWord(root, ROOT.items, items + 1);
@@ -258,13 +259,13 @@ export class Filters implements ValueKind {
    * Sets the bits of the item that `has` just hashed in the last layer, which is a Redis layer. `setInOwnLayer` does
    * the same for a Skein layer.
    */
-  private setInRedisLayer(root: number): void {
+  private setInRedisLayer(root: Handle): void {
     const { hashes, bytes } = this.redisLayer(root, this.word(root, ROOT.redisLayers) - 1);
     const first = 8 * (this.word(root, ROOT.bytes) - bytes);
     for (let i = 0; i < hashes; i++) this.set(root, first + redisBitOf(i, 8 * bytes));
   }
 
-  private setInOwnLayer(root: number, layer: number): void {
+  private setInOwnLayer(root: Handle, layer: number): void {
     let capacity = this.word(root, ROOT.capacity);
     for (let i = 0; i < layer; i++) capacity *= this.word(root, ROOT.expansion);
     const hashes = this.word(root, ROOT.hashes) + layer;
@@ -273,7 +274,7 @@ export class Filters implements ValueKind {
     for (let i = 0; i < hashes; i++) this.set(root, first + bitOf(layer * PROBES_PER_LAYER + i, bits));
   }
 
-  private set(root: number, bit: number): void {
+  private set(root: Handle, bit: number): void {
     const page = ((bit >>> 3) / PAGE_BYTES) >>> 0;
     const block = this.page(root, page) || this.addPage(root, page);
     const offset = (bit >>> 3) % PAGE_BYTES;
@@ -282,7 +283,7 @@ export class Filters implements ValueKind {
   }
 
   /** Appends a layer to a full filter. Returns false if the filter is non-scaling or has reached the limits. */
-  private grow(root: number): boolean {
+  private grow(root: Handle): boolean {
     const extent = extentFor(this.shape(root), this.word(root, ROOT.items) + 1);
     const bytes = this.word(root, ROOT.bytes);
     if (extent.bytes === bytes) return false;
@@ -301,7 +302,7 @@ export class Filters implements ValueKind {
    * Grows the block whose handle is in word `index` of `owner` from `before` to `after` bytes, padding with zeros.
    * Stores and returns the new handle.
    */
-  private lengthen(owner: number, index: number, before: number, after: number): number {
+  private lengthen(owner: Handle, index: number, before: number, after: number): Handle {
     const { arena } = this;
     const old = this.handle(owner, index);
     if (after === before) return old;
@@ -316,7 +317,7 @@ export class Filters implements ValueKind {
    * Returns an upper bound on the bytes that adding `count` items allocates. If `root` is 0, the bound includes
    * creating a filter of this shape.
    */
-  growthBytes(root: number, shape: Shape, count: number): number {
+  growthBytes(root: Handle, shape: Shape, count: number): number {
     const stored = (index: number): number => (root === 0 ? 0 : this.word(root, index));
     const extent = extentFor(shape, stored(ROOT.items) + count);
     const hashes = Math.max(shape.hashes + extent.layers, shape.redisLayers?.at(-1)?.hashes ?? 0);
@@ -332,11 +333,11 @@ export class Filters implements ValueKind {
     return 'raw';
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.word(root, ROOT.items);
   }
 
-  memoryBytes(root: number): number {
+  memoryBytes(root: Handle): number {
     const { arena } = this;
     const bytes = this.word(root, ROOT.bytes);
     const last = pageCount(bytes) - 1;
@@ -347,11 +348,11 @@ export class Filters implements ValueKind {
     return ROOT_BYTES + tables + this.word(root, ROOT.pageBytes) + rounding;
   }
 
-  freeEffort(root: number): number {
+  freeEffort(root: Handle): number {
     return pageCount(this.word(root, ROOT.bytes));
   }
 
-  releaseStep(root: number, _encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, _encoding: number, budget: number): boolean {
     let pages = pageCount(this.word(root, ROOT.bytes));
     for (; pages > 0 && budget > 0; budget--) {
       const block = this.page(root, --pages);
@@ -368,7 +369,7 @@ export class Filters implements ValueKind {
   }
 
   /** Relocates the directory, the layer table and the pages. Returns true if work remains for another step. */
-  defragment(root: number, mover: BlockMover): boolean {
+  defragment(root: Handle, mover: BlockMover): boolean {
     mover.moveAt(root, ROOT.table);
     const directory = mover.moveAt(root, ROOT.directory);
     const pages = pageCount(this.word(root, ROOT.bytes));

@@ -4,6 +4,7 @@
  */
 
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import { moduleReaders, throwUnsupportedModuleValue } from '../../storage/keyspace/rdb/module-values.ts';
@@ -98,7 +99,7 @@ function* readDocument(from: RdbReader, sink: ValueSink, isCbor = false): Genera
 }
 
 /** Builds a document from compact text, yielding after each chunk. Returns the root block. */
-export function buildDocument(text: Text, sink: ValueSink): Generator<void, number> {
+export function buildDocument(text: Text, sink: ValueSink): Generator<void, Handle> {
   const packer = new Packer(documentsOf(sink.ks), text, false, sink.reserve);
   return packer.document((root) => sink.keep({ root, encoding: ENCODING.document }));
 }

@@ -3,13 +3,14 @@
  * are valid only until the document changes.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { documentsOf, TYPE_JSON } from './store/documents.ts';
 import { JsonValue } from './store/json-value.ts';
 
 /** Returns true if the entry, which must not be 0, holds a JSON document. */
-export function isDocument(ks: Keyspace, entry: number): boolean {
+export function isDocument(ks: Keyspace, entry: Handle): boolean {
   return ks.typeOf(entry) === TYPE_JSON;
 }
 
@@ -17,7 +18,7 @@ export function isDocument(ks: Keyspace, entry: number): boolean {
  * Returns the root value of the document with this root block, and raises the budget's work limit in proportion to the
  * document's size. `keyHash` is the hash of the document's key.
  */
-export function openRoot(ks: Keyspace, keyHash: number, root: number, budget: Budget): JsonValue {
+export function openRoot(ks: Keyspace, keyHash: number, root: Handle, budget: Budget): JsonValue {
   const docs = documentsOf(ks);
   budget.allowFor(keyHash, docs.documentBytes(root));
   return JsonValue.ofDocument(docs, root, budget);
@@ -28,6 +29,6 @@ export function openRoot(ks: Keyspace, keyHash: number, root: number, budget: Bu
  * buf[start, end). Other values may span several chunks and must be read with `string`, `each` or `copy`, which charge
  * `budget`.
  */
-export function openDocument(ks: Keyspace, entry: number, budget: Budget): JsonValue {
+export function openDocument(ks: Keyspace, entry: Handle, budget: Budget): JsonValue {
   return openRoot(ks, ks.hashOf(entry), ks.structure(entry), budget);
 }

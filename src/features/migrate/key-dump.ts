@@ -5,6 +5,7 @@
 
 import { requireMemoryToGrow } from '../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
@@ -31,7 +32,7 @@ export interface KeyDump {
 }
 
 /** Returns the entry of a key, also of an expired one, or 0. The shard's latch must be held. */
-export function findKey(ks: Keyspace, db: number, key: Buffer): number {
+export function findKey(ks: Keyspace, db: number, key: Buffer): Handle {
   return ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
 }
 
@@ -89,8 +90,8 @@ class LargeDump implements KeyDump {
   isComplete = false;
   private readonly versions: ShardVersions;
   private readonly epoch: number;
-  private readonly reader: number;
-  private readonly entry: number;
+  private readonly reader: Handle;
+  private readonly entry: Handle;
   private readonly rdbType: number;
   private readonly writer: RdbValueWriter;
   private readonly out = new RdbWriter();
@@ -98,7 +99,7 @@ class LargeDump implements KeyDump {
   private stringPos = 0;
   private payloadBytes = 0;
 
-  constructor(versions: ShardVersions, entry: number, limitBytes: number, dialect: Dialect) {
+  constructor(versions: ShardVersions, entry: Handle, limitBytes: number, dialect: Dialect) {
     this.versions = versions;
     this.entry = entry;
     this.epoch = versions.lastEpoch + 1;

@@ -1,4 +1,5 @@
 /** Manages the MIGRATE commands of one worker's clients: locks their keys and sends their replies. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
@@ -12,7 +13,7 @@ interface Move {
   command: CommandInfo;
   transfer: KeyTransfer;
   /** The locks of the keys, by shard. */
-  locks: Map<number, number[]>;
+  locks: Map<number, Handle[]>;
   /**
    * True if the command ran inside EXEC, which has already counted it in the statistics and left a gap for its reply.
    */

@@ -2,6 +2,7 @@
  * Finds the slots and databases in which a cluster node stores keys. Call these functions while holding all latches, or
  * while no command runs.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { SLOTS } from '../../storage/keyspace/slot.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -23,6 +24,6 @@ export function databaseWithKeys({ spaces }: ShardAccess): number {
  * Returns the keyspace entry of `key` in database 0, or 0 if the key is missing. The caller needs only the latch of the
  * key's shard.
  */
-export function entryOf(ks: Keyspace, key: Buffer): number {
+export function entryOf(ks: Keyspace, key: Buffer): Handle {
   return ks.find(0, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
 }

@@ -1,6 +1,7 @@
 /** The commands that read a vector set without a search. */
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
+import type { Handle, HandleArray } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawRepeatedly, randomBelow } from '../../engine/api/repeated-draws.ts';
 import type { Args } from '../../resp/args.ts';
@@ -118,14 +119,14 @@ export function vrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter)
 }
 
 /** Returns `count` distinct elements, in random order. */
-function distinctElements(ctx: CommandContext, { sets, root }: OpenSet, count: number): Iterable<number> {
+function distinctElements(ctx: CommandContext, { sets, root }: OpenSet, count: number): Iterable<Handle> {
   const size = sets.count(root);
   if (count <= MAX_SAMPLED && count * 4 <= size) {
-    const drawn = new Set<number>();
+    const drawn = new Set<Handle>();
     while (drawn.size < count) drawn.add(sets.elementAt(root, randomBelow(ctx, size)));
     return drawn;
   }
-  const elements = newArray(Int32Array, size);
+  const elements = newArray(Int32Array, size) as HandleArray;
   for (let i = 0; i < size; i++) elements[i] = i === 0 ? sets.elementAt(root, 0) : sets.nextElement();
   for (let i = 0; i < count; i++) {
     const other = i + randomBelow(ctx, size - i);

@@ -1,4 +1,5 @@
 /** The arguments and replies of VSIM and VLINKS. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
 import type { Prepared } from '../../engine/api/command-steps.ts';
@@ -128,7 +129,7 @@ export function vsim(ctx: CommandContext, args: Args, reply: ReplyWriter, prepar
 }
 
 /** Returns the HNSW graph of a set if the element is linked in that graph, otherwise null. */
-function graphWith({ sets, root }: OpenSet, element: number): OpenGraph | null {
+function graphWith({ sets, root }: OpenSet, element: Handle): OpenGraph | null {
   const graph = sets.graph(root);
   return graph?.isLinked(sets.word(element, ELEMENT.row)) === true ? graph : null;
 }
@@ -158,7 +159,7 @@ export const vlinksSteps: CommandSpec['steps'] = (ctx, _args, isLatchContended) 
 function replyLinks(
   { sets, root }: OpenSet,
   graph: OpenGraph,
-  element: number,
+  element: Handle,
   withScores: boolean,
   reply: ReplyWriter,
 ): void {

@@ -1,4 +1,5 @@
 /** Helpers for all vector set commands: key lookup, parsing of vector and integer arguments, and error replies. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -16,20 +17,20 @@ export const MAX_EF = 1_000_000;
 
 export interface OpenSet {
   readonly sets: VectorSets;
-  readonly root: number;
+  readonly root: Handle;
   /** The handle of the key's entry in the keyspace. */
-  readonly entry: number;
+  readonly entry: Handle;
 }
 
 /** Returns the set of an entry that was just looked up, or null for entry 0. Throws WRONGTYPE. */
-export function openSet(ctx: CommandContext, entry: number): OpenSet | null {
+export function openSet(ctx: CommandContext, entry: Handle): OpenSet | null {
   if (entry === 0) return null;
   if (ctx.ks.typeOf(entry) !== TYPE_VECTOR_SET) throw new VectorSetError(ERR.WRONGTYPE);
   return { sets: vectorSetsOf(ctx.ks), root: ctx.ks.structure(entry), entry };
 }
 
 /** Returns the handle of the element that argument `arg` names, or 0 if the element or the set does not exist. */
-export function findElement(set: OpenSet | null, args: Args, arg: number): number {
+export function findElement(set: OpenSet | null, args: Args, arg: number): Handle {
   return set === null ? 0 : set.sets.find(set.root, viewOf(args, arg));
 }
 

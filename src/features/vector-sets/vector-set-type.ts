@@ -6,6 +6,7 @@
  *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
  *   element   | name | stored vector | attributes, or the number 0 |
  */
+import type { Handle, WordIn } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import { TreeWalk } from '../../../native-free-shm/tables/tree-walk.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
@@ -64,11 +65,11 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   /**
    * The root of the row table, and the number of bytes of each stored vector that only its row contains (int8 codes).
    */
-  let rows = 0;
+  let rows: Handle = 0;
   let codeBytes = 0;
-  const word = (block: number, index: number): number => {
+  const word = <Field extends number>(block: Handle, index: Field): WordIn<Field> => {
     view.open(block);
-    return view.i32[(view.byte >> 2) + index];
+    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
   };
   /**
    * Writes bytes of the open block as an RDB string, to which the caller appends `moreBytes` further bytes. Vectors do
@@ -169,7 +170,7 @@ function* readSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
   check(sets.count(root) > 0, 'no elements');
 }
 
-function digestSet(digest: Buffer, sets: VectorSets, root: number): void {
+function digestSet(digest: Buffer, sets: VectorSets, root: Handle): void {
   mixInto(digest, Buffer.from(SAVED_WORDS.map((index) => sets.word(root, index)).join(' ')));
   for (let rank = 0; rank < sets.count(root); rank++) {
     const element = sets.elementAt(root, rank);

@@ -16,6 +16,7 @@
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../native-free-shm/memory/handle.ts';
 import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/tables/ordered-tree.ts';
@@ -47,9 +48,9 @@ export const ROOT = {
   m: 3,
   /** The number of bytes of the stored vector that are in the element's block. */
   storedBytes: 4,
-  names: 5,
-  rows: 6,
-  owners: 7,
+  names: 5 as HandleField,
+  rows: 6 as HandleField,
+  owners: 7 as HandleField,
   usedRows: 8,
   /** The first free row + 1, or 0. */
   firstFreeRow: 9,
@@ -61,7 +62,7 @@ export const ROOT = {
   /** A counter that increases with each change of an element. */
   changes: 13,
 } as const;
-export const ELEMENT = { nameBytes: 0, row: 1, attributes: 2 } as const;
+export const ELEMENT = { nameBytes: 0, row: 1, attributes: 2 as HandleField } as const;
 export const ELEMENT_HEADER_BYTES = 12;
 export const ATTRIBUTES_HEADER_BYTES = 4;
 const ROOT_ELEMENT_BYTES = 7;
@@ -103,7 +104,7 @@ export class VectorSets implements ValueKind, TieBreak {
 
   // ---- reading
 
-  shape(root: number): Shape {
+  shape(root: Handle): Shape {
     return {
       dimensions: this.word(root, ROOT.dimensions),
       inputDimensions: this.word(root, ROOT.inputDimensions),
@@ -116,16 +117,16 @@ export class VectorSets implements ValueKind, TieBreak {
    * Returns a number that is unique among the sets of the process, and that does not change when defragmentation moves
    * blocks.
    */
-  identity(root: number): number {
+  identity(root: Handle): number {
     return this.word(root, ROOT.thread) * 2 ** 32 + (this.word(root, ROOT.serial) >>> 0);
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.tree.count(this.word(root, ROOT.names));
   }
 
   /** Returns the element with this name, or 0. */
-  find(root: number, name: Buffer): number {
+  find(root: Handle, name: Buffer): Handle {
     const isFound = this.seek(root, name, false) && this.name(root, this.tree.entry()).equals(name);
     return isFound ? this.tree.entry() : 0;
   }
@@ -134,12 +135,12 @@ export class VectorSets implements ValueKind, TieBreak {
    * Returns the number of elements whose names sort before `name`. With `isIncluded`, also counts an element with that
    * name.
    */
-  countUpTo(root: number, name: Buffer, isIncluded: boolean): number {
+  countUpTo(root: Handle, name: Buffer, isIncluded: boolean): number {
     return this.seek(root, name, isIncluded) ? this.tree.rank(0) : this.count(root);
   }
 
   /** Returns the element with the given rank in name order, from 0 to count - 1. */
-  elementAt(root: number, rank: number): number {
+  elementAt(root: Handle, rank: number): Handle {
     this.tree.seekRank(this.word(root, ROOT.names), rank);
     return this.tree.entry();
   }
@@ -148,7 +149,7 @@ export class VectorSets implements ValueKind, TieBreak {
    * Returns the element after the one that `elementAt` or this method returned last, or 0. No other tree lookup may
    * happen in between, because all lookups share one cursor.
    */
-  nextElement(): number {
+  nextElement(): Handle {
     return this.tree.next() ? this.tree.entry() : 0;
   }
 
@@ -156,40 +157,40 @@ export class VectorSets implements ValueKind, TieBreak {
    * Returns the set's HNSW graph, valid until the latch is released, or null if the set has never been large enough for
    * a graph.
    */
-  graph(root: number): OpenGraph | null {
+  graph(root: Handle): OpenGraph | null {
     return this.rows.openGraph(this.word(root, ROOT.rows));
   }
 
-  elementOfRow(root: number, row: number): number {
-    return this.word(this.word(root, ROOT.owners), row);
+  elementOfRow(root: Handle, row: number): Handle {
+    return this.word(this.word(root, ROOT.owners), row) as Handle;
   }
 
   /** `name`, `stored` and `attributes` may return views of the arena, which are valid until the next change. */
-  name(root: number, element: number): Buffer {
+  name(root: Handle, element: Handle): Buffer {
     const offset = ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
     return this.bytes(element, offset, this.word(element, ELEMENT.nameBytes));
   }
 
-  stored(root: number, element: number): Buffer {
+  stored(root: Handle, element: Handle): Buffer {
     const own = this.bytes(element, ELEMENT_HEADER_BYTES, this.word(root, ROOT.storedBytes));
     if (own.length > NUMBERS_AT) return own;
     return Buffer.concat([own, this.rows.codes(this.word(root, ROOT.rows), this.word(element, ELEMENT.row))]);
   }
 
-  attributes(element: number): Buffer | null {
+  attributes(element: Handle): Buffer | null {
     const block = this.word(element, ELEMENT.attributes);
     return block === 0 ? null : this.bytes(block, ATTRIBUTES_HEADER_BYTES, this.word(block, 0));
   }
 
   /** Replies with the name of an element. Avoids creating a Buffer view, which would take longer than the copy. */
-  replyName(root: number, element: number, reply: ReplyWriter): void {
+  replyName(root: Handle, element: Handle, reply: ReplyWriter): void {
     const start = byteIndex(element) + ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
     const end = start + this.word(element, ELEMENT.nameBytes);
     reply.bulkView(this.arena.view[segmentOf(element)], this.arena.buf[segmentOf(element)], start, end);
   }
 
-  word(block: number, index: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
+  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
   // ---- changing
@@ -198,7 +199,7 @@ export class VectorSets implements ValueKind, TieBreak {
    * Returns an upper bound for the bytes that adding an element allocates, if its name and attributes total
    * `textBytes`. With root 0 the result includes the creation of the set.
    */
-  growthBytes(root: number, shape: Shape, textBytes: number): number {
+  growthBytes(root: Handle, shape: Shape, textBytes: number): number {
     const row = root === 0 ? 0 : this.word(root, ROOT.usedRows);
     const element = ELEMENT_HEADER_BYTES + ownBytes(shape) + ATTRIBUTES_HEADER_BYTES + textBytes;
     const owners = root !== 0 && row < this.ownerSlots(root) ? 0 : ownersBytesFor(row);
@@ -207,7 +208,7 @@ export class VectorSets implements ValueKind, TieBreak {
     return creation + element + owners + this.tree.growthBytes(1) + rows;
   }
 
-  create(shape: Shape): number {
+  create(shape: Shape): Handle {
     const root = this.arena.allocateZeroed(ROOT_BYTES);
     this.setWord(root, ROOT.dimensions, shape.dimensions);
     this.setWord(root, ROOT.inputDimensions, shape.inputDimensions);
@@ -229,7 +230,7 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   /** Adds an element and returns its handle. The set must not contain `name` yet. */
-  add(root: number, name: Buffer, stored: Buffer): number {
+  add(root: Handle, name: Buffer, stored: Buffer): Handle {
     const element = this.allocate(root, ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes) + name.length);
     const row = this.takeRow(root);
     this.setWord(this.word(root, ROOT.owners), row, element);
@@ -242,7 +243,7 @@ export class VectorSets implements ValueKind, TieBreak {
     return element;
   }
 
-  setVector(root: number, element: number, stored: Buffer): void {
+  setVector(root: Handle, element: Handle, stored: Buffer): void {
     const [rows, row] = [this.word(root, ROOT.rows), this.word(element, ELEMENT.row)];
     const bytes = this.word(root, ROOT.storedBytes);
     this.arena.willChangePart(element, ELEMENT_HEADER_BYTES, bytes);
@@ -257,7 +258,7 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   /** Replaces the attributes of an element. Null removes them. */
-  setAttributes(root: number, element: number, text: Buffer | null): void {
+  setAttributes(root: Handle, element: Handle, text: Buffer | null): void {
     const old = this.word(element, ELEMENT.attributes);
     const block = text === null ? 0 : this.allocate(root, ATTRIBUTES_HEADER_BYTES + text.length);
     if (text !== null) {
@@ -271,7 +272,7 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   /** Removes an element. Allocates nothing. */
-  remove(root: number, element: number): void {
+  remove(root: Handle, element: Handle): void {
     const row = this.word(element, ELEMENT.row);
     this.withProbe(root, this.name(root, element), (names, key) => this.tree.remove(names, key));
     this.rows.delete(this.word(root, ROOT.rows), row);
@@ -287,17 +288,17 @@ export class VectorSets implements ValueKind, TieBreak {
     return 'raw';
   }
 
-  freeEffort(root: number): number {
+  freeEffort(root: Handle): number {
     return this.count(root) + this.word(root, ROOT.attributes) + this.rows.blocks(this.word(root, ROOT.rows));
   }
 
-  memoryBytes(root: number): number {
+  memoryBytes(root: Handle): number {
     const elements = this.arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_ELEMENT_BYTES];
     const tables = this.tree.bytes(this.word(root, ROOT.names)) + this.rows.bytes(this.word(root, ROOT.rows));
     return ROOT_BYTES + elements + tables + this.ownerSlots(root) * 4;
   }
 
-  releaseStep(root: number, _encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, _encoding: number, budget: number): boolean {
     const { arena, tree } = this;
     const names = this.word(root, ROOT.names);
     this.rows.stopLinking(this.word(root, ROOT.rows));
@@ -315,9 +316,9 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   /** See DataType.defragment. */
-  defragment(root: number, mover: BlockMover): boolean {
+  defragment(root: Handle, mover: BlockMover): boolean {
     const owners = mover.moveAt(root, ROOT.owners);
-    const moveElement = (old: number): number => {
+    const moveElement = (old: Handle): Handle => {
       const element = mover.move(old);
       if (element !== old) this.setWord(owners, this.word(element, ELEMENT.row), element);
       mover.moveAt(element, ELEMENT.attributes);
@@ -330,14 +331,14 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   /** Compares an element's name with `probe`. The tree calls it for names whose first KEY_BYTES bytes are equal. */
-  compare(element: number): number {
+  compare(element: Handle): number {
     const probe = this.probe as Buffer;
     const start = byteIndex(element) + this.nameAt;
     const end = start + this.word(element, ELEMENT.nameBytes);
     return compareBytes(this.arena.buf[segmentOf(element)], start, end, probe, 0, probe.length);
   }
 
-  private seek(root: number, name: Buffer, isAfter: boolean): boolean {
+  private seek(root: Handle, name: Buffer, isAfter: boolean): boolean {
     return this.withProbe(root, name, (names, key) => this.tree.seek(names, key, isAfter));
   }
 
@@ -345,7 +346,7 @@ export class VectorSets implements ValueKind, TieBreak {
    * Runs a tree operation with `name` as the probe. Clears the probe afterwards, because the reference could keep a
    * large client buffer alive.
    */
-  private withProbe<Result>(root: number, name: Buffer, use: (names: number, key: number) => Result): Result {
+  private withProbe<Result>(root: Handle, name: Buffer, use: (names: Handle, key: number) => Result): Result {
     let key = 0;
     for (let i = 0; i < KEY_BYTES; i++) key = key * 256 + (i < name.length ? name[i] : 0);
     this.probe = name;
@@ -355,7 +356,7 @@ export class VectorSets implements ValueKind, TieBreak {
     return result;
   }
 
-  private takeRow(root: number): number {
+  private takeRow(root: Handle): number {
     const owners = this.word(root, ROOT.owners);
     const free = this.word(root, ROOT.firstFreeRow) - 1;
     if (free >= 0) {
@@ -373,36 +374,36 @@ export class VectorSets implements ValueKind, TieBreak {
     return row;
   }
 
-  private ownerSlots(root: number): number {
+  private ownerSlots(root: Handle): number {
     return this.arena.blockBytes(this.word(root, ROOT.owners)) >> 2;
   }
 
-  private allocate(root: number, bytes: number): number {
+  private allocate(root: Handle, bytes: number): Handle {
     const block = this.arena.allocate(bytes);
     this.countBytes(root, this.arena.blockBytes(block));
     return block;
   }
 
-  private release(root: number, block: number): void {
+  private release(root: Handle, block: Handle): void {
     this.countBytes(root, -this.arena.blockBytes(block));
     this.arena.release(block);
   }
 
-  private countChange(root: number): void {
+  private countChange(root: Handle): void {
     this.setWord(root, ROOT.changes, this.word(root, ROOT.changes) + 1);
   }
 
-  private countBytes(root: number, change: number): void {
+  private countBytes(root: Handle, change: number): void {
     this.arena.willChange(root);
     this.arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_ELEMENT_BYTES] += change;
   }
 
-  private bytes(block: number, offset: number, length: number): Buffer {
+  private bytes(block: Handle, offset: number, length: number): Buffer {
     const start = byteIndex(block) + offset;
     return this.arena.buf[segmentOf(block)].subarray(start, start + length);
   }
 
-  private setWord(block: number, index: number, value: number): void {
+  private setWord(block: Handle, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
     this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }

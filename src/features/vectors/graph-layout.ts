@@ -28,20 +28,21 @@
  *              Neighbor lists change only between operations, unannounced and one link at a time
  *              (rule "links change beside reads").
  */
+import type { HandleField } from '../../../native-free-shm/memory/handle.ts';
 
 export const GRAPH = {
   /** The graphs of an arena form a doubly linked list, whose head is `Arena.anchor`. */
-  next: 0,
-  previous: 1,
+  next: 0 as HandleField,
+  previous: 1 as HandleField,
   /** The creating thread and its serial number, which distinguish the graph from a later graph with the same handle. */
   thread: 2,
   serial: 3,
   /** The root of the graph's row table, or 0 after the graph was removed from the arena's list. */
-  table: 4,
+  table: 4 as HandleField,
   /** HNSW's M and efConstruction. */
   m: 5,
   efConstruction: 6,
-  directory: 7,
+  directory: 7 as HandleField,
   /** The highest group number that was ever used, plus 1. */
   groups: 8,
   rows: 9,
@@ -66,7 +67,7 @@ export const GRAPH = {
   /** One of PHASE. */
   phase: 20,
   /** The block with the levels of restored rows, or 0. */
-  restored: 21,
+  restored: 21 as HandleField,
   /** Counts each row that is linked, and each linked row that is removed or replaced. It wraps around. */
   changes: 22,
 } as const;

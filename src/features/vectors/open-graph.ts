@@ -3,7 +3,7 @@
  * change links and take pending rows meanwhile. Nothing else changes: no row is added or removed, and no block moves.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, type WordIn, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import {
   ALL_ROWS,
   defaultLevelOf,
@@ -49,9 +49,9 @@ export class OpenGraph {
   private readonly restoredAt: number;
   private readonly restoredRows: number;
   /** The handle of the graph's block. */
-  readonly handle: number;
+  readonly handle: Handle;
 
-  constructor(arena: Arena, graph: number) {
+  constructor(arena: Arena, graph: Handle) {
     this.arena = arena;
     this.list = this.own = arena.i32[segmentOf(graph)];
     this.ownAt = wordIndex(graph);
@@ -68,8 +68,8 @@ export class OpenGraph {
   }
 
   /** Returns one of the words of GRAPH. */
-  get(word: number): number {
-    return this.own[this.ownAt + word];
+  get<Field extends number>(word: Field): WordIn<Field> {
+    return this.own[this.ownAt + word] as WordIn<Field>;
   }
 
   /** A number that is unique among all graphs of the process. */
@@ -195,7 +195,7 @@ export class OpenGraph {
       this.list = this.restored;
       return this.restoredAt + this.restoredRows + this.restoredUpperRows + index * this.m;
     }
-    const block = this.directory[this.entryOf(row) + GROUP.block];
+    const block = this.directory[this.entryOf(row) + GROUP.block] as Handle;
     this.list = this.arena.i32[segmentOf(block)];
     const before = layer === 0 ? 2 * (row & (GROUP_ROWS - 1)) : 2 * GROUP_ROWS + layer - 1;
     return wordIndex(block) + before * this.m;

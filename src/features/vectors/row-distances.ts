@@ -6,7 +6,7 @@
  * COSINE the estimate is the squared Euclidean distance of the quantized vectors, and for IP their negated inner
  * product. The Euclidean form is more accurate for close vectors, because its error shrinks with their distance.
  */
-import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { type Kernel, SLOT, SLOTS_AT } from './kernel.ts';
 import {
   BLOCK_HEADER_BYTES,
@@ -59,14 +59,14 @@ export class RowDistances {
   private readonly rowsPerBlock: number;
   private readonly isProduct: boolean;
   private readonly isCosine: boolean;
-  private root = 0;
+  private root: Handle = 0;
   private blocks: Int32Array;
   private blocksAt = 0;
   /** The centre, quantized as a plain row on first use. The centre of a table with centred rows never changes. */
   private centre: Buffer | null = null;
   private hasCentre = false;
 
-  constructor(kernel: Kernel, rows: VectorRows, root: number) {
+  constructor(kernel: Kernel, rows: VectorRows, root: Handle) {
     const dimensions = rows.dimensions(root);
     this.kernel = kernel;
     this.rows = rows;
@@ -78,7 +78,7 @@ export class RowDistances {
     this.blocks = rows.arena.i32[0];
   }
 
-  open(root: number): void {
+  open(root: Handle): void {
     const directory = this.rows.directory(root);
     this.root = root;
     this.blocks = this.rows.arena.i32[segmentOf(directory)];
@@ -93,7 +93,7 @@ export class RowDistances {
   /** Copies a row that is present into a slot. */
   load(slot: number, row: number): void {
     const index = (row / this.rowsPerBlock) | 0;
-    const block = this.blocks[this.blocksAt + index];
+    const block = this.blocks[this.blocksAt + index] as Handle;
     const start = byteIndex(block) + BLOCK_HEADER_BYTES + (row - index * this.rowsPerBlock) * this.rowBytes;
     const segment = segmentOf(block);
     const { kernel, rowBytes, rows } = this;
@@ -124,7 +124,7 @@ export class RowDistances {
     let fetched = 0;
     for (let i = 0; i < count; i++) {
       const index = (rows[i] / rowsPerBlock) | 0;
-      const block = blocks[blocksAt + index];
+      const block = blocks[blocksAt + index] as Handle;
       const words = segments[segmentOf(block)];
       const first = wordIndex(block) + ((BLOCK_HEADER_BYTES + (rows[i] - index * rowsPerBlock) * rowBytes) >> 2);
       const last = first + (rowBytes >> 2) - 1;

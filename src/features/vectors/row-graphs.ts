@@ -4,7 +4,7 @@
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { doubleIndex, type Handle, segmentOf, type WordIn, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { NO_KEY } from '../../storage/keyspace/key-accounts.ts';
 import {
@@ -50,7 +50,7 @@ export class RowGraphs {
    * Returns an upper bound for the bytes that `put` allocates for a row. With graph 0 the result includes creating the
    * graph and adding all earlier rows.
    */
-  growthBytes(graph: number, m: number, row: number): number {
+  growthBytes(graph: Handle, m: number, row: number): number {
     const group = row >> GROUP_SHIFT;
     const directory = graph !== 0 && group < this.directorySlots(graph) ? 0 : directoryBytesFor(group);
     const groups = graph === 0 ? MIN_GRAPH_ROWS / GROUP_ROWS + 1 : 1;
@@ -58,7 +58,7 @@ export class RowGraphs {
   }
 
   /** Creates an empty graph over a table, and adds it to the arena's list. The directory is large enough for `row`. */
-  create(table: number, { m, efConstruction }: GraphOptions, row: number): number {
+  create(table: Handle, { m, efConstruction }: GraphOptions, row: number): Handle {
     const { arena } = this;
     const graph = arena.allocateZeroed(GRAPH_BYTES);
     this.setWord(graph, GRAPH.thread, threadId);
@@ -74,7 +74,7 @@ export class RowGraphs {
   }
 
   /** Sets efConstruction for future insertions. The value is clamped to the range from M to MAX_EF_CONSTRUCTION. */
-  setEfConstruction(graph: number, efConstruction: number): void {
+  setEfConstruction(graph: Handle, efConstruction: number): void {
     this.setWord(
       graph,
       GRAPH.efConstruction,
@@ -83,7 +83,7 @@ export class RowGraphs {
   }
 
   /** Records that a row was added or overwritten: advances its generation and marks it as pending. */
-  put(graph: number, row: number): void {
+  put(graph: Handle, row: number): void {
     const group = row >> GROUP_SHIFT;
     if (group >= this.directorySlots(graph)) this.growDirectory(graph, group);
     if (group >= this.word(graph, GRAPH.groups)) this.setWord(graph, GRAPH.groups, group + 1);
@@ -104,7 +104,7 @@ export class RowGraphs {
   }
 
   /** Records that a row was removed, and frees the lists of its group if the group is now empty. Allocates nothing. */
-  delete(graph: number, row: number): void {
+  delete(graph: Handle, row: number): void {
     const group = row >> GROUP_SHIFT;
     this.forget(graph, row);
     if (this.word(this.word(graph, GRAPH.directory), group * GROUP_WORDS + GROUP.present) === 0)
@@ -115,7 +115,7 @@ export class RowGraphs {
    * Allocates the block GRAPH.restored with `words` words, and copies `head` to its start. Returns false if memory is
    * exhausted. A graph stores no reference to its key, so the block is not charged to any key or memory rule.
    */
-  addRestoredBlock(graph: number, head: Int32Array, words: number): boolean {
+  addRestoredBlock(graph: Handle, head: Int32Array, words: number): boolean {
     const { arena } = this;
     if (!arena.reserve(4 * words)) return false;
     const block = this.chargingNoKey(() => arena.allocateZeroed(4 * words));
@@ -134,19 +134,19 @@ export class RowGraphs {
   }
 
   /** Returns the bytes of all blocks of a graph, except GRAPH.restored. */
-  bytes(graph: number): number {
+  bytes(graph: Handle): number {
     const { arena } = this;
     const groupBytes = arena.f64[segmentOf(graph)][doubleIndex(graph) + GRAPH_GROUP_BYTES];
     return GRAPH_BYTES + arena.blockBytes(this.word(graph, GRAPH.directory)) + groupBytes;
   }
 
   /** Frees up to `budget` groups of a graph that is no longer used. Returns false when the whole graph is freed. */
-  releaseStep(graph: number, budget: number): boolean {
+  releaseStep(graph: Handle, budget: number): boolean {
     const directory = this.word(graph, GRAPH.directory);
     this.unlist(graph);
     let groups = this.word(graph, GRAPH.groups);
     for (; groups > 0 && budget > 0; budget--) {
-      const block = this.word(directory, --groups * GROUP_WORDS + GROUP.block);
+      const block = this.word(directory, --groups * GROUP_WORDS + GROUP.block) as Handle;
       if (block !== 0) this.arena.release(block);
     }
     if (groups > 0) {
@@ -161,12 +161,12 @@ export class RowGraphs {
   }
 
   /** Updates the graph's reference to its table after defragmentation has moved the table's root. */
-  setTable(graph: number, table: number): void {
+  setTable(graph: Handle, table: Handle): void {
     if (this.word(graph, GRAPH.table) !== table) this.setWord(graph, GRAPH.table, table);
   }
 
   /** Moves the directory and the groups out of sparse slabs. Returns true if the next step must continue. */
-  defragment(graph: number, mover: BlockMover): boolean {
+  defragment(graph: Handle, mover: BlockMover): boolean {
     const directory = mover.moveAt(graph, GRAPH.directory);
     mover.moveAt(graph, GRAPH.restored);
     return mover.repeat((group) => {
@@ -180,7 +180,7 @@ export class RowGraphs {
    * Removes a graph that is no longer used from the arena's list, which hides it from builders and the graph cache.
    * Idempotent.
    */
-  unlist(graph: number): void {
+  unlist(graph: Handle): void {
     if (this.word(graph, GRAPH.table) === 0) return;
     const [next, previous] = [this.word(graph, GRAPH.next), this.word(graph, GRAPH.previous)];
     if (next !== 0) this.setWord(next, GRAPH.previous, previous);
@@ -190,7 +190,7 @@ export class RowGraphs {
   }
 
   /** Removes a row from the bit masks and the counters, if the row is present. */
-  private forget(graph: number, row: number): void {
+  private forget(graph: Handle, row: number): void {
     const directory = this.word(graph, GRAPH.directory);
     const at = (row >> GROUP_SHIFT) * GROUP_WORDS;
     const bit = 1 << (row % GROUP_ROWS);
@@ -209,7 +209,7 @@ export class RowGraphs {
    * Records that `count` linked rows were removed or replaced. Incoming links are not indexed, so a repair must sweep
    * the whole graph, and starts only when enough rows are lost to justify that cost.
    */
-  countLosses(graph: number, count: number): void {
+  countLosses(graph: Handle, count: number): void {
     this.add(graph, GRAPH.changes, count);
     const linked = this.word(graph, GRAPH.rows) - this.word(graph, GRAPH.pending);
     const lost = this.word(graph, GRAPH.lost) + count;
@@ -219,7 +219,7 @@ export class RowGraphs {
     else this.setWord(graph, GRAPH.lost, lost);
   }
 
-  private setSweep(graph: number, groups: number, lost: number): void {
+  private setSweep(graph: Handle, groups: number, lost: number): void {
     this.setWord(graph, GRAPH.sweepLeft, groups);
     this.setWord(graph, GRAPH.sweptLost, lost);
     this.setWord(graph, GRAPH.lost, 0);
@@ -229,7 +229,7 @@ export class RowGraphs {
    * Makes all rows pending, so that the graph is rebuilt. A graph that has lost most of its rows is disconnected, so a
    * repair could not find neighbors by searching it.
    */
-  private restart(graph: number): void {
+  private restart(graph: Handle): void {
     const directory = this.word(graph, GRAPH.directory);
     const words = this.arena.i32[segmentOf(directory)];
     const first = wordIndex(directory);
@@ -245,7 +245,7 @@ export class RowGraphs {
     this.add(graph, GRAPH.restarts, 1);
   }
 
-  private growDirectory(graph: number, group: number): void {
+  private growDirectory(graph: Handle, group: number): void {
     const { arena } = this;
     const old = this.word(graph, GRAPH.directory);
     const directory = arena.allocateZeroed(directoryBytesFor(group));
@@ -256,10 +256,10 @@ export class RowGraphs {
   }
 
   /** Stores the block of a group, or 0, in the directory, and frees the previous block. */
-  private replaceBlock(graph: number, group: number, block: number): void {
+  private replaceBlock(graph: Handle, group: number, block: Handle): void {
     const { arena } = this;
     const directory = this.word(graph, GRAPH.directory);
-    const old = this.word(directory, group * GROUP_WORDS + GROUP.block);
+    const old = this.word(directory, group * GROUP_WORDS + GROUP.block) as Handle;
     const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
     arena.willChange(graph);
     arena.f64[segmentOf(graph)][doubleIndex(graph) + GRAPH_GROUP_BYTES] += growth;
@@ -267,20 +267,20 @@ export class RowGraphs {
     if (old !== 0) arena.release(old);
   }
 
-  private directorySlots(graph: number): number {
+  private directorySlots(graph: Handle): number {
     return this.arena.blockBytes(this.word(graph, GRAPH.directory)) / (GROUP_WORDS * 4);
   }
 
   /** Returns a word of a graph's block (GRAPH), or of another block. */
-  word(block: number, index: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
+  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
-  private add(block: number, index: number, change: number): void {
+  private add(block: Handle, index: number, change: number): void {
     this.setWord(block, index, this.word(block, index) + change);
   }
 
-  private setWord(block: number, index: number, value: number): void {
+  private setWord(block: Handle, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
     this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }

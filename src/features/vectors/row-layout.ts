@@ -19,16 +19,17 @@
  * Invariant 2: `error` and `length` are upper bounds. A vector whose norm is too large for quantization has an infinite
  *              error.
  */
+import type { HandleField } from '../../../native-free-shm/memory/handle.ts';
 import { MAX_SMALL_BYTES } from '../../../native-free-shm/memory/size-classes.ts';
 
 export const ROOT = {
   dimensions: 0,
   metric: 1,
-  directory: 2,
+  directory: 2 as HandleField,
   blocks: 3,
   samples: 4,
   count: 5,
-  graph: 8,
+  graph: 8 as HandleField,
   m: 9,
   efConstruction: 10,
 } as const;

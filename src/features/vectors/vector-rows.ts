@@ -4,6 +4,7 @@
  * HNSW graph, which this module updates on each write.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle, WordIn } from '../../../native-free-shm/memory/handle.ts';
 import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
@@ -52,7 +53,7 @@ export class VectorRows {
    * Returns an upper bound for the bytes that `set` allocates for `row` or a lower row. Root 0 stands for a table that
    * is yet to be created with these dimensions and this M. M is 0 for a table without a graph.
    */
-  growthBytes(root: number, dimensions: number, m: number, row: number): number {
+  growthBytes(root: Handle, dimensions: number, m: number, row: number): number {
     const rows = rowsPerBlockFor(dimensions);
     const own = BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions) + directoryBytesFor(Math.floor(row / rows));
     const graph = root && this.word(root, ROOT.graph);
@@ -64,7 +65,7 @@ export class VectorRows {
    * Creates an empty table, and returns its root. With `graph` options, the table gets an HNSW graph once it is large
    * enough. Throws a RangeError unless there are 1 to MAX_DIMENSIONS dimensions.
    */
-  create(dimensions: number, metric: Metric, graph: GraphOptions | null = null): number {
+  create(dimensions: number, metric: Metric, graph: GraphOptions | null = null): Handle {
     if (!(dimensions >= 1 && dimensions <= MAX_DIMENSIONS))
       throw new RangeError(`vectors: invalid number of dimensions: ${dimensions}`);
     const root = this.arena.allocateZeroed(VectorRows.createBytes(dimensions));
@@ -77,14 +78,14 @@ export class VectorRows {
   }
 
   /** Sets efConstruction for the rows that are inserted into the graph from now on. */
-  setEfConstruction(root: number, efConstruction: number): void {
+  setEfConstruction(root: Handle, efConstruction: number): void {
     if (this.word(root, ROOT.efConstruction) === Math.min(efConstruction, MAX_EF_CONSTRUCTION)) return;
     this.setWord(root, ROOT.efConstruction, Math.min(efConstruction, MAX_EF_CONSTRUCTION));
     if (this.word(root, ROOT.graph) !== 0) this.graphs.setEfConstruction(this.word(root, ROOT.graph), efConstruction);
   }
 
   /** Returns the table's graph, valid until the latch is released, or null if the table has no graph. */
-  openGraph(root: number): OpenGraph | null {
+  openGraph(root: Handle): OpenGraph | null {
     const graph = this.word(root, ROOT.graph);
     return graph === 0 ? null : new OpenGraph(this.arena, graph);
   }
@@ -97,47 +98,47 @@ export class VectorRows {
     return (this.longViews[segment] = new BigInt64Array(buffer, byteOffset, length));
   }
 
-  dimensions(root: number): number {
+  dimensions(root: Handle): number {
     return this.word(root, ROOT.dimensions);
   }
 
-  metric(root: number): Metric {
+  metric(root: Handle): Metric {
     return METRICS[this.word(root, ROOT.metric)];
   }
 
   /** Returns the number of rows that contain a vector. */
-  count(root: number): number {
+  count(root: Handle): number {
     return this.word(root, ROOT.count);
   }
 
   /** Returns an exclusive upper bound for the table's block indexes. */
-  blocks(root: number): number {
+  blocks(root: Handle): number {
     return this.word(root, ROOT.blocks);
   }
 
   /** Returns the handle of the directory, which contains the handles of the blocks, or 0. */
-  directory(root: number): number {
+  directory(root: Handle): Handle {
     return this.word(root, ROOT.directory);
   }
 
   /** Returns the handle of the block with this index, or 0 if that block contains no vector. */
-  block(root: number, index: number): number {
-    return index < this.blocks(root) ? this.word(this.word(root, ROOT.directory), index) : 0;
+  block(root: Handle, index: number): Handle {
+    return index < this.blocks(root) ? (this.word(this.word(root, ROOT.directory), index) as Handle) : 0;
   }
 
   /** Returns the number of rows in a block, including empty rows. */
-  capacity(block: number): number {
+  capacity(block: Handle): number {
     return block === 0 ? 0 : this.word(block, BLOCK.capacity);
   }
 
   /** Returns a view of the table's centre (row-layout.ts). */
-  centre(root: number): Float32Array {
+  centre(root: Handle): Float32Array {
     const start = byteIndex(root) + ROOT_HEADER_BYTES;
     const segment = this.arena.u8[segmentOf(root)];
     return new Float32Array(segment.buffer, segment.byteOffset + start, this.dimensions(root));
   }
 
-  has(root: number, row: number): boolean {
+  has(root: Handle, row: number): boolean {
     const rows = rowsPerBlockFor(this.dimensions(root));
     const block = this.block(root, Math.floor(row / rows));
     if (row % rows >= this.capacity(block)) return false;
@@ -148,7 +149,7 @@ export class VectorRows {
    * Stores or replaces the vector of a row. `vector` must have the table's dimensions and only finite components, and
    * is not modified.
    */
-  set(root: number, row: number, vector: Float64Array): void {
+  set(root: Handle, row: number, vector: Float64Array): void {
     const dimensions = this.dimensions(root);
     if (vector.length !== dimensions)
       throw new RangeError(`vectors: expected ${dimensions} dimensions, got ${vector.length}`);
@@ -164,12 +165,12 @@ export class VectorRows {
    * Like `set`, for the already quantized vector `step` × `codes`, in a table with the metric IP. The method `codes`
    * returns the int8 codes unchanged, so the owner needs no copy of them.
    */
-  setCodes(root: number, row: number, codes: Buffer, step: number): void {
+  setCodes(root: Handle, row: number, codes: Buffer, step: number): void {
     this.put(root, row, rowOfCodes(codes, step));
   }
 
   /** Returns a view of the int8 codes of a row that is present. */
-  codes(root: number, row: number): Buffer {
+  codes(root: Handle, row: number): Buffer {
     const dimensions = this.dimensions(root);
     const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
     const start = byteIndex(block) + this.offsetOf(root, row) + ROW.codes;
@@ -177,7 +178,7 @@ export class VectorRows {
   }
 
   /** Copies the fingerprint of a row that is present to `out[2 * row]` and `out[2 * row + 1]`. */
-  copyFingerprint(root: number, row: number, out: Int32Array): void {
+  copyFingerprint(root: Handle, row: number, out: Int32Array): void {
     const dimensions = this.dimensions(root);
     const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
     const at = (this.offsetOf(root, row) + rowBytesFor(dimensions) - FINGERPRINT_BYTES) >> 2;
@@ -186,13 +187,13 @@ export class VectorRows {
   }
 
   /** Encodes a vector as a row of this table without storing it. Returns the scratch buffer of row-writer.ts. */
-  rowFor(root: number, vector: Float64Array): Buffer {
+  rowFor(root: Handle, vector: Float64Array): Buffer {
     const hasCentre = this.word(root, ROOT.samples) === CENTRE_SAMPLES;
     return quantizeRow(this.metric(root), vector, hasCentre ? this.centre(root) : null);
   }
 
   /** Removes the vector of a row. Returns false if the row was empty. Allocates nothing. */
-  delete(root: number, row: number): boolean {
+  delete(root: Handle, row: number): boolean {
     if (!this.has(root, row)) return false;
     const index = Math.floor(row / rowsPerBlockFor(this.dimensions(root)));
     const block = this.block(root, index);
@@ -204,7 +205,7 @@ export class VectorRows {
   }
 
   /** Returns the bytes of all blocks of the table, including its graph. */
-  bytes(root: number): number {
+  bytes(root: Handle): number {
     const { arena } = this;
     const blockBytes = arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_BLOCK_BYTES];
     const graph = this.word(root, ROOT.graph);
@@ -215,7 +216,7 @@ export class VectorRows {
    * Stops insertions and repairs in the graph of a table that is no longer used. The owner calls this first, because it
    * may need many steps to free its other data before it frees the table.
    */
-  stopLinking(root: number): void {
+  stopLinking(root: Handle): void {
     if (this.word(root, ROOT.graph) !== 0) this.graphs.unlist(this.word(root, ROOT.graph));
   }
 
@@ -223,7 +224,7 @@ export class VectorRows {
    * Frees up to `budget` blocks of a table that is no longer used. Returns true if blocks remain. The last call frees
    * the root.
    */
-  releaseStep(root: number, budget: number): boolean {
+  releaseStep(root: Handle, budget: number): boolean {
     if (this.word(root, ROOT.graph) !== 0) {
       if (this.graphs.releaseStep(this.word(root, ROOT.graph), budget)) return true;
       this.setWord(root, ROOT.graph, 0);
@@ -246,7 +247,7 @@ export class VectorRows {
    * Moves the blocks out of sparse slabs. The owner moves the root, in the same step and before this call. Returns true
    * if the next step must continue.
    */
-  defragment(root: number, mover: BlockMover): boolean {
+  defragment(root: Handle, mover: BlockMover): boolean {
     const graph = this.word(root, ROOT.graph);
     if (graph !== 0) this.graphs.setTable(graph, root);
     const directory = mover.moveAt(root, ROOT.directory);
@@ -265,7 +266,7 @@ export class VectorRows {
    * Stores the bytes of a row. If the bytes are unchanged, as when only another field of the document was modified, the
    * row keeps its links.
    */
-  private put(root: number, row: number, bytes: Buffer): void {
+  private put(root: Handle, row: number, bytes: Buffer): void {
     const block = this.ensureBlockFor(root, row);
     const offset = this.offsetOf(root, row);
     const buf = this.arena.buf[segmentOf(block)];
@@ -282,7 +283,7 @@ export class VectorRows {
    * Creates the graph, and adds all rows as pending. `row` is the first written row whose number is at least
    * MIN_GRAPH_ROWS.
    */
-  private createGraph(root: number, row: number): void {
+  private createGraph(root: Handle, row: number): void {
     const options = { m: this.word(root, ROOT.m), efConstruction: this.word(root, ROOT.efConstruction) };
     const graph = this.graphs.create(root, options, row);
     this.setWord(root, ROOT.graph, graph);
@@ -292,7 +293,7 @@ export class VectorRows {
   }
 
   /** Returns the block of a row, which is created or enlarged if necessary. */
-  private ensureBlockFor(root: number, row: number): number {
+  private ensureBlockFor(root: Handle, row: number): Handle {
     const { arena } = this;
     const rowBytes = rowBytesFor(this.dimensions(root));
     const rows = rowsPerBlockFor(this.dimensions(root));
@@ -309,7 +310,7 @@ export class VectorRows {
     return block;
   }
 
-  private growDirectory(root: number, index: number): void {
+  private growDirectory(root: Handle, index: number): void {
     const old = this.word(root, ROOT.directory);
     const directory = this.arena.allocateZeroed(directoryBytesFor(index));
     if (old !== 0) {
@@ -320,7 +321,7 @@ export class VectorRows {
   }
 
   /** Stores a block, or 0, in the directory, and frees the previous block. */
-  private replaceBlock(root: number, index: number, block: number): void {
+  private replaceBlock(root: Handle, index: number, block: Handle): void {
     const { arena } = this;
     const old = this.block(root, index);
     const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
@@ -330,32 +331,32 @@ export class VectorRows {
     if (old !== 0) arena.release(old);
   }
 
-  private addToCounts(root: number, block: number, change: number): void {
+  private addToCounts(root: Handle, block: Handle, change: number): void {
     this.setWord(root, ROOT.count, this.count(root) + change);
     this.setWord(block, BLOCK.vectors, this.word(block, BLOCK.vectors) + change);
   }
 
-  private directorySlots(root: number): number {
+  private directorySlots(root: Handle): number {
     const directory = this.word(root, ROOT.directory);
     return directory === 0 ? 0 : this.arena.blockBytes(directory) >> 2;
   }
 
   /** Returns the offset of a row in its block, in bytes. */
-  private offsetOf(root: number, row: number): number {
+  private offsetOf(root: Handle, row: number): number {
     const dimensions = this.dimensions(root);
     return BLOCK_HEADER_BYTES + (row % rowsPerBlockFor(dimensions)) * rowBytesFor(dimensions);
   }
 
-  private copy(from: number, to: number, bytes: number): void {
+  private copy(from: Handle, to: Handle, bytes: number): void {
     const start = byteIndex(from);
     this.arena.buf[segmentOf(from)].copy(this.arena.buf[segmentOf(to)], byteIndex(to), start, start + bytes);
   }
 
-  private word(block: number, index: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
+  private word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
-  private setWord(block: number, index: number, value: number): void {
+  private setWord(block: Handle, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
     this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
@@ -365,14 +366,14 @@ export class VectorRows {
  * Like `VectorRows.codes`, but reads through a BlockView, which may show a snapshot. Returns the offset of the codes in
  * `view.buf`.
  */
-export function openCodes(view: BlockView, root: number, row: number): number {
-  const word = (block: number, index: number): number => {
+export function openCodes(view: BlockView, root: Handle, row: number): number {
+  const word = <Field extends number>(block: Handle, index: Field): WordIn<Field> => {
     view.open(block);
-    return view.i32[(view.byte >> 2) + index];
+    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
   };
   const dimensions = word(root, ROOT.dimensions);
   const rows = rowsPerBlockFor(dimensions);
-  view.open(word(word(root, ROOT.directory), Math.floor(row / rows)));
+  view.open(word(word(root, ROOT.directory), Math.floor(row / rows)) as Handle);
   return view.byte + BLOCK_HEADER_BYTES + (row % rows) * rowBytesFor(dimensions) + ROW.codes;
 }
 

@@ -12,7 +12,7 @@
  * only if it is certainly too far.
  */
 
-import { byteIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import { type Metric, normalize } from './distances.ts';
 import { type Kernel, maxQueryCodeFor, queryCodesFor, threadKernel } from './kernel.ts';
 import { MAX_QUANTIZED_SQUARES, quantize, subtract } from './quantization.ts';
@@ -73,7 +73,7 @@ export class VectorScan {
   /** The centre for which the second half of `codes` and of `weights` was computed. */
   private readonly centre: Float32Array;
   private rows!: VectorRows;
-  private root = 0;
+  private root: Handle = 0;
 
   /** `query` must have only finite components, and must not change afterwards. */
   constructor(metric: Metric, query: Float64Array, kernel: Kernel = threadKernel()) {
@@ -93,7 +93,7 @@ export class VectorScan {
   }
 
   /** Begins a step. The latch must be held or shared during a step, and the table may change between steps. */
-  open(rows: VectorRows, root: number): void {
+  open(rows: VectorRows, root: Handle): void {
     if (rows.dimensions(root) !== this.query.length || rows.metric(root) !== this.metric)
       throw new RangeError('vectors: the query and the table differ in dimensions or metric');
     this.rows = rows;
@@ -130,7 +130,7 @@ export class VectorScan {
     return this.kernel.products[0];
   }
 
-  private multiply(block: number, place: number, count: number): void {
+  private multiply(block: Handle, place: number, count: number): void {
     const start = byteIndex(block) + BLOCK_HEADER_BYTES + place * this.rowBytes;
     this.kernel.multiply(this.rows.arena.buf[segmentOf(block)], start, count, this.rowBytes);
   }
@@ -140,7 +140,7 @@ export class VectorScan {
    * the visits exhaust the time slice.
    */
   private scanRun(
-    block: number,
+    block: Handle,
     place: number,
     first: number,
     end: number,

@@ -10,6 +10,7 @@
  * so none of them causes too few results. Pending rows are scanned first, because a row that becomes linked meanwhile
  * is then found in the graph.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import { afterEachServer } from '../../env/module-state.ts';
 import type { Metric } from './distances.ts';
@@ -80,7 +81,7 @@ export class VectorSearch implements ScanVisitor {
   private heldBytes = 0;
   /** The arguments of the current step. */
   private rows!: VectorRows;
-  private root = 0;
+  private root: Handle = 0;
   private timeSlice!: TimeSlice;
   private visitor!: SearchVisitor;
 
@@ -96,7 +97,7 @@ export class VectorSearch implements ScanVisitor {
    * Searches until the time slice ends. Returns true when the table is finished; the next call then starts on another
    * table. The latch must be held or shared. Propagates errors of the budget and the visitor.
    */
-  step(rows: VectorRows, root: number, timeSlice: TimeSlice, visitor: SearchVisitor): boolean {
+  step(rows: VectorRows, root: Handle, timeSlice: TimeSlice, visitor: SearchVisitor): boolean {
     [this.rows, this.root, this.timeSlice, this.visitor] = [rows, root, timeSlice, visitor];
     this.scan.open(rows, root);
     this.work ??= this.search();

@@ -1,4 +1,5 @@
 /** Writes the keys of a shard as journal records. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { RecordWriter } from '../../engine/api/records/record-writer.ts';
 import { recordValue } from '../../engine/api/records/value-record.ts';
 import type { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
@@ -57,7 +58,7 @@ export function dumpChanged(ks: Keyspace, writer: RecordSink, before: Durability
     });
 }
 
-function dumpEntry(ks: Keyspace, db: number, h: number, writer: RecordSink): void {
+function dumpEntry(ks: Keyspace, db: number, h: Handle, writer: RecordSink): void {
   const { journal } = writer;
   let records = 0;
   const start = (argc: number): RecordWriter => {

@@ -8,6 +8,7 @@
  */
 
 import { crc32 } from 'node:zlib';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { PoolMaintainer } from '../../../native-free-shm/memory/pool-maintainer.ts';
 import { MAX_THREAD } from '../../../native-free-shm/sync/latch.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
@@ -116,7 +117,7 @@ export interface HiddenData {
 /** The state of all shards at the snapshot point. */
 export interface Cut {
   /** The table roots and the numbers of keys with an expiry time, indexed by shard and database. */
-  roots: number[][];
+  roots: Handle[][];
   expiries: number[][];
   changes: number;
   libraries: string[];

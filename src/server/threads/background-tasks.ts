@@ -1,5 +1,6 @@
 /** Tasks of the background thread, and their results. */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { PipeMemory } from '../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
@@ -52,7 +53,7 @@ export interface SaveTask {
    * The table roots, and the numbers of keys with an expiry time, when the snapshot began. Both are indexed by shard
    * and database.
    */
-  roots: readonly (readonly number[])[];
+  roots: readonly (readonly Handle[])[];
   expiries: readonly (readonly number[])[];
   /** The durability rules. Keys with the policy `none` are omitted; with '' the file contains all keys. */
   rules: string;

@@ -1,4 +1,5 @@
 /** Lets a worker's asynchronous tasks access a shard in short steps, between which the event loop runs. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { latchFor } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
 import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
@@ -71,7 +72,7 @@ export class ShardSteps {
    * Waits while the journal is lagging. The keys continue to exist on another server, so no entry is added to their
    * histories. Returns the number of deleted keys.
    */
-  async delete(shard: number, { db, event, waitBits }: Deletion, choose: (ks: Keyspace) => number[]): Promise<number> {
+  async delete(shard: number, { db, event, waitBits }: Deletion, choose: (ks: Keyspace) => Handle[]): Promise<number> {
     const { access, executor, dispatcher, durability } = this.worker;
     for (; ; await this.nextWake()) {
       this.worker.readClock();
@@ -90,7 +91,7 @@ export class ShardSteps {
     }
   }
 
-  private deleteEntries(ks: Keyspace, db: number, entries: number[], event: KeyEvent | null): void {
+  private deleteEntries(ks: Keyspace, db: number, entries: Handle[], event: KeyEvent | null): void {
     const { executor, access } = this.worker;
     const { ctx } = executor;
     ctx.commandShards.setOne(ks.shard);

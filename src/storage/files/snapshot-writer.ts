@@ -7,6 +7,7 @@
  *              between slices.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { SnapshotView } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
@@ -31,7 +32,7 @@ export interface SnapshotShard {
   latch: Latch;
   snapshot: CopyOnWriteStore;
   /** The table root of each database, or 0 if the database was empty. */
-  roots: readonly number[];
+  roots: readonly Handle[];
   /** The number of keys with an expiry time in each database. */
   expiries: readonly number[];
 }

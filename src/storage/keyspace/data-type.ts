@@ -5,6 +5,7 @@
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -56,33 +57,33 @@ export interface DataType {
    */
   clone?(from: Keyspace, value: Structure, sink: ValueSink): Iterable<void> | null;
   /** Adds the value of entry `h` to `digest`, with the functions of value-digest.ts. */
-  digest(digest: Buffer, ks: Keyspace, h: number): void;
+  digest(digest: Buffer, ks: Keyspace, h: Handle): void;
   /**
    * Moves the blocks of a value out of sparse slabs, using the methods of `mover`. Returns true if a loop of `mover`
    * was interrupted; the next step then calls `defragment` again. The keyspace moves the root block itself, so no block
    * of the value may refer to the root.
    */
-  defragment(ks: Keyspace, root: number, encoding: number, mover: BlockMover): boolean;
+  defragment(ks: Keyspace, root: Handle, encoding: number, mover: BlockMover): boolean;
 }
 
 /** Serializes non-string values to RDB, one value at a time. */
 export interface StructureWriter {
   /** Returns the RDB type that `begin` will write for this value and dialect. */
-  rdbType(root: number, encoding: number, dialect: Dialect): number;
+  rdbType(root: Handle, encoding: number, dialect: Dialect): number;
   /**
    * Returns true if serializing the value in this dialect loses data. A type that every dialect represents fully can
    * omit this method.
    */
-  isLossy?(root: number, encoding: number, dialect: Dialect): boolean;
+  isLossy?(root: Handle, encoding: number, dialect: Dialect): boolean;
   /** Begins to write a value. Returns true if `step` must write the rest. */
-  begin(root: number, encoding: number, dialect: Dialect): boolean;
+  begin(root: Handle, encoding: number, dialect: Dialect): boolean;
   /** Writes up to `budget` more elements. Returns true while there are more. */
   step(budget: number): boolean;
 }
 
 /** The root block and the encoding of a value. */
 export interface Structure {
-  readonly root: number;
+  readonly root: Handle;
   readonly encoding: number;
 }
 

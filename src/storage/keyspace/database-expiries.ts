@@ -4,6 +4,7 @@
  * Each database has one root word with the root of its heap. The word is 0 until an entry gets an expiry time.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { ExpiryHeap } from '../../../native-free-shm/tables/expiry-heap.ts';
 import { NO_KEY } from './key-accounts.ts';
 
@@ -26,19 +27,19 @@ export class DatabaseExpiries {
   }
 
   count(db: number): number {
-    const root = this.roots[this.firstRoot + db];
+    const root = this.roots[this.firstRoot + db] as Handle;
     return root === 0 ? 0 : this.heap.count(root);
   }
 
   /** Returns the earliest expiry time in unix ms, or Infinity. */
   firstExpiry(db: number): number {
-    const root = this.roots[this.firstRoot + db];
+    const root = this.roots[this.firstRoot + db] as Handle;
     return root === 0 ? Number.POSITIVE_INFINITY : this.heap.firstExpiry(root);
   }
 
   /** Returns the entry with the earliest expiry time, or 0. */
-  firstEntry(db: number): number {
-    const root = this.roots[this.firstRoot + db];
+  firstEntry(db: number): Handle {
+    const root = this.roots[this.firstRoot + db] as Handle;
     return root === 0 ? 0 : this.heap.firstEntry(root);
   }
 
@@ -47,36 +48,36 @@ export class DatabaseExpiries {
    * times.
    */
   expiryAt(db: number, position: number): number {
-    return this.heap.expiryAtPosition(this.roots[this.firstRoot + db], position);
+    return this.heap.expiryAtPosition(this.roots[this.firstRoot + db] as Handle, position);
   }
 
   /** Returns the entry at a position below `count`, for sampling. */
-  entryAt(db: number, position: number): number {
-    return this.heap.entryAtPosition(this.roots[this.firstRoot + db], position);
+  entryAt(db: number, position: number): Handle {
+    return this.heap.entryAtPosition(this.roots[this.firstRoot + db] as Handle, position);
   }
 
-  add(db: number, expiry: number, entry: number): void {
+  add(db: number, expiry: number, entry: Handle): void {
     const at = this.firstRoot + db;
     const { account } = this.arena;
     this.arena.account = NO_KEY;
     if (this.roots[at] === 0) this.roots[at] = this.heap.create();
-    this.heap.push(this.roots[at], expiry, entry);
+    this.heap.push(this.roots[at] as Handle, expiry, entry);
     this.arena.account = account;
   }
 
   update(db: number, position: number, expiry: number): void {
-    this.heap.update(this.roots[this.firstRoot + db], position, expiry);
+    this.heap.update(this.roots[this.firstRoot + db] as Handle, position, expiry);
   }
 
   /** Records that an entry of the heap has moved to the block `entry`. */
-  moved(db: number, entry: number): void {
-    this.heap.moved(this.roots[this.firstRoot + db], this.heap.positionOf(entry), entry);
+  moved(db: number, entry: Handle): void {
+    this.heap.moved(this.roots[this.firstRoot + db] as Handle, this.heap.positionOf(entry), entry);
   }
 
   remove(db: number, position: number): void {
     const { account } = this.arena;
     this.arena.account = NO_KEY;
-    this.heap.remove(this.roots[this.firstRoot + db], position);
+    this.heap.remove(this.roots[this.firstRoot + db] as Handle, position);
     this.arena.account = account;
   }
 
@@ -91,7 +92,7 @@ export class DatabaseExpiries {
   /** Removes all expiry times of a database and frees its heap. */
   clear(db: number): void {
     const at = this.firstRoot + db;
-    const root = this.roots[at];
+    const root = this.roots[at] as Handle;
     // Clear the root word first, so that a concurrent call of `bytes` detects that the heap was freed.
     this.roots[at] = 0;
     if (root !== 0) this.heap.releaseAll(root);
@@ -102,14 +103,14 @@ export class DatabaseExpiries {
    * 0.
    */
   bytes(db: number): number {
-    const root = this.roots[this.firstRoot + db];
+    const root = this.roots[this.firstRoot + db] as Handle;
     const bytes = root === 0 ? 0 : this.heap.bytes(root);
     return this.roots[this.firstRoot + db] === root ? bytes : 0;
   }
 
   /** Throws on a broken invariant. Tests and DEBUG use it. */
   check(db: number): void {
-    const root = this.roots[this.firstRoot + db];
+    const root = this.roots[this.firstRoot + db] as Handle;
     if (root !== 0) this.heap.check(root);
   }
 }

@@ -4,6 +4,7 @@
  * The roots, directories and pages of the databases' tables and heaps are not moved: they are few, and INFO reads them
  * without the latch. Hidden databases and dropped values are skipped, because they are soon replaced or freed.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { dataTypeOf } from './data-type-table.ts';
 import { TYPE_STRING } from './entry.ts';
@@ -42,7 +43,7 @@ export class DefragPass {
     });
   }
 
-  private readonly moveEntry = (old: number): number => {
+  private readonly moveEntry = (old: Handle): Handle => {
     const { ks, mover, db } = this;
     this.hitsBefore = mover.hits;
     const h = mover.move(old);
@@ -55,7 +56,7 @@ export class DefragPass {
     return h;
   };
 
-  private readonly moveContents = (h: number): boolean => {
+  private readonly moveContents = (h: Handle): boolean => {
     const { ks, mover } = this;
     const type = ks.typeOf(h);
     if (type !== TYPE_STRING && dataTypeOf(type).defragment(ks, ks.structure(h), ks.encodingOf(h), mover)) return true;

@@ -4,6 +4,7 @@
  *
  *   [number of tables | root | database | root | database …]        DROPPED_TABLE_WORDS
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { Values } from './values.ts';
 
@@ -20,7 +21,7 @@ export class DroppedTables {
   private readonly values: Values;
   private readonly roots: Int32Array;
   private readonly at: number;
-  private readonly visit: (entry: number) => void;
+  private readonly visit: (entry: Handle) => void;
   /** The database that contained the entries that are being freed. */
   private db = 0;
 
@@ -30,7 +31,7 @@ export class DroppedTables {
     values: Values,
     roots: Int32Array,
     at: number,
-    release: (db: number, entry: number) => void,
+    release: (db: number, entry: Handle) => void,
   ) {
     this.table = table;
     this.values = values;
@@ -45,7 +46,7 @@ export class DroppedTables {
   /**
    * Takes ownership of the table of the flushed database `db`, in order to free it. Returns the number of its entries.
    */
-  add(root: number, db: number): number {
+  add(root: Handle, db: number): number {
     const entries = this.table.count(root);
     const tables = this.roots[this.at];
     this.values.countDropped(entries);
@@ -69,7 +70,7 @@ export class DroppedTables {
     const tables = this.roots[this.at];
     if (tables === 0) return false;
     this.db = this.roots[this.at + 2 * tables];
-    if (this.table.releaseStep(this.roots[this.at + 2 * tables - 1], budget, this.visit)) return true;
+    if (this.table.releaseStep(this.roots[this.at + 2 * tables - 1] as Handle, budget, this.visit)) return true;
     this.roots[this.at] = tables - 1;
     return tables > 1;
   }

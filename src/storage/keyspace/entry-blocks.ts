@@ -8,7 +8,7 @@
 
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import {
   CLOCK_MASK,
@@ -70,24 +70,24 @@ export class EntryBlocks {
     this.kBuf = arena.buf[0];
   }
 
-  protected meta(h: number): number {
+  protected meta(h: Handle): number {
     return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_META];
   }
 
-  typeOf(h: number): number {
+  typeOf(h: Handle): number {
     return (this.meta(h) >>> TYPE_SHIFT) & TYPE_MASK;
   }
 
-  isRaw(h: number): boolean {
+  isRaw(h: Handle): boolean {
     return (this.meta(h) & RAW) !== 0;
   }
 
-  hashOf(h: number): number {
+  hashOf(h: Handle): number {
     return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_HASH];
   }
 
   /** Fills the k registers with the key of the entry. */
-  key(h: number): void {
+  key(h: Handle): void {
     const segment = segmentOf(h);
     const base = byteIndex(h);
     const i32 = this.arena.i32[segment];
@@ -98,7 +98,7 @@ export class EntryBlocks {
   }
 
   /** Returns true if the entry's key is an internal key (own-keys.ts). Does not modify the registers. */
-  isInternal(h: number): boolean {
+  isInternal(h: Handle): boolean {
     const segment = segmentOf(h);
     const base = byteIndex(h);
     const i32 = this.arena.i32[segment];
@@ -108,7 +108,7 @@ export class EntryBlocks {
   }
 
   /** Returns the expiry time in unix ms, or NO_EXPIRY. */
-  expiryOf(h: number): number {
+  expiryOf(h: Handle): number {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h);
     return expiryOf(i32, w, i32[w + WORD_META]);
@@ -117,7 +117,7 @@ export class EntryBlocks {
   // ---- usage bits (key-usage.ts). Neither snapshots nor undo need the old bits, so willChange is not called.
 
   /** Records that a command reads the value. */
-  touch(h: number): void {
+  touch(h: Handle): void {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h) + WORD_CLOCK;
     // Usually the key was already used in the same second.
@@ -125,7 +125,7 @@ export class EntryBlocks {
   }
 
   /** Records that a command may change the value. */
-  touchWritten(h: number): void {
+  touchWritten(h: Handle): void {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h) + WORD_CLOCK;
     if ((i32[w] & CLOCK_MASK) !== this.clock) this.updateUsage(i32, w);
@@ -141,36 +141,36 @@ export class EntryBlocks {
    * Returns the key's LFU counter: its access frequency from 0 to 255, on a logarithmic scale. Valid only under an LFU
    * policy.
    */
-  frequency(h: number): number {
+  frequency(h: Handle): number {
     return this.usage.frequencyOf(this.clockOf(h), this.clock);
   }
 
-  setClock(h: number, clock: number): void {
+  setClock(h: Handle, clock: number): void {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h) + WORD_CLOCK;
     i32[w] = (i32[w] & ~CLOCK_MASK) | (clock & CLOCK_MASK);
   }
 
-  clockOf(h: number): number {
+  clockOf(h: Handle): number {
     return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_CLOCK] & CLOCK_MASK;
   }
 
   /** Returns the whole seconds since the last use or change. It is not valid under an LFU policy. */
-  idleSeconds(h: number): number {
+  idleSeconds(h: Handle): number {
     return (this.clock - this.clockOf(h)) & CLOCK_MASK;
   }
 
   // ---- strings
 
   /** Returns the length of a string value in bytes. */
-  valueBytes(h: number): number {
+  valueBytes(h: Handle): number {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h);
     return valueWordOf(i32, w, i32[w + WORD_META]);
   }
 
   /** Fills the v registers with the string value of the entry. */
-  value(h: number): void {
+  value(h: Handle): void {
     const arena = this.arena;
     const segment = segmentOf(h);
     const base = byteIndex(h);
@@ -184,7 +184,7 @@ export class EntryBlocks {
       this.vEnd = at + valueWordOf(i32, base >> 2, meta);
       return;
     }
-    const block = i32[(at + 3) >> 2];
+    const block = i32[(at + 3) >> 2] as Handle;
     this.vBuf = arena.buf[segmentOf(block)];
     this.vView = arena.view[segmentOf(block)];
     this.vStart = byteIndex(block);
@@ -192,13 +192,13 @@ export class EntryBlocks {
   }
 
   /** Returns the handle of the block that holds a LARGE value, else 0. */
-  largeBlock(h: number): number {
+  largeBlock(h: Handle): Handle {
     const meta = this.meta(h);
     if ((meta & LARGE) === 0) return 0;
-    return this.arena.i32[segmentOf(h)][this.largeWord(h, meta)];
+    return this.arena.i32[segmentOf(h)][this.largeWord(h, meta)] as Handle;
   }
 
-  private largeWord(h: number, meta: number): number {
+  private largeWord(h: Handle, meta: number): number {
     const w = wordIndex(h);
     return w + ((headerBytesOf(meta) + keyBytesOf(this.arena.i32[segmentOf(h)], w, meta) + 3) >> 2);
   }
@@ -215,8 +215,8 @@ export class EntryBlocks {
     length: number,
     expiry: number,
     raw: boolean,
-    given = 0,
-  ): number {
+    given: Handle = 0,
+  ): Handle {
     const arena = this.arena;
     const keyBytes = kEnd - kStart;
     const meta = stringMeta(keyBytes, length, expiry) | (raw ? RAW : 0);
@@ -251,7 +251,7 @@ export class EntryBlocks {
    * Reuses the block of `old` for a string of `length` bytes, which the caller then writes to the v registers. Returns
    * the old length, or -1 if the string or `expiry` does not fit. The caller also sets a new expiry time.
    */
-  protected overwrite(old: number, expiry: number, length: number, raw: boolean): number {
+  protected overwrite(old: Handle, expiry: number, length: number, raw: boolean): number {
     const arena = this.arena;
     const segment = segmentOf(old);
     const base = byteIndex(old);
@@ -274,7 +274,7 @@ export class EntryBlocks {
   }
 
   /** Resizes a LARGE string to a length that is also LARGE. Bytes beyond the old length are undefined. */
-  protected resizeLarge(h: number, block: number, oldBytes: number, newBytes: number): void {
+  protected resizeLarge(h: Handle, block: Handle, oldBytes: number, newBytes: number): void {
     const arena = this.arena;
     const i32 = arena.i32[segmentOf(h)];
     const w = wordIndex(h);
@@ -300,23 +300,23 @@ export class EntryBlocks {
   // ---- values of other types
 
   /** Returns the root handle of a structure. */
-  structure(h: number): number {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_VALUE];
+  structure(h: Handle): Handle {
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_VALUE] as Handle;
   }
 
   /** Returns the encoding number of a structure, 0 … 7. */
-  encodingOf(h: number): number {
+  encodingOf(h: Handle): number {
     return (this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK;
   }
 
   /** Returns the size class (key-sizes.ts) of an entry of any type. */
-  sizeClassOf(h: number): number {
+  sizeClassOf(h: Handle): number {
     if (this.typeOf(h) === TYPE_STRING) return sizeClass(this.valueBytes(h));
     return this.arena.i32[segmentOf(h)][wordIndex(h) + WORD_CLOCK] >>> SIZE_CLASS_SHIFT;
   }
 
   /** Stores the root, encoding and size class of a structure in its entry. Returns the previous size class. */
-  protected writeStructure(h: number, root: number, encoding: number, sizeClass: number): number {
+  protected writeStructure(h: Handle, root: Handle, encoding: number, sizeClass: number): number {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h);
     const old = i32[w + WORD_CLOCK];
@@ -335,11 +335,11 @@ export class EntryBlocks {
     kStart: number,
     kEnd: number,
     type: number,
-    root: number,
+    root: Handle,
     encoding: number,
     sizeClass: number,
     expiry: number,
-  ): number {
+  ): Handle {
     const keyBytes = kEnd - kStart;
     const meta = (type << TYPE_SHIFT) | (expiry >= 0 ? HAS_EXPIRY : 0);
     const header = headerBytesOf(meta);
@@ -357,7 +357,7 @@ export class EntryBlocks {
   // ---- copies
 
   /** Moves the block of a LARGE string, or the root of a structure, out of a sparse slab. */
-  moveValueBlock(h: number, mover: BlockMover): void {
+  moveValueBlock(h: Handle, mover: BlockMover): void {
     const meta = this.meta(h);
     if (this.typeOf(h) !== TYPE_STRING) mover.moveAt(h, WORD_VALUE);
     else if ((meta & LARGE) !== 0) mover.moveAt(h, this.largeWord(h, meta) - wordIndex(h));
@@ -367,7 +367,7 @@ export class EntryBlocks {
    * Allocates a shallow copy of the entry with another key and expiry time. Both entries then refer to the same LARGE
    * value or structure. Overwrites the v registers.
    */
-  protected copyEntry(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
+  protected copyEntry(h: Handle, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): Handle {
     const type = this.typeOf(h);
     const next =
       type === TYPE_STRING
@@ -387,7 +387,7 @@ export class EntryBlocks {
     return next;
   }
 
-  private copyString(h: number, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): number {
+  private copyString(h: Handle, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): Handle {
     const large = this.largeBlock(h);
     this.value(h);
     const { vBuf, vStart, vEnd } = this;

@@ -11,7 +11,7 @@
  *              expiry time of its fields, and word 3 of its root is the entry of its key.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { HASH_ENCODING, type Hashes } from '../types/hashes/hash-value.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import {
@@ -43,29 +43,29 @@ export class FieldExpiries extends DatabaseExpiries {
   }
 
   /** Returns the root of the hash in entry `h` if its fields have expiry times, else 0. */
-  private timedRoot(h: number): number {
+  private timedRoot(h: Handle): Handle {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h);
     if (((i32[w + WORD_META] >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_HASH) return 0;
-    return ((i32[w + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK) === TIMED ? i32[w + WORD_VALUE] : 0;
+    return ((i32[w + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK) === TIMED ? (i32[w + WORD_VALUE] as Handle) : 0;
   }
 
   /** Adds entry `h`, which was just linked into a database, to the heap if it is a hash with expiring fields. */
-  attach(db: number, h: number): void {
+  attach(db: number, h: Handle): void {
     const root = this.timedRoot(h);
     if (root === 0) return;
-    const fieldHeap = this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_HEAP];
+    const fieldHeap = this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_HEAP] as Handle;
     this.addHash(db, h, root, this.hashes.fields.heap.firstExpiry(fieldHeap));
   }
 
   /** Removes entry `h`, which leaves its database, from the heap if it is there. */
-  detach(db: number, h: number): void {
+  detach(db: number, h: Handle): void {
     const root = this.timedRoot(h);
     if (root !== 0) this.removeHash(db, root);
   }
 
   /** Records that entry `h`, or the root of its value, has moved to another block. */
-  override moved(db: number, h: number): void {
+  override moved(db: number, h: Handle): void {
     const root = this.timedRoot(h);
     if (root === 0) return;
     this.arena.willChange(root);
@@ -73,13 +73,13 @@ export class FieldExpiries extends DatabaseExpiries {
     if (this.heap.positionOf(root) >= 0) super.moved(db, root);
   }
 
-  private addHash(db: number, h: number, root: number, expiry: number): void {
+  private addHash(db: number, h: Handle, root: Handle, expiry: number): void {
     this.arena.willChange(root);
     this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_ENTRY] = h;
     this.add(db, expiry, root);
   }
 
-  private removeHash(db: number, root: number): void {
+  private removeHash(db: number, root: Handle): void {
     const i32 = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root) + ROOT_POSITION;
     if (i32[at] < 0) return;
@@ -93,7 +93,7 @@ export class FieldExpiries extends DatabaseExpiries {
    * has an expiry time any more, the hash is converted to the encoding without expiry times; the caller must store its
    * root and encoding in the entry.
    */
-  settle(db: number, h: number): void {
+  settle(db: number, h: Handle): void {
     const { hashes } = this;
     if (hashes.encoding !== TIMED) return;
     const { root } = hashes;
@@ -109,20 +109,20 @@ export class FieldExpiries extends DatabaseExpiries {
   }
 
   /** Returns the entry of the hash that contains the field with the earliest expiry time, or 0. */
-  override firstEntry(db: number): number {
+  override firstEntry(db: number): Handle {
     const root = super.firstEntry(db);
-    return root === 0 ? 0 : this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_ENTRY];
+    return root === 0 ? 0 : (this.arena.i32[segmentOf(root)][wordIndex(root) + ROOT_ENTRY] as Handle);
   }
 
   override check(db: number): void {
     super.check(db);
     for (let position = 0; position < this.count(db); position++) {
-      const root = this.heap.entryAtPosition(this.roots[this.firstRoot + db], position);
+      const root = this.heap.entryAtPosition(this.roots[this.firstRoot + db] as Handle, position);
       const i32 = this.arena.i32[segmentOf(root)];
       const w = wordIndex(root);
-      if (this.timedRoot(i32[w + ROOT_ENTRY]) !== root)
+      if (this.timedRoot(i32[w + ROOT_ENTRY] as Handle) !== root)
         throw new Error(`field expiry times: root ${root} is not the value of its entry`);
-      if (this.hashes.fields.heap.firstExpiry(i32[w + ROOT_HEAP]) !== this.expiryAt(db, position))
+      if (this.hashes.fields.heap.firstExpiry(i32[w + ROOT_HEAP] as Handle) !== this.expiryAt(db, position))
         throw new Error(`field expiry times: root ${root} is not under the earliest expiry time of its fields`);
     }
   }

@@ -23,6 +23,7 @@
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
 import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../native-free-shm/memory/handle.ts';
 import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
@@ -47,7 +48,7 @@ const PROGRESS = 10;
 const LAST_STAMP = 11;
 const MAX_STAMP = 2 ** 30;
 const WORDS = 12;
-const ENTRY = { hash: 0, keyBytes: 1, next: 2, stamp: 3 } as const;
+const ENTRY = { hash: 0, keyBytes: 1, next: 2 as HandleField, stamp: 3 } as const;
 const KEY_AT = 16;
 /**
  * The queue is limited to twice the number of keys plus this many names. Beyond that, rescanning all keys is cheaper.
@@ -91,7 +92,7 @@ export class KeyIndex {
   /** The stamp of the operation, or 0 until the operation changes a followed key. */
   private stamp = 0;
   /** The head of the list of dequeued entries that have the stamp, or 0. */
-  private retained = 0;
+  private retained: Handle = 0;
   private discards: (() => void)[] | null = null;
 
   constructor(memory: KeyIndexMemory) {
@@ -102,20 +103,20 @@ export class KeyIndex {
   }
 
   /** A handle in `arena` that belongs to the index, or 0. */
-  get root(): number {
-    return this.words[ROOT];
+  get root(): Handle {
+    return this.words[ROOT] as Handle;
   }
 
-  set root(handle: number) {
+  set root(handle: Handle) {
     this.words[ROOT] = handle;
   }
 
   /** A handle in `arena` for the query results that clients read through cursors, or 0. */
-  get cursorRoot(): number {
-    return this.words[CURSOR_ROOT];
+  get cursorRoot(): Handle {
+    return this.words[CURSOR_ROOT] as Handle;
   }
 
-  set cursorRoot(handle: number) {
+  set cursorRoot(handle: Handle) {
     this.words[CURSOR_ROOT] = handle;
   }
 
@@ -157,10 +158,10 @@ export class KeyIndex {
     const { arena, words } = this;
     const bytes = prefixes.reduce((sum, prefix) => sum + 4 + prefix.length, 8);
     if (!arena.reserve(bytes)) return false;
-    if (words[PREFIXES] !== 0) arena.release(words[PREFIXES]);
+    if (words[PREFIXES] !== 0) arena.release(words[PREFIXES] as Handle);
     words[PREFIXES] = arena.allocate(bytes);
     words[TYPES] = types;
-    const block = arena.bytesOf(words[PREFIXES], bytes);
+    const block = arena.bytesOf(words[PREFIXES] as Handle, bytes);
     let end = 8 + 4 * prefixes.length;
     block.writeInt32LE(prefixes.length, 0);
     block.writeInt32LE(end, 4);
@@ -173,7 +174,7 @@ export class KeyIndex {
     const { words } = this;
     this.wasReset = true;
     if (words[TYPES] === 0) return;
-    this.arena.release(words[PREFIXES]);
+    this.arena.release(words[PREFIXES] as Handle);
     words[TYPES] = words[PREFIXES] = 0;
     words[RESETS]++;
     this.ruleBytes.fill(0);
@@ -205,7 +206,7 @@ export class KeyIndex {
     const waiting = this.findUntouched(hash, buf, start, end);
     if (waiting !== 0) return this.setWord(waiting, ENTRY.stamp, this.stamp);
     const bytes = KEY_AT + end - start;
-    if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE], 1)))
+    if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE] as Handle, 1)))
       return this.reset();
     const entry = arena.allocate(bytes);
     const i32 = arena.i32[segmentOf(entry)];
@@ -215,8 +216,8 @@ export class KeyIndex {
     i32[at + ENTRY.next] = 0;
     i32[at + ENTRY.stamp] = this.stamp;
     copyInto(arena.buf[segmentOf(entry)], (at << 2) + KEY_AT, buf, start, end - start);
-    table.insert((words[TABLE] ||= table.create()), hash, entry);
-    const last = words[LAST];
+    table.insert((words[TABLE] ||= table.create()) as Handle, hash, entry);
+    const last = words[LAST] as Handle;
     if (last === 0) words[FIRST] = entry;
     else this.setWord(last, ENTRY.next, entry);
     words[LAST] = entry;
@@ -227,25 +228,25 @@ export class KeyIndex {
   isPending(hash: number, buf: Buffer, start: number, end: number): boolean {
     if (this.findUntouched(hash, buf, start, end) !== 0) return true;
     if (this.words[PROGRESS] === 0) return false;
-    const first = this.keyOf(this.words[FIRST]);
+    const first = this.keyOf(this.words[FIRST] as Handle);
     return first.end - first.start === end - start && equalBytes(first.buf, first.start, buf, start, end - start);
   }
 
   /** Returns the name's entry if it is in the queue and the index has not started to process it, otherwise 0. */
-  private findUntouched(hash: number, buf: Buffer, start: number, end: number): number {
+  private findUntouched(hash: number, buf: Buffer, start: number, end: number): Handle {
     const { words } = this;
-    return words[FIRST] === 0 ? 0 : this.table.find(words[TABLE], hash, buf, start, end);
+    return words[FIRST] === 0 ? 0 : this.table.find(words[TABLE] as Handle, hash, buf, start, end);
   }
 
-  private word(entry: number, at: number): number {
-    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + at];
+  private word<Field extends number>(entry: Handle, at: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + at] as WordIn<Field>;
   }
 
-  private setWord(entry: number, at: number, value: number): void {
+  private setWord(entry: Handle, at: number, value: number): void {
     this.arena.i32[segmentOf(entry)][wordIndex(entry) + at] = value;
   }
 
-  private keyOf(entry: number): QueuedKey {
+  private keyOf(entry: Handle): QueuedKey {
     const { arena } = this;
     const i32 = arena.i32[segmentOf(entry)];
     const at = wordIndex(entry);
@@ -265,9 +266,9 @@ export class KeyIndex {
    */
   takeSome(visit: (key: QueuedKey, progress: number) => number | null): void {
     const { arena, words } = this;
-    const entry = words[FIRST];
+    const entry = words[FIRST] as Handle;
     const key = this.keyOf(entry);
-    if (words[PROGRESS] === 0) this.table.remove(words[TABLE], key.hash, entry);
+    if (words[PROGRESS] === 0) this.table.remove(words[TABLE] as Handle, key.hash, entry);
     words[PROGRESS] ||= 1;
     const progress = visit(key, words[PROGRESS] - 1);
     words[PROGRESS] = progress === null ? 0 : progress + 1;
@@ -280,7 +281,7 @@ export class KeyIndex {
     this.retained = entry;
   }
 
-  private hasStamp(entry: number): boolean {
+  private hasStamp(entry: Handle): boolean {
     return this.stamp !== 0 && this.word(entry, ENTRY.stamp) === this.stamp;
   }
 
@@ -319,12 +320,12 @@ export class KeyIndex {
     // Undoing a flush or a swap replaces all keys again.
     if (this.wasReset) this.reset();
     for (const discard of this.discards ?? []) discard();
-    if (words[PROGRESS] !== 0 && this.hasStamp(words[FIRST])) this.requeue(words[FIRST], keys);
+    if (words[PROGRESS] !== 0 && this.hasStamp(words[FIRST] as Handle)) this.requeue(words[FIRST] as Handle, keys);
     for (let entry = this.retained; entry !== 0; entry = this.word(entry, ENTRY.next)) this.requeue(entry, keys);
     this.keep();
   }
 
-  private requeue(entry: number, keys: number): void {
+  private requeue(entry: Handle, keys: number): void {
     const { hash, buf, start, end } = this.keyOf(entry);
     if (this.isFollowing) this.record(hash, buf, start, end, keys);
     this.words[RESETS]++;
@@ -334,12 +335,12 @@ export class KeyIndex {
   freeQueue(): void {
     const { words } = this;
     if (words[FIRST] !== 0 || words[TABLE] === 0) return;
-    this.table.releaseStep(words[TABLE], Number.POSITIVE_INFINITY, () => {});
+    this.table.releaseStep(words[TABLE] as Handle, Number.POSITIVE_INFINITY, () => {});
     words[TABLE] = 0;
   }
 
   private hasPrefix(buf: Buffer, start: number, end: number): boolean {
-    const block = this.words[PREFIXES];
+    const block = this.words[PREFIXES] as Handle;
     const i32 = this.arena.i32[segmentOf(block)];
     const bytes = this.arena.buf[segmentOf(block)];
     const at = wordIndex(block);

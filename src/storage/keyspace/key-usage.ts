@@ -8,6 +8,7 @@
  *
  * After a change of the policy the bits of a key are wrong until it is used again, as in Redis. One object per thread.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { EntryBlocks } from './entry-blocks.ts';
 
 export const USAGE = { recency: 0, modification: 1, frequency: 2 } as const;
@@ -88,7 +89,7 @@ export class KeyUsage {
 }
 
 /** Sets the usage of a restored key; -1 means unknown. Ignores the value that the policy does not use. */
-export function setUsage(ks: EntryBlocks, h: number, idleSeconds: number, frequency: number): void {
+export function setUsage(ks: EntryBlocks, h: Handle, idleSeconds: number, frequency: number): void {
   const isFrequency = ks.usage.mode === USAGE.frequency;
   if (isFrequency && frequency >= 0) ks.setClock(h, (ks.clock & ~COUNTER_MASK) | frequency);
   else if (!isFrequency && idleSeconds >= 0) ks.setClock(h, (ks.clock - idleSeconds) & USAGE_MASK);

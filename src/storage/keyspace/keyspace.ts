@@ -22,7 +22,7 @@
  */
 
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
@@ -74,7 +74,7 @@ export class Keyspace extends EntryBlocks {
    * If not null, called after a key that did not exist before has been added. The callback must not change the
    * registers.
    */
-  onNewKey: ((ks: Keyspace, db: number, h: number) => void) | null = null;
+  onNewKey: ((ks: Keyspace, db: number, h: Handle) => void) | null = null;
   /** The structures of this shard, by type. */
   readonly values: Values;
   readonly expiries: DatabaseExpiries;
@@ -126,21 +126,21 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Returns the root of a database's table, or 0. */
-  root(db: number): number {
-    return this.roots[db];
+  root(db: number): Handle {
+    return this.roots[db] as Handle;
   }
 
   /** Returns the root of a database's table, and creates the table if needed. Call `reserve` first. */
-  openRoot(db: number): number {
+  openRoot(db: number): Handle {
     if (this.roots[db] === 0) this.roots[db] = this.table.create();
-    return this.roots[db];
+    return this.roots[db] as Handle;
   }
 
   /**
    * Returns the entry of a key, or 0. Does not check the expiry time: an expired entry is found until it is removed.
    */
-  find(db: number, hash: number, bytes: Buffer, start: number, end: number): number {
-    const root = this.roots[db];
+  find(db: number, hash: number, bytes: Buffer, start: number, end: number): Handle {
+    const root = this.roots[db] as Handle;
     return root === 0 ? 0 : this.table.find(root, hash, bytes, start, end);
   }
 
@@ -155,7 +155,7 @@ export class Keyspace extends EntryBlocks {
   /**
    * Inserts the new entry `h` into a database. If `old` is not 0, `h` replaces it, and `old` and its value are freed.
    */
-  private link(db: number, hash: number, h: number, expiry: number, old: number): void {
+  private link(db: number, hash: number, h: Handle, expiry: number, old: Handle): void {
     if (this.index?.isFollowing === true) {
       this.markChange(db, h);
       if (old !== 0) this.markChange(db, old);
@@ -169,7 +169,7 @@ export class Keyspace extends EntryBlocks {
       if (this.isInternal(h)) this.sizes.addInternal(db, 1);
       if (this.onNewKey !== null) this.onNewKey(this, db, h);
     } else {
-      this.table.replace(this.roots[db], hash, old, h);
+      this.table.replace(this.roots[db] as Handle, hash, old, h);
       if (this.slots !== null) this.slots.replace(db, hash, old, h);
       this.setClock(h, this.clockOf(old));
       this.forgetExpiry(db, old);
@@ -181,7 +181,7 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Enqueues the entry's key as changed for the secondary index. Preserves the registers. */
-  private markChange(db: number, h: number): void {
+  private markChange(db: number, h: Handle): void {
     if (db !== 0 || this.index?.followsType(this.typeOf(h)) !== true) return;
     const { kBuf, kStart, kEnd } = this;
     this.key(h);
@@ -191,11 +191,11 @@ export class Keyspace extends EntryBlocks {
     this.kEnd = kEnd;
   }
 
-  private countSize(db: number, h: number, keys: number): void {
+  private countSize(db: number, h: Handle, keys: number): void {
     this.sizes.add(db, this.typeOf(h), this.sizeClassOf(h), keys);
   }
 
-  private forgetExpiry(db: number, h: number): void {
+  private forgetExpiry(db: number, h: Handle): void {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h);
     const meta = i32[w + WORD_META];
@@ -204,7 +204,7 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Frees the entry's blocks. */
-  private releaseEntry(h: number): void {
+  private releaseEntry(h: Handle): void {
     const meta = this.meta(h);
     const type = (meta >>> TYPE_SHIFT) & TYPE_MASK;
     if (type !== TYPE_STRING) this.values.drop(type, this.structure(h), this.encodingOf(h));
@@ -213,7 +213,7 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Removes an entry from its database, and frees the entry and its value. */
-  remove(db: number, h: number): void {
+  remove(db: number, h: Handle): void {
     const { arena } = this;
     const { account } = arena;
     const own = this.accountOf(db, h);
@@ -224,10 +224,10 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Removes an entry from the table, the slot index and the expiry heaps. */
-  private unlink(db: number, h: number): void {
+  private unlink(db: number, h: Handle): void {
     if (this.index?.isFollowing === true) this.markChange(db, h);
     this.arena.account = NO_KEY;
-    this.table.remove(this.roots[db], this.hashOf(h), h);
+    this.table.remove(this.roots[db] as Handle, this.hashOf(h), h);
     if (this.slots !== null) this.slots.remove(db, this.hashOf(h), h);
     this.forgetExpiry(db, h);
     this.countSize(db, h, -1);
@@ -250,9 +250,9 @@ export class Keyspace extends EntryBlocks {
     vStart: number,
     vEnd: number,
     expiry: number,
-    old: number,
+    old: Handle,
     raw = false,
-  ): number {
+  ): Handle {
     const length = vEnd - vStart;
     this.accounts.charge(db, kBuf, kStart, kEnd);
     const oldBytes = old === 0 ? -1 : this.overwrite(old, expiry, length, raw);
@@ -278,11 +278,11 @@ export class Keyspace extends EntryBlocks {
     kBuf: Buffer,
     kStart: number,
     kEnd: number,
-    block: number,
+    block: Handle,
     length: number,
     expiry: number,
-    old: number,
-  ): number {
+    old: Handle,
+  ): Handle {
     if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
     this.accounts.charge(db, kBuf, kStart, kEnd);
     const h = this.newString(hash, kBuf, kStart, kEnd, length, expiry, false, block);
@@ -295,7 +295,7 @@ export class Keyspace extends EntryBlocks {
    * Resizes a string: keeps the existing bytes, zero-fills any added bytes, and sets the RAW flag. Returns the entry,
    * which may have been reallocated. The v registers then point to the new value, which the caller may modify.
    */
-  resizeString(db: number, hash: number, h: number, newBytes: number): number {
+  resizeString(db: number, hash: number, h: Handle, newBytes: number): Handle {
     const oldBytes = this.valueBytes(h);
     const large = this.largeBlock(h);
     const staysLarge = large !== 0 && newBytes > MAX_EMBEDDED_BYTES;
@@ -309,7 +309,7 @@ export class Keyspace extends EntryBlocks {
     return h;
   }
 
-  private moveString(db: number, hash: number, h: number, newBytes: number): number {
+  private moveString(db: number, hash: number, h: Handle, newBytes: number): Handle {
     const expiry = this.expiryOf(h);
     this.key(h);
     const next = this.newString(hash, this.kBuf, this.kStart, this.kEnd, newBytes, expiry, true);
@@ -332,11 +332,11 @@ export class Keyspace extends EntryBlocks {
     kStart: number,
     kEnd: number,
     type: number,
-    root: number,
+    root: Handle,
     encoding: number,
     expiry: number,
-    old: number,
-  ): number {
+    old: Handle,
+  ): Handle {
     this.accounts.charge(db, kBuf, kStart, kEnd);
     const h = this.newStructure(
       hash,
@@ -358,14 +358,14 @@ export class Keyspace extends EntryBlocks {
    * Stores the current root and encoding of a structure in its entry, and updates the key size histogram. Call it after
    * every change of a structure.
    */
-  setStructure(db: number, h: number, root: number, encoding: number): void {
+  setStructure(db: number, h: Handle, root: Handle, encoding: number): void {
     if (this.index?.isFollowing === true) this.markChange(db, h);
     const type = this.typeOf(h);
     const now = this.classOf(type, root, encoding);
     this.sizes.move(db, type, this.writeStructure(h, root, encoding, now), now);
   }
 
-  private classOf(type: number, root: number, encoding: number): number {
+  private classOf(type: number, root: Handle, encoding: number): number {
     return type < SIZED_TYPES ? sizeClass(this.values.kind(type).count(root, encoding)) : 0;
   }
 
@@ -392,7 +392,7 @@ export class Keyspace extends EntryBlocks {
    * Counts what is still unexpired in entry `h` at unix ms `ms`: the live fields of a hash, 1 for any other type, and 0
    * if the key is missing or expired. The result therefore decreases whenever the key or one of its fields expires.
    */
-  unexpiredParts(h: number, ms: number): number {
+  unexpiredParts(h: Handle, ms: number): number {
     if (h === 0 || (this.expiryOf(h) >= 0 && this.expiryOf(h) <= ms)) return 0;
     if (this.typeOf(h) !== TYPE_HASH) return 1;
     this.values.hashes.open(this.structure(h), this.encodingOf(h), ms);
@@ -403,7 +403,7 @@ export class Keyspace extends EntryBlocks {
    * Sets (unix ms) or removes (NO_EXPIRY) the expiry time. Returns the entry, which moves when its header grows or
    * shrinks.
    */
-  setExpiry(db: number, h: number, expiry: number): number {
+  setExpiry(db: number, h: Handle, expiry: number): Handle {
     if (this.index?.isFollowing === true) this.markChange(db, h);
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h);
@@ -417,11 +417,11 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Moves an entry to a block whose header fits the expiry time. */
-  private reshape(db: number, h: number, expiry: number): number {
+  private reshape(db: number, h: Handle, expiry: number): Handle {
     const hash = this.hashOf(h);
     this.key(h);
     const next = this.copyEntry(h, hash, this.kBuf, this.kStart, this.kEnd, expiry);
-    this.table.replace(this.roots[db], hash, h, next);
+    this.table.replace(this.roots[db] as Handle, hash, h, next);
     if (this.slots !== null) this.slots.replace(db, hash, h, next);
     this.forgetExpiry(db, h);
     if (expiry >= 0) this.expiries.add(db, expiry, next);
@@ -434,7 +434,7 @@ export class Keyspace extends EntryBlocks {
    * Moves an entry of any type to another key or database of this shard. The destination key must not exist. The value,
    * expiry time and usage bits are preserved. Returns the new entry.
    */
-  rename(dbFrom: number, h: number, dbTo: number, newHash: number, kBuf: Buffer, kStart: number, kEnd: number): number {
+  rename(dbFrom: number, h: Handle, dbTo: number, newHash: number, kBuf: Buffer, kStart: number, kEnd: number): Handle {
     const { accounts, arena } = this;
     const expiry = this.expiryOf(h);
     const from = this.accountOf(dbFrom, h);
@@ -455,7 +455,7 @@ export class Keyspace extends EntryBlocks {
 
   /** Returns the number of keys in a database, including expired ones that are not removed yet. */
   count(db: number): number {
-    const root = this.roots[db];
+    const root = this.roots[db] as Handle;
     return root === 0 ? 0 : this.table.count(root);
   }
 
@@ -470,26 +470,26 @@ export class Keyspace extends EntryBlocks {
   }
 
   /** Visits one home bucket; the cursor and the result are those of HashTable.scan. */
-  scan(db: number, cursor: number, visit: (entry: number) => void): number {
-    const root = this.roots[db];
+  scan(db: number, cursor: number, visit: (entry: Handle) => void): number {
+    const root = this.roots[db] as Handle;
     return root === 0 ? 0 : this.table.scan(root, cursor, visit);
   }
 
   /** Calls `visit` for every entry of a database; the table must not change meanwhile. */
-  forEach(db: number, visit: (entry: number) => void): void {
+  forEach(db: number, visit: (entry: Handle) => void): void {
     let cursor = 0;
     do cursor = this.scan(db, cursor, visit);
     while (cursor !== 0);
   }
 
-  randomEntry(db: number, random32: () => number): number {
-    const root = this.roots[db];
+  randomEntry(db: number, random32: () => number): Handle {
+    const root = this.roots[db] as Handle;
     return root === 0 ? 0 : this.table.randomEntry(root, random32);
   }
 
   /** Fills `into` with up to `max` entries, see HashTable.sampleEntries. The database must not be empty. */
   sampleEntries(db: number, random: number, into: Int32Array, max: number): number {
-    return this.table.sampleEntries(this.roots[db], random, into, max);
+    return this.table.sampleEntries(this.roots[db] as Handle, random, into, max);
   }
 
   /** Exchanges two databases. */
@@ -513,7 +513,7 @@ export class Keyspace extends EntryBlocks {
    */
   flush(db: number): number {
     if (db === 0) this.index?.reset();
-    const table = this.roots[db];
+    const table = this.roots[db] as Handle;
     if (table === 0) return 0;
     this.arena.account = NO_KEY;
     this.expiries.clear(db);
@@ -530,7 +530,7 @@ export class Keyspace extends EntryBlocks {
   rehash(steps: number): boolean {
     this.arena.account = NO_KEY;
     for (let db = 0; db < this.rootCount; db++) {
-      const root = this.roots[db];
+      const root = this.roots[db] as Handle;
       if (root !== 0 && this.table.rehashing(root)) return this.table.rehashStep(root, steps);
     }
     return false;
@@ -539,14 +539,14 @@ export class Keyspace extends EntryBlocks {
   // ---- memory
 
   /** Returns the account that an entry is charged to. */
-  private accountOf(db: number, h: number): number {
+  private accountOf(db: number, h: Handle): number {
     if (this.accounts.rules === null) return NO_KEY;
     this.key(h);
     return this.accounts.of(db, this.kBuf, this.kStart, this.kEnd);
   }
 
   /** Charges what is allocated and freed from now on to this entry's account (memory rules). */
-  charge(db: number, h: number): void {
+  charge(db: number, h: Handle): void {
     this.arena.account = this.accountOf(db, h);
   }
 
@@ -566,7 +566,7 @@ export class Keyspace extends EntryBlocks {
   /**
    * Returns the bytes of the entry and its value. A large structure is estimated from `samples` elements; 0 means all.
    */
-  memoryOf(h: number, samples: number): number {
+  memoryOf(h: Handle, samples: number): number {
     const type = this.typeOf(h);
     const own = this.arena.blockBytes(h);
     if (type !== TYPE_STRING)

@@ -7,7 +7,7 @@
  * another thread is changing causes at worst a load from the wrong address.
  */
 
-import { wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, type HandleArray, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { guessWords } from '../../../native-free-shm/memory/segment-views.ts';
 import {
   headerBytesOf,
@@ -43,7 +43,7 @@ function touchValue(words: Int32Array, at: number, meta: number): number {
 export class Prefetcher {
   private readonly spaces: Keyspace[] = [];
   private readonly hashes: Int32Array;
-  private readonly buckets: Int32Array;
+  private readonly buckets: HandleArray;
   private count = 0;
   /**
    * The XOR of the loaded words. A sum would eventually overflow int32, and V8 would deoptimize all callers. The field
@@ -54,7 +54,7 @@ export class Prefetcher {
   /** `add` calls `run` automatically when `maxKeys` keys are already queued. */
   constructor(maxKeys: number) {
     this.hashes = new Int32Array(maxKeys);
-    this.buckets = new Int32Array(maxKeys);
+    this.buckets = new Int32Array(maxKeys) as HandleArray;
   }
 
   /** Adds a key by its hash. */
@@ -95,7 +95,7 @@ export class Prefetcher {
       const at = wordIndex(entry);
       const meta = words[at + WORD_META];
       if ((meta & NOT_STRING) !== 0) {
-        buckets[i] = words[at + WORD_VALUE];
+        buckets[i] = words[at + WORD_VALUE] as Handle;
         structures++;
       } else if ((meta & LARGE) === 0) seen ^= touchValue(words, at, meta);
     }

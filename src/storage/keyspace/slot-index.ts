@@ -15,7 +15,7 @@
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, type HandleArray, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { headerBytesOf, keyBytesOf, WORD_META } from './entry.ts';
@@ -68,9 +68,9 @@ export class SlotIndex {
   }
 
   /** Returns the root of the slot's HashTable, or 0. A snapshot can walk it like the table of a database. */
-  root(db: number, slot: number): number {
-    const directory = this.roots[this.firstRoot + db];
-    return directory === 0 ? 0 : this.word(directory, slot);
+  root(db: number, slot: number): Handle {
+    const directory = this.roots[this.firstRoot + db] as Handle;
+    return directory === 0 ? 0 : (this.word(directory, slot) as Handle);
   }
 
   /** Returns the number of keys in a slot, including expired ones that are not removed yet. */
@@ -80,7 +80,7 @@ export class SlotIndex {
   }
 
   /** Visits one home bucket; the cursor and the result are those of HashTable.scan. */
-  scan(db: number, slot: number, cursor: number, visit: (entry: number) => void): number {
+  scan(db: number, slot: number, cursor: number, visit: (entry: Handle) => void): number {
     const root = this.root(db, slot);
     return root === 0 ? 0 : this.table.scan(root, cursor, visit);
   }
@@ -89,27 +89,27 @@ export class SlotIndex {
    * Returns up to `max` entries of a slot, starting at the bucket that `random` selects. If every call started at the
    * first bucket, a caller that repeatedly removes the returned entries would scan more and more empty buckets.
    */
-  entries(db: number, slot: number, max: number, random: number): Int32Array {
-    const entries = newArray(Int32Array, Math.min(max, this.count(db, slot)));
+  entries(db: number, slot: number, max: number, random: number): HandleArray {
+    const entries = newArray(Int32Array, Math.min(max, this.count(db, slot))) as HandleArray;
     if (entries.length > 0) this.table.sampleEntries(this.root(db, slot), random, entries, entries.length);
     return entries;
   }
 
-  add(db: number, hash: number, h: number): void {
+  add(db: number, hash: number, h: Handle): void {
     const slot = this.slotOfEntry(h);
     this.beginCharging();
-    const directory = (this.roots[this.firstRoot + db] ||= this.arena.allocateZeroed(DIRECTORY_BYTES));
+    const directory = (this.roots[this.firstRoot + db] ||= this.arena.allocateZeroed(DIRECTORY_BYTES)) as Handle;
     if (this.word(directory, slot) === 0) this.setWord(directory, slot, this.table.create());
-    this.table.insert(this.word(directory, slot), hash, h);
+    this.table.insert(this.word(directory, slot) as Handle, hash, h);
     this.endCharging();
   }
 
   /** Replaces entry `old` with `h` after a key has moved to another block. */
-  replace(db: number, hash: number, old: number, h: number): void {
+  replace(db: number, hash: number, old: Handle, h: Handle): void {
     this.table.replace(this.root(db, this.slotOfEntry(h)), hash, old, h);
   }
 
-  remove(db: number, hash: number, h: number): void {
+  remove(db: number, hash: number, h: Handle): void {
     const { table } = this;
     const slot = this.slotOfEntry(h);
     const root = this.root(db, slot);
@@ -117,7 +117,7 @@ export class SlotIndex {
     table.remove(root, hash, h);
     if (table.count(root) === 0) {
       table.releaseStep(root, table.bucketCount(root), keepEntry);
-      this.setWord(this.roots[this.firstRoot + db], slot, 0);
+      this.setWord(this.roots[this.firstRoot + db] as Handle, slot, 0);
     } else if (table.rehashing(root)) {
       // Advance the rehashing here, because maintenance does not visit the thousands of per-slot tables.
       table.rehashStep(root, 1);
@@ -134,7 +134,7 @@ export class SlotIndex {
   /** Empties the index of a database; `freeStep` later frees its tables. */
   clear(db: number): void {
     const { roots } = this;
-    const directory = roots[this.firstRoot + db];
+    const directory = roots[this.firstRoot + db] as Handle;
     if (directory === 0) return;
     roots[this.firstRoot + db] = 0;
     this.setWord(directory, NEXT_DROPPED, roots[this.droppedRoot]);
@@ -149,12 +149,12 @@ export class SlotIndex {
   /** Frees about `budget` buckets of flushed databases. Returns true while there is more. */
   freeStep(budget: number): boolean {
     const { roots, table } = this;
-    const directory = roots[this.droppedRoot];
+    const directory = roots[this.droppedRoot] as Handle;
     if (directory === 0) return false;
     this.beginCharging();
     let slot = this.word(directory, FREED_SLOTS);
     for (let left = budget; slot < SLOTS && left > 0; slot++) {
-      const root = this.word(directory, slot);
+      const root = this.word(directory, slot) as Handle;
       if (root === 0) continue;
       left -= table.bucketCount(root);
       if (table.releaseStep(root, budget, keepEntry)) break;
@@ -173,7 +173,7 @@ export class SlotIndex {
    * continue.
    */
   defragment(db: number, mover: BlockMover): boolean {
-    const directory = this.roots[this.firstRoot + db];
+    const directory = this.roots[this.firstRoot + db] as Handle;
     if (directory === 0) return false;
     return mover.repeat((slot) => {
       if (mover.moveTable(this.table, mover.moveAt(directory, slot))) return null;
@@ -184,7 +184,7 @@ export class SlotIndex {
   }
 
   /** Throws on a broken invariant. `entries` are those of the database's table. Tests and DEBUG use it. */
-  check(db: number, entries: Set<number>): void {
+  check(db: number, entries: Set<Handle>): void {
     for (let slot = 0; slot < SLOTS; slot++) {
       if (this.root(db, slot) === 0) continue;
       this.table.check(this.root(db, slot));
@@ -200,18 +200,18 @@ export class SlotIndex {
    * Returns the slot of an entry's key. Avoids Keyspace.key, which would overwrite registers that callers of Keyspace
    * rely on.
    */
-  private slotOfEntry(h: number): number {
+  private slotOfEntry(h: Handle): number {
     const meta = this.word(h, WORD_META);
     const w = wordIndex(h);
     const start = (w << 2) + headerBytesOf(meta);
     return slotOf(this.arena.buf[segmentOf(h)], start, start + keyBytesOf(this.arena.i32[segmentOf(h)], w, meta));
   }
 
-  private word(block: number, at: number): number {
+  private word(block: Handle, at: number): number {
     return this.arena.i32[segmentOf(block)][wordIndex(block) + at];
   }
 
-  private setWord(directory: number, at: number, value: number): void {
+  private setWord(directory: Handle, at: number, value: number): void {
     this.arena.willChangePart(directory, at * 4, 4);
     this.arena.i32[segmentOf(directory)][wordIndex(directory) + at] = value;
   }

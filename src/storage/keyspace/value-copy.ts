@@ -4,7 +4,7 @@
  */
 
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
-import { byteIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
@@ -29,7 +29,7 @@ export interface DetachedValue {
   readonly clock: number;
   readonly isRaw: boolean;
   text: Buffer | null;
-  root: number;
+  root: Handle;
   encoding: number;
 }
 
@@ -51,7 +51,7 @@ export class ValueCopy {
   private readonly to: Keyspace;
   private readonly view: VersionView;
   private readonly source: ViewedEntry;
-  private readonly h: number;
+  private readonly h: Handle;
   private writer: RdbValueWriter | null = null;
   private rdbType = 0;
   private copiedBytes = 0;
@@ -59,7 +59,7 @@ export class ValueCopy {
   private builder: CopyBuilder | null = null;
 
   /** The latch must be held. `h` is the entry in the view. */
-  constructor(view: VersionView, h: number, to: Keyspace) {
+  constructor(view: VersionView, h: Handle, to: Keyspace) {
     this.to = to;
     this.view = view;
     this.h = h;
@@ -90,7 +90,7 @@ export class ValueCopy {
 
   private copyBlock(): void {
     const { view, to } = this;
-    view.open(this.source.word);
+    view.open(this.source.word as Handle);
     requireCapacity(to, view.bytes);
     const root = (this.value.root = to.arena.allocate(view.bytes));
     view.buf.copy(to.arena.buf[segmentOf(root)], byteIndex(root), view.byte, view.byte + view.bytes);

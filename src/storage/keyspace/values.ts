@@ -8,7 +8,7 @@
  * Invariant 1: the list is read and modified only under the shard's latch.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Hashes } from '../types/hashes/hash-value.ts';
 import type { Lists } from '../types/lists/list-value.ts';
@@ -90,7 +90,7 @@ export class Values {
   }
 
   /** Frees a structure that has no key any more: a small one at once, a large one in steps by `freeStep`. */
-  drop(type: number, root: number, encoding: number): void {
+  drop(type: number, root: Handle, encoding: number): void {
     const kind = this.kind(type);
     const isSmall = kind.freeEffort(root, encoding) <= MAX_BLOCKS_AT_ONCE;
     // In a full shard, freeing the first blocks makes space for the node that lists the rest.
@@ -113,13 +113,13 @@ export class Values {
 
   /** Frees up to about `budget` blocks of dropped values. Returns true while there is more. */
   freeStep(budget: number): boolean {
-    const node = this.roots[this.firstDropped];
+    const node = this.roots[this.firstDropped] as Handle;
     if (node === 0) return false;
     const i32 = this.arena.i32[segmentOf(node)];
     const w = wordIndex(node);
     const type = i32[w + 2] & TYPE_BITS;
     this.arena.account = i32[w + 2] >>> ACCOUNT_SHIFT;
-    const isLarger = this.kind(type).releaseStep(i32[w + 1], i32[w + 3], budget);
+    const isLarger = this.kind(type).releaseStep(i32[w + 1] as Handle, i32[w + 3], budget);
     this.arena.account = NO_KEY;
     if (isLarger) return true;
     this.countFreed();
@@ -132,11 +132,11 @@ export class Values {
    * Marks the dropped values as charged to no account (key-accounts.ts). Called after the memory rules have changed.
    */
   detachFromAccounts(): void {
-    for (let node = this.roots[this.firstDropped]; node !== 0; ) {
+    for (let node = this.roots[this.firstDropped] as Handle; node !== 0; ) {
       const i32 = this.arena.i32[segmentOf(node)];
       const w = wordIndex(node);
       i32[w + 2] &= TYPE_BITS;
-      node = i32[w];
+      node = i32[w] as Handle;
     }
   }
 }

@@ -1,4 +1,5 @@
 /** Reads an entry through a BlockView (layout: entry.ts). The decoded fields are valid while the latch is held. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import {
   CLOCK_MASK,
@@ -40,7 +41,7 @@ export class ViewedEntry {
   }
 
   /** Selects entry `h`, and fills the fields. */
-  entry(h: number): void {
+  entry(h: Handle): void {
     const { blocks } = this;
     blocks.open(h);
     const { i32 } = blocks;
@@ -71,7 +72,7 @@ export class ViewedEntry {
   protected openString(): number {
     const { blocks } = this;
     if ((this.meta & LARGE) === 0) return this.keyEnd;
-    blocks.open(blocks.i32[(this.keyEnd + 3) >> 2]);
+    blocks.open(blocks.i32[(this.keyEnd + 3) >> 2] as Handle);
     return blocks.byte;
   }
 

@@ -5,6 +5,7 @@
  *
  *   Int32   a reference count for each slot │ the sum of all counts
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { SLOTS, slotOf } from '../keyspace/slot.ts';
 
@@ -37,7 +38,7 @@ export class HiddenSlots {
    * Returns true if the entry's slot is hidden. The latch must be held. May load the key of the entry into the
    * registers of `ks`.
    */
-  hasEntry(ks: Keyspace, h: number): boolean {
+  hasEntry(ks: Keyspace, h: Handle): boolean {
     if (this.counts[SUM] === 0) return false;
     ks.key(h);
     return this.counts[slotOf(ks.kBuf, ks.kStart, ks.kEnd)] !== 0;

@@ -24,6 +24,7 @@
  */
 import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../native-free-shm/memory/handle.ts';
 import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
@@ -38,16 +39,16 @@ export const LARGEST_BLOCK_BYTES = 128 * 1024;
 
 const KEY_BYTES = 1;
 export const DB = 2;
-const FIRST_WATCH = 3;
+const FIRST_WATCH = 3 as HandleField;
 /** FIRST_WAITER, LAST_WAITER and ENTRY_STATE are maintained by waiter-queues.ts. */
-export const FIRST_WAITER = 4;
-export const LAST_WAITER = 5;
+export const FIRST_WAITER = 4 as HandleField;
+export const LAST_WAITER = 5 as HandleField;
 const LOCKS = 6;
 export const ENTRY_STATE = 7;
 
-const ENTRY = 0;
-const NEXT = 1;
-const PREVIOUS = 2;
+const ENTRY = 0 as HandleField;
+const NEXT = 1 as HandleField;
+const PREVIOUS = 2 as HandleField;
 const WATCH_INDEX = 3;
 const TICKET = 4;
 const WAS_EXPIRED = 5;
@@ -64,7 +65,7 @@ export class InterestTable {
   private readonly watchesRoot: number;
   private readonly watchedKeysRoot: number;
   private readonly locksRoot: number;
-  readonly found: number[] = [];
+  readonly found: Handle[] = [];
 
   /**
    * `ks` is the keyspace of the same shard, and `header` the Int32 words of its header. `watchWords` are the watch
@@ -82,30 +83,30 @@ export class InterestTable {
     this.locksRoot = ks.databases + 5;
   }
 
-  word(h: number, word: number): number {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + word];
+  word<Field extends number>(h: Handle, word: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + word] as WordIn<Field>;
   }
 
-  setWord(h: number, word: number, value: number): void {
+  setWord(h: Handle, word: number, value: number): void {
     this.arena.i32[segmentOf(h)][wordIndex(h) + word] = value;
   }
 
   // ---- entries
 
   /** Returns the entry of a key, or 0 if there is none. */
-  find(db: number, hash: number, buf: Buffer, start: number, end: number): number {
-    const root = this.roots[db];
+  find(db: number, hash: number, buf: Buffer, start: number, end: number): Handle {
+    const root = this.roots[db] as Handle;
     this.arena.pool.follow();
     return root === 0 ? 0 : this.table.find(root, hash, buf, start, end);
   }
 
   /** Works like `find`, but creates a missing entry. Returns 0 if the arena is full. */
-  open(db: number, hash: number, buf: Buffer, start: number, end: number): number {
+  open(db: number, hash: number, buf: Buffer, start: number, end: number): Handle {
     const { arena, table, roots } = this;
     const old = this.find(db, hash, buf, start, end);
     if (old !== 0) return old;
     const bytes = ENTRY_BYTES + end - start;
-    const needed = bytes + table.growthBytes(roots[db], 1);
+    const needed = bytes + table.growthBytes(roots[db] as Handle, 1);
     if (!arena.reserve(needed, bytes + LARGEST_BLOCK_BYTES)) return 0;
     if (roots[db] === 0) roots[db] = table.create();
     const h = arena.allocate(bytes);
@@ -114,26 +115,26 @@ export class InterestTable {
     this.setWord(h, KEY_BYTES, end - start);
     this.setWord(h, DB, db);
     buf.copy(arena.buf[segmentOf(h)], byteIndex(h) + ENTRY_BYTES, start, end);
-    table.insert(roots[db], hash, h);
+    table.insert(roots[db] as Handle, hash, h);
     return h;
   }
 
   /** Removes the entry if it has no watches, waiters or locks. */
-  closeIfIdle(h: number): void {
+  closeIfIdle(h: Handle): void {
     if (this.word(h, LOCKS) !== 0) return;
     if (this.word(h, FIRST_WATCH) !== 0 || this.word(h, FIRST_WAITER) !== 0 || this.word(h, ENTRY_STATE) !== 0) return;
-    this.table.remove(this.roots[this.word(h, DB)], this.word(h, 0), h);
+    this.table.remove(this.roots[this.word(h, DB)] as Handle, this.word(h, 0), h);
     this.arena.release(h);
   }
 
   /** Returns the keyspace entry of the same key in database `db`, or 0 if it is absent. */
-  keyOf(h: number, db: number): number {
+  keyOf(h: Handle, db: number): Handle {
     const start = byteIndex(h) + ENTRY_BYTES;
     const end = start + (this.word(h, KEY_BYTES) & KEY_BYTES_MASK);
     return this.ks.find(db, this.word(h, 0), this.arena.buf[segmentOf(h)], start, end);
   }
 
-  private isExpired(key: number, nowMs: number): boolean {
+  private isExpired(key: Handle, nowMs: number): boolean {
     if (key === 0) return false;
     const expiry = this.ks.expiryOf(key);
     return expiry >= 0 && expiry <= nowMs;
@@ -145,7 +146,7 @@ export class InterestTable {
   // case.
 
   /** Locks a key. Returns the handle to pass to `unlock`, or 0 if the arena is full. */
-  lock(key: Buffer): number {
+  lock(key: Buffer): Handle {
     const h = this.open(0, this.ks.hasher.hash(key, 0, key.length), key, 0, key.length);
     if (h === 0) return 0;
     this.setWord(h, LOCKS, this.word(h, LOCKS) + 1);
@@ -154,7 +155,7 @@ export class InterestTable {
     return h;
   }
 
-  unlock(lock: number): void {
+  unlock(lock: Handle): void {
     this.setWord(lock, LOCKS, this.word(lock, LOCKS) - 1);
     this.closeIfIdle(lock);
     if (--this.roots[this.locksRoot] === 0) this.header[SHARD.interest] &= ~INTEREST.locks;
@@ -207,7 +208,7 @@ export class InterestTable {
   }
 
   /** Removes a watch. */
-  unwatch(watch: number): void {
+  unwatch(watch: Handle): void {
     const h = this.word(watch, ENTRY);
     const next = this.word(watch, NEXT);
     const previous = this.word(watch, PREVIOUS);
@@ -221,7 +222,7 @@ export class InterestTable {
   }
 
   /** Returns true if the watched key has expired since the watch began, without being removed yet. */
-  watchExpired(watch: number, nowMs: number): boolean {
+  watchExpired(watch: Handle, nowMs: number): boolean {
     if (this.word(watch, WAS_EXPIRED) !== 0) return false;
     const h = this.word(watch, ENTRY);
     return this.isExpired(this.keyOf(h, this.word(h, DB)), nowMs);
@@ -239,11 +240,11 @@ export class InterestTable {
   liveEntries(): number {
     let entries = 0;
     for (let db = 0; db < this.ks.databases; db++)
-      if (this.roots[db] !== 0) entries += this.table.count(this.roots[db]);
+      if (this.roots[db] !== 0) entries += this.table.count(this.roots[db] as Handle);
     return entries;
   }
 
-  private mark(watch: number): void {
+  private mark(watch: Handle): void {
     const ticket = this.word(watch, TICKET);
     Atomics.compareExchange(this.watchWords.i32, this.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);
   }
@@ -299,7 +300,7 @@ export class InterestTable {
    * Updates one watch for SWAPDB. The key does not count as modified if it is expired in both databases, or absent in
    * one and expired in the other.
    */
-  private swapWatched(watch: number, before: number, after: number, afterExpired: boolean): void {
+  private swapWatched(watch: Handle, before: Handle, after: Handle, afterExpired: boolean): void {
     if (this.word(watch, WAS_EXPIRED) !== 0) {
       if (after === 0) this.setWord(watch, WAS_EXPIRED, 0);
       else if (!afterExpired) this.mark(watch);
@@ -315,11 +316,11 @@ export class InterestTable {
     this.found.length = 0;
     if (this.roots[db] === 0) return;
     let cursor = 0;
-    do cursor = this.table.scan(this.roots[db], cursor, this.addFound);
+    do cursor = this.table.scan(this.roots[db] as Handle, cursor, this.addFound);
     while (cursor !== 0);
   }
 
-  private readonly addFound = (entry: number): void => {
+  private readonly addFound = (entry: Handle): void => {
     this.found.push(entry);
   };
 }

@@ -9,6 +9,7 @@
  * positions do not advance without a journal, and repeat after a crash.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { BLOCK_VERSION_WORDS, BlockVersions } from '../../../native-free-shm/snapshots/block-versions.ts';
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
@@ -93,7 +94,7 @@ export class ShardVersions {
   }
 
   /** See BlockVersions.begin. */
-  beginSnapshot(epoch: number, limitBytes: number): number {
+  beginSnapshot(epoch: number, limitBytes: number): Handle {
     this.words[LAST_EPOCH] = epoch;
     return this.blocks.begin(epoch, limitBytes);
   }

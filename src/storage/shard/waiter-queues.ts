@@ -23,7 +23,7 @@
  */
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, type HandleField, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../resp/args.ts';
 import {
   DB,
@@ -49,7 +49,7 @@ const ONE_GROUP_WAITER = 2;
 const TWO_32 = 2 ** 32;
 
 // Word indexes within a request.
-const FIRST_OF_REQUEST = 0;
+const FIRST_OF_REQUEST = 0 as HandleField;
 const CLAIM_INDEX = 1;
 const TICKET = 2;
 const WORKER = 3;
@@ -62,11 +62,11 @@ const ID_HIGH = 9;
 const ARGC = 10;
 
 // Word indexes within a waiter.
-const ENTRY = 0;
-const NEXT = 1;
-const PREVIOUS = 2;
-const REQUEST = 3;
-const NEXT_OF_REQUEST = 4;
+const ENTRY = 0 as HandleField;
+const NEXT = 1 as HandleField;
+const PREVIOUS = 2 as HandleField;
+const REQUEST = 3 as HandleField;
+const NEXT_OF_REQUEST = 4 as HandleField;
 const KIND = 5;
 const QUEUED = 6;
 
@@ -119,7 +119,7 @@ export class WaiterQueues {
   // ---- for the client's thread
 
   /** Creates a request. Returns 0 if the arena is full. */
-  request(details: WaiterRequest, args: Args): number {
+  request(details: WaiterRequest, args: Args): Handle {
     const { table, arena } = this;
     let bytes = (HEADER_WORDS + args.count) * 4;
     for (let i = 0; i < args.count; i++) bytes += args.length(i);
@@ -147,7 +147,7 @@ export class WaiterQueues {
   }
 
   /** Adds the request to the end of a key's queue. Returns false if the arena is full. */
-  wait(request: number, db: number, hash: number, buf: Buffer, start: number, end: number, kind: number): boolean {
+  wait(request: Handle, db: number, hash: number, buf: Buffer, start: number, end: number, kind: number): boolean {
     const { table, arena } = this;
     const entry = table.open(db, hash, buf, start, end);
     if (entry === 0) return false;
@@ -177,7 +177,7 @@ export class WaiterQueues {
    * Updates the counters for a waiter that joins (`by` = 1) or leaves (`by` = -1) a queue. `alone` means that the queue
    * contains no other waiter.
    */
-  private count(entry: number, kind: number, alone: boolean, by: number): void {
+  private count(entry: Handle, kind: number, alone: boolean, by: number): void {
     const { table, countsRoot } = this;
     table.roots[countsRoot] += by;
     if (alone) table.roots[countsRoot + 1] += by;
@@ -189,7 +189,7 @@ export class WaiterQueues {
   }
 
   /** Removes a waiter from its queue. */
-  unlink(waiter: number): void {
+  unlink(waiter: Handle): void {
     const { table } = this;
     if (table.word(waiter, QUEUED) === 0) return;
     table.setWord(waiter, QUEUED, 0);
@@ -207,7 +207,7 @@ export class WaiterQueues {
    * Frees a finished request and its waiters, but at most `max` waiters per call. Returns false if waiters remain; the
    * caller must then call it again.
    */
-  drop(request: number, max = Number.POSITIVE_INFINITY): boolean {
+  drop(request: Handle, max = Number.POSITIVE_INFINITY): boolean {
     const { table, arena } = this;
     let waiter = table.word(request, FIRST_OF_REQUEST);
     for (let dropped = 0; waiter !== 0; dropped++) {
@@ -227,31 +227,31 @@ export class WaiterQueues {
   // ---- for the serving thread
 
   /** Returns the entry of a key with waiters, or 0 if there is none. */
-  entryOf(db: number, hash: number, buf: Buffer, start: number, end: number): number {
+  entryOf(db: number, hash: number, buf: Buffer, start: number, end: number): Handle {
     const entry = this.table.find(db, hash, buf, start, end);
     return entry === 0 || this.table.word(entry, FIRST_WAITER) === 0 ? 0 : entry;
   }
 
   /** Marks an entry to be served. Returns false if it is marked already. */
-  markReady(entry: number): boolean {
+  markReady(entry: Handle): boolean {
     const state = this.table.word(entry, ENTRY_STATE);
     if ((state & READY) !== 0) return false;
     this.table.setWord(entry, ENTRY_STATE, state | READY);
     return true;
   }
 
-  unmarkReady(entry: number): void {
+  unmarkReady(entry: Handle): void {
     this.table.setWord(entry, ENTRY_STATE, this.table.word(entry, ENTRY_STATE) & ~READY);
     this.table.closeIfIdle(entry);
   }
 
   /** Returns true if the key has a `group` waiter, which must be unblocked when the key is removed. */
-  isEndAwaited(entry: number): boolean {
+  isEndAwaited(entry: Handle): boolean {
     return this.table.word(entry, ENTRY_STATE) >= ONE_GROUP_WAITER;
   }
 
   /** Returns the keyspace entry of the key, or 0 if it is absent or expired. */
-  keyOf(entry: number, nowMs: number): number {
+  keyOf(entry: Handle, nowMs: number): Handle {
     const { ks } = this.table;
     const h = this.table.keyOf(entry, this.databaseOf(entry));
     if (h === 0) return 0;
@@ -259,16 +259,16 @@ export class WaiterQueues {
     return expiry >= 0 && expiry <= nowMs ? 0 : h;
   }
 
-  databaseOf(entry: number): number {
+  databaseOf(entry: Handle): number {
     return this.table.word(entry, DB);
   }
 
-  first(entry: number): number {
+  first(entry: Handle): Handle {
     return this.table.word(entry, FIRST_WAITER);
   }
 
   /** Returns the next waiter in the queue that belongs to a different request, or 0. */
-  next(waiter: number): number {
+  next(waiter: Handle): Handle {
     const { table } = this;
     const request = table.word(waiter, REQUEST);
     do waiter = table.word(waiter, NEXT);
@@ -276,16 +276,16 @@ export class WaiterQueues {
     return waiter;
   }
 
-  kindOf(waiter: number): number {
+  kindOf(waiter: Handle): number {
     return this.table.word(waiter, KIND);
   }
 
-  requestOf(waiter: number): number {
+  requestOf(waiter: Handle): Handle {
     return this.table.word(waiter, REQUEST);
   }
 
   /** Reads a request into `details`. */
-  load(request: number, details: WaiterRequest): void {
+  load(request: Handle, details: WaiterRequest): void {
     const { table } = this;
     details.claimIndex = table.word(request, CLAIM_INDEX);
     details.ticket = table.word(request, TICKET);
@@ -298,7 +298,7 @@ export class WaiterQueues {
   }
 
   /** Points `args` to the request's arguments in the arena, valid until the request is dropped. */
-  loadArgs(request: number, args: Args): void {
+  loadArgs(request: Handle, args: Args): void {
     const { table } = this;
     const count = table.word(request, ARGC);
     args.grow(count);

@@ -2,6 +2,7 @@
  * Decodes DUMP payloads with the server's own RDB reader and writer. Payloads cannot simply be compared byte by byte,
  * because encodings, compression and element order differ between servers.
  */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { FROM_FILE } from '../../engine/api/origin.ts';
 import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
 import { ANY_SHARD, RecordApplier } from '../../engine/dispatch/record-applier.ts';
@@ -106,7 +107,7 @@ export class PayloadInspector {
   payloadAfter(key: string, commands: readonly Words[]): string | null {
     const { ks } = this;
     const name = Buffer.from(key, 'latin1');
-    const find = (): number => ks.find(0, ks.hasher.hash(name, 0, name.length), name, 0, name.length);
+    const find = (): Handle => ks.find(0, ks.hasher.hash(name, 0, name.length), name, 0, name.length);
     try {
       for (const words of commands) this.run(Args.ofList(words));
       if (find() === 0) return null;
@@ -150,7 +151,7 @@ export class PayloadInspector {
    * Adds a hash's fields to the digest, and returns how many were added. Adds the fields that are unexpired at `nowMs`,
    * with their expiry times; if `nowMs` is null, adds all fields without expiry times.
    */
-  private addFields(digest: Buffer, h: number, nowMs: number | null): number {
+  private addFields(digest: Buffer, h: Handle, nowMs: number | null): number {
     const { hashes } = this.ks.values;
     let count = 0;
     hashes.open(this.ks.structure(h), this.ks.encodingOf(h), 0);
@@ -170,7 +171,7 @@ export class PayloadInspector {
    * Adds a stream's last ID, consumer groups and pending entries to the digest. Delivery counts and idle consumers are
    * excluded, because Redis does not replicate all of them.
    */
-  private addGroups(digest: Buffer, root: number, withOwners: boolean): void {
+  private addGroups(digest: Buffer, root: Handle, withOwners: boolean): void {
     const { streams } = this.ks.values;
     const { groups } = streams;
     const { tree, entries } = groups.pending;
@@ -195,7 +196,7 @@ export class PayloadInspector {
     }
   }
 
-  private withValue<T>(payload: string, use: (h: number) => T): T {
+  private withValue<T>(payload: string, use: (h: Handle) => T): T {
     const { ks, value } = this;
     const bytes = Buffer.from(payload, 'latin1');
     if (!isPayload(bytes, 0, bytes.length)) throw new PayloadError('its version is invalid, or its checksum is wrong');

@@ -4,6 +4,7 @@
  *   block (16 bytes):  | count: Float64 | sum: Float64 |
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { DataType } from '../../../src/storage/keyspace/data-type.ts';
 import type { Keyspace } from '../../../src/storage/keyspace/keyspace.ts';
 import { mixInto } from '../../../src/storage/keyspace/value-digest.ts';
@@ -21,17 +22,17 @@ export class Tallies implements ValueKind {
   }
 
   /** Returns the root of a new tally. */
-  create(): number {
+  create(): Handle {
     return this.arena.allocateZeroed(TALLY_BYTES);
   }
 
   /** Returns the count and the sum. */
-  read(root: number): [number, number] {
+  read(root: Handle): [number, number] {
     const bytes = this.arena.bytesOf(root, TALLY_BYTES);
     return [bytes.readDoubleLE(0), bytes.readDoubleLE(8)];
   }
 
-  add(root: number, count: number, sum: number): void {
+  add(root: Handle, count: number, sum: number): void {
     const [oldCount, oldSum] = this.read(root);
     this.arena.willChange(root);
     const bytes = this.arena.bytesOf(root, TALLY_BYTES);
@@ -40,11 +41,11 @@ export class Tallies implements ValueKind {
   }
 
   encodingName = () => 'tally';
-  count = (root: number) => this.read(root)[0];
+  count = (root: Handle) => this.read(root)[0];
   freeEffort = () => 1;
   memoryBytes = () => TALLY_BYTES;
 
-  releaseStep(root: number): boolean {
+  releaseStep(root: Handle): boolean {
     this.arena.release(root);
     return false;
   }

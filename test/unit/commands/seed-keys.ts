@@ -1,4 +1,5 @@
 /** Writes and reads strings directly in the keyspace of an in-process server, bypassing the commands. */
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { NO_EXPIRY } from '../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../src/storage/keyspace/keyspace.ts';
@@ -20,7 +21,7 @@ export function keyInShard(server: InProcess, shard: number, prefix: string): st
   for (let i = 0; ; i++) if (shardOf(server, `${prefix}${i}`) === shard) return `${prefix}${i}`;
 }
 
-function look(server: InProcess, db: number, key: string): { ks: Keyspace; h: number; bytes: Buffer; hash: number } {
+function look(server: InProcess, db: number, key: string): { ks: Keyspace; h: Handle; bytes: Buffer; hash: number } {
   const bytes = Buffer.from(key, 'latin1');
   const ks = server.access.spaces[shardOf(server, key)];
   const hash = hasher.hash(bytes, 0, bytes.length);

@@ -1,12 +1,12 @@
 /** Test entries consist of the words that the hash table and the expiry heap use, and a key. */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 
 export const BACK_WORD = 6;
 const HAS_EXPIRY = 1 << 28;
 
 /** Writes an entry with `key` into a new block; returns its handle. */
-export function newEntry(arena: Arena, hash: number, key: Uint8Array, withExpiry: boolean): number {
+export function newEntry(arena: Arena, hash: number, key: Uint8Array, withExpiry: boolean): Handle {
   const header = withExpiry ? 28 : 16;
   const handle = arena.allocate(header + key.length);
   const words = arena.i32[segmentOf(handle)];
@@ -20,7 +20,7 @@ export function newEntry(arena: Arena, hash: number, key: Uint8Array, withExpiry
 }
 
 /** The key of an entry as a string of latin1 characters. */
-export function keyOf(arena: Arena, handle: number): string {
+export function keyOf(arena: Arena, handle: Handle): string {
   const words = arena.i32[segmentOf(handle)];
   const at = wordIndex(handle);
   const start = (at << 2) + ((words[at + 1] & HAS_EXPIRY) !== 0 ? 28 : 16);

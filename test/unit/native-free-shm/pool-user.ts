@@ -3,6 +3,7 @@
  * reveals a page that is allocated twice or returned to the pool too early.
  */
 import { Arena, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../native-free-shm/memory/memory-checker.ts';
 import type { DiscardPages, PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 
@@ -14,7 +15,7 @@ export const zeroPages: DiscardPages = (bytes) => bytes.fill(0) !== null;
 export class PoolUser {
   readonly memory;
   readonly arena: Arena;
-  private readonly blocks: { handle: number; fill: number }[] = [];
+  private readonly blocks: { handle: Handle; fill: number }[] = [];
   private readonly random: () => number;
 
   constructor(pool: PoolMemory, random: () => number) {
@@ -64,7 +65,7 @@ export class PoolUser {
     this.arena.returnFreePages();
   }
 
-  private bytesOf(handle: number): Buffer {
+  private bytesOf(handle: Handle): Buffer {
     return this.arena.bytesOf(handle, this.arena.blockBytes(handle));
   }
 }

@@ -4,6 +4,7 @@
  * (wrapped-records.ts) for the remainder, which only Skein replicas execute.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
@@ -87,7 +88,7 @@ function putWrapped(staged: StagedRecords, db: number, frame: Buffer): void {
   staged.wrapped++;
 }
 
-function findKey(ks: Keyspace, db: number): number {
+function findKey(ks: Keyspace, db: number): Handle {
   const { buf, starts, ends } = args;
   return ks.find(db, ks.hasher.hash(buf, starts[1], ends[1]), buf, starts[1], ends[1]);
 }

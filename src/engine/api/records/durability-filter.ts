@@ -6,6 +6,7 @@
  * Invariant 1: a record that reaches the journal neither names nor reads a key that is not journalled.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
@@ -35,7 +36,7 @@ interface LateRecord {
  * Returns true if entry `h` would be journalled in database `db`. Loads the entry's key into `ks.kBuf`, `ks.kStart` and
  * `ks.kEnd`.
  */
-function isJournalled(ctx: Operation, ks: Keyspace, db: number, h: number): boolean {
+function isJournalled(ctx: Operation, ks: Keyspace, db: number, h: Handle): boolean {
   ks.key(h);
   return !ctx.rules!.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
 }
@@ -182,7 +183,7 @@ export class DurabilityFilter implements RecordWriter {
   }
 
   /** Records the value of entry `h`, unless its key is not journalled. */
-  takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+  takeValue(ctx: Operation, ks: Keyspace, db: number, h: Handle): void {
     if (ctx.rules?.hasNone && !isJournalled(ctx, ks, db, h)) return;
     recordValue((argc) => this.to.start(ctx, ks, db, argc), ks, h, ctx.allowsParts);
   }

@@ -6,6 +6,7 @@
  * a lookup is therefore not considered to have made a partial change (rule "half a change ends the process").
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { GENERIC_EVENT, HASH_EVENT, LIFECYCLE_EVENT } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
@@ -26,7 +27,7 @@ const expiredFields: number[] = [];
 const MAX_NAME_BYTES = 64 * 1024;
 
 /** Returns true if the running operation may remove entry `h`, or fields of it, because they have expired. */
-function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: number): boolean {
+function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: Handle): boolean {
   ctx.signalExpired();
   if (!ctx.leads(ks.shard) || ks.arena.isReadOnly) return false;
   // Write commands may always remove the key: they have already waited for journal capacity at the gate, and they need
@@ -41,7 +42,7 @@ function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: number): boolean {
  * read-only command must not wait for a full journal or for the end of CLIENT PAUSE. In both cases the caller treats
  * the key as absent.
  */
-export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: number, h: number): boolean {
+export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: number, h: Handle): boolean {
   if (!mayRemove(ctx, ks, h)) return false;
   const { mutations } = ks.arena;
   ks.key(h);
@@ -62,7 +63,7 @@ export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: numb
  * Removes up to `max` expired fields from the hash in entry `h`, which must contain at least one, and removes the key
  * if no field remains. Returns the number of fields removed, or 0 if the removal is postponed as in `removeExpiredKey`.
  */
-export function removeExpiredFields(ctx: RecordingOperation, ks: Keyspace, db: number, h: number, max: number): number {
+export function removeExpiredFields(ctx: RecordingOperation, ks: Keyspace, db: number, h: Handle, max: number): number {
   if (!mayRemove(ctx, ks, h)) return 0;
   const { hashes } = ks.values;
   const { mutations } = ks.arena;

@@ -6,6 +6,7 @@
  *              (rule "closed records").
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
@@ -70,7 +71,7 @@ export class JournalSink extends RecordSink {
     writeCommand(journal, command, args);
   }
 
-  override takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+  override takeValue(ctx: Operation, ks: Keyspace, db: number, h: Handle): void {
     this.filter.takeValue(ctx, ks, db, h);
   }
 

@@ -9,6 +9,7 @@
  *
  * The stream is ordinary data: its records are part of the operation that changes the key.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { Args } from '../../../resp/args.ts';
 import { typeName } from '../../../storage/keyspace/data-type-table.ts';
@@ -68,7 +69,7 @@ const writers = new WeakMap<Keyspace, RdbValueWriter>();
  * Captures the value of entry `h`, or returns NO_KEY if `h` is 0. Does not overwrite the keyspace's output fields
  * (`kBuf`, `vBuf` and so on).
  */
-export function oldValueOf(ks: Keyspace, h: number): OldValue {
+export function oldValueOf(ks: Keyspace, h: Handle): OldValue {
   if (h === 0) return NO_KEY;
   if (!writers.has(ks)) writers.set(ks, new RdbValueWriter(new LiveView(ks.arena), new RdbWriter()));
   const writer = writers.get(ks)!;
@@ -79,7 +80,7 @@ export function oldValueOf(ks: Keyspace, h: number): OldValue {
 }
 
 function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
-  if (ks.values.kind(writer.type).count(writer.word, writer.encoding) > MAX_ELEMENTS) return null;
+  if (ks.values.kind(writer.type).count(writer.word as Handle, writer.encoding) > MAX_ELEMENTS) return null;
   const { out } = writer;
   out.clear();
   out.packs = false;
@@ -92,7 +93,7 @@ function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
 }
 
 /** Returns the fields of the entry, or null if the shard or the journal has no space for them. */
-function fieldsOf(ctx: RecordingOperation, { ks, name }: HistoryEntry, root: number, old: OldValue): Args | null {
+function fieldsOf(ctx: RecordingOperation, { ks, name }: HistoryEntry, root: Handle, old: OldValue): Args | null {
   const fields = Args.of('type', old.type, 'value', old.value, 'expires', String(old.expires));
   const bytes = ks.values.streams.growthBytes(root, FIELDS, fields.buf.length) + 2 * name.length + SLACK_BYTES;
   return ks.reserve(bytes) && ctx.records.hasCapacity(ks.shard, bytes, true) ? fields : null;
@@ -131,7 +132,7 @@ export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void
  * Returns true if the history in entry `h` is from before the shard's clock was set back, and its last timestamp is
  * still in the future.
  */
-function isOutdated(ctx: Operation, ks: Keyspace, h: number): boolean {
+function isOutdated(ctx: Operation, ks: Keyspace, h: Handle): boolean {
   const f64 = ctx.headerTimes[ks.shard];
   if (f64[SHARD_F64.setBackToMs] === 0) return false;
   ks.values.streams.loadId(ks.structure(h), STREAM_LAST_ID, otherId);
@@ -139,7 +140,7 @@ function isOutdated(ctx: Operation, ks: Keyspace, h: number): boolean {
   return otherId.compare(id) > 0;
 }
 
-function removeHistory(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: number): void {
+function removeHistory(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: Handle): void {
   const removal = ctx.recordOnEntry(ks, db, h, 2);
   removal.argText('DEL');
   removal.arg(name, 0, name.length);
@@ -150,7 +151,7 @@ function removeHistory(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, 
  * Sets the module variable `id` to the id of the next entry. Returns false if no greater id exists, because a client
  * has added the maximum id.
  */
-function chooseId(ks: Keyspace, root: number, nowMs: number): boolean {
+function chooseId(ks: Keyspace, root: Handle, nowMs: number): boolean {
   id.setMs(nowMs);
   if (root === 0) return true;
   ks.values.streams.loadId(root, STREAM_LAST_ID, otherId);
@@ -159,7 +160,7 @@ function chooseId(ks: Keyspace, root: number, nowMs: number): boolean {
   return id.increment();
 }
 
-function record(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: number, fields: Args): void {
+function record(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: Handle, fields: Args): void {
   const add = ctx.recordOnEntry(ks, db, h, 5 + fields.count);
   add.argText('XADD');
   add.arg(name, 0, name.length);

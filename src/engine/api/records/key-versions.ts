@@ -2,6 +2,7 @@
  * Tracks the changes made through one OperationContext, for OBJECT VERSION, CLIENT SNAPSHOT and key histories
  * (rule "versions miss no change"). Tracking is off until one of these is first used. Runs under the latches.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { historyKey, isHistoryKey } from '../../../storage/keyspace/own-keys.ts';
 import { ANY_RULES, HISTORY_RULES, rulesText } from '../../../storage/shard/rules-text.ts';
@@ -66,7 +67,7 @@ export class KeyVersions {
    * Records that entry `h` is about to expire or to be changed by something other than a command: updates its version
    * and queues a history entry.
    */
-  markEntry(ks: Keyspace, db: number, h: number): void {
+  markEntry(ks: Keyspace, db: number, h: Handle): void {
     if (this.process[PROCESS.versioning] === 0) return;
     this.shards[ks.shard].markKey(ks.hashOf(h));
     if (!this.writesHistory) return;

@@ -3,6 +3,7 @@
  * documents the members. It is valid only while the latches of the shards in `commandShards` are held.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { ReadonlyShardList } from '../../../storage/shard/shard-list.ts';
@@ -35,8 +36,8 @@ export interface Operation {
   readonly mayBlock: boolean;
   readonly servesWaiter: boolean;
   readonly owesHistory: boolean;
-  isExpired(ks: Keyspace, h: number): boolean;
-  isHidden(ks: Keyspace, h: number): boolean;
+  isExpired(ks: Keyspace, h: Handle): boolean;
+  isHidden(ks: Keyspace, h: Handle): boolean;
 
   // ---- environment
   readonly process: Int32Array;

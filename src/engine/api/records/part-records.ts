@@ -7,6 +7,7 @@
  *   RESTORE.ABORT sequence                   discards the parts
  */
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
@@ -43,7 +44,7 @@ export function writePart(start: StartRecord, sequence: number, index: number, p
 }
 
 /** Writes RESTORE.END with the key and the expiry time of entry `h`. */
-export function writeEnd(start: StartRecord, sequence: number, count: number, ks: Keyspace, h: number): void {
+export function writeEnd(start: StartRecord, sequence: number, count: number, ks: Keyspace, h: Handle): void {
   const record = begin(start, END, sequence);
   record.argNumber(count);
   ks.key(h);

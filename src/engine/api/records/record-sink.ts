@@ -12,6 +12,7 @@
  *              `discard`.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
@@ -54,7 +55,7 @@ export abstract class RecordSink {
   }
 
   /** Records the value of entry `h`. */
-  takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+  takeValue(ctx: Operation, ks: Keyspace, db: number, h: Handle): void {
     recordValue((argc) => this.start(ctx, ks, db, argc), ks, h, false);
   }
 

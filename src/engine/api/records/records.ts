@@ -1,5 +1,6 @@
 /** Sends each record to all sinks that want it (record-sink.ts). Without sinks nothing is written. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
@@ -108,7 +109,7 @@ export class Records {
     return this.journals;
   }
 
-  takeValue(ctx: Operation, ks: Keyspace, db: number, h: number): void {
+  takeValue(ctx: Operation, ks: Keyspace, db: number, h: Handle): void {
     for (const sink of this.sinks) if (sink.wants(ks.shard)) sink.takeValue(ctx, ks, db, h);
   }
 
@@ -182,6 +183,6 @@ export class Records {
 export interface RecordingOperation extends Operation {
   readonly records: Records;
   signalExpired(): void;
-  recordOnEntry(ks: Keyspace, db: number, h: number, argc: number): RecordWriter;
+  recordOnEntry(ks: Keyspace, db: number, h: Handle, argc: number): RecordWriter;
   signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void;
 }

@@ -3,6 +3,7 @@
  * because it reads keys of other shards (rule "closed records") or keys that are not journalled.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { NO_EXPIRY, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { payloadUpTo } from '../../../storage/keyspace/rdb/rdb-payload.ts';
@@ -18,7 +19,7 @@ const MAX_PAYLOAD_BYTES = 64 * 2 ** 20;
  * Writes `SET` or `RESTORE … REPLACE` for entry `h`. With `allowsParts`, a large structure is written in parts instead
  * (part-records.ts), because no record can be longer than 2 GiB.
  */
-export function recordValue(start: StartRecord, ks: Keyspace, h: number, allowsParts: boolean): void {
+export function recordValue(start: StartRecord, ks: Keyspace, h: Handle, allowsParts: boolean): void {
   const expiry = ks.expiryOf(h);
   if (ks.typeOf(h) === TYPE_STRING)
     return recordString(withKey(start(expiry === NO_EXPIRY ? 3 : 5), 'SET', ks, h), ks, h, expiry);
@@ -36,14 +37,14 @@ export function recordDeletion(record: RecordWriter, buf: Buffer, start: number,
   record.arg(buf, start, end);
 }
 
-function withKey(record: RecordWriter, name: string, ks: Keyspace, h: number): RecordWriter {
+function withKey(record: RecordWriter, name: string, ks: Keyspace, h: Handle): RecordWriter {
   record.argText(name);
   ks.key(h);
   record.arg(ks.kBuf, ks.kStart, ks.kEnd);
   return record;
 }
 
-function recordString(record: RecordWriter, ks: Keyspace, h: number, expiry: number): void {
+function recordString(record: RecordWriter, ks: Keyspace, h: Handle, expiry: number): void {
   ks.value(h);
   record.arg(ks.vBuf, ks.vStart, ks.vEnd);
   if (expiry === NO_EXPIRY) return;

@@ -6,6 +6,7 @@
  * A verdict remains valid as long as the state word is unchanged (rule "decide under the latch"). In all methods,
  * `bits` is the state word.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
@@ -168,7 +169,7 @@ export abstract class Placement {
   }
 
   /** Returns true if commands on the whole keyspace must not show this entry. */
-  hides(_ks: Keyspace, _entry: number): boolean {
+  hides(_ks: Keyspace, _entry: Handle): boolean {
     return false;
   }
 

@@ -1,4 +1,5 @@
 /** A point-in-time view of the data, which a connection reads after CLIENT SNAPSHOT (src/engine/dispatch/modes). */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import type { ViewedEntry } from '../../../storage/keyspace/viewed-entry.ts';
 import type { Operation } from '../records/operation.ts';
@@ -26,7 +27,7 @@ export interface ReadView {
    * Returns the key's entry as of the view's time, or 0 if the key did not exist. Sets `ctx.ks` to the keyspace that
    * contains the entry: either the shard's keyspace or a private keyspace that holds a copy.
    */
-  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number;
+  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): Handle;
   table(shard: number, db: number): ReadViewTable;
   /** Returns true if the key's current value may differ from the value that `find` returns. */
   hasChanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): boolean;

@@ -3,6 +3,7 @@
  * (BLPOP, WAITAOF), watched keys, and missing elements of an EXEC reply. src/engine/dispatch implements them.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Operation } from '../records/operation.ts';
@@ -19,7 +20,7 @@ export interface AwaitedJournals {
 /** An entry in the queues of a shard (WaiterQueues). */
 export interface ShardRequest {
   readonly shard: number;
-  readonly request: number;
+  readonly request: Handle;
 }
 
 /** A blocking command of a client of this thread. */
@@ -89,7 +90,7 @@ export interface WaitingClients {
 /** One watched key: its shard, and the watch in the shard's interest table. */
 export interface WatchedKey {
   readonly shard: number;
-  readonly watch: number;
+  readonly watch: Handle;
 }
 
 /** WATCH, for the clients of this thread. */

@@ -3,6 +3,7 @@
  * from the interest table later.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import {
   type CleanupSteps,
   type DeferredCleanup,
@@ -64,7 +65,7 @@ export class Watches implements WatchedKeys {
     if (watch > 0) session.watchedBytes += bytes;
     else session.heap.release(bytes);
     if (watch === 0) return false;
-    if (watch > 0) session.watched.push({ shard, watch });
+    if (watch > 0) session.watched.push({ shard, watch: watch as Handle });
     clients.setWatched(session.record, session.watched.length);
     return true;
   }

@@ -13,6 +13,7 @@
  *              takes.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import { LIFECYCLE_EVENT } from '../../../storage/keyspace/key-events.ts';
@@ -344,7 +345,7 @@ export class Evictor implements ShardLimits {
     return outcome;
   }
 
-  private remove(ks: Keyspace, db: number, h: number): void {
+  private remove(ks: Keyspace, db: number, h: Handle): void {
     const { ctx } = this;
     ks.key(h);
     const record = ctx.recordOnEntry(ks, db, h, 2);

@@ -1,5 +1,6 @@
 /** Selects keys for eviction by sampling. */
 
+import type { Handle, HandleArray } from '../../../../native-free-shm/memory/handle.ts';
 import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import { USAGE } from '../../../storage/keyspace/key-usage.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -29,7 +30,7 @@ export class KeySampler {
   private readonly ctx: OperationContext;
   /** The memory rule whose keys are sampled. If null, any key whose policy allows eviction is eligible. */
   private readonly own: RuleLimit | null;
-  private readonly sampled = new Int32Array(MAX_SAMPLES);
+  private readonly sampled = new Int32Array(MAX_SAMPLES) as HandleArray;
   private policy: EvictionPolicy = { choice: CHOICE.none, onlyVolatile: false, usage: USAGE.recency };
   /** The usage mode (LRU or LFU) in which the pool's candidates were scored. */
   private usageMode: number = USAGE.recency;
@@ -131,7 +132,7 @@ export class KeySampler {
    * Returns true if the policies may evict this key. Ask again before it is evicted: PERSIST, or new rules, may protect
    * it now.
    */
-  isAllowed(ks: Keyspace, db: number, h: number, rules: RuleLimits): boolean {
+  isAllowed(ks: Keyspace, db: number, h: Handle, rules: RuleLimits): boolean {
     if (this.policy.onlyVolatile && ks.expiryOf(h) < 0) return false;
     ks.key(h);
     if (this.isProtected(ks, db, h)) return false;
@@ -146,7 +147,7 @@ export class KeySampler {
    * Returns true if the key that `ks.key` has loaded must never be evicted. For example, evicting a CLIENT ONCE session
    * could let a request run twice, and evicting a history would make its key return wrong past values.
    */
-  private isProtected(ks: Keyspace, db: number, h: number): boolean {
+  private isProtected(ks: Keyspace, db: number, h: Handle): boolean {
     const { kBuf, kStart, kEnd } = ks;
     const isProtected =
       isSessionKey(kBuf, kStart, kEnd) ||
@@ -158,20 +159,20 @@ export class KeySampler {
   }
 
   /** Returns true if the key was used since it was sampled. Then it becomes a candidate again with its new score. */
-  wasUsed(ks: Keyspace, h: number, candidate: Candidate): boolean {
+  wasUsed(ks: Keyspace, h: Handle, candidate: Candidate): boolean {
     if (this.choice === CHOICE.random || this.scoreOf(ks, h) >= candidate.score) return false;
     this.offer(ks, candidate.db, h);
     return true;
   }
 
-  private offer(ks: Keyspace, db: number, h: number): void {
+  private offer(ks: Keyspace, db: number, h: Handle): void {
     const score = this.scoreOf(ks, h);
     if (!this.pool.wants(score)) return;
     ks.key(h);
     this.pool.offer(score, ks.shard, db, ks.hashOf(h), ks.kBuf, ks.kStart, ks.kEnd);
   }
 
-  private scoreOf(ks: Keyspace, h: number): number {
+  private scoreOf(ks: Keyspace, h: Handle): number {
     if (this.choice === CHOICE.random) return this.ctx.random32();
     if (this.choice === CHOICE.expiry) return -ks.expiryOf(h);
     return ks.usage.mode === USAGE.frequency ? -ks.frequency(h) : ks.idleSeconds(h);

@@ -7,6 +7,7 @@
  * Invariant 1: a shard's old blocks are read only after `hasEnded` returned false during the same latch acquisition.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { VersionView } from '../../../../native-free-shm/snapshots/block-versions.ts';
 import { type CleanupSteps, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
@@ -40,7 +41,7 @@ export class ClientSnapshot implements ReadView {
   private readonly versions: readonly ShardVersions[];
   private readonly epoch: number;
   /** The snapshot's reader handle in each shard, or 0 if another node serves the shard or the snapshot is closed. */
-  private readonly readers: number[];
+  private readonly readers: Handle[];
   /** The root of each table, by shard and database. */
   private readonly roots: Int32Array[];
   /** The number of internal keys, by shard and database. */
@@ -81,7 +82,7 @@ export class ClientSnapshot implements ReadView {
 
   table(shard: number, db: number): ReadViewTable {
     const walk = new TableWalk(this.view(shard));
-    walk.start(this.roots[shard][db]);
+    walk.start(this.roots[shard][db] as Handle);
     return { walk, keys: new ViewedEntry(this.view(shard)), internalKeys: this.internalKeys[shard][db] };
   }
 
@@ -92,7 +93,7 @@ export class ClientSnapshot implements ReadView {
     return ks.unexpiredParts(h, this.atMs) !== ks.unexpiredParts(h, ctx.nowMs);
   }
 
-  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
+  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): Handle {
     const { readViews } = this;
     if (!this.isMarked(shard, hash) || readViews.executor.versioned.writable.has(hash))
       return readViews.findUnchanged(ctx, shard, db, hash, key);

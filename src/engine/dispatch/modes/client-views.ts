@@ -1,4 +1,5 @@
 /** Manages the read views of one thread's clients, and the cache of old values that these views share. */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CleanupSteps, DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { snapshotMemoryBound } from '../../../config/snapshot-bound.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
@@ -79,7 +80,7 @@ export class ClientViews implements ReadViewOpener {
    * Implements ReadView.find for an unchanged key: returns its entry in the live shard, or 0 if it is absent or
    * expired.
    */
-  findUnchanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
+  findUnchanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): Handle {
     const ks = (ctx.ks = ctx.spaces[shard]);
     const h = ks.find(db, hash, key, 0, key.length);
     return h === 0 || ctx.isExpired(ks, h) ? 0 : h;
@@ -89,7 +90,7 @@ export class ClientViews implements ReadViewOpener {
    * Implements ReadView.find for a changed key: points `ctx.ks` at the keyspace that holds its copy, and returns
    * `entry`, which is the copy's entry or 0 if the key did not exist.
    */
-  showCopy(ctx: Operation, shard: number, entry: number): number {
+  showCopy(ctx: Operation, shard: number, entry: Handle): Handle {
     ctx.ks = entry === 0 ? ctx.spaces[shard] : this.copies.ks;
     ctx.ks.clock = ctx.spaces[shard].clock;
     return entry;

@@ -3,6 +3,7 @@
  * CLIENT SNAPSHOT ON, it retains nothing in the shards.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { typeName } from '../../../storage/keyspace/data-type-table.ts';
 import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import { isPayload, PAYLOAD_TAIL_BYTES, payloadType } from '../../../storage/keyspace/rdb/rdb-payload.ts';
@@ -35,7 +36,7 @@ export class HistoryView implements ReadView {
     this.atMs = atMs;
   }
 
-  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): number {
+  find(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): Handle {
     const { readViews, owner } = this;
     const { rules } = readViews.executor.ctx.versions!;
     if (rules === null || rules.keepMs(db, key, 0, key.length) === 0) throw new ReadViewError(NO_RULE);

@@ -5,6 +5,7 @@
  * Invariant 1: no copy is dropped while a command runs, and no large copy is dropped while a command of its view waits.
  */
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { hashOfHandle } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
 import { type DetachedValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
@@ -28,7 +29,7 @@ export class CopyOwner {
 interface Copy {
   readonly owner: CopyOwner;
   readonly name: string;
-  readonly entry: number;
+  readonly entry: Handle;
   readonly bytes: number;
 }
 
@@ -70,7 +71,7 @@ export class OldCopies {
   }
 
   /** Returns the entry of the copy in `ks`, or 0. */
-  find(owner: CopyOwner, db: number, key: Buffer): number {
+  find(owner: CopyOwner, db: number, key: Buffer): Handle {
     const copy = owner.copies.get(nameOf(db, key));
     if (copy === undefined) return 0;
     const { copies } = this.lruListOf(copy);
@@ -80,7 +81,7 @@ export class OldCopies {
   }
 
   /** Adds a value built in `builder` to the cache, which takes ownership of it. Returns its entry. */
-  add(owner: CopyOwner, db: number, key: Buffer, value: DetachedValue): number {
+  add(owner: CopyOwner, db: number, key: Buffer, value: DetachedValue): Handle {
     const { builder } = this;
     const { type, text, root, encoding, expiry } = value;
     requireCapacity(builder, key.length + (text?.length ?? 0));

@@ -8,6 +8,7 @@
  *              the data contains either both the request's effects and its reply, or neither.
  */
 import { createHash } from 'node:crypto';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isOneReply } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -66,7 +67,7 @@ export class OnceRecord {
     this.digest = digestOf(session.db, request);
   }
 
-  private find(): number {
+  private find(): Handle {
     return this.ks.find(this.db, this.hash, this.key, 0, this.key.length);
   }
 

@@ -22,6 +22,7 @@
  *              that shard, is not 0.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM } from '../../../storage/keyspace/entry.ts';
@@ -74,7 +75,7 @@ export class ReadyKeys {
   private readonly shards: number;
   /** The queue of ready keys (interest table entries) and their shards. Elements before `head` have been processed. */
   private readonly readyShards: number[] = [];
-  private readonly readyEntries: number[] = [];
+  private readonly readyEntries: Handle[] = [];
   private head = 0;
   private serving = false;
   private readonly latched: LatchSet;
@@ -82,7 +83,7 @@ export class ReadyKeys {
    * The ready keys (shard and entry) whose next client needs a busy latch. `needed` flags the shards to latch for them.
    */
   private unsettledShards: number[] = [];
-  private unsettledEntries: number[] = [];
+  private unsettledEntries: Handle[] = [];
   private readonly needed: Uint8Array;
   /** A flag for each shard: 1 if it is settling because of this thread. */
   private readonly settling: Uint8Array;
@@ -136,7 +137,7 @@ export class ReadyKeys {
     if (entry !== 0) this.ready(shard, entry);
   }
 
-  private ready(shard: number, entry: number): void {
+  private ready(shard: number, entry: Handle): void {
     if (!this.queues[shard].markReady(entry)) return;
     this.readyShards.push(shard);
     this.readyEntries.push(entry);
@@ -198,7 +199,7 @@ export class ReadyKeys {
     this.serving = false;
   };
 
-  private serveKey(shard: number, entry: number, nowMs: number): void {
+  private serveKey(shard: number, entry: Handle, nowMs: number): void {
     const queues = this.queues[shard];
     const { ks } = queues.table;
     for (let waiter = queues.first(entry); waiter !== 0; ) {
@@ -222,7 +223,7 @@ export class ReadyKeys {
   }
 
   /** Deletes the key if it still exists but has expired, as any key lookup would. */
-  private removeIfExpired(shard: number, entry: number, nowMs: number): void {
+  private removeIfExpired(shard: number, entry: Handle, nowMs: number): void {
     const { ctx, executor } = this;
     const queues = this.queues[shard];
     const db = queues.databaseOf(entry);
@@ -234,7 +235,7 @@ export class ReadyKeys {
     executor.publishBackground();
   }
 
-  private serveWaiter(shard: number, waiter: number): number {
+  private serveWaiter(shard: number, waiter: Handle): number {
     const { executor, ctx, who, args, reply } = this;
     const queues = this.queues[shard];
     const request = queues.requestOf(waiter);

@@ -10,6 +10,7 @@
  *              the key or lower its element count, a load or a new role renews the state generation, and
  *              defragmentation skips the shard. If the source has changed, the copy starts over.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -52,7 +53,7 @@ export interface SteppedCopyDeps {
   uptimeMs: () => number;
 }
 
-function findKey(ctx: OperationContext, db: number, { buf, starts, ends }: Args, arg: number): number {
+function findKey(ctx: OperationContext, db: number, { buf, starts, ends }: Args, arg: number): Handle {
   return ctx.spaces[ctx.shardOfArg[arg]].find(db, ctx.hashes[arg], buf, starts[arg], ends[arg]);
 }
 
@@ -85,7 +86,7 @@ export class CopyRun {
   private readonly from: Keyspace;
   private readonly to: Keyspace;
   /** The handle of the source's key lock, or 0. */
-  private lock = 0;
+  private lock: Handle = 0;
   /** The result of `describeSource` when `build` began. */
   private source = '';
   private build: PayloadBuild | null = null;
@@ -173,7 +174,7 @@ export class CopyRun {
   }
 
   /** Returns a text that differs after each change that a locked key can undergo (invariant 1). */
-  private describeSource(h: number): string {
+  private describeSource(h: Handle): string {
     const { from } = this;
     const isStructure = h !== 0 && from.typeOf(h) !== TYPE_STRING;
     const count = isStructure ? from.values.kind(from.typeOf(h)).count(from.structure(h), from.encodingOf(h)) : 0;

@@ -14,6 +14,7 @@
  *            nodes.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { replyKey } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
@@ -58,7 +59,7 @@ interface ScanPosition {
   position: number;
 }
 
-type Found = [ks: Keyspace, entry: number][];
+type Found = [ks: Keyspace, entry: Handle][];
 
 function fingerprintOf(ctx: CommandContext): string {
   return `s${(ctx.spaces[0].hasher.hash(FINGERPRINT_KEY, 0, FINGERPRINT_KEY.length) >>> 0).toString(36)}`;
@@ -103,7 +104,7 @@ function scanFrom(ctx: CommandContext, args: Args, place: ScanPosition, only: nu
   const local = ctx.placement?.localSlots() ?? null;
   let ks = ctx.ks;
   let seen = 0;
-  const visit = (h: number): void => {
+  const visit = (h: Handle): void => {
     seen++;
     if (ctx.isExpired(ks, h) || ctx.isHidden(ks, h) || !request.wants(ks, h, args)) return;
     ks.key(h);

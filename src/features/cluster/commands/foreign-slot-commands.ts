@@ -4,6 +4,7 @@
  * deletes the keys of lost slots automatically.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { CommandSpec } from '../../../engine/api/command-spec.ts';
@@ -75,7 +76,7 @@ function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
  * can read.
  */
 function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | null, reply: ReplyWriter): void {
-  const found: { ks: Keyspace; db: number; entries: number[] }[] = [];
+  const found: { ks: Keyspace; db: number; entries: Handle[] }[] = [];
   for (const ks of ctx.spaces) {
     if (!chosen.some((isChosen, slot) => isChosen === 1 && ctx.shardOfSlot[slot] === ks.shard)) continue;
     let bytes = 0;
@@ -99,8 +100,8 @@ function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | 
  * Returns the entries in the chosen slots. Without cluster mode there is no per-slot index, so the whole database is
  * scanned; such a server can still replicate a cluster node.
  */
-function entriesIn(ks: Keyspace, db: number, chosen: Uint8Array): number[] {
-  const entries: number[] = [];
+function entriesIn(ks: Keyspace, db: number, chosen: Uint8Array): Handle[] {
+  const entries: Handle[] = [];
   if (ks.count(db) === 0) return entries;
   if (ks.slots === null) {
     forEachEntry([ks], db, (_, h) => {
@@ -114,7 +115,7 @@ function entriesIn(ks: Keyspace, db: number, chosen: Uint8Array): number[] {
   return entries;
 }
 
-function deleteEntry(ctx: CommandContext, ks: Keyspace, db: number, h: number, event: KeyEvent | null): void {
+function deleteEntry(ctx: CommandContext, ks: Keyspace, db: number, h: Handle, event: KeyEvent | null): void {
   ctx.changes?.addKey(ks.shard, ks.hashOf(h));
   const record = ctx.effectIn(ks, db, 2);
   record.argText('DEL');

@@ -3,6 +3,7 @@
  * COUNTKEYSINSLOT and GETKEYSINSLOT scan the slot's shard.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { forEachEntry, replyKey } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
@@ -35,8 +36,8 @@ export function shardOfSlotArgument(
  * Returns the unexpired entries of a slot by scanning its shard. As in Redis, the result is empty on a node that never
  * owned the slot.
  */
-function entriesIn(ctx: CommandContext, slot: number): number[] {
-  const entries: number[] = [];
+function entriesIn(ctx: CommandContext, slot: number): Handle[] {
+  const entries: Handle[] = [];
   const shard = ctx.shardOfSlot[slot];
   if (ctx.session!.share?.hasOwned[shard] === false) return entries;
   forEachEntry([ctx.spaceOf(shard)], ctx.db, (ks, h) => {

@@ -3,6 +3,7 @@
  * cluster mode, keys are counted when the command runs.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { type CleanupSteps, latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { forEachEntry } from '../../../commands/generic/keys-scan.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
@@ -113,7 +114,7 @@ function slotsOfNode({ server, nodePort }: Session, { first, last }: Query): num
   return owners ? slots.filter((slot) => owners.isMine(slot) || owners.isReplicated(slot)) : slots;
 }
 
-function countKey(keys: Uint32Array, ks: Keyspace, h: number): void {
+function countKey(keys: Uint32Array, ks: Keyspace, h: Handle): void {
   ks.key(h);
   keys[slotOf(ks.kBuf, ks.kStart, ks.kEnd)]++;
 }
@@ -128,7 +129,7 @@ function* countInSteps(
   const { session } = waiting;
   for (const ks of spaces) {
     const latch = session.server.latches[ks.shard];
-    const visit = (h: number): void => countKey(keys, ks, h);
+    const visit = (h: Handle): void => countKey(keys, ks, h);
     let cursor = 0;
     do {
       while (!latchFor(latch)) yield false;

@@ -1,5 +1,6 @@
 /** The placement of a cluster node: it serves its slots, and redirects clients for the others. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { type LocalSlots, Placement } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { type AdmissionResult, type CONFIRM, RUN } from '../../../engine/api/session/verdict.ts';
@@ -82,7 +83,7 @@ export class SlotPlacement extends Placement {
     return true;
   }
 
-  override hides(ks: Keyspace, entry: number): boolean {
+  override hides(ks: Keyspace, entry: Handle): boolean {
     return this.view.table.hidden.hasEntry(ks, entry);
   }
 

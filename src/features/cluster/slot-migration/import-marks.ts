@@ -7,6 +7,7 @@
  * stores a SwitchIntent.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
@@ -46,7 +47,7 @@ export function formatSwitchIntent({ plan, maxEpoch }: SwitchIntent): string {
  * Parses the SwitchIntent in a marker, or returns null. The value is fully validated, because a client may have written
  * the key.
  */
-function parseSwitchIntent(ks: Keyspace, marker: number): SwitchIntent | null {
+function parseSwitchIntent(ks: Keyspace, marker: Handle): SwitchIntent | null {
   if (ks.typeOf(marker) !== TYPE_STRING) return null;
   ks.value(marker);
   const text = ks.vBuf.toString('latin1', ks.vStart, Math.min(ks.vEnd, ks.vStart + MAX_INTENT_BYTES));

@@ -2,6 +2,7 @@
  * A snapshot of a set of slots, encoded as RESTORE commands. The background thread iterates over the slots' tables in
  * the per-slot index, and writes to a pipe.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { BroadcastPipe, createPipeMemory, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -30,7 +31,7 @@ export class SlotSnapshot {
     const { access, snapshots } = acceptor;
     const { spaces, shardOfSlot } = access;
     const shards = [...new Set(Array.from(slotsIn(slots), (slot) => shardOfSlot[slot]))];
-    const roots: number[][] = spaces.map(() => []);
+    const roots: Handle[][] = spaces.map(() => []);
     const recordRoots = (): boolean => {
       if ((access.stateBits() & REFUSING_BITS) !== 0) return false;
       for (const slot of slotsIn(slots)) roots[shardOfSlot[slot]].push(spaces[shardOfSlot[slot]].slots!.root(0, slot));

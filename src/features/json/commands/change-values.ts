@@ -3,6 +3,7 @@
  * result for the last match.
  */
 import { requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { reservePayloadRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -72,7 +73,7 @@ export function jsonDel(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   reply.integer(values.length);
 }
 
-function deleteKey(ctx: CommandContext, entry: number): void {
+function deleteKey(ctx: CommandContext, entry: Handle): void {
   ctx.ks.remove(ctx.db, entry);
   ctx.signalModified(1, JSON_EVENT['json.del']);
 }

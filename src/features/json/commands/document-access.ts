@@ -2,6 +2,7 @@
  * Helpers shared by the JSON commands: parsing path and value arguments, opening a document, applying a change plan,
  * and replying per match.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -96,7 +97,7 @@ export function wrongKind(expected: string, { kind }: JsonValue): JsonError {
 }
 
 /** Returns `entry` if it is 0 or contains a JSON document. Throws WRONGTYPE otherwise. */
-export function documentEntry(ctx: CommandContext, entry: number): number {
+export function documentEntry(ctx: CommandContext, entry: Handle): Handle {
   if (entry !== 0 && ctx.ks.typeOf(entry) !== TYPE_JSON) throw new JsonError(ERR.WRONGTYPE);
   return entry;
 }
@@ -123,10 +124,10 @@ export class DocumentChange {
   readonly root: JsonValue;
   readonly plan: ChangePlan;
   private readonly ctx: CommandContext;
-  private readonly entry: number;
+  private readonly entry: Handle;
 
   /** Throws JsonError if the key does not exist or contains another type. */
-  constructor(ctx: CommandContext, entry: number = documentEntry(ctx, ctx.findWrite(1))) {
+  constructor(ctx: CommandContext, entry: Handle = documentEntry(ctx, ctx.findWrite(1))) {
     if (entry === 0) throw new JsonError(NO_KEY_ERROR);
     const { ks } = ctx;
     this.ctx = ctx;

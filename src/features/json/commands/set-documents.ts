@@ -1,5 +1,6 @@
 /** JSON.SET, and the helpers that JSON.MSET and JSON.MERGE share with it. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Prepared } from '../../../engine/api/command-steps.ts';
 import { ERR } from '../../../engine/api/errors.ts';
@@ -198,7 +199,7 @@ export function reserveDocument(ctx: CommandContext, arg: number, text: Text): v
 }
 
 /** Stores compact text as a new document and returns its root block. The caller must have reserved the memory. */
-export function createDocument(ks: Keyspace, text: Text): number {
+export function createDocument(ks: Keyspace, text: Text): Handle {
   const docs = documentsOf(ks);
   if (text.end - text.start <= docs.chunkBytes) return docs.storeText(0, text, 0);
   return runToEnd(new Packer(docs, text, false).document());
@@ -208,7 +209,7 @@ export function createDocument(ks: Keyspace, text: Text): number {
  * Stores `text` as the document of key argument `arg`. `entry` is the key's entry, or 0 to create the key. The caller
  * must have reserved the memory.
  */
-export function setDocument(ctx: CommandContext, arg: number, entry: number, text: Text): void {
+export function setDocument(ctx: CommandContext, arg: number, entry: Handle, text: Text): void {
   const { ks } = ctx;
   const docs = documentsOf(ks);
   const old = entry === 0 ? 0 : ks.structure(entry);
@@ -222,7 +223,7 @@ export function setDocument(ctx: CommandContext, arg: number, entry: number, tex
  * Points key argument `arg` at the document `root` and frees the previous document. The key keeps its TTL. Creates the
  * key if `entry` is 0.
  */
-export function linkDocument(ctx: CommandContext, arg: number, entry: number, root: number): void {
+export function linkDocument(ctx: CommandContext, arg: number, entry: Handle, root: Handle): void {
   const { ks, db, args } = ctx;
   const [start, end] = [args.starts[arg], args.ends[arg]];
   if (entry === 0) {

@@ -2,6 +2,7 @@
  * JSON.MSET, which applies all its changes or none. Later changes to a key depend on earlier ones, so several changes
  * to one key are applied to a copy of its document, which then replaces the original.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { isAllocationFailure, isRangeError } from '../../../env/thrown.ts';
@@ -34,8 +35,8 @@ const ENTRY_BYTES = 128;
 interface KeyChange {
   /** The argument indexes at which this key occurs. */
   readonly args: number[];
-  entry: number;
-  root: number;
+  entry: Handle;
+  root: Handle;
   plan: ChangePlan | null;
 }
 
@@ -90,7 +91,7 @@ function changesByKey(ctx: CommandContext, args: Args): KeyChange[] {
 
 function prepare(ctx: CommandContext, change: KeyChange): void {
   const ks = ctx.space(change.args[0]);
-  const open = (root: number): JsonValue => openRoot(ks, ctx.hashOf(change.args[0]), root, ctx.budget);
+  const open = (root: Handle): JsonValue => openRoot(ks, ctx.hashOf(change.args[0]), root, ctx.budget);
   const useDocument = (text: Text): void => {
     dropRoot(ctx, change);
     reserveDocument(ctx, change.args[0], text);

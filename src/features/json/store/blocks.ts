@@ -16,30 +16,38 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { Text } from '../text/compact-text.ts';
 
 export const TEXT = { bytes: 0, references: 1, documentBytes: 2 } as const;
 export const TEXT_HEADER_BYTES = 12;
-export const NODE = { opener: 0, chunks: 1, directory: 2, table: 3, slots: 4, nextId: 5 } as const;
+export const NODE = {
+  opener: 0,
+  chunks: 1,
+  directory: 2 as HandleField,
+  table: 3 as HandleField,
+  slots: 4,
+  nextId: 5,
+} as const;
 export const NODE_BYTES = 32;
-export const ENTRY = { block: 0, elementsEnd: 1, id: 2 } as const;
+export const ENTRY = { block: 0 as HandleField, elementsEnd: 1, id: 2 } as const;
 export const ENTRY_WORDS = 3;
 export const REFERENCE = 1;
 export const REFERENCE_BYTES = 6;
 
 /** Returns the handle in the reference at `at`. */
-export function referenceAt(buf: Buffer, at: number): number {
+export function referenceAt(buf: Buffer, at: number): Handle {
   let node = 0;
   for (let i = 1; i < REFERENCE_BYTES; i++) node = (node << 7) | (buf[at + i] & 127);
-  return node;
+  return node as Handle;
 }
 
 /**
  * Writes a reference to `node` (REFERENCE_BYTES long) at `at`. For a buffer in the arena, the caller must first call
  * `willChange` or `willChangePart`.
  */
-export function writeReference(buf: Buffer, at: number, node: number): void {
+export function writeReference(buf: Buffer, at: number, node: Handle): void {
   buf[at] = REFERENCE;
   for (let i = 1; i < REFERENCE_BYTES; i++) buf[at + i] = 128 | (node >>> (7 * (REFERENCE_BYTES - 1 - i)));
 }
@@ -51,15 +59,15 @@ export function nextReference(buf: Buffer, at: number, end: number): number {
 }
 
 /** Returns the nodes that a text refers to. */
-export function nodesInText({ buf, start, end }: Text): number[] {
-  const nodes: number[] = [];
+export function nodesInText({ buf, start, end }: Text): Handle[] {
+  const nodes: Handle[] = [];
   for (let at = nextReference(buf, start, end); at < end; at = nextReference(buf, at + 1, end))
     nodes.push(referenceAt(buf, at));
   return nodes;
 }
 
 /** Returns the offset of a text block's text in its segment. */
-function textStart(block: number): number {
+function textStart(block: Handle): number {
   return byteIndex(block) + TEXT_HEADER_BYTES;
 }
 
@@ -71,11 +79,11 @@ export class Blocks {
     this.arena = arena;
   }
 
-  word(block: number, index: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
+  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
-  setWord(block: number, index: number, value: number): void {
+  setWord(block: Handle, index: number, value: number): void {
     this.arena.willChangePart(block, index << 2, 4);
     this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
@@ -84,13 +92,13 @@ export class Blocks {
    * Returns a writable view of words [first, end) of a block, after notifying the arena of the write (for
    * copy-on-write).
    */
-  changeWords(block: number, first: number, end: number): Int32Array {
+  changeWords(block: Handle, first: number, end: number): Int32Array {
     const at = wordIndex(block);
     if (end > first) this.arena.willChangePart(block, first << 2, (end - first) << 2);
     return this.arena.i32[segmentOf(block)].subarray(at + first, at + end);
   }
 
-  text(block: number): Text {
+  text(block: Handle): Text {
     const start = textStart(block);
     return { buf: this.arena.buf[segmentOf(block)], start, end: start + this.word(block, TEXT.bytes) };
   }
@@ -99,7 +107,7 @@ export class Blocks {
    * Copies a text, which must lie outside the arena, into `block` if its size fits. Otherwise frees `block` (0 means
    * none) and allocates a new block. Returns the block used.
    */
-  storeText(block: number, { buf, start, end }: Text, references: number): number {
+  storeText(block: Handle, { buf, start, end }: Text, references: number): Handle {
     const { arena } = this;
     const bytes = end - start;
     if (block !== 0 && arena.fits(block, TEXT_HEADER_BYTES + bytes)) arena.willChange(block);
@@ -116,7 +124,7 @@ export class Blocks {
   }
 
   /** Returns the offsets of the references in a text block. */
-  referencesIn(block: number): number[] {
+  referencesIn(block: Handle): number[] {
     const { buf, start, end } = this.text(block);
     const offsets: number[] = [];
     for (let at = start, left = this.word(block, TEXT.references); left > 0; left--, at += REFERENCE_BYTES) {

@@ -7,6 +7,7 @@
  */
 
 import { requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { runToEnd } from '../../../env/pauses.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -87,18 +88,18 @@ function writeEdited({ place, edits }: BlockEdits, rewritten: TextBuffer, onEdit
 export class ChangePlan {
   private readonly ks: Keyspace;
   private readonly docs: Documents;
-  private root: number;
+  private root: Handle;
   /** The edits, keyed by node (0 for the root block) and then by chunk index. */
-  private readonly nodes = new Map<number, Map<number, BlockEdits>>();
+  private readonly nodes = new Map<Handle, Map<number, BlockEdits>>();
   private count = 0;
   private addedBytes = 0;
   /** The length of the document's text, and the nodes removed from the document. `apply` updates both. */
   private documentBytes: number;
-  private readonly dropped: number[] = [];
+  private readonly dropped: Handle[] = [];
   /** The scratch buffer for the block being rewritten. `addNeed` sizes it in advance, because `apply` must not fail. */
   private rewritten = sharedText;
 
-  constructor(ks: Keyspace, root: number) {
+  constructor(ks: Keyspace, root: Handle) {
     this.ks = ks;
     this.docs = documentsOf(ks);
     this.root = root;
@@ -189,12 +190,12 @@ export class ChangePlan {
     return need;
   }
 
-  private isObject(node: number): boolean {
+  private isObject(node: Handle): boolean {
     return node !== 0 && this.docs.word(node, NODE.opener) === OPEN_OBJECT;
   }
 
   /** Returns an upper bound on an object node's member count after the edits. Each insert edit adds one member. */
-  private namesAtMost(node: number, chunks: Map<number, BlockEdits>): number {
+  private namesAtMost(node: Handle, chunks: Map<number, BlockEdits>): number {
     let names = this.docs.elements(node);
     for (const { edits } of chunks.values())
       for (const edit of edits) if (edit.isOfNode && edit.kind === 'insert') names++;
@@ -204,7 +205,7 @@ export class ChangePlan {
   // ---- applying
 
   /** Applies the edits and returns the root block, which may differ from the original one. */
-  apply(): number {
+  apply(): Handle {
     const { docs } = this;
     for (const [node, chunks] of this.nodes) {
       if (node === 0) this.rewriteRoot(chunks.get(0)!);
@@ -227,7 +228,7 @@ export class ChangePlan {
     for (const node of this.dropped) this.ks.values.drop(TYPE_JSON, node, ENCODING.node);
   }
 
-  private textBytesOf(node: number): number {
+  private textBytesOf(node: Handle): number {
     const count = new ByteCount();
     const walk = new TextWalk(new LiveView(this.docs.arena), count);
     walk.beginNode(node);
@@ -245,7 +246,7 @@ export class ChangePlan {
     }
   }
 
-  private rewriteNode(node: number, chunks: Map<number, BlockEdits>): void {
+  private rewriteNode(node: Handle, chunks: Map<number, BlockEdits>): void {
     const { docs } = this;
     const wasEmpty = docs.elements(node) === 0;
     if (this.isObject(node)) docs.names.grow(node, this.namesAtMost(node, chunks));
@@ -292,7 +293,7 @@ export class ChangePlan {
    * Counts the direct elements of `node` in a text. For an object node, also adds their names to the name table (`sign`
    * 1) or removes them (`sign` -1).
    */
-  private register(node: number, id: number, { buf, start, end }: Text, sign: number): number {
+  private register(node: Handle, id: number, { buf, start, end }: Text, sign: number): number {
     const { docs } = this;
     const opener = docs.word(node, NODE.opener);
     if (opener === QUOTE) return decodedLength(buf, start, end);

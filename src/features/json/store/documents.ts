@@ -3,7 +3,7 @@
  * defragmentation. See blocks.ts for the layout.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, type WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -24,7 +24,7 @@ const SCAN_COST = 8;
 
 /** An entry of a node's directory: a chunk's text block, its element count and its id. */
 export interface Chunk {
-  readonly block: number;
+  readonly block: Handle;
   readonly elements: number;
   readonly id: number;
 }
@@ -55,45 +55,45 @@ export class Documents extends Blocks implements ValueKind {
   // ---- nodes
 
   /** Allocates a node with no chunks. The caller must add at least one chunk. */
-  createNode(opener: number): number {
+  createNode(opener: number): Handle {
     const node = this.arena.allocateZeroed(NODE_BYTES);
     this.setWord(node, NODE.opener, opener);
     this.setWord(node, NODE.directory, this.arena.allocate(ENTRY_WORDS * 4));
     return node;
   }
 
-  newChunkId(node: number): number {
+  newChunkId(node: Handle): number {
     // Ids wrap around after 2^32 splits. Skip 0, which marks a free slot in the name table.
     const id = (this.word(node, NODE.nextId) + 1) | 0 || 1;
     this.setWord(node, NODE.nextId, id);
     return id;
   }
 
-  chunks(node: number): number {
+  chunks(node: Handle): number {
     return this.word(node, NODE.chunks);
   }
 
   /** Returns one field (an ENTRY index) of the directory entry of a chunk. */
-  entry(node: number, chunk: number, field: number): number {
-    return this.word(this.word(node, NODE.directory), chunk * ENTRY_WORDS + field);
+  entry<Field extends number>(node: Handle, chunk: number, field: Field): WordIn<Field> {
+    return this.word(this.word(node, NODE.directory), chunk * ENTRY_WORDS + field) as WordIn<Field>;
   }
 
   /** Returns the total number of elements in the chunks before the given chunk index. */
-  elementsBefore(node: number, chunk: number): number {
+  elementsBefore(node: Handle, chunk: number): number {
     return chunk === 0 ? 0 : this.entry(node, chunk - 1, ENTRY.elementsEnd);
   }
 
-  elements(node: number): number {
+  elements(node: Handle): number {
     return this.elementsBefore(node, this.chunks(node));
   }
 
-  chunk(node: number, chunk: number): Chunk {
+  chunk(node: Handle, chunk: number): Chunk {
     const elements = this.elementsBefore(node, chunk + 1) - this.elementsBefore(node, chunk);
     return { block: this.entry(node, chunk, ENTRY.block), elements, id: this.entry(node, chunk, ENTRY.id) };
   }
 
   /** Returns the index of the chunk that contains element `index`, found by binary search. */
-  chunkWithElement(node: number, index: number): number {
+  chunkWithElement(node: Handle, index: number): number {
     let [low, high] = [0, this.chunks(node) - 1];
     while (low < high) {
       const middle = (low + high) >> 1;
@@ -107,7 +107,7 @@ export class Documents extends Blocks implements ValueKind {
    * Returns the index of the chunk with this id. Ids are assigned sequentially, so the search starts at the index that
    * the chunk would have if no chunk had been split or removed.
    */
-  chunkWithId(node: number, id: number): number {
+  chunkWithId(node: Handle, id: number): number {
     const directory = this.word(node, NODE.directory);
     const chunks = this.chunks(node);
     const guess = Math.min((id - 1) >>> 0, chunks - 1);
@@ -123,7 +123,7 @@ export class Documents extends Blocks implements ValueKind {
    * Replaces the directory entries [first, end) with `added`, and updates the cumulative element counts. Does not free
    * the replaced chunks.
    */
-  spliceChunks(node: number, first: number, end: number, added: readonly Chunk[]): void {
+  spliceChunks(node: Handle, first: number, end: number, added: readonly Chunk[]): void {
     const chunks = this.chunks(node);
     const count = chunks - (end - first) + added.length;
     const oldEnd = this.elementsBefore(node, end);
@@ -146,12 +146,12 @@ export class Documents extends Blocks implements ValueKind {
    * Returns an upper bound on the bytes allocated when the directory grows by the given number of entries, excluding
    * the per-chunk share that MemoryNeed already counts.
    */
-  directoryGrowthBytes(node: number, chunks: number): number {
+  directoryGrowthBytes(node: Handle, chunks: number): number {
     const bytes = (this.chunks(node) + chunks) * ENTRY_WORDS * 4;
     return bytes > this.arena.blockBytes(this.word(node, NODE.directory)) ? 2 * bytes : 0;
   }
 
-  private directoryFor(node: number, chunks: number): number {
+  private directoryFor(node: Handle, chunks: number): Handle {
     const directory = this.word(node, NODE.directory);
     return chunks * ENTRY_WORDS * 4 <= this.arena.blockBytes(directory) ? directory : this.moveDirectory(node, chunks);
   }
@@ -160,14 +160,14 @@ export class Documents extends Blocks implements ValueKind {
    * Shrinks a directory that is less than a quarter full, if memory is available. This can cancel an earlier
    * reservation in the arena.
    */
-  shrinkDirectory(node: number): void {
+  shrinkDirectory(node: Handle): void {
     const bytes = this.chunks(node) * ENTRY_WORDS * 4;
     const isSparse = 4 * bytes < this.arena.blockBytes(this.word(node, NODE.directory));
     if (isSparse && this.arena.reserve(2 * bytes)) this.moveDirectory(node, this.chunks(node));
   }
 
   /** Reallocates the directory with capacity for 1.5 times the given number of entries. Returns the new block. */
-  private moveDirectory(node: number, chunks: number): number {
+  private moveDirectory(node: Handle, chunks: number): Handle {
     const { arena } = this;
     const old = this.word(node, NODE.directory);
     const used = this.chunks(node) * ENTRY_WORDS * 4;
@@ -181,18 +181,18 @@ export class Documents extends Blocks implements ValueKind {
   // ---- sizes
 
   /** Returns the length of a document's text. */
-  documentBytes(root: number): number {
+  documentBytes(root: Handle): number {
     return this.word(root, TEXT.documentBytes);
   }
 
   /** Returns the nodes that a text block refers to. */
-  nodesIn(block: number): number[] {
+  nodesIn(block: Handle): Handle[] {
     const buf = this.arena.buf[segmentOf(block)];
     return this.referencesIn(block).map((at) => referenceAt(buf, at));
   }
 
   /** Returns the memory used by a node, including its nested nodes. */
-  nodeMemory(node: number): number {
+  nodeMemory(node: Handle): number {
     let bytes = NODE_BYTES + this.arena.blockBytes(this.word(node, NODE.directory));
     if (this.word(node, NODE.table) !== 0) bytes += this.arena.blockBytes(this.word(node, NODE.table));
     for (let chunk = this.chunks(node) - 1; chunk >= 0; chunk--)
@@ -200,11 +200,11 @@ export class Documents extends Blocks implements ValueKind {
     return bytes;
   }
 
-  private textMemory(block: number): number {
+  private textMemory(block: Handle): number {
     return this.nodesIn(block).reduce((sum, node) => sum + this.nodeMemory(node), this.arena.blockBytes(block));
   }
 
-  memoryBytes(root: number, encoding: number): number {
+  memoryBytes(root: Handle, encoding: number): number {
     return encoding === ENCODING.node ? this.nodeMemory(root) : this.textMemory(root);
   }
 
@@ -219,12 +219,12 @@ export class Documents extends Blocks implements ValueKind {
 
   // ---- freeing
 
-  freeEffort(root: number, encoding: number): number {
+  freeEffort(root: Handle, encoding: number): number {
     if (encoding === ENCODING.node) return Number.POSITIVE_INFINITY;
     return this.word(root, TEXT.references) === 0 ? 1 : this.documentBytes(root) / this.chunkBytes;
   }
 
-  releaseStep(root: number, encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, encoding: number, budget: number): boolean {
     return (encoding === ENCODING.node ? this.releaseNode(root, budget) : this.releaseText(root, budget)) < 0;
   }
 
@@ -232,7 +232,7 @@ export class Documents extends Blocks implements ValueKind {
    * Frees the nodes that a text block references, last first, and then the block. Returns the remaining budget, or -1
    * if the budget ran out before the block was freed.
    */
-  private releaseText(block: number, budget: number): number {
+  private releaseText(block: Handle, budget: number): number {
     if (this.word(block, TEXT.references) !== 0) {
       const nodes = this.nodesIn(block);
       while (nodes.length > 0) {
@@ -246,7 +246,7 @@ export class Documents extends Blocks implements ValueKind {
     return Math.max(budget - 1, 0);
   }
 
-  private releaseNode(node: number, budget: number): number {
+  private releaseNode(node: Handle, budget: number): number {
     for (let chunk = this.chunks(node) - 1; chunk >= 0; chunk--) {
       if (budget === 0) return -1;
       budget = this.releaseText(this.entry(node, chunk, ENTRY.block), budget);
@@ -262,7 +262,7 @@ export class Documents extends Blocks implements ValueKind {
   // ---- defragmentation
 
   /** Relocates the nodes that a text block references, recursively. Returns true if work remains for another step. */
-  defragment(block: number, mover: BlockMover): boolean {
+  defragment(block: Handle, mover: BlockMover): boolean {
     if (this.word(block, TEXT.references) === 0) return false;
     const offsets = this.referencesIn(block);
     const buf = this.arena.buf[segmentOf(block)];
@@ -278,7 +278,7 @@ export class Documents extends Blocks implements ValueKind {
     });
   }
 
-  private defragmentNode(node: number, mover: BlockMover): boolean {
+  private defragmentNode(node: Handle, mover: BlockMover): boolean {
     mover.moveAt(node, NODE.table);
     const directory = mover.moveAt(node, NODE.directory);
     const chunks = this.chunks(node);

@@ -5,6 +5,7 @@
  */
 
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import {
@@ -39,8 +40,8 @@ const HEAP_BYTES_PER_VALUE = 192;
 export interface Place extends Text {
   readonly docs: Documents;
   readonly budget: Budget;
-  readonly block: number;
-  readonly node: number;
+  readonly block: Handle;
+  readonly node: Handle;
   readonly chunk: number;
 }
 
@@ -65,7 +66,7 @@ export class JsonValue implements Text {
    */
   readonly isOfNode: boolean;
   /** The node that stores this value's contents, or 0 if they are inline in buf[start, end). */
-  readonly node: number;
+  readonly node: Handle;
   private isHeld = false;
   private knownLength = -1;
 
@@ -82,11 +83,11 @@ export class JsonValue implements Text {
   }
 
   /** Returns the root value of the document with this root block. */
-  static ofDocument(docs: Documents, root: number, budget: Budget): JsonValue {
+  static ofDocument(docs: Documents, root: Handle, budget: Budget): JsonValue {
     return JsonValue.ofText(docs, docs.text(root), budget, root);
   }
 
-  static ofText(docs: Documents, { buf, start, end }: Text, budget: Budget, block = 0): JsonValue {
+  static ofText(docs: Documents, { buf, start, end }: Text, budget: Budget, block: Handle = 0): JsonValue {
     return new JsonValue({ buf, start, end, docs, budget, block, node: 0, chunk: 0 }, start, start, end, null);
   }
 
@@ -262,7 +263,7 @@ export class JsonValue implements Text {
   }
 
   /** Returns the nodes that the value's text references directly. */
-  nodes(): number[] {
+  nodes(): Handle[] {
     return nodesInText(this);
   }
 

@@ -5,6 +5,7 @@
  *
  *   slot   | hash of the name | id of the chunk, or 0 if the slot is free |
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { type Blocks, NODE } from './blocks.ts';
 
 const SLOT_BYTES = 8;
@@ -37,12 +38,12 @@ export class NameTables {
   }
 
   /** Returns the bytes that `grow` would allocate. */
-  growthBytes(node: number, names: number): number {
+  growthBytes(node: Handle, names: number): number {
     return names > this.blocks.word(node, NODE.slots) * MAX_LOAD ? slotsFor(names) * SLOT_BYTES : 0;
   }
 
   /** Makes the table large enough for `names` names in total. */
-  grow(node: number, names: number): void {
+  grow(node: Handle, names: number): void {
     if (this.growthBytes(node, names) > 0) this.resize(node, slotsFor(names));
   }
 
@@ -50,13 +51,13 @@ export class NameTables {
    * Shrinks a table whose load factor is below MIN_LOAD, if memory is available. This can cancel an earlier reservation
    * in the arena.
    */
-  shrink(node: number, names: number): void {
+  shrink(node: Handle, names: number): void {
     const slots = this.blocks.word(node, NODE.slots);
     if (slots <= MIN_SLOTS || names >= slots * MIN_LOAD) return;
     if (this.blocks.arena.reserve(slotsFor(names) * SLOT_BYTES)) this.resize(node, slotsFor(names));
   }
 
-  private resize(node: number, slots: number): void {
+  private resize(node: Handle, slots: number): void {
     const { blocks } = this;
     const old = blocks.word(node, NODE.table);
     const oldSlots = blocks.word(node, NODE.slots);
@@ -77,7 +78,7 @@ export class NameTables {
   }
 
   /** Returns the ids of the chunks that contain a name with this hash. */
-  chunksWith(node: number, hash: number): number[] {
+  chunksWith(node: Handle, hash: number): number[] {
     const { blocks } = this;
     const table = blocks.word(node, NODE.table);
     const slots = blocks.word(node, NODE.slots);
@@ -89,7 +90,7 @@ export class NameTables {
   }
 
   /** Inserts the hash of a name that is in chunk `id`. The caller must have ensured capacity with `grow`. */
-  add(node: number, hash: number, id: number): void {
+  add(node: Handle, hash: number, id: number): void {
     const { blocks } = this;
     const table = blocks.word(node, NODE.table);
     const slots = blocks.word(node, NODE.slots);
@@ -100,7 +101,7 @@ export class NameTables {
   }
 
   /** Removes a name with backward-shift deletion, so that no probe sequence stops early at the freed slot. */
-  remove(node: number, hash: number, id: number): void {
+  remove(node: Handle, hash: number, id: number): void {
     const { blocks } = this;
     const table = blocks.word(node, NODE.table);
     const slots = blocks.word(node, NODE.slots);

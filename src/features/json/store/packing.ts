@@ -5,6 +5,7 @@
  *              yield, all allocated blocks are therefore reachable from the root, and an abandoned build can be freed.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { runToEnd } from '../../../env/pauses.ts';
 import {
   COMMA,
@@ -47,7 +48,7 @@ export class Packer {
   /**
    * Stores the text as a document and returns its root block. Calls `keep` with the root as soon as it is allocated.
    */
-  *document(keep: (root: number) => void = () => {}): Generator<void, number> {
+  *document(keep: (root: Handle) => void = () => {}): Generator<void, Handle> {
     const { docs, at, end } = this;
     const isLong = this.valueEnd(at) < 0;
     this.reserve(isLong ? BYTES_PER_LEVEL : end - at);
@@ -63,14 +64,14 @@ export class Packer {
    * Splits the text of an oversized chunk of `node` into chunks of about `targetBytes`. Returns their directory
    * entries, which the caller must insert.
    */
-  split(node: number, targetBytes: number): Chunk[] {
+  split(node: Handle, targetBytes: number): Chunk[] {
     const chunks: Chunk[] = [];
     runToEnd(this.cut(node, targetBytes, (chunk) => chunks.push(chunk)));
     return chunks;
   }
 
   /** Fills a new node with the value that starts at `at`, and advances past that value. */
-  private *fill(node: number): Generator<void, void> {
+  private *fill(node: Handle): Generator<void, void> {
     const { docs } = this;
     this.at++;
     yield* this.cut(node, docs.chunkBytes, (chunk) => {
@@ -79,7 +80,7 @@ export class Packer {
     this.at++;
   }
 
-  private *cut(node: number, targetBytes: number, add: (chunk: Chunk) => void): Generator<void, void> {
+  private *cut(node: Handle, targetBytes: number, add: (chunk: Chunk) => void): Generator<void, void> {
     const { docs, buf } = this;
     const opener = docs.word(node, NODE.opener);
     const closer = closerOf(opener);
@@ -150,7 +151,7 @@ export class Packer {
    * Allocates a text block that contains buf[start, end), then a reference to `node` unless it is 0, then a comma if
    * `hasComma`.
    */
-  private store(start: number, end: number, node: number, hasComma: boolean): number {
+  private store(start: number, end: number, node: Handle, hasComma: boolean): Handle {
     const { scratch } = this;
     scratch.end = 0;
     scratch.raw(this.buf, start, end);

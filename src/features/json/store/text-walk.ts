@@ -2,6 +2,7 @@
  * Serializes a stored value by replacing each reference with the text of its node. Blocks are read through a BlockView,
  * which may show a snapshot.
  */
+import type { Handle, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { closerOf, QUOTE } from '../text/compact-text.ts';
 import type { TextSink } from '../text/text-buffer.ts';
@@ -21,7 +22,7 @@ import {
  * rather than to its segment, because a view may find the block at another address in a later step.
  */
 interface Position {
-  readonly node: number;
+  readonly node: Handle;
   chunk: number;
   offset: number;
 }
@@ -31,25 +32,25 @@ export class TextWalk {
   private readonly view: BlockView;
   private readonly out: TextSink;
   private positions: Position[] = [];
-  private root = 0;
+  private root: Handle = 0;
 
   constructor(view: BlockView, out: TextSink) {
     this.view = view;
     this.out = out;
   }
 
-  word(block: number, index: number): number {
+  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
     const { view } = this;
     view.open(block);
-    return view.i32[(view.byte >> 2) + index];
+    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
   }
 
-  beginDocument(root: number): void {
+  beginDocument(root: Handle): void {
     this.root = root;
     this.positions = [{ node: 0, chunk: 0, offset: 0 }];
   }
 
-  beginNode(node: number): void {
+  beginNode(node: Handle): void {
     this.out.byte(this.word(node, NODE.opener));
     this.positions.push({ node, chunk: 0, offset: 0 });
   }
@@ -66,7 +67,9 @@ export class TextWalk {
     const isLast = node === 0 || chunk === this.word(node, NODE.chunks) - 1;
     const opener = node === 0 ? QUOTE : this.word(node, NODE.opener);
     const block =
-      node === 0 ? this.root : this.word(this.word(node, NODE.directory), chunk * ENTRY_WORDS + ENTRY.block);
+      node === 0
+        ? this.root
+        : (this.word(this.word(node, NODE.directory), chunk * ENTRY_WORDS + ENTRY.block) as Handle);
     const hasReferences = this.word(block, TEXT.references) !== 0;
     const bytes = this.word(block, TEXT.bytes);
     const { buf, byte } = this.view;

@@ -6,6 +6,7 @@
  *   table   MAX_CURSORS slots of doubles (SLOT); a free slot has id 0. Allocated only while there are cursors
  *   block   | next block | offset of the first unread row | end | rows of a page (row-pages.ts) … |
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
 import type { Catalog } from '../definitions/catalog.ts';
@@ -133,7 +134,7 @@ export class Cursors {
     cursor[SLOT.expiryMs] = this.nowMs + metadata.idleMs;
   }
 
-  private header(block: number): Buffer {
+  private header(block: Handle): Buffer {
     return this.memory.arena.bytesOf(block, HEADER_BYTES);
   }
 
@@ -152,7 +153,7 @@ export class Cursors {
     bytes.writeInt32LE(end, BLOCK.end);
     page.copy(bytes, HEADER_BYTES);
     if (cursor[SLOT.first] === 0) cursor[SLOT.first] = block;
-    else this.header(cursor[SLOT.last]).writeInt32LE(block, BLOCK.next);
+    else this.header(cursor[SLOT.last] as Handle).writeInt32LE(block, BLOCK.next);
     cursor[SLOT.last] = block;
   }
 
@@ -164,9 +165,9 @@ export class Cursors {
   read(cursor: Cursor, count: number, out: ReplyWriter): number {
     let rows = 0;
     while (rows < count && cursor[SLOT.first] !== 0 && out.pos < MAX_READ_BYTES) {
-      const header = this.header(cursor[SLOT.first]);
+      const header = this.header(cursor[SLOT.first] as Handle);
       const [offset, end] = [header.readInt32LE(BLOCK.offset), header.readInt32LE(BLOCK.end)];
-      const page = this.memory.arena.bytesOf(cursor[SLOT.first], end).subarray(offset);
+      const page = this.memory.arena.bytesOf(cursor[SLOT.first] as Handle, end).subarray(offset);
       const [copied, bytes] = copyRows(page, count - rows, out);
       rows += copied;
       cursor[SLOT.bytes] -= bytes;
@@ -178,7 +179,7 @@ export class Cursors {
   }
 
   private freeFirst(cursor: Cursor): void {
-    const block = cursor[SLOT.first];
+    const block = cursor[SLOT.first] as Handle;
     cursor[SLOT.first] = this.header(block).readInt32LE(BLOCK.next);
     this.memory.arena.release(block);
   }

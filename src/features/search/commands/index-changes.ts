@@ -1,5 +1,6 @@
 /** The work that FT.CREATE and FT.DROPINDEX do on the per-shard partitions of an index. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
@@ -82,7 +83,7 @@ export function* deleteDocuments(ctx: CommandContext, args: Args): Steps {
   }
 }
 
-function deleteKey(ctx: CommandContext, part: IndexPartition, doc: number): void {
+function deleteKey(ctx: CommandContext, part: IndexPartition, doc: Handle): void {
   const { ks, docs } = part.tools;
   const entry = part.entryOf(doc);
   if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(part.index)) return;

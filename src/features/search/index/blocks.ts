@@ -3,6 +3,7 @@
  * need no copy-on-write notification (`willChange`).
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 
 /** Accessors by block handle and index. None checks the bounds of a block, and `resized` does not reserve memory. */
@@ -13,38 +14,38 @@ export class Blocks {
     this.arena = arena;
   }
 
-  word(block: number, index: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index];
+  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
-  setWord(block: number, index: number, value: number): void {
+  setWord(block: Handle, index: number, value: number): void {
     this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 
   /** `index` counts doubles. */
-  double(block: number, index: number): number {
+  double(block: Handle, index: number): number {
     return this.arena.f64[segmentOf(block)][doubleIndex(block) + index];
   }
 
-  setDouble(block: number, index: number, value: number): void {
+  setDouble(block: Handle, index: number, value: number): void {
     this.arena.f64[segmentOf(block)][doubleIndex(block) + index] = value;
   }
 
   /** Returns the segment buffer that contains the block. The block starts at byte `startOf(block)`. */
-  bufferOf(block: number): Buffer {
+  bufferOf(block: Handle): Buffer {
     return this.arena.buf[segmentOf(block)];
   }
 
-  viewOf(block: number): DataView {
+  viewOf(block: Handle): DataView {
     return this.arena.view[segmentOf(block)];
   }
 
-  startOf(block: number): number {
+  startOf(block: Handle): number {
     return byteIndex(block);
   }
 
   /** Returns the capacity of a block in 32-bit words, or 0 for the null handle 0. */
-  capacity(block: number): number {
+  capacity(block: Handle): number {
     return block === 0 ? 0 : this.arena.blockBytes(block) >> 2;
   }
 
@@ -52,7 +53,7 @@ export class Blocks {
    * Reallocates a block (0 means none) to `words` words, truncating or zero-padding its contents. Returns the new
    * handle.
    */
-  resized(block: number, words: number): number {
+  resized(block: Handle, words: number): Handle {
     const next = this.arena.allocateZeroed(words * 4);
     if (block === 0) return next;
     const start = this.startOf(block);

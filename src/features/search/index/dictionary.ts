@@ -9,6 +9,7 @@
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
@@ -18,8 +19,8 @@ import { TEXT_SPACE } from './contents.ts';
 import { bytesOfText } from './key-reader.ts';
 import { Postings } from './postings.ts';
 
-const ROOT = { table: 0, ordered: 1, stems: 2 } as const;
-const TERM = { hash: 0, keyBytes: 1, postings: 2, stemHash: 3 } as const;
+const ROOT = { table: 0 as HandleField, ordered: 1 as HandleField, stems: 2 as HandleField } as const;
+const TERM = { hash: 0, keyBytes: 1, postings: 2 as HandleField, stemHash: 3 } as const;
 const KEY_AT = 16;
 const SPACE_BYTES = 2;
 const RULE_MASK = 31;
@@ -42,7 +43,7 @@ export class Dictionary extends Blocks {
   /** The current lookup key is key[0, keyBytes). */
   private key = SHORT_KEY;
   private keyBytes = 0;
-  private probedTerm = 0;
+  private probedTerm: Handle = 0;
 
   constructor(arena: Arena, hasher: HalfSipHash) {
     super(arena);
@@ -55,7 +56,7 @@ export class Dictionary extends Blocks {
     this.stems = new OrderedTree(arena, { compare: (term) => (term >>> 0) - (this.probedTerm >>> 0) });
   }
 
-  create(): number {
+  create(): Handle {
     const root = this.arena.allocate(12);
     this.setWord(root, ROOT.table, this.table.create());
     this.setWord(root, ROOT.ordered, this.ordered.create());
@@ -63,12 +64,12 @@ export class Dictionary extends Blocks {
     return root;
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.table.count(this.word(root, ROOT.table));
   }
 
   /** Returns the term for text[start, end), or 0. */
-  find(root: number, space: number, text: string, start = 0, end = text.length): number {
+  find(root: Handle, space: number, text: string, start = 0, end = text.length): Handle {
     this.setKey(space, text, start, end);
     const { key, keyBytes } = this;
     return this.table.find(this.word(root, ROOT.table), this.hasher.hash(key, 0, keyBytes), key, 0, keyBytes);
@@ -78,7 +79,7 @@ export class Dictionary extends Blocks {
    * Inserts a term that is not yet in the dictionary, tagged with a memory rule (-1 for none). Returns its handle, or 0
    * if memory is exhausted. The caller must then add a posting to the term or `drop` it.
    */
-  add(root: number, space: number, text: string, rule: number, language: Language): number {
+  add(root: Handle, space: number, text: string, rule: number, language: Language): Handle {
     const { arena, ordered, stems, table } = this;
     const tableRoot = this.word(root, ROOT.table);
     const orderedRoot = this.word(root, ROOT.ordered);
@@ -104,16 +105,16 @@ export class Dictionary extends Blocks {
     return term;
   }
 
-  ruleOf(term: number): number {
+  ruleOf(term: Handle): number {
     return (this.word(term, TERM.stemHash) & RULE_MASK) - 1;
   }
 
-  clearRule(term: number): void {
+  clearRule(term: Handle): void {
     this.setWord(term, TERM.stemHash, this.word(term, TERM.stemHash) & ~RULE_MASK);
   }
 
   /** Removes a term from the dictionary and frees it. Its posting list must be empty. */
-  drop(root: number, term: number): void {
+  drop(root: Handle, term: Handle): void {
     this.setKey(this.spaceOf(term), this.textOf(term));
     this.table.remove(this.word(root, ROOT.table), this.word(term, TERM.hash), term);
     this.ordered.remove(this.word(root, ROOT.ordered), this.orderOfKey());
@@ -123,33 +124,33 @@ export class Dictionary extends Blocks {
     this.arena.release(term);
   }
 
-  postingsOf(term: number): number {
+  postingsOf(term: Handle): Handle {
     return this.word(term, TERM.postings);
   }
 
-  setPostings(term: number, set: number): void {
+  setPostings(term: Handle, set: Handle): void {
     this.setWord(term, TERM.postings, set);
   }
 
   /** Returns the document frequency: the number of documents that contain the term. */
-  documentsOf(term: number): number {
+  documentsOf(term: Handle): number {
     return this.postings.count(this.postingsOf(term));
   }
 
-  spaceOf(term: number): number {
+  spaceOf(term: Handle): number {
     return this.bufferOf(term).readUInt16BE(this.startOf(term) + KEY_AT);
   }
 
-  textOf(term: number): string {
+  textOf(term: Handle): string {
     const start = this.startOf(term) + KEY_AT;
     return this.bufferOf(term).toString('latin1', start + SPACE_BYTES, start + this.word(term, TERM.keyBytes));
   }
 
   /** Returns the terms whose stem is `stem`. `language` must be the one with which the terms were added. */
-  withStem(root: number, stem: string, language: Language): number[] {
+  withStem(root: Handle, stem: string, language: Language): Handle[] {
     const { stems } = this;
     const hash = this.hashOfText(stem);
-    const terms: number[] = [];
+    const terms: Handle[] = [];
     this.probedTerm = 0;
     for (
       let has = stems.seek(this.word(root, ROOT.stems), hash, false);
@@ -161,9 +162,9 @@ export class Dictionary extends Blocks {
   }
 
   /** Returns up to `max` terms of a space that start with `prefix`, in byte order, beginning at `first` (inclusive). */
-  withPrefix(root: number, space: number, prefix: string, max: number, first = prefix): number[] {
+  withPrefix(root: Handle, space: number, prefix: string, max: number, first = prefix): Handle[] {
     const { ordered } = this;
-    const terms: number[] = [];
+    const terms: Handle[] = [];
     this.setKey(space, first);
     let has = ordered.seek(this.word(root, ROOT.ordered), this.orderOfKey(), false);
     this.setKey(space, prefix);
@@ -179,13 +180,13 @@ export class Dictionary extends Blocks {
    * Incrementally frees an unused dictionary, about `budget` buckets or leaves per call. Returns false once everything,
    * including the root, is freed.
    */
-  releaseStep(root: number, budget: number): boolean {
-    const releaseTerm = (term: number): void => {
+  releaseStep(root: Handle, budget: number): boolean {
+    const releaseTerm = (term: Handle): void => {
       this.postings.release(this.postingsOf(term));
       this.arena.release(term);
     };
     for (const at of [ROOT.table, ROOT.ordered, ROOT.stems]) {
-      const part = this.word(root, at);
+      const part = this.word(root, at) as Handle;
       if (part === 0) continue;
       if (at === ROOT.table ? this.table.releaseStep(part, budget, releaseTerm) : this.stems.releaseStep(part, budget))
         return true;
@@ -215,7 +216,7 @@ export class Dictionary extends Blocks {
   }
 
   /** Compares the first `bytes` bytes of a term's key with the current lookup key. */
-  private compareWithKey(term: number, bytes: number): number {
+  private compareWithKey(term: Handle, bytes: number): number {
     const buf = this.bufferOf(term);
     const start = this.startOf(term) + KEY_AT;
     const common = Math.min(bytes, this.keyBytes);

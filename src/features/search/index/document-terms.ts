@@ -1,4 +1,5 @@
 /** Tokenizes the texts of one document, and looks up or creates each term in a partition's dictionary. */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { type Field, lowerCase } from '../definitions/schema.ts';
 import { type FieldTexts, MISSING_SPACE, TEXT_SPACE } from './contents.ts';
 import type { Dictionary } from './dictionary.ts';
@@ -17,7 +18,7 @@ export class DocumentTerms {
   /** False if a term could not be added for lack of memory. */
   isComplete = true;
   private readonly dictionary: Dictionary;
-  private readonly root: number;
+  private readonly root: Handle;
   private readonly part: IndexPartition;
   private readonly rule: number;
 
@@ -53,7 +54,8 @@ export class DocumentTerms {
 
   /** Removes from the dictionary each term without postings among the entries of `counts` from position `first` on. */
   dropUnused(first: number): void {
-    for (const term of new Set(this.counts.terms.subarray(first, this.counts.size))) this.part.dropIfUnused(term);
+    for (const term of new Set(this.counts.terms.subarray(first, this.counts.size)))
+      this.part.dropIfUnused(term as Handle);
   }
 
   /** Adds the tokens that start in text[from, to), and returns the offset at which to continue. */

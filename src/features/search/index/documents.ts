@@ -11,6 +11,7 @@
  * FAILED and no terms or numbers.
  */
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { QueuedKey } from '../../../storage/keyspace/key-index.ts';
 import { Blocks } from './blocks.ts';
 import { textOfBytes } from './key-reader.ts';
@@ -32,7 +33,7 @@ export interface DocumentParts {
   readonly expiry: number;
   readonly numbers: readonly number[];
   /** The sorted term frequencies, or the handle of a document block in the same partition whose terms are copied. */
-  readonly terms: TermCounts | number;
+  readonly terms: TermCounts | Handle;
   /** The number of fields in the schema. */
   readonly fields: number;
   /** Three words for each field with vectors: the field number, the block with the vectors, and the vector count. */
@@ -50,7 +51,7 @@ export function documentBytes(key: Key, numberPairs: number, terms: number, vect
  * handle, not a doc id.
  */
 export class Documents extends Blocks {
-  create(key: Key, { number, length, expiry, numbers, terms, fields, vectors }: DocumentParts): number {
+  create(key: Key, { number, length, expiry, numbers, terms, fields, vectors }: DocumentParts): Handle {
     const fieldBits = 32 - Math.clz32(fields - 1);
     const termCount = typeof terms === 'number' ? this.termCount(terms) : terms.size;
     const doc = this.arena.allocate(documentBytes(key, numbers.length / 2, termCount, vectors.length / VECTOR_WORDS));
@@ -80,24 +81,24 @@ export class Documents extends Blocks {
     return doc;
   }
 
-  numberCount(doc: number): number {
+  numberCount(doc: Handle): number {
     return this.word(doc, DOC.numbers);
   }
 
-  numberOf(doc: number): number {
+  numberOf(doc: Handle): number {
     return this.word(doc, DOC.number);
   }
 
-  lengthOf(doc: number): number {
+  lengthOf(doc: Handle): number {
     return this.word(doc, DOC.length);
   }
 
-  expiryOf(doc: number): number {
+  expiryOf(doc: Handle): number {
     return this.double(doc, EXPIRY);
   }
 
   /** Returns a view of the document's key, which is valid until the document changes. */
-  keyOf(doc: number): Key {
+  keyOf(doc: Handle): Key {
     const start = this.startOf(doc) + KEY_AT;
     return {
       hash: this.word(doc, DOC.hash),
@@ -107,22 +108,22 @@ export class Documents extends Blocks {
     };
   }
 
-  keyText(doc: number): string {
+  keyText(doc: Handle): string {
     const start = this.startOf(doc) + KEY_AT;
     return textOfBytes(this.bufferOf(doc), start, start + this.word(doc, DOC.keyBytes));
   }
 
   /** Returns the index, in doubles, of the first (field, value) pair. */
-  numbersAt(doc: number): number {
+  numbersAt(doc: Handle): number {
     return (KEY_AT + this.word(doc, DOC.keyBytes) + 7) >> 3;
   }
 
-  numbersEnd(doc: number): number {
+  numbersEnd(doc: Handle): number {
     return this.numbersAt(doc) + 2 * this.word(doc, DOC.numbers);
   }
 
   /** Returns the first numeric value of a field, or NaN if it has none. */
-  firstNumber(doc: number, field: number): number {
+  firstNumber(doc: Handle, field: number): number {
     const end = this.numbersEnd(doc);
     for (let at = this.numbersAt(doc); at < end; at += 2)
       if (this.double(doc, at) === field) return this.double(doc, at + 1);
@@ -130,39 +131,39 @@ export class Documents extends Blocks {
   }
 
   /** Returns the word index of the first term. */
-  termsAt(doc: number): number {
+  termsAt(doc: Handle): number {
     return 2 * this.numbersEnd(doc);
   }
 
-  termCount(doc: number): number {
+  termCount(doc: Handle): number {
     return this.word(doc, DOC.terms) & ((1 << FIELD_BITS_AT) - 1);
   }
 
-  termsEnd(doc: number): number {
+  termsEnd(doc: Handle): number {
     return this.termsAt(doc) + this.termCount(doc);
   }
 
   /** Returns the field number of the term at word index `at`. */
-  fieldAt(doc: number, at: number): number {
+  fieldAt(doc: Handle, at: number): number {
     return this.detailsAt(doc, at) & ((1 << (this.word(doc, DOC.terms) >> FIELD_BITS_AT)) - 1);
   }
 
   /** Returns the frequency, within its field, of the term at word index `at`. */
-  countAt(doc: number, at: number): number {
+  countAt(doc: Handle, at: number): number {
     return this.detailsAt(doc, at) >> (this.word(doc, DOC.terms) >> FIELD_BITS_AT);
   }
 
-  private detailsAt(doc: number, at: number): number {
+  private detailsAt(doc: Handle, at: number): number {
     const first = this.termsAt(doc);
     return this.viewOf(doc).getUint16(this.startOf(doc) + 4 * (first + this.termCount(doc)) + 2 * (at - first), true);
   }
 
-  private vectorsAt(doc: number): number {
+  private vectorsAt(doc: Handle): number {
     return this.termsEnd(doc) + ((this.termCount(doc) + 1) >> 1);
   }
 
   /** Returns the word index of the first term whose handle is at least `term`, found by binary search. */
-  seekTerm(doc: number, term: number): number {
+  seekTerm(doc: Handle, term: Handle): number {
     const first = this.termsAt(doc);
     let low = 0;
     for (let high = this.termCount(doc); low < high; ) {
@@ -173,18 +174,18 @@ export class Documents extends Blocks {
     return first + low;
   }
 
-  hasTerm(doc: number, term: number): boolean {
+  hasTerm(doc: Handle, term: Handle): boolean {
     const at = this.seekTerm(doc, term);
     return at < this.termsEnd(doc) && this.word(doc, at) === term;
   }
 
   /** Visits each distinct term that is in `doc` but not in `other`. Either block may be 0, meaning no terms. */
-  eachTermNotIn(doc: number, other: number, visit: (term: number) => void): void {
+  eachTermNotIn(doc: Handle, other: Handle, visit: (term: Handle) => void): void {
     if (doc === 0) return;
     const otherEnd = other && this.termsEnd(other);
     let otherAt = other && this.termsAt(other);
-    for (let at = this.termsAt(doc), end = this.termsEnd(doc), last = 0; at < end; at++) {
-      const term = this.word(doc, at);
+    for (let at = this.termsAt(doc), end = this.termsEnd(doc), last: Handle = 0; at < end; at++) {
+      const term = this.word(doc, at) as Handle;
       while (otherAt < otherEnd && this.word(other, otherAt) < term) otherAt++;
       if (term !== last && (otherAt === otherEnd || this.word(other, otherAt) !== term)) visit(term);
       last = term;
@@ -192,24 +193,24 @@ export class Documents extends Blocks {
   }
 
   /** Returns the block that stores a JSON document's vectors for `field`, or 0. */
-  vectorOf(doc: number, field: number): number {
-    return this.vectorWord(doc, field, 1);
+  vectorOf(doc: Handle, field: number): Handle {
+    return this.vectorWord(doc, field, 1) as Handle;
   }
 
   /** Returns the number of vectors that a JSON document has in `field`. */
-  vectorCount(doc: number, field: number): number {
+  vectorCount(doc: Handle, field: number): number {
     return this.vectorWord(doc, field, 2);
   }
 
-  private vectorWord(doc: number, field: number, offset: number): number {
+  private vectorWord(doc: Handle, field: number, offset: number): number {
     for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += VECTOR_WORDS)
       if (this.word(doc, at) === field) return this.word(doc, at + offset);
     return 0;
   }
 
-  release(doc: number): void {
+  release(doc: Handle): void {
     for (let at = this.vectorsAt(doc); this.word(doc, at) >= 0; at += VECTOR_WORDS)
-      this.arena.release(this.word(doc, at + 1));
+      this.arena.release(this.word(doc, at + 1) as Handle);
     this.arena.release(doc);
   }
 }

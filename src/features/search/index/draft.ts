@@ -11,6 +11,7 @@
  * Invariant 1: the document is in the postings of exactly the terms that are in its block or in this list. The
  * list contains no duplicates.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { IndexPartition } from './index-part.ts';
 import { PART } from './part-layout.ts';
 
@@ -43,7 +44,7 @@ export class Draft {
     return this.part.get(PART.drafts);
   }
 
-  private get block(): number {
+  private get block(): Handle {
     return this.part.get(PART.draft);
   }
 
@@ -67,7 +68,7 @@ export class Draft {
    * Adds the document to the postings of `term`, and the term to the list, unless the posting exists. Returns false if
    * memory is exhausted.
    */
-  addTerm(term: number): boolean {
+  addTerm(term: Handle): boolean {
     const { arena, dictionary } = this.part.tools;
     const { postings } = dictionary;
     const set = dictionary.postingsOf(term);
@@ -93,7 +94,7 @@ export class Draft {
    * Appends the terms of the block `old` to the list and enters `phase`. Call right before replacing `old`. The list
    * must have capacity for those terms.
    */
-  endSplitting(old: number, phase: typeof PHASE.cleaning | typeof PHASE.removing): void {
+  endSplitting(old: Handle, phase: typeof PHASE.cleaning | typeof PHASE.removing): void {
     const { tools } = this.part;
     tools.docs.eachTermNotIn(old, 0, (term) => this.append(term));
     tools.setWord(this.block, DRAFT.phase, phase);
@@ -103,12 +104,12 @@ export class Draft {
    * Pops up to `max` terms from the list, and removes the document from the postings of each term that its current
    * block `doc` does not contain. Closes the draft when the list is empty.
    */
-  clean(doc: number, max: number): void {
+  clean(doc: Handle, max: number): void {
     const { part, block, number } = this;
     const { tools } = part;
     const left = Math.max(0, this.count - max);
     for (let i = left, end = this.count; i < end; i++) {
-      const term = tools.word(block, DRAFT.terms + i);
+      const term = tools.word(block, DRAFT.terms + i) as Handle;
       if (!tools.docs.hasTerm(doc, term)) part.removePosting(term, number);
     }
     tools.setWord(block, DRAFT.count, left);
@@ -119,7 +120,7 @@ export class Draft {
     part.set(PART.draft, 0);
   }
 
-  private append(term: number): void {
+  private append(term: Handle): void {
     const { block, count } = this;
     this.part.tools.setWord(block, DRAFT.terms + count, term);
     this.part.tools.setWord(block, DRAFT.count, count + 1);

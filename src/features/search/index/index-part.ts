@@ -10,6 +10,7 @@
  *              and is idempotent. If memory is exhausted, it removes the document and marks the partition as
  *              incomplete.
  */
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { type Budget, BudgetError } from '../../../engine/api/budget.ts';
@@ -73,7 +74,7 @@ export class PartitionTools extends Blocks {
    * The accessor for the numeric and expiry trees. Their entries are doc ids plus 1; set `probe` to the entry to look
    * up.
    */
-  readonly tree: OrderedTree;
+  readonly tree: OrderedTree<number>;
   readonly rows: VectorRows;
   probe = 0;
   /** The names of the indexes for which this thread ran out of memory. Background maintenance logs and clears them. */
@@ -90,7 +91,7 @@ export class PartitionTools extends Blocks {
     this.docs = new Documents(arena);
     this.dictionary = new Dictionary(arena, ks.hasher);
     this.table = new HashTable(arena, KEY_AT, KEY_AT);
-    this.tree = new OrderedTree(arena, { compare: (entry) => entry - this.probe });
+    this.tree = new OrderedTree<number>(arena, { compare: (entry) => entry - this.probe });
     this.rows = new VectorRows(arena);
   }
 
@@ -121,13 +122,13 @@ export class PartitionTools extends Blocks {
   }
 
   /** Refunds everything that a dropped partition had charged to the memory rules. */
-  uncharge(part: number): void {
+  uncharge(part: Handle): void {
     for (let rule = 0; rule < MAX_RULES; rule++)
       this.ks.index!.charge(rule, -this.double(part, PART_F64.ruleBytes + rule));
   }
 
   /** Allocates an empty partition and returns its block, or 0 if memory is exhausted. */
-  createPart(index: IndexDefinition, id: number, serial: number): number {
+  createPart(index: IndexDefinition, id: number, serial: number): Handle {
     const bytes = (PART.fields + 2 * index.fields.length) * 4;
     if (!this.canGrow(-1) || !this.arena.reserve(bytes + 4096)) {
       this.stopped.add(index.name);
@@ -144,22 +145,23 @@ export class PartitionTools extends Blocks {
   }
 
   /** Incrementally frees a dropped partition. Returns false once it is completely freed. */
-  releaseStep(part: number, budget: number): boolean {
-    const isLeft = (at: number, step: (root: number) => boolean): boolean => {
-      if (this.word(part, at) !== 0 && step(this.word(part, at))) return true;
+  releaseStep(part: Handle, budget: number): boolean {
+    const isLeft = (at: number, step: (root: Handle) => boolean): boolean => {
+      if (this.word(part, at) !== 0 && step(this.word(part, at) as Handle)) return true;
       this.setWord(part, at, 0);
       return false;
     };
-    const treeStep = (root: number): boolean => this.tree.releaseStep(root, budget);
+    const treeStep = (root: Handle): boolean => this.tree.releaseStep(root, budget);
     const fieldsEnd = PART.fields + 2 * this.word(part, PART.fieldCount);
     for (let at = PART.fields + 1; at < fieldsEnd; at += 2)
-      if (this.word(part, at) !== 0) this.rows.stopLinking(this.word(part, at));
+      if (this.word(part, at) !== 0) this.rows.stopLinking(this.word(part, at) as Handle);
     if (isLeft(PART.keys, (root) => this.table.releaseStep(root, budget, (doc) => this.docs.release(doc)))) return true;
     if (isLeft(PART.dictionary, (root) => this.dictionary.releaseStep(root, budget))) return true;
     if (isLeft(PART.expiries, treeStep)) return true;
     for (let at = PART.fields; at < fieldsEnd; at += 2)
       if (isLeft(at, treeStep) || isLeft(at + 1, (root) => this.rows.releaseStep(root, budget))) return true;
-    for (const at of [PART.slots, PART.draft]) if (this.word(part, at) !== 0) this.arena.release(this.word(part, at));
+    for (const at of [PART.slots, PART.draft])
+      if (this.word(part, at) !== 0) this.arena.release(this.word(part, at) as Handle);
     this.arena.release(part);
     return false;
   }
@@ -171,12 +173,12 @@ export class PartitionTools extends Blocks {
  */
 export class IndexPartition {
   readonly tools: PartitionTools;
-  readonly block: number;
+  readonly block: Handle;
   readonly serial: number;
   readonly index: IndexDefinition;
   readonly draft = new Draft(this);
 
-  constructor(tools: PartitionTools, block: number, index: IndexDefinition) {
+  constructor(tools: PartitionTools, block: Handle, index: IndexDefinition) {
     this.tools = tools;
     this.block = block;
     this.serial = tools.word(block, PART.serial);
@@ -184,7 +186,7 @@ export class IndexPartition {
   }
 
   /** Returns the word at a PART index of the partition's block. */
-  get(word: number): number {
+  get<Field extends number>(word: Field): WordIn<Field> {
     return this.tools.word(this.block, word);
   }
 
@@ -228,43 +230,43 @@ export class IndexPartition {
     }
   }
 
-  treeOf(field: number): number {
-    return this.get(PART.fields + 2 * field);
+  treeOf(field: number): Handle {
+    return this.get(PART.fields + 2 * field) as Handle;
   }
 
-  rowsOf(field: number): number {
-    return this.get(PART.fields + 2 * field + 1);
+  rowsOf(field: number): Handle {
+    return this.get(PART.fields + 2 * field + 1) as Handle;
   }
 
   /** Returns the block of the document with this doc id, or 0 if the id is unused or the key failed to index. */
-  documentAt(number: number): number {
+  documentAt(number: number): Handle {
     const doc = this.slotAt(number);
     return doc === 0 || this.tools.docs.lengthOf(doc) === FAILED ? 0 : doc;
   }
 
-  private slotAt(number: number): number {
-    return number < this.get(PART.end) ? this.tools.word(this.get(PART.slots), 2 * number) : 0;
+  private slotAt(number: number): Handle {
+    return number < this.get(PART.end) ? (this.tools.word(this.get(PART.slots), 2 * number) as Handle) : 0;
   }
 
   /** Returns the document block of a key, including a FAILED block, or 0 if the key is not in the partition. */
-  find({ hash, buf, start, end }: Key): number {
+  find({ hash, buf, start, end }: Key): Handle {
     return this.tools.table.find(this.get(PART.keys), hash, buf, start, end);
   }
 
   /** Returns the keyspace entry of a document's key, or 0 if the key no longer exists. */
-  entryOf(doc: number): number {
+  entryOf(doc: Handle): Handle {
     const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
     return this.tools.ks.find(0, hash, buf, start, end);
   }
 
   /** Returns a document whose key or field has expired at unix time `nowMs`, or 0. */
-  firstExpired(nowMs: number): number {
+  firstExpired(nowMs: number): Handle {
     const { tree } = this.tools;
     return tree.first(this.get(PART.expiries)) && tree.key() <= nowMs ? this.slotAt(tree.entry() - 1) : 0;
   }
 
   /** Reindexes a document from its key in a single step, cancelling any draft of that document. */
-  refresh(doc: number, nowMs: number): void {
+  refresh(doc: Handle, nowMs: number): void {
     const key = this.copyOfKey(doc);
     this.cancelDraftOf(doc);
     this.apply(key, this.versionOf(key, nowMs));
@@ -300,7 +302,7 @@ export class IndexPartition {
     for (let added = 0, isDone = false; !isDone; ) {
       yield;
       isDone = steps.next().done === true;
-      while (added < counts.size && draft.addTerm(counts.terms[added])) added++;
+      while (added < counts.size && draft.addTerm(counts.terms[added] as Handle)) added++;
       if (added === counts.size && terms.isComplete) continue;
       terms.dropUnused(added);
       return this.giveUp(key);
@@ -325,20 +327,20 @@ export class IndexPartition {
     if (phase === PHASE.removing && draft.phase === PHASE.closed) this.remove(this.slotAt(number));
   }
 
-  private isLong(old: number, { textBytes, digest }: Indexed): boolean {
+  private isLong(old: Handle, { textBytes, digest }: Indexed): boolean {
     const { docs } = this.tools;
     if (old === 0) return textBytes > LONG.textBytes;
     return (textBytes > LONG.textBytes || docs.termCount(old) > LONG.terms) && docs.firstNumber(old, DIGEST) !== digest;
   }
 
   /** Opens a draft, first inserting a placeholder if the key has no block. Returns false if memory is exhausted. */
-  private openDraft(key: Key, old: number): boolean {
+  private openDraft(key: Key, old: Handle): boolean {
     if (old === 0 && !this.put(key, 0, GONE)) return false;
     return this.draft.open(this.tools.docs.numberOf(this.find(key)));
   }
 
   /** If the open draft belongs to `doc`, cleans up and closes it immediately. The document's block is unchanged. */
-  private cancelDraftOf(doc: number): void {
+  private cancelDraftOf(doc: Handle): void {
     if (this.draft.number === this.tools.docs.numberOf(doc)) this.draft.clean(doc, Number.POSITIVE_INFINITY);
   }
 
@@ -346,7 +348,7 @@ export class IndexPartition {
    * Copies a document's key to a new buffer. Skips the check for available memory, because the step may already have
    * modified the index, and a failure would then terminate the process.
    */
-  private copyOfKey(doc: number): Key {
+  private copyOfKey(doc: Handle): Key {
     const { hash, buf, start, end } = this.tools.docs.keyOf(doc);
     return { hash, buf: Buffer.from(buf.subarray(start, end)), start: 0, end: end - start };
   }
@@ -384,7 +386,7 @@ export class IndexPartition {
   }
 
   /** Removes a document, or does nothing for 0. */
-  remove(doc: number): void {
+  remove(doc: Handle): void {
     if (doc === 0) return;
     const { tools } = this;
     const { docs, table, rows } = tools;
@@ -405,7 +407,7 @@ export class IndexPartition {
    * Indexes a version of a key in a single step, replacing the block `old` (0 for a new document). Returns false, with
    * no document changed, if memory is exhausted.
    */
-  private put(key: Key, old: number, version: Version): boolean {
+  private put(key: Key, old: Handle, version: Version): boolean {
     const { dictionary, docs } = this.tools;
     const { contents } = version;
     if (old !== 0 && docs.firstNumber(old, DIGEST) === contents.digest) {
@@ -418,7 +420,7 @@ export class IndexPartition {
     terms.tokenize(contents.texts, Number.POSITIVE_INFINITY).next();
     let postingsBytes = 0;
     for (let i = 0, end = this.get(PART.end) + 1; i < counts.size; i++)
-      postingsBytes += dictionary.postings.growthBytes(dictionary.postingsOf(counts.terms[i]), end);
+      postingsBytes += dictionary.postings.growthBytes(dictionary.postingsOf(counts.terms[i] as Handle), end);
     if (!terms.isComplete || !this.reserve(key, old, contents, counts.size, postingsBytes)) {
       terms.dropUnused(0);
       return false;
@@ -432,7 +434,7 @@ export class IndexPartition {
    * Reserves memory for a key's new block, and returns false on failure. Over a memory limit, it succeeds only for a
    * document that does not grow, as after HDEL or EXPIRE.
    */
-  private reserve(key: Key, old: number, contents: Indexed, terms: number, postingsBytes: number): boolean {
+  private reserve(key: Key, old: Handle, contents: Indexed, terms: number, postingsBytes: number): boolean {
     const { tools } = this;
     const { docs } = tools;
     const grows = old === 0 || terms > docs.termCount(old) || contents.numbers.length > 2 * docs.numberCount(old);
@@ -444,7 +446,7 @@ export class IndexPartition {
    * Adds a new term to the dictionary and charges it to a memory rule (-1 for none). Returns 0 if memory is exhausted.
    * The caller must then add a posting to the term or call `dropIfUnused`.
    */
-  addTerm(space: number, text: string, rule: number): number {
+  addTerm(space: number, text: string, rule: number): Handle {
     const { tools } = this;
     if (!tools.canGrow(rule)) return 0;
     const term = tools.dictionary.add(this.get(PART.dictionary), space, text, rule, this.index.language);
@@ -452,7 +454,7 @@ export class IndexPartition {
     return term;
   }
 
-  dropIfUnused(term: number): void {
+  dropIfUnused(term: Handle): void {
     const { dictionary } = this.tools;
     if (dictionary.postingsOf(term) !== 0) return;
     this.chargeTerm(term, -1);
@@ -463,13 +465,13 @@ export class IndexPartition {
    * Charges (`sign` 1) or refunds (`sign` -1) a term's memory. A term is charged to the memory rule of the first key
    * that contained it, until a key of that rule drops the term.
    */
-  private chargeTerm(term: number, sign: number): void {
+  private chargeTerm(term: Handle, sign: number): void {
     const { arena, dictionary } = this.tools;
     const rule = dictionary.ruleOf(term);
     if (rule >= 0) this.charge(rule, sign * (arena.blockBytes(term) + SHARED_BYTES.term));
   }
 
-  private chargeDocument(doc: number, sign: number): void {
+  private chargeDocument(doc: Handle, sign: number): void {
     const { tools, index } = this;
     const { arena, docs } = tools;
     const rule = tools.ks.accounts.rules === null ? -1 : tools.ruleOf(docs.keyOf(doc));
@@ -495,7 +497,7 @@ export class IndexPartition {
   /** Creates a document's block and links it in, replacing `old` unless that is 0. Memory must be reserved. */
   private install(
     key: Key,
-    old: number,
+    old: Handle,
     { contents, expiry }: Version,
     terms: DocumentParts['terms'],
     words: number,
@@ -505,7 +507,15 @@ export class IndexPartition {
     const number = old === 0 ? this.allocateDocId() : docs.numberOf(old);
     const vectors = this.putVectors(number, contents);
     const { numbers } = contents;
-    const doc = docs.create(key, { number, length, expiry, numbers, terms, fields: this.index.fields.length, vectors });
+    const doc = docs.create(key, {
+      number,
+      length,
+      expiry,
+      numbers,
+      terms,
+      fields: this.index.fields.length,
+      vectors,
+    });
     if (terms !== old && number !== this.draft.number) this.changePostings(old, doc);
     if (old === 0) table.insert(this.get(PART.keys), key.hash, doc);
     else {
@@ -575,7 +585,7 @@ export class IndexPartition {
     for (const field of this.index.fields) {
       if (field.vector === null) continue;
       const vector = contents.vectors.get(field.number);
-      const at = PART.fields + 2 * field.number + 1;
+      const at = (PART.fields + 2 * field.number + 1) as HandleField;
       if (vector === undefined) {
         if (this.get(at) !== 0) rows.delete(this.get(at), number);
         continue;
@@ -589,7 +599,7 @@ export class IndexPartition {
     return copies;
   }
 
-  private copyOf(field: Field, vector: Float64Array): number {
+  private copyOf(field: Field, vector: Float64Array): Handle {
     const { tools } = this;
     const { numberType } = field.vector!;
     const block = tools.arena.allocate(vector.length * NUMBER_BYTES[numberType]);
@@ -598,7 +608,7 @@ export class IndexPartition {
   }
 
   /** Updates the postings of the terms that differ between the blocks `old` and `next`. Either may be 0. */
-  private changePostings(old: number, next: number): void {
+  private changePostings(old: Handle, next: Handle): void {
     const { docs, dictionary } = this.tools;
     const { postings } = dictionary;
     const number = docs.numberOf(old || next);
@@ -609,7 +619,7 @@ export class IndexPartition {
   }
 
   /** Removes the doc id `number` from the postings of `term`, and frees the term if no posting is left. */
-  removePosting(term: number, number: number): void {
+  removePosting(term: Handle, number: number): void {
     const { tools } = this;
     const { dictionary } = tools;
     dictionary.setPostings(term, dictionary.postings.remove(dictionary.postingsOf(term), number));
@@ -628,7 +638,7 @@ export class IndexPartition {
   }
 
   /** Adds a document to the numeric trees, the expiry tree and the partition's statistics. */
-  private link(doc: number): void {
+  private link(doc: Handle): void {
     const { docs, tree } = this.tools;
     const number = docs.numberOf(doc);
     this.eachTreeKey(doc, (at, key) => {
@@ -640,7 +650,7 @@ export class IndexPartition {
     this.addToTotals(doc, 1);
   }
 
-  private unlink(doc: number): void {
+  private unlink(doc: Handle): void {
     this.eachTreeKey(doc, (at, key) => void this.tools.tree.remove(this.get(at), key));
     this.addToTotals(doc, -1);
   }
@@ -649,15 +659,16 @@ export class IndexPartition {
    * Visits each tree entry of a document, passing the PART index of the tree's root and the sort key. Sets
    * `tools.probe` to this document.
    */
-  private eachTreeKey(doc: number, visit: (at: number, key: number) => void): void {
+  private eachTreeKey(doc: Handle, visit: (at: HandleField, key: number) => void): void {
     const { docs } = this.tools;
     this.tools.probe = docs.numberOf(doc) + 1;
     if (docs.expiryOf(doc) !== Number.POSITIVE_INFINITY) visit(PART.expiries, docs.expiryOf(doc));
     for (let at = docs.numbersAt(doc), end = docs.numbersEnd(doc); at < end; at += 2)
-      if (docs.double(doc, at) >= 0) visit(PART.fields + 2 * docs.double(doc, at), docs.double(doc, at + 1));
+      if (docs.double(doc, at) >= 0)
+        visit((PART.fields + 2 * docs.double(doc, at)) as HandleField, docs.double(doc, at + 1));
   }
 
-  private addToTotals(doc: number, sign: number): void {
+  private addToTotals(doc: Handle, sign: number): void {
     const { tools, block } = this;
     const { docs } = tools;
     this.set(PART.changes, this.get(PART.changes) + 1);

@@ -1,6 +1,7 @@
 /** Reads the fields of one hash or JSON document. The caller must hold the shard's latch. All strings are latin1. */
 
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
@@ -50,7 +51,7 @@ export class KeyReader {
    */
   beforeLongCopy: ((bytes: number) => void) | null = null;
   private readonly ks: Keyspace;
-  private readonly entry: number;
+  private readonly entry: Handle;
   private readonly nowMs: number;
   private readonly budget: Budget;
   private indexedBytes = 0;
@@ -59,7 +60,7 @@ export class KeyReader {
    * Hash fields that have expired by Unix time `nowMs` are treated as missing. All methods charge `budget`, and throw
    * its errors.
    */
-  constructor(ks: Keyspace, entry: number, nowMs: number, budget: Budget) {
+  constructor(ks: Keyspace, entry: Handle, nowMs: number, budget: Budget) {
     this.budget = budget;
     this.ks = ks;
     this.entry = entry;

@@ -7,6 +7,7 @@
  *
  * A list that outgrows MAX_LIST is converted to a directory, so an update moves at most a few KiB.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { Blocks } from './blocks.ts';
 
 const RANGE_BITS = 11;
@@ -27,36 +28,36 @@ function numberAt(view: DataView, at: number, width: number): number {
  * before `add`.
  */
 export class Postings extends Blocks {
-  count(set: number): number {
+  count(set: Handle): number {
     const header = this.headerOf(set);
     return header < 0 ? -header : header & ~WIDE;
   }
 
   /** Returns an upper bound on the bytes that one `add` allocates, given that all doc ids are below `end`. */
-  growthBytes(set: number, end: number): number {
+  growthBytes(set: Handle, end: number): number {
     if (this.isShortList(set)) return 8 * this.count(set) + 32;
     const directoryBytes = 16 * ((end >> RANGE_BITS) + 2);
     return this.headerOf(set) < 0 ? directoryBytes + 8 * MAX_LIST : 4 * directoryBytes + 64 * MAX_LIST;
   }
 
-  has(set: number, number: number): boolean {
+  has(set: Handle, number: number): boolean {
     const found: number[] = [];
     this.collect(set, number, number + 1, found);
     return found.length > 0;
   }
 
   /** Adds a doc id, which must not already be in the set. */
-  add(set: number, number: number): number {
+  add(set: Handle, number: number): Handle {
     if (this.isShortList(set)) return this.addToList(set, number);
     return this.addToDirectory(this.headerOf(set) < 0 ? set : this.split(set), number);
   }
 
   /** Removes a doc id, which must be in the set. Never allocates. */
-  remove(set: number, number: number): number {
+  remove(set: Handle, number: number): Handle {
     const header = this.word(set, 0);
     if (header > 0) return this.removeFromList(set, number);
     const slot = 1 + (number >> RANGE_BITS);
-    this.setWord(set, slot, this.removeFromList(this.word(set, slot), number % MAX_LIST));
+    this.setWord(set, slot, this.removeFromList(this.word(set, slot) as Handle, number % MAX_LIST));
     this.setWord(set, 0, header + 1);
     if (header < -1) return set;
     this.arena.release(set);
@@ -64,35 +65,35 @@ export class Postings extends Blocks {
   }
 
   /** Appends the set's doc ids in [from, to) to `out`, in ascending order. */
-  collect(set: number, from: number, to: number, out: number[]): void {
+  collect(set: Handle, from: number, to: number, out: number[]): void {
     if (this.headerOf(set) >= 0) return this.collectList(set, 0, from, to, out);
     const end = Math.min(this.capacity(set) - 1, 1 + ((to - 1) >> RANGE_BITS));
     for (let range = from >> RANGE_BITS; range < end; range++)
-      this.collectList(this.word(set, 1 + range), range << RANGE_BITS, from, to, out);
+      this.collectList(this.word(set, 1 + range) as Handle, range << RANGE_BITS, from, to, out);
   }
 
-  release(set: number): void {
+  release(set: Handle): void {
     if (set === 0) return;
     if (this.word(set, 0) < 0)
-      for (let slot = this.capacity(set) - 1; slot > 0; slot--) this.release(this.word(set, slot));
+      for (let slot = this.capacity(set) - 1; slot > 0; slot--) this.release(this.word(set, slot) as Handle);
     this.arena.release(set);
   }
 
-  private headerOf(set: number): number {
+  private headerOf(set: Handle): number {
     return set === 0 ? 0 : this.word(set, 0);
   }
 
-  private isShortList(set: number): boolean {
+  private isShortList(set: Handle): boolean {
     const header = this.headerOf(set);
     return header >= 0 && (header & ~WIDE) < MAX_LIST;
   }
 
   /** Returns the offset of a list's end within its segment. */
-  private endOf(list: number, header: number): number {
+  private endOf(list: Handle, header: number): number {
     return this.startOf(list) + HEADER_BYTES + (header & ~WIDE) * widthOf(header);
   }
 
-  private collectList(list: number, base: number, from: number, to: number, out: number[]): void {
+  private collectList(list: Handle, base: number, from: number, to: number, out: number[]): void {
     if (list === 0) return;
     const view = this.viewOf(list);
     const header = this.word(list, 0);
@@ -105,7 +106,7 @@ export class Postings extends Blocks {
   }
 
   /** Returns the offset, within the list's segment, of the first id that is at least `number`. */
-  private position(list: number, number: number): number {
+  private position(list: Handle, number: number): number {
     const view = this.viewOf(list);
     const header = this.word(list, 0);
     const width = widthOf(header);
@@ -120,7 +121,7 @@ export class Postings extends Blocks {
     return first + low * width;
   }
 
-  private addToList(old: number, number: number): number {
+  private addToList(old: Handle, number: number): Handle {
     const before = this.headerOf(old);
     const header = number > MAX_NARROW ? before | WIDE : before;
     const width = widthOf(header);
@@ -140,7 +141,7 @@ export class Postings extends Blocks {
    * Reallocates a list (0 means none) as a block of `bytes` bytes with this header, widening its ids if the header adds
    * WIDE.
    */
-  private moved(old: number, header: number, bytes: number): number {
+  private moved(old: Handle, header: number, bytes: number): Handle {
     const list = this.arena.allocate(bytes);
     this.setWord(list, 0, header);
     if (old === 0) return list;
@@ -156,7 +157,7 @@ export class Postings extends Blocks {
     return list;
   }
 
-  private removeFromList(list: number, number: number): number {
+  private removeFromList(list: Handle, number: number): Handle {
     const header = this.word(list, 0);
     const width = widthOf(header);
     const at = this.position(list, number);
@@ -170,15 +171,15 @@ export class Postings extends Blocks {
     return 0;
   }
 
-  private addToDirectory(old: number, number: number): number {
+  private addToDirectory(old: Handle, number: number): Handle {
     const slot = 1 + (number >> RANGE_BITS);
     const directory = slot < this.capacity(old) ? old : this.resized(old, 2 * slot + 2);
-    this.setWord(directory, slot, this.addToList(this.word(directory, slot), number % MAX_LIST));
+    this.setWord(directory, slot, this.addToList(this.word(directory, slot) as Handle, number % MAX_LIST));
     this.setWord(directory, 0, this.word(directory, 0) - 1);
     return directory;
   }
 
-  private split(list: number): number {
+  private split(list: Handle): Handle {
     const numbers: number[] = [];
     this.collectList(list, 0, 0, Number.POSITIVE_INFINITY, numbers);
     this.arena.release(list);

@@ -9,6 +9,7 @@
  * partitions whose prefixes match it, not on the total number of partitions.
  */
 
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { ScriptStore } from '../../../engine/scripting/script-store.ts';
 import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
@@ -21,7 +22,7 @@ import { IndexPartition, PartitionTools } from './index-part.ts';
 import { typeOfKeys } from './key-reader.ts';
 import { PART, PART_F64, PART_STATE } from './part-layout.ts';
 
-const ROOT = { parts: 0, dropped: 1, serial: 4, mayBuild: 5, lacksParts: 8 } as const;
+const ROOT = { parts: 0 as HandleField, dropped: 1 as HandleField, serial: 4, mayBuild: 5, lacksParts: 8 } as const;
 const SIGNATURE = 1;
 const DRAFT_ID = 3;
 const ROOT_BYTES = 48;
@@ -118,9 +119,9 @@ export class ShardIndexes {
       if (blocks.has(id)) this.parts.set(id, new IndexPartition(tools, blocks.get(id)!, index));
   }
 
-  private blocksById(): Map<number, number> {
+  private blocksById(): Map<number, Handle> {
     const { keys, tools } = this;
-    const blocks = new Map<number, number>();
+    const blocks = new Map<number, Handle>();
     for (let part = keys.root && tools.word(keys.root, ROOT.parts); part !== 0; part = tools.word(part, PART.next))
       blocks.set(tools.double(part, PART_F64.id), part);
     return blocks;
@@ -138,7 +139,7 @@ export class ShardIndexes {
     const indexes = [...entries.values()].map(({ index }) => index);
     const types = indexes.reduce((bits, index) => bits | (1 << typeOfKeys(index)), 0);
     if (types === 0 || !keys.follow(types, prefixes.shortest)) keys.reset();
-    const push = (list: number, part: number): void => {
+    const push = (list: number, part: Handle): void => {
       tools.setWord(part, PART.next, tools.word(root, list));
       tools.setWord(root, list, part);
     };
@@ -163,7 +164,7 @@ export class ShardIndexes {
   }
 
   /** Makes the next `syncWithCatalog` drop a partition, by giving the partition a unique id that no index has. */
-  private invalidate(part: number): void {
+  private invalidate(part: Handle): void {
     const { keys, tools } = this;
     tools.setDouble(part, PART_F64.id, -tools.word(part, PART.serial));
     tools.setDouble(keys.root, SIGNATURE, -1);
@@ -258,7 +259,7 @@ export class ShardIndexes {
     let cursor = parts[0].get(PART.cursor) >>> 0;
     let isComplete = false;
     let isCut = false;
-    const visit = (entry: number): void => {
+    const visit = (entry: Handle): void => {
       isCut ||= this.buildKey(entry, group, nowMs, isLate);
     };
     do {
@@ -275,7 +276,7 @@ export class ShardIndexes {
   }
 
   /** Adds a key to the parts of `group` that lack it. Returns true if the step must end. */
-  private buildKey(entry: number, group: ReadonlySet<IndexPartition>, nowMs: number, isLate: () => boolean): boolean {
+  private buildKey(entry: Handle, group: ReadonlySet<IndexPartition>, nowMs: number, isLate: () => boolean): boolean {
     const { ks } = this;
     const type = ks.typeOf(entry);
     if (!this.keys.followsType(type)) return false;

@@ -1,4 +1,5 @@
 /** Counts the term frequencies of one document per field, without allocating an object or string per token. */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 
 const FIRST_CAPACITY = 1024;
 
@@ -21,7 +22,7 @@ export class TermCounts {
     else this.slots.fill(0);
   }
 
-  add(term: number, field: number): void {
+  add(term: Handle, field: number): void {
     if (this.size === this.terms.length) this.resize(2 * this.size);
     const slot = this.slotOf(term, field);
     if (this.slots[slot] !== 0) {
@@ -49,7 +50,7 @@ export class TermCounts {
     return this.order[2 * rank];
   }
 
-  private slotOf(term: number, field: number): number {
+  private slotOf(term: Handle, field: number): number {
     const { slots } = this;
     const mask = slots.length - 1;
     let slot = Math.imul(term + Math.imul(field, 0x7feb352d), 0x9e3779b1) >>> Math.clz32(mask);
@@ -67,6 +68,6 @@ export class TermCounts {
     [this.terms, this.fields, this.counts] = [this.terms, this.fields, this.counts].map(resized);
     this.order = new Int32Array(2 * capacity);
     this.slots = new Int32Array(2 * capacity);
-    for (let i = 0; i < this.size; i++) this.slots[this.slotOf(this.terms[i], this.fields[i])] = i + 1;
+    for (let i = 0; i < this.size; i++) this.slots[this.slotOf(this.terms[i] as Handle, this.fields[i])] = i + 1;
   }
 }

@@ -2,6 +2,7 @@
  * Turns the matches of a query into hits with loaded fields: either all matches, or the top matches in a given order.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { isSingular } from '../../json/path/path-syntax.ts';
 import { Nearest } from '../../vectors/nearest.ts';
 import { numberOf } from '../argument-cursor.ts';
@@ -67,13 +68,13 @@ interface Candidate extends RankedHit {
    */
   distance: number;
   /** The document's block. Valid only during the step that found the hit, in which its fields are loaded. */
-  doc: number;
+  doc: Handle;
   reservedBytes: number;
   /** The bytes that this hit has charged to the LoadQuota. */
   loadedBytes: number;
 }
 
-function readerOf({ part, call }: ShardWalk, doc: number): KeyReader {
+function readerOf({ part, call }: ShardWalk, doc: Handle): KeyReader {
   return new KeyReader(part.tools.ks, part.entryOf(doc), call.ctx.nowMs, call.budget);
 }
 
@@ -83,7 +84,7 @@ function readerOf({ part, call }: ShardWalk, doc: number): KeyReader {
  */
 function load(
   walk: ShardWalk,
-  doc: number,
+  doc: Handle,
   query: Query,
   wanted: HitContents,
   hit: Hit | Candidate,
@@ -276,7 +277,7 @@ class BestHits implements MatchSink {
     return this.unloaded.size >= LOADS_PER_STEP;
   }
 
-  add(walk: ShardWalk, doc: number): void {
+  add(walk: ShardWalk, doc: Handle): void {
     const { order, heap } = this;
     const { nearest } = this.query;
     this.total++;
@@ -335,7 +336,7 @@ class BestHits implements MatchSink {
   }
 }
 
-function sortKeyOf(walk: ShardWalk, doc: number, by: HitOrder['by']): RankedHit['sortKey'] {
+function sortKeyOf(walk: ShardWalk, doc: Handle, by: HitOrder['by']): RankedHit['sortKey'] {
   if ('distanceName' in by || (by.type === 'NUMERIC' && by.isKept)) {
     const value =
       'distanceName' in by ? walk.binder.distanceOf(doc, by) : walk.part.tools.docs.firstNumber(doc, by.number);

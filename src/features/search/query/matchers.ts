@@ -4,6 +4,7 @@
  */
 
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { degreesOf, distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { distance, NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
@@ -26,17 +27,17 @@ export interface Matcher {
    * duplicates.
    */
   collect(from: number, to: number, out: number[]): void;
-  test(doc: number): boolean;
+  test(doc: Handle): boolean;
 }
 
 /** A matcher for a set of terms. */
 export interface TermMatcher extends Matcher {
   /** Returns the terms' total frequency in the document, with each occurrence weighted by its field's WEIGHT. */
-  frequency(doc: number): number;
+  frequency(doc: Handle): number;
 }
 
 /** Returns true if an occurrence of a query term in this field counts as a match. */
-type Counts = (term: number, field: number) => boolean;
+type Counts = (term: Handle, field: number) => boolean;
 
 const UNKNOWN = Number.POSITIVE_INFINITY;
 /**
@@ -59,7 +60,7 @@ const MANY_ITEMS = 1024;
 /** The word separator for phrase matching. It is outside latin1, so it cannot occur in a word. */
 const GAP = String.fromCodePoint(256);
 
-const testing = (test: (doc: number) => boolean): Matcher => ({ size: UNKNOWN, collect() {}, test });
+const testing = (test: (doc: Handle) => boolean): Matcher => ({ size: UNKNOWN, collect() {}, test });
 
 /**
  * Binds query nodes to matchers for one partition. The matchers charge `budget`. `nowMs` is the Unix time used for
@@ -129,7 +130,7 @@ export class Binder {
     const { fields, language } = this.part.index;
     const root = this.part.get(PART.dictionary);
     const exact = dictionary.find(root, TEXT_SPACE, text);
-    const counts = (term: number, field: number): boolean =>
+    const counts = (term: Handle, field: number): boolean =>
       isIn(scope, field) && (term === exact || !fields[field].flags.has('NOSTEM'));
     if (stem === null) return this.ofTerms([exact], counts);
     // Also look up the stem as a literal term: stemming is not idempotent, and the query's language may differ from the
@@ -142,7 +143,7 @@ export class Binder {
    * Returns the exact distance to the document's nearest vector, or NaN if it has none. The result is rounded to
    * float32 unless the field's type is FLOAT64.
    */
-  distanceOf(doc: number, query: VectorQuery): number {
+  distanceOf(doc: Handle, query: VectorQuery): number {
     const { field, vector } = query;
     const { numberType, metric } = field.vector!;
     if (scratch.length !== vector.length) scratch = newArray(Float64Array, vector.length);
@@ -152,7 +153,7 @@ export class Binder {
     return numberType === 'FLOAT64' ? exact : Math.fround(exact);
   }
 
-  private distanceOfCopies(doc: number, { field, vector }: VectorQuery): number {
+  private distanceOfCopies(doc: Handle, { field, vector }: VectorQuery): number {
     const { tools } = this.part;
     const { numberType, metric } = field.vector!;
     const copy = tools.docs.vectorOf(doc, field.number);
@@ -172,7 +173,7 @@ export class Binder {
    * Runs `ask` on the current value of a document's key, which may have changed since it was indexed. Returns false if
    * the key is gone, has another type or contains an invalid value.
    */
-  private reading(doc: number, ask: (reader: KeyReader) => boolean): boolean {
+  private reading(doc: Handle, ask: (reader: KeyReader) => boolean): boolean {
     const { ks } = this.part.tools;
     const entry = this.part.entryOf(doc);
     try {
@@ -191,7 +192,7 @@ export class Binder {
    * Returns the highest term frequency in a document and the sum of all its term frequencies, both weighted by field.
    * TFIDF normalizes by these.
    */
-  frequencies(doc: number): { highest: number; sum: number } {
+  frequencies(doc: Handle): { highest: number; sum: number } {
     const { docs, dictionary } = this.part.tools;
     const isWord: Counts = (term) => dictionary.spaceOf(term) === TEXT_SPACE;
     let [highest, sum, ofTerm] = [0, 0, 0];
@@ -208,7 +209,7 @@ export class Binder {
   }
 
   /** Rereads and tokenizes a document's TEXT fields in schema order, and visits each word except stop words. */
-  eachWordOf(doc: number, visit: (word: string, field: Field) => void): void {
+  eachWordOf(doc: Handle, visit: (word: string, field: Field) => void): void {
     const { fields, stopWords } = this.part.index;
     this.budget.spend(fields.length * WORK.term);
     this.reading(doc, (reader) => {
@@ -221,7 +222,7 @@ export class Binder {
     });
   }
 
-  private hasPhrase(doc: number, { words, scope }: Extract<Node, { kind: 'phrase' }>): boolean {
+  private hasPhrase(doc: Handle, { words, scope }: Extract<Node, { kind: 'phrase' }>): boolean {
     const wanted = GAP + words.map(({ text }) => text + GAP).join('');
     const isInText = (text: string): boolean => {
       this.budget.spend(text.length + wanted.length);
@@ -238,7 +239,7 @@ export class Binder {
    * Returns each value of a field as its words joined and surrounded by GAP, without stop words. The result is cached
    * for the query's other phrases.
    */
-  private wordsOf(doc: number, field: Field, reader: KeyReader): string[] {
+  private wordsOf(doc: Handle, field: Field, reader: KeyReader): string[] {
     if (this.split.doc !== doc) this.split = { doc, byField: new Map() };
     const { stopWords } = this.part.index;
     const known = this.split.byField.get(field);
@@ -277,20 +278,20 @@ export class Binder {
    * Returns a matcher for documents that contain any of these terms. Handles that are 0 (not in the dictionary) are
    * ignored.
    */
-  private ofTerms(found: readonly number[], counts: Counts): TermMatcher {
+  private ofTerms(found: readonly Handle[], counts: Counts): TermMatcher {
     const { docs, dictionary } = this.part.tools;
     const terms = new Set(found);
     terms.delete(0);
     const list = [...terms];
     const matcher = this.byTerms((term) => terms.has(term), counts);
-    const hasOne = (doc: number): boolean => {
+    const hasOne = (doc: Handle): boolean => {
       const end = docs.termsEnd(doc);
       for (const term of list)
         for (let at = docs.seekTerm(doc, term); at < end && docs.word(doc, at) === term; at++)
           if (counts(term, docs.fieldAt(doc, at))) return true;
       return false;
     };
-    const weigh = (doc: number): number => {
+    const weigh = (doc: Handle): number => {
       const end = docs.termsEnd(doc);
       let sum = 0;
       for (const term of list)
@@ -299,7 +300,7 @@ export class Binder {
       return sum;
     };
     return {
-      size: list.reduce((sum, term) => sum + dictionary.documentsOf(term), 0),
+      size: list.reduce<number>((sum, term) => sum + dictionary.documentsOf(term), 0),
       collect(from, to, out) {
         for (const term of list) dictionary.postings.collect(dictionary.postingsOf(term), from, to, out);
       },
@@ -312,33 +313,36 @@ export class Binder {
    * Returns the frequency of the term at word index `at` times its field's weight, or 0 if `counts` rejects the
    * occurrence.
    */
-  private weighed(doc: number, at: number, counts: Counts): number {
+  private weighed(doc: Handle, at: number, counts: Counts): number {
     const { docs } = this.part.tools;
     const field = docs.fieldAt(doc, at);
-    return counts(docs.word(doc, at), field) ? docs.countAt(doc, at) * this.part.index.fields[field].weight : 0;
+    return counts(docs.word(doc, at) as Handle, field)
+      ? docs.countAt(doc, at) * this.part.index.fields[field].weight
+      : 0;
   }
 
   /** Charges the budget for a loop over `items` terms or numbers of a document. */
-  private spendOn(doc: number, items: number, workPerItem: number): void {
+  private spendOn(doc: Handle, items: number, workPerItem: number): void {
     const { arena, docs } = this.part.tools;
     if (items > MANY_ITEMS) this.budget.allowFor(docs.keyOf(doc).hash, arena.blockBytes(doc));
     this.budget.spend(items * workPerItem);
   }
 
   /** Returns a matcher that scans all terms of each document and supplies no candidates. */
-  private byTerms(isWanted: (term: number) => boolean, counts: Counts): TermMatcher {
+  private byTerms(isWanted: (term: Handle) => boolean, counts: Counts): TermMatcher {
     const { docs } = this.part.tools;
-    const test = (doc: number): boolean => {
+    const test = (doc: Handle): boolean => {
       this.spendOn(doc, docs.termCount(doc), WORK.term);
       for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at++)
-        if (isWanted(docs.word(doc, at)) && counts(docs.word(doc, at), docs.fieldAt(doc, at))) return true;
+        if (isWanted(docs.word(doc, at) as Handle) && counts(docs.word(doc, at) as Handle, docs.fieldAt(doc, at)))
+          return true;
       return false;
     };
-    const frequency = (doc: number): number => {
+    const frequency = (doc: Handle): number => {
       this.spendOn(doc, docs.termCount(doc), WORK.term);
       let sum = 0;
       for (let at = docs.termsAt(doc), end = docs.termsEnd(doc); at < end; at++)
-        if (isWanted(docs.word(doc, at))) sum += this.weighed(doc, at, counts);
+        if (isWanted(docs.word(doc, at) as Handle)) sum += this.weighed(doc, at, counts);
       return sum;
     };
     return { ...testing(test), frequency };
@@ -348,7 +352,7 @@ export class Binder {
     const { dictionary } = this.part.tools;
     const terms = dictionary.withPrefix(this.part.get(PART.dictionary), space, prefix, MAX_EXPANSIONS);
     const counts: Counts = (_term, field) => isIn(scope, field);
-    const isFitting = (term: number): boolean => {
+    const isFitting = (term: Handle): boolean => {
       const text = dictionary.textOf(term);
       if (text.length > MANY_ITEMS) this.budget.allowFor(2 ** 32 + (term >>> 0), text.length);
       this.budget.spend(WORK.patternTest + text.length * (WORK.patternByte + passes));
@@ -358,7 +362,7 @@ export class Binder {
       const fitting = terms.filter(isFitting);
       return this.ofTerms(fitting, counts);
     }
-    const known = new Map<number, boolean>();
+    const known = new Map<Handle, boolean>();
     return this.byTerms((term) => {
       let isMatch = known.get(term);
       if (isMatch === undefined) {

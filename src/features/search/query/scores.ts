@@ -4,6 +4,7 @@
  * as rounding unspecified.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import type { IndexPartition } from '../index/index-part.ts';
 import { PART, PART_F64 } from '../index/part-layout.ts';
@@ -75,7 +76,7 @@ export class Scorer {
   }
 
   /** Returns the score of a matching document. `binder` must have bound the query's filter. */
-  score(part: IndexPartition, binder: Binder, doc: number): number {
+  score(part: IndexPartition, binder: Binder, doc: Handle): number {
     const own = part.index.score;
     switch (this.scoring.name) {
       case 'BM25STD':
@@ -101,7 +102,7 @@ export class Scorer {
     return Math.min(Math.max(docFrequency, 1), this.documents);
   }
 
-  private bm25(part: IndexPartition, binder: Binder, doc: number): number {
+  private bm25(part: IndexPartition, binder: Binder, doc: Handle): number {
     const { documents, totalLength, words } = this;
     if (words.length === 0) return this.withoutWords;
     const relativeLength = totalLength === 0 ? 1 : (part.tools.docs.lengthOf(doc) * documents) / totalLength;
@@ -116,7 +117,7 @@ export class Scorer {
   }
 
   /** Computes TFIDF, TFIDF.DOCNORM or legacy BM25, divided by the distance between the query words in the document. */
-  private legacyScore(binder: Binder, doc: number): number {
+  private legacyScore(binder: Binder, doc: Handle): number {
     const { documents, totalLength, words } = this;
     const { name } = this.scoring;
     if (words.length === 0) return this.withoutWords;
@@ -149,7 +150,7 @@ export class Scorer {
    * Returns the proximity penalty for the query words in `present`: the square root of the sum of the squared minimum
    * distances between consecutive words, rounded down and at least 1.
    */
-  private distanceOf(present: readonly number[], binder: Binder, doc: number): number {
+  private distanceOf(present: readonly number[], binder: Binder, doc: Handle): number {
     const ranks = new Map(present.map((word, rank) => [word, rank]));
     const lastSeen = present.map(() => Number.NEGATIVE_INFINITY);
     // gaps[i] is the minimum distance, in words, between present[i] and present[i + 1].
@@ -176,7 +177,7 @@ function hasOnlyTags(node: Node): boolean {
 }
 
 /** Computes DISMAX: the sum of the term frequencies, where a union contributes only its highest-scoring alternative. */
-function bestFrequencies(node: Node, binder: Binder, doc: number): number {
+function bestFrequencies(node: Node, binder: Binder, doc: Handle): number {
   const of = (child: Node): number => bestFrequencies(child, binder, doc);
   if (node.kind === 'or') return node.children.reduce((best, child) => Math.max(best, of(child)), 0);
   if (node.kind === 'and') return node.children.reduce((sum, child) => sum + of(child), 0);

@@ -6,6 +6,7 @@
  * before it is reported, so each hit is one consistent version that matched.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
 import { TimeSlice } from '../../vectors/time-slice.ts';
 import { VectorSearch } from '../../vectors/vector-search.ts';
@@ -46,7 +47,7 @@ export interface MatchSink {
   /** The maximum distance of a KNN match that the sink still wants. */
   readonly limit: number;
   /** Adds a match. The block `doc` is up to date with its key, and stays valid until `endStep` returns. */
-  add(walk: ShardWalk, doc: number): void;
+  add(walk: ShardWalk, doc: Handle): void;
   /** True if the current step should end, because the sink has accumulated enough work or data. */
   readonly isFull: boolean;
   endStep(walk: ShardWalk): void;
@@ -111,7 +112,7 @@ export class ShardWalk {
     this.scanned = vector?.field.hasSeveralMatches === false ? vector : null;
   }
 
-  scoreOf(doc: number): number {
+  scoreOf(doc: Handle): number {
     return this.scorer?.score(this.part, this.binder, doc) ?? 0;
   }
 
@@ -176,7 +177,7 @@ export class ShardWalk {
   }
 
   /** Returns true if the key of a document has changed or expired since it was indexed. */
-  private isStale(doc: number): boolean {
+  private isStale(doc: Handle): boolean {
     const { docs, ks } = this.part.tools;
     if (docs.expiryOf(doc) <= this.call.ctx.nowMs) return true;
     const { draft } = this.part;

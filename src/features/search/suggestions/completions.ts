@@ -3,6 +3,7 @@
  * the dictionary may change. The steps therefore retain only names, which `completions` looks up again in a single
  * step.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import type { Steps } from '../../../engine/api/command-steps.ts';
 import { TopK } from '../../vectors/top-k.ts';
@@ -34,7 +35,7 @@ interface Candidate {
 }
 
 export interface Completion extends Candidate {
-  readonly entry: number;
+  readonly entry: Handle;
 }
 
 function bestFirst(a: Candidate, b: Candidate): number {
@@ -50,9 +51,9 @@ export class CompletionSearch {
   private readonly best: TopK<Candidate>;
   /** The result of `run`. */
   private readonly candidates: Candidate[] = [];
-  private root = 0;
+  private root: Handle = 0;
   /** The entry of the suggestion that equals the prefix, or 0. */
-  private exact = 0;
+  private exact: Handle = 0;
 
   constructor(dictionaries: SuggestionStore, request: CompletionRequest, budget: Budget) {
     this.dictionaries = dictionaries;
@@ -66,7 +67,7 @@ export class CompletionSearch {
    * Runs the search in steps, yielding `shard` between them. Before each step, `lookUp` must return the key's current
    * root, or 0 to abort. Returns false if aborted. Throws a CommandError.
    */
-  *run(shard: number, lookUp: () => number): Steps<boolean> {
+  *run(shard: number, lookUp: () => Handle): Steps<boolean> {
     const steps = this.scanAll();
     while (this.open(lookUp())) {
       if (steps.next().done === true) {
@@ -83,9 +84,9 @@ export class CompletionSearch {
    * order. Returns null if a result was deleted or its score decreased, because the next best suggestion is then
    * unknown.
    */
-  completions(root: number): Completion[] | null {
+  completions(root: Handle): Completion[] | null {
     this.open(root);
-    const found = new Map<number, Completion>();
+    const found = new Map<Handle, Completion>();
     for (const { name, score: before } of this.candidates) {
       const entry = this.dictionaries.findName(root, name);
       if (entry === 0) return null;
@@ -96,7 +97,7 @@ export class CompletionSearch {
     return [...found.values()].sort(bestFirst);
   }
 
-  private open(root: number): boolean {
+  private open(root: Handle): boolean {
     this.root = root;
     this.exact = root && this.dictionaries.find(root, this.lower);
     return root !== 0;
@@ -106,7 +107,7 @@ export class CompletionSearch {
    * Returns a suggestion's score divided by the square root of 1 plus the number of characters left to type.
    * `hasPrefix` is false for a fuzzy match.
    */
-  private scoreOf(entry: number, hasPrefix: boolean): number {
+  private scoreOf(entry: Handle, hasPrefix: boolean): number {
     const { dictionaries } = this;
     const own = entry === this.exact ? EXACT_SCORE : dictionaries.scoreOf(entry);
     // As in Redis, this subtracts the prefix's length in bytes from the suggestion's length in characters.

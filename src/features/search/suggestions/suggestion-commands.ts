@@ -2,6 +2,7 @@
  * FT.SUGADD, FT.SUGDEL, FT.SUGGET and FT.SUGLEN. They operate on a key and use no index, so they also work in cluster
  * mode. The writes are deterministic, so each command is journaled unchanged.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { CommandError } from '../../../engine/api/command-error.ts';
 import { type CommandSpec, replyingErrors } from '../../../engine/api/command-spec.ts';
@@ -47,7 +48,7 @@ const DEFAULT_COMPLETIONS = 5;
 const NO_PAYLOAD = Buffer.alloc(0);
 
 /** Returns the root of an entry that was just looked up, or 0 for entry 0. Throws WRONGTYPE. */
-function rootOf({ ks }: CommandContext, entry: number): number {
+function rootOf({ ks }: CommandContext, entry: Handle): Handle {
   if (entry !== 0 && ks.typeOf(entry) !== TYPE_SUGGESTIONS) throw new SearchError(ERR.WRONGTYPE);
   return entry && ks.structure(entry);
 }
@@ -138,7 +139,7 @@ function readOptions(args: Args): { isFuzzy: boolean; withScores: boolean; withP
  * Returns the root of the key's dictionary, or 0 if the key is missing, expired or of another type. A read step cannot
  * write to the journal, so it leaves deleting an expired key to the handler.
  */
-function peekRoot(ctx: CommandContext): number {
+function peekRoot(ctx: CommandContext): Handle {
   const { buf, starts, ends } = ctx.args;
   const ks = ctx.spaces[ctx.shardOfArg[1]];
   const entry = ks.find(ctx.db, ctx.hashes[1], buf, starts[1], ends[1]);
@@ -175,7 +176,7 @@ function* suggetSteps(ctx: CommandContext, args: Args): Steps<CompletionSearch |
  */
 function completionsOf(
   ctx: CommandContext,
-  root: number,
+  root: Handle,
   request: CompletionRequest,
   prepared: Prepared,
 ): Completion[] {

@@ -11,7 +11,7 @@
 
 import { joinBuffers } from '../../../../native-free-shm/available-memory.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LEX_END, LexRange } from '../../../storage/types/sorted-sets/score-range.ts';
@@ -81,12 +81,12 @@ export class SuggestionStore implements ValueKind {
   }
 
   /** Returns the entry of the suggestion with this text, or 0. */
-  find(root: number, text: string): number {
+  find(root: Handle, text: string): Handle {
     return text.includes('\0') ? 0 : this.findName(root, nameOfText(text));
   }
 
   /** Returns the entry with this name (see `nameOf`), or 0. */
-  findName(root: number, name: string): number {
+  findName(root: Handle, name: string): Handle {
     const entry = this.entryAt(root, this.countBefore(root, name));
     return entry !== 0 && this.nameOf(entry) === name ? entry : 0;
   }
@@ -95,21 +95,21 @@ export class SuggestionStore implements ValueKind {
    * Returns an entry's name: its member up to the payload, as latin1. Names are unique and sort in the same order as
    * the members.
    */
-  nameOf(entry: number): string {
+  nameOf(entry: Handle): string {
     const buf = this.arena.buf[segmentOf(entry)];
     const start = this.index.memberStart(entry);
     return buf.toString('latin1', start, buf.indexOf(0, buf.indexOf(0, start) + 1) + 1);
   }
 
   /** Counts the members that sort before `bytes`. */
-  countBefore(root: number, bytes: string): number {
+  countBefore(root: Handle, bytes: string): number {
     this.range.buf = Buffer.from(bytes, 'latin1');
     this.range.minEnd = bytes.length;
     return this.index.countBelowLex(root, this.range);
   }
 
   /** Counts the members that sort before `prefix` or start with it. */
-  countUpTo(root: number, prefix: string): number {
+  countUpTo(root: Handle, prefix: string): number {
     let end = prefix.length;
     while (prefix[end - 1] === '\xff') end--;
     if (end === 0) return this.count(root);
@@ -117,7 +117,7 @@ export class SuggestionStore implements ValueKind {
   }
 
   /** Returns the entry at a rank, or 0 if the rank is out of range. */
-  entryAt(root: number, rank: number): number {
+  entryAt(root: Handle, rank: number): Handle {
     const { tree } = this.index;
     return tree.seekRank(this.index.treeOf(root), rank) ? tree.entry() : 0;
   }
@@ -126,21 +126,21 @@ export class SuggestionStore implements ValueKind {
    * Returns the entry after the one that `entryAt` or `nextEntry` last returned, or 0. Any lookup in between
    * invalidates the position.
    */
-  nextEntry(): number {
+  nextEntry(): Handle {
     const { tree } = this.index;
     return tree.next() ? tree.entry() : 0;
   }
 
   /** Returns a view of an entry's member, valid until the dictionary changes. */
-  member(entry: number): Buffer {
+  member(entry: Handle): Buffer {
     return this.arena.buf[segmentOf(entry)].subarray(this.index.memberStart(entry), this.endOf(entry));
   }
 
-  scoreOf(entry: number): number {
+  scoreOf(entry: Handle): number {
     return this.arena.view[segmentOf(entry)].getFloat32(this.endOf(entry) - SCORE_BYTES, true);
   }
 
-  letterCount(entry: number): number {
+  letterCount(entry: Handle): number {
     return this.arena.view[segmentOf(entry)].getUint16(this.endOf(entry) - TAIL_BYTES, true);
   }
 
@@ -148,12 +148,12 @@ export class SuggestionStore implements ValueKind {
    * Returns an upper bound on the bytes that `add` allocates. If `root` is 0, the bound includes creating the
    * dictionary.
    */
-  growthBytes(root: number, member: Buffer): number {
+  growthBytes(root: Handle, member: Buffer): number {
     return this.index.growthBytes(root, 1, member.length);
   }
 
   /** Inserts a member. The dictionary must not already contain its text. */
-  add(root: number, member: Buffer): void {
+  add(root: Handle, member: Buffer): void {
     this.index.insert(root, member, 0, member.length, 0);
   }
 
@@ -161,23 +161,23 @@ export class SuggestionStore implements ValueKind {
     return 'raw';
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.index.count(root);
   }
 
-  freeEffort(root: number): number {
+  freeEffort(root: Handle): number {
     return this.count(root);
   }
 
-  releaseStep(root: number, _encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, _encoding: number, budget: number): boolean {
     return this.index.releaseStep(root, budget);
   }
 
-  memoryBytes(root: number, _encoding: number, samples: number): number {
+  memoryBytes(root: Handle, _encoding: number, samples: number): number {
     return this.index.memoryBytes(root, samples);
   }
 
-  private endOf(entry: number): number {
+  private endOf(entry: Handle): number {
     return this.index.memberStart(entry) + this.index.memberBytes(entry);
   }
 }

@@ -4,6 +4,7 @@
  *
  *   | module id | number of suggestions | for each: text, score as a double, payload | end mark |
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../../storage/keyspace/data-type.ts';
@@ -48,7 +49,7 @@ export const SUGGESTIONS_TYPE: DataType = {
 function dictionaryWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   const view = blocks.another();
   const tree = new TreeWalk(blocks.another());
-  const secondWord = (block: number): number => {
+  const secondWord = (block: Handle): number => {
     view.open(block);
     return view.i32[(view.byte >> 2) + 1];
   };
@@ -62,7 +63,7 @@ function dictionaryWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     rdbType: () => RDB_TYPE.moduleValue,
     begin(root) {
       out.bigLength(MODULE_ID);
-      tree.start(secondWord(root));
+      tree.start(secondWord(root) as Handle);
       writeNumberPart(out, tree.count);
       return true;
     },

@@ -1,5 +1,6 @@
 /** Hashes as a DataType. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
@@ -87,7 +88,7 @@ function skipHash(rdbType: number, from: RdbReader): void {
   }
 }
 
-function* cloneTable(from: Keyspace, root: number, sink: ValueSink): Generator<void> {
+function* cloneTable(from: Keyspace, root: Handle, sink: ValueSink): Generator<void> {
   const { fields } = sink.ks.values.hashes;
   sink.reserve(0);
   sink.keep({ root: fields.table.create(), encoding: HASH_ENCODING.table });
@@ -97,7 +98,7 @@ function* cloneTable(from: Keyspace, root: number, sink: ValueSink): Generator<v
     bytesOf: (entry) => from.values.hashes.fields.entryBytes(entry),
     copyAll(entries, bytes) {
       sink.reserve(bytes);
-      for (let i = 0; i < entries.length; i++) entries[i] = fields.copyEntry(from.arena, entries[i]);
+      for (let i = 0; i < entries.length; i++) entries[i] = fields.copyEntry(from.arena, entries[i] as Handle);
     },
   });
 }
@@ -119,7 +120,7 @@ function fieldCopier(to: Keyspace, rdbType: number, encoding: number): CopyBuild
 }
 
 /** Adds a hash to a digest. As with keys, expired fields that have not been removed yet are included. */
-function addHash(digest: Buffer, ks: Keyspace, h: number): void {
+function addHash(digest: Buffer, ks: Keyspace, h: Handle): void {
   const { hashes } = ks.values;
   hashes.open(ks.structure(h), ks.encodingOf(h), 0);
   for (hashes.rewind(); hashes.next(); ) {

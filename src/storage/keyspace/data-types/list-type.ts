@@ -1,5 +1,6 @@
 /** Lists as a DataType. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LIST_ENCODING, Lists } from '../../types/lists/list-value.ts';
 import type { DataType } from '../data-type.ts';
 import { TYPE_LIST } from '../entry.ts';
@@ -46,7 +47,7 @@ export const LIST_TYPE: DataType = {
     encoding === LIST_ENCODING.quick && ks.values.lists.quick.defragment(root, mover),
 };
 
-function addList(digest: Buffer, ks: Keyspace, h: number): void {
+function addList(digest: Buffer, ks: Keyspace, h: Handle): void {
   const { lists } = ks.values;
   lists.open(ks.structure(h), ks.encodingOf(h));
   for (let more = lists.seek(0); more; more = lists.next()) {

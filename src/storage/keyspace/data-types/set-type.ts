@@ -1,5 +1,6 @@
 /** Sets as a DataType. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { copyBlocks, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
@@ -38,7 +39,7 @@ export const SET_TYPE: DataType = {
     encoding === SET_ENCODING.table && mover.moveTable(ks.values.sets.table, root, mover.move),
 };
 
-function* cloneTable(from: Keyspace, root: number, sink: ValueSink): Generator<void> {
+function* cloneTable(from: Keyspace, root: Handle, sink: ValueSink): Generator<void> {
   const { arena, values } = sink.ks;
   sink.reserve(0);
   sink.keep({ root: values.sets.table.create(), encoding: SET_ENCODING.table });
@@ -70,7 +71,7 @@ function memberCopier({ values: { sets } }: Keyspace): CopyBuilder {
 
 const members = reused(new SetCursor());
 
-function addSet(digest: Buffer, ks: Keyspace, h: number): void {
+function addSet(digest: Buffer, ks: Keyspace, h: Handle): void {
   for (let more = members.open(ks.values.sets, ks.structure(h), ks.encodingOf(h)); more; more = members.next())
     xorInto(digest, members.mBuf.subarray(members.mStart, members.mEnd));
 }

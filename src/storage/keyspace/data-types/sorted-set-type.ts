@@ -1,5 +1,6 @@
 /** Sorted sets as a DataType. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { copyBlocks, TableCopy } from '../../../../native-free-shm/tables/table-copy.ts';
@@ -61,18 +62,18 @@ class SortedSetWriter implements StructureWriter {
     this.out = out;
   }
 
-  rdbType(_root: number, encoding: number): number {
+  rdbType(_root: Handle, encoding: number): number {
     return encoding === COMPACT ? RDB_TYPE.sortedSetListpack : RDB_TYPE.sortedSet2;
   }
 
-  begin(root: number, encoding: number): boolean {
+  begin(root: Handle, encoding: number): boolean {
     const { blocks, tree, out } = this;
     if (encoding === COMPACT) {
       writeCompactList(blocks, out, root);
       return false;
     }
     blocks.open(root);
-    tree.start(blocks.i32[(blocks.byte >> 2) + 1]);
+    tree.start(blocks.i32[(blocks.byte >> 2) + 1] as Handle);
     out.length(tree.count);
     return true;
   }
@@ -91,14 +92,14 @@ class SortedSetWriter implements StructureWriter {
   }
 }
 
-function* cloneIndex(from: Keyspace, root: number, sink: ValueSink): Generator<void> {
+function* cloneIndex(from: Keyspace, root: Handle, sink: ValueSink): Generator<void> {
   const { arena, values } = sink.ks;
   const { index } = values.sortedSets;
   sink.reserve(0);
   values.sortedSets.create(Number.POSITIVE_INFINITY, 0);
   sink.keep(values.sortedSets);
   const tree = index.treeOf(sink.root);
-  const scoreOf = (entry: number): number => index.scoreOf(entry);
+  const scoreOf = (entry: Handle): number => index.scoreOf(entry);
   const walk = new TreeWalk(new LiveView(from.arena));
   walk.start(from.values.sortedSets.index.treeOf(root));
   yield* new TableCopy(from.arena, arena, index.table, index.tableOf(sink.root)).steps(walk, {
@@ -126,7 +127,7 @@ function memberCopier({ values: { sortedSets } }: Keyspace): CopyBuilder {
   };
 }
 
-function addSortedSet(digest: Buffer, ks: Keyspace, h: number): void {
+function addSortedSet(digest: Buffer, ks: Keyspace, h: Handle): void {
   const sets = ks.values.sortedSets;
   for (let more = sets.seekRank(ks.structure(h), ks.encodingOf(h), 0); more; more = sets.next()) {
     sets.loadElement();

@@ -1,4 +1,5 @@
 /** Streams as a DataType. */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import type { ElementReader } from '../../types/encodings/element-reader.ts';
 import type { RdbReader } from '../../types/encodings/rdb-reader.ts';
@@ -41,7 +42,7 @@ export const STREAM_TYPE: DataType = {
 
 function streamWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   const writer = new RdbStreamWriter(blocks.another(), out);
-  const formOf = (root: number, dialect: Dialect): number =>
+  const formOf = (root: Handle, dialect: Dialect): number =>
     writer.isRich(root) ? dialect.richStreamType : dialect.streamType;
   return {
     rdbType: (root, _encoding, dialect) => formOf(root, dialect),
@@ -106,7 +107,7 @@ function mixElement(digest: Buffer, element: ElementReader): void {
 }
 
 /** Adds the stream's entries to a digest, in order. Consumer groups are not included. */
-function addStream(digest: Buffer, ks: Keyspace, h: number): void {
+function addStream(digest: Buffer, ks: Keyspace, h: Handle): void {
   const { streams } = ks.values;
   const { cursor } = streams;
   for (cursor.begin(streams.nodesOf(ks.structure(h)), ZERO_ID, MAX_ID, false); cursor.next(); ) {

@@ -3,6 +3,7 @@
  * runs. The value does not belong to a key yet, so other commands may run between the steps.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { ValueSink } from '../data-type.ts';
@@ -65,7 +66,7 @@ export class PayloadBuild {
    * Starts to copy the value of entry `h` of `from` into `to`. Each step also requires the latch of `from`, and the
    * value must neither change nor move between steps.
    */
-  static copying(from: Keyspace, h: number, to: Keyspace): PayloadBuild {
+  static copying(from: Keyspace, h: Handle, to: Keyspace): PayloadBuild {
     const type = from.typeOf(h);
     const build = new PayloadBuild(to, partsOfKey(from, h));
     if (type === TYPE_STRING) return build;

@@ -10,6 +10,7 @@
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CompactList } from '../../types/encodings/compact-list.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { ZipWalk } from '../../types/encodings/ziplist.ts';
@@ -151,7 +152,7 @@ function readZip(ks: Keyspace, walk: ZipWalk, reserve: (bytes: number) => void):
   }
 }
 
-function readList(ks: Keyspace, source: number, isTimed: boolean, reserve: (bytes: number) => void): void {
+function readList(ks: Keyspace, source: Handle, isTimed: boolean, reserve: (bytes: number) => void): void {
   const { list } = ks.values.hashes;
   for (let at = list.first(source); at !== 0; at = list.next(source, at)) {
     const field = elementOf(list, source, at);
@@ -171,7 +172,7 @@ function readList(ks: Keyspace, source: number, isTimed: boolean, reserve: (byte
 /**
  * Returns a copy of the element, because the buffer with the decimal form of an integer is reused after a few reads.
  */
-function elementOf(list: CompactList, source: number, at: number): Buffer {
+function elementOf(list: CompactList, source: Handle, at: number): Buffer {
   list.read(source, at);
   return copyOf(list.vBuf, list.vStart, list.vEnd);
 }

@@ -1,4 +1,5 @@
 /** Writes the fields of large hashes to RDB, through a view of their blocks. Layout of the blocks: hash-fields.ts. */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
@@ -38,16 +39,16 @@ export class RdbHashWriter {
    * Begins a hash. `root` is the table of fields or, with `isTimed`, the root block of a hash whose fields have expiry
    * times. `form` is the RDB_TYPE; rdb-hash-reader.ts describes them.
    */
-  begin(root: number, isTimed: boolean, form: number): void {
+  begin(root: Handle, isTimed: boolean, form: number): void {
     const { blocks, out } = this;
     this.form = form;
     let table = root;
     if (isTimed) {
       blocks.open(root);
-      table = blocks.i32[blocks.byte >> 2];
+      table = blocks.i32[blocks.byte >> 2] as Handle;
     }
     if (form === RDB_TYPE.hashWithExpiries) {
-      this.earliest = this.firstExpiry(blocks.i32[(blocks.byte >> 2) + ROOT_HEAP]);
+      this.earliest = this.firstExpiry(blocks.i32[(blocks.byte >> 2) + ROOT_HEAP] as Handle);
       out.millis(this.earliest);
     }
     this.table.start(table);
@@ -55,14 +56,14 @@ export class RdbHashWriter {
   }
 
   /** Returns the earliest expiry time of a heap: the first number of its first page. */
-  private firstExpiry(heap: number): number {
+  private firstExpiry(heap: Handle): number {
     const { blocks } = this;
     blocks.open(heap);
     const w = blocks.byte >> 2;
-    const directory = blocks.i32[w + HEAP_DIRECTORY];
+    const directory = blocks.i32[w + HEAP_DIRECTORY] as Handle;
     const isPage = blocks.i32[w + HEAP_DIRECTORY_PAGES] === 0;
     blocks.open(directory);
-    if (!isPage) blocks.open(blocks.i32[blocks.byte >> 2]);
+    if (!isPage) blocks.open(blocks.i32[blocks.byte >> 2] as Handle);
     return blocks.view.getFloat64(blocks.byte, true);
   }
 
@@ -76,7 +77,7 @@ export class RdbHashWriter {
     return true;
   }
 
-  private field(entry: number): void {
+  private field(entry: Handle): void {
     const { blocks, out } = this;
     blocks.open(entry);
     const { i32 } = blocks;
@@ -90,7 +91,7 @@ export class RdbHashWriter {
     let value = start + (meta & FIELD_BYTES_MASK);
     out.string(blocks.buf, start, value);
     if ((meta & LARGE) !== 0) {
-      blocks.open(i32[(value + 3) >> 2]);
+      blocks.open(i32[(value + 3) >> 2] as Handle);
       value = blocks.byte;
     }
     out.string(blocks.buf, value, value + valueBytes);

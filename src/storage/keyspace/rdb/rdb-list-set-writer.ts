@@ -1,4 +1,5 @@
 /** Writes lists and sets to RDB, in steps, through a view of their blocks. */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
@@ -25,7 +26,7 @@ export class RdbListSetWriter {
   private readonly table: TableWalk;
   private readonly walk = new CompactWalk();
   /** The next node to write, or 0. */
-  private node = 0;
+  private node: Handle = 0;
 
   constructor(blocks: BlockView, out: RdbWriter) {
     this.blocks = blocks;
@@ -34,7 +35,7 @@ export class RdbListSetWriter {
   }
 
   /** Begins a list. Returns true if `listStep` must write its nodes. */
-  beginList(root: number, encoding: number): boolean {
+  beginList(root: Handle, encoding: number): boolean {
     const { blocks, out } = this;
     if (encoding === LIST_ENCODING.compact) {
       out.length(1);
@@ -44,7 +45,7 @@ export class RdbListSetWriter {
     }
     blocks.open(root);
     const at = blocks.byte >> 2;
-    this.node = blocks.i32[at + QUICK_ROOT.first];
+    this.node = blocks.i32[at + QUICK_ROOT.first] as Handle;
     out.length(blocks.i32[at + QUICK_ROOT.nodes]);
     return true;
   }
@@ -63,7 +64,7 @@ export class RdbListSetWriter {
       blocks.open(this.node);
       const words = blocks.byte >> 2;
       this.listNode(blocks.byte + LIST_NODE_LEAD_BYTES + blocks.i32[words + LIST_NODE.gap]);
-      this.node = blocks.i32[words + LIST_NODE.next];
+      this.node = blocks.i32[words + LIST_NODE.next] as Handle;
     }
     return this.node !== 0;
   }
@@ -73,7 +74,7 @@ export class RdbListSetWriter {
   }
 
   /** Begins a set. Returns true if `setStep` must write its members. */
-  beginSet(root: number, encoding: number): boolean {
+  beginSet(root: Handle, encoding: number): boolean {
     const { blocks, out, table } = this;
     if (encoding === SET_ENCODING.table) {
       table.start(root);

@@ -1,6 +1,7 @@
 /** DUMP payloads: RDB type, value, RDB version (2 bytes), CRC-64 (8 bytes). */
 
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
@@ -16,7 +17,7 @@ const crc = new Crc64();
 const out = new RdbWriter(newBuffer);
 const writers = new WeakMap<Keyspace, RdbValueWriter>();
 
-function writerAt(ks: Keyspace, h: number, dialect: Dialect): RdbValueWriter {
+function writerAt(ks: Keyspace, h: Handle, dialect: Dialect): RdbValueWriter {
   let writer = writers.get(ks);
   if (writer === undefined) {
     const view: BlockView = new LiveView(ks.arena);
@@ -32,7 +33,7 @@ function writerAt(ks: Keyspace, h: number, dialect: Dialect): RdbValueWriter {
  * Serializes entry `h` as a DUMP payload. Returns a shared writer whose buf[0, pos) is the payload, valid until the
  * next call. `packs` enables the compression of long strings.
  */
-export function payloadOf(ks: Keyspace, h: number, packs: boolean, dialect: Dialect = OWN_DIALECT): RdbWriter {
+export function payloadOf(ks: Keyspace, h: Handle, packs: boolean, dialect: Dialect = OWN_DIALECT): RdbWriter {
   return payloadUpTo(Number.POSITIVE_INFINITY, ks, h, packs, dialect)!;
 }
 
@@ -40,7 +41,7 @@ export function payloadOf(ks: Keyspace, h: number, packs: boolean, dialect: Dial
 export function payloadUpTo(
   maxBytes: number,
   ks: Keyspace,
-  h: number,
+  h: Handle,
   packs: boolean,
   dialect: Dialect = OWN_DIALECT,
 ): RdbWriter | null {
@@ -59,12 +60,12 @@ export function payloadUpTo(
 }
 
 /** Returns true if serializing entry `h` in this dialect loses data. */
-export function isLossyIn(ks: Keyspace, h: number, dialect: Dialect): boolean {
+export function isLossyIn(ks: Keyspace, h: Handle, dialect: Dialect): boolean {
   return writerAt(ks, h, dialect).isLossy();
 }
 
 /** Returns the RDB_TYPE that the payload of entry `h` has in this dialect. */
-export function rdbTypeIn(ks: Keyspace, h: number, dialect: Dialect): number {
+export function rdbTypeIn(ks: Keyspace, h: Handle, dialect: Dialect): number {
   return writerAt(ks, h, dialect).rdbType();
 }
 

@@ -1,5 +1,6 @@
 /** Reads streams of all RDB types. */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { DamagedRdbError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { MAX_GROUP_NAME_BYTES } from '../../types/streams/stream-group.ts';
 import { StreamId } from '../../types/streams/stream-id.ts';
@@ -31,7 +32,7 @@ export function* readRdbStream(
   rdbType: number,
   from: RdbReader,
   reserve: Reserve,
-  onCreated: (root: number) => void,
+  onCreated: (root: Handle) => void,
 ): Generator<void> {
   reserve(0);
   const root = ks.values.streams.create();
@@ -41,7 +42,7 @@ export function* readRdbStream(
 
 class StreamRead {
   private readonly ks: Keyspace;
-  private readonly root: number;
+  private readonly root: Handle;
   private readonly rdbType: number;
   private readonly from: RdbReader;
   private readonly reserve: Reserve;
@@ -51,7 +52,7 @@ class StreamRead {
   /** The number of the current group's pending entries that are not yet assigned to a consumer. */
   private unassigned = 0;
 
-  constructor(ks: Keyspace, root: number, rdbType: number, from: RdbReader, reserve: Reserve) {
+  constructor(ks: Keyspace, root: Handle, rdbType: number, from: RdbReader, reserve: Reserve) {
     this.ks = ks;
     this.root = root;
     this.rdbType = rdbType;
@@ -156,7 +157,7 @@ class StreamRead {
   }
 
   /** Reads the ids of pending entries that XNACK has taken from their consumers. */
-  private *nacked(group: number): Generator<void> {
+  private *nacked(group: Handle): Generator<void> {
     const { pending } = this.ks.values.streams.groups;
     const count = this.from.length();
     if (count === 0) return;
@@ -166,7 +167,7 @@ class StreamRead {
   }
 
   /** Reads an id and returns its pending entry, after reserving space to assign that entry. */
-  private take(group: number): number {
+  private take(group: Handle): Handle {
     this.rawId();
     const entry = this.ks.values.streams.groups.pending.findUnassigned(group, this.id);
     if (entry === 0) throw new DamagedRdbError('an entry of a consumer is not pending in its group');
@@ -175,7 +176,7 @@ class StreamRead {
     return entry;
   }
 
-  private *consumer(group: number): Generator<void> {
+  private *consumer(group: Handle): Generator<void> {
     const { from, ks } = this;
     const { groups } = ks.values.streams;
     const name = this.name();
@@ -210,7 +211,7 @@ class StreamRead {
     while (producers.releaseStep(own, 1));
   }
 
-  private producer(own: number): void {
+  private producer(own: Handle): void {
     const { from, reserve } = this;
     const { producers } = this.ks.values.streams;
     const name = this.name();

@@ -1,4 +1,5 @@
 /** Writes streams to RDB in steps, through a view of their blocks. */
+import type { Handle, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
@@ -64,7 +65,7 @@ export class RdbStreamWriter {
   private readonly groups: TableWalk;
   private readonly consumers: TableWalk;
   private readonly id = Buffer.alloc(ID_BYTES);
-  private root = 0;
+  private root: Handle = 0;
   private form: number = RDB_TYPE.streamListpacks2;
   /** Writes what follows the nodes. It is null while there are nodes to write. */
   private rest: Generator<void> | null = null;
@@ -80,7 +81,7 @@ export class RdbStreamWriter {
   /**
    * Returns true if a stream has producers or nacked entries, which only the RDB type of Redis 8.8 can fully represent.
    */
-  isRich(root: number): boolean {
+  isRich(root: Handle): boolean {
     const { blocks, groups } = this;
     blocks.open(root);
     if (this.word(STREAM_PRODUCERS) !== 0) return true;
@@ -93,7 +94,7 @@ export class RdbStreamWriter {
   }
 
   /** Begins a stream. `form` is its RDB_TYPE: `streamListpacks2`, 3 or 5. */
-  begin(root: number, form: number): void {
+  begin(root: Handle, form: number): void {
     this.root = root;
     this.form = form;
     this.rest = null;
@@ -122,8 +123,8 @@ export class RdbStreamWriter {
   }
 
   /** Returns a word of the open block. */
-  private word(index: number): number {
-    return this.blocks.i32[(this.blocks.byte >> 2) + index];
+  private word<Field extends number>(index: Field): WordIn<Field> {
+    return this.blocks.i32[(this.blocks.byte >> 2) + index] as WordIn<Field>;
   }
 
   /** Loads the id at a word of the open block, big-endian. */
@@ -164,7 +165,7 @@ export class RdbStreamWriter {
     this.out.string(blocks.buf, start, start + (this.word(1) & NAME_BYTES_MASK));
   }
 
-  private *group(group: number): Generator<void> {
+  private *group(group: Handle): Generator<void> {
     const { blocks, out, consumers } = this;
     blocks.open(group);
     this.name(GROUP_NAME_AT);
@@ -199,7 +200,7 @@ export class RdbStreamWriter {
   }
 
   /** Returns a name that no consumer in the table has. */
-  private unusedName(table: number): string {
+  private unusedName(table: Handle): string {
     const { blocks, consumers } = this;
     const names = new Set<string>();
     consumers.start(table);
@@ -214,7 +215,7 @@ export class RdbStreamWriter {
   }
 
   /** Writes the ids of the nacked entries, which are the first `count` entries of the tree `byTime`. */
-  private *nacked(byTime: number, count: number): Generator<void> {
+  private *nacked(byTime: Handle, count: number): Generator<void> {
     const { blocks, out, tree } = this;
     out.length(count);
     tree.start(byTime);
@@ -249,7 +250,7 @@ export class RdbStreamWriter {
   }
 
   /** Writes a producer and its ids; returns the next one. */
-  private producer(producer: number): number {
+  private producer(producer: Handle): Handle {
     const { blocks, out } = this;
     blocks.open(producer);
     this.name(PRODUCER_NAME_AT);
@@ -267,7 +268,7 @@ export class RdbStreamWriter {
   }
 
   /** Writes the ids of pending entries; with `whole`, also their delivery times and counts. */
-  private *pending(root: number, whole: boolean): Generator<void> {
+  private *pending(root: Handle, whole: boolean): Generator<void> {
     const { blocks, out, tree } = this;
     tree.start(root);
     out.length(tree.count);

@@ -4,6 +4,7 @@
  * freed.
  */
 
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { DataType, Structure, ValueSink } from '../data-type.ts';
@@ -26,10 +27,10 @@ export class RdbValueReader implements ValueSink {
    * Registers of `read`: the type; root and encoding of a structure. A string is sBuf[sStart, sEnd) of the RdbReader.
    */
   type = TYPE_STRING;
-  root = 0;
+  root: Handle = 0;
   encoding = 0;
   /** Register of `readInSteps`: the private block that has a long string (Arena.allocatePrivate), or 0. */
-  block = 0;
+  block: Handle = 0;
   /** The error that explains why the last value could not be read. */
   damage: DamagedRdbError | null = null;
   /**

@@ -5,6 +5,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
@@ -36,12 +37,16 @@ export class RdbValueWriter extends ViewedEntry {
 
   /** Returns the RDB_TYPE that `begin` will write. */
   rdbType(): number {
-    return this.type === TYPE_STRING ? RDB_TYPE.string : this.writer.rdbType(this.word, this.encoding, this.dialect);
+    return this.type === TYPE_STRING
+      ? RDB_TYPE.string
+      : this.writer.rdbType(this.word as Handle, this.encoding, this.dialect);
   }
 
   /** Returns true if the value contains data that the dialect cannot represent, and that will therefore be omitted. */
   isLossy(): boolean {
-    return this.type !== TYPE_STRING && this.writer.isLossy?.(this.word, this.encoding, this.dialect) === true;
+    return (
+      this.type !== TYPE_STRING && this.writer.isLossy?.(this.word as Handle, this.encoding, this.dialect) === true
+    );
   }
 
   /** Writes the number of the RDB_TYPE, and returns that type. */
@@ -56,7 +61,7 @@ export class RdbValueWriter extends ViewedEntry {
     this.running = null;
     if (this.type === TYPE_STRING) return this.string();
     const { writer } = this;
-    if (writer.begin(this.word, this.encoding, this.dialect)) this.running = writer;
+    if (writer.begin(this.word as Handle, this.encoding, this.dialect)) this.running = writer;
   }
 
   /** Writes up to `budget` more elements. Returns true while there are more. */
@@ -72,7 +77,7 @@ export class RdbValueWriter extends ViewedEntry {
   stringBuf!: Buffer;
   stringStart = 0;
   stringEnd = 0;
-  private pinnedBlock = 0;
+  private pinnedBlock: Handle = 0;
 
   /** Returns true if the value is a LARGE string of more than `bytes` bytes. */
   isLongString(bytes: number): boolean {
@@ -84,7 +89,7 @@ export class RdbValueWriter extends ViewedEntry {
    */
   pinString(arena: Arena, snapshot: CopyOnWriteStore): void {
     const { blocks } = this;
-    const block = blocks.i32[(this.keyEnd + 3) >> 2];
+    const block = blocks.i32[(this.keyEnd + 3) >> 2] as Handle;
     this.pinnedBlock = 0;
     if (snapshot.copyOf(block) === 0) {
       arena.pin(block);

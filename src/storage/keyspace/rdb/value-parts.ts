@@ -3,6 +3,7 @@
  * value. The concatenated parts are the RDB type and the RDB value. A part may end at any byte.
  */
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { DamagedRdbError, RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
@@ -26,7 +27,7 @@ const NO_BYTES = Buffer.alloc(0);
 export type Parts = Generator<Buffer, void, void>;
 
 /** Returns the parts of the value of entry `h`. */
-export function partsOfKey(ks: Keyspace, h: number): Parts {
+export function partsOfKey(ks: Keyspace, h: Handle): Parts {
   const type = ks.typeOf(h);
   if (type !== TYPE_STRING) return partsOfStructure(ks, type, { root: ks.structure(h), encoding: ks.encodingOf(h) });
   ks.value(h);

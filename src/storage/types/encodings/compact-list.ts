@@ -16,7 +16,7 @@
 
 import { copyByView, LastView, MAX_VIEW_COPY, moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
 import {
   backBytes,
@@ -93,7 +93,7 @@ export class CompactList {
   }
 
   /** Creates an empty list with space for `bytes`. Its lead is undefined. */
-  create(bytes: number = EMPTY_COMPACT_BYTES): number {
+  create(bytes: number = EMPTY_COMPACT_BYTES): Handle {
     const h = this.arena.allocate(this.lead + Math.max(bytes, EMPTY_COMPACT_BYTES));
     const view = this.arena.view[segmentOf(h)];
     const base = this.firstBase(h);
@@ -104,36 +104,36 @@ export class CompactList {
   }
 
   /** Creates a list by copying the listpack bytes[start, end), which must be valid (`isValidCompactList`). */
-  createFrom(bytes: Buffer, start: number, end: number): number {
+  createFrom(bytes: Buffer, start: number, end: number): Handle {
     const h = this.arena.allocate(this.lead + end - start);
     bytes.copy(this.arena.buf[segmentOf(h)], this.firstBase(h), start, end);
     return h;
   }
 
   /** Returns the byte position of the list in its segment's buffer. */
-  base(h: number): number {
+  base(h: Handle): number {
     const base = byteIndex(h) + this.lead;
     return this.hasGap ? base + this.arena.i32[segmentOf(h)][(base >> 2) - 1] : base;
   }
 
   /** Initializes the gap of a new block to 0, and returns its `base`. */
-  private firstBase(h: number): number {
+  private firstBase(h: Handle): number {
     const base = byteIndex(h) + this.lead;
     if (this.hasGap) this.arena.i32[segmentOf(h)][(base >> 2) - 1] = 0;
     return base;
   }
 
   /** Returns the number of bytes from `base` to the end of the block. */
-  protected capacityFrom(h: number, base: number): number {
+  protected capacityFrom(h: Handle, base: number): number {
     return this.arena.blockBytes(h) - (base - byteIndex(h));
   }
 
   /** Returns the bytes of the list without its lead. */
-  bytes(h: number): number {
+  bytes(h: Handle): number {
     return this.arena.view[segmentOf(h)].getUint32(this.base(h), true);
   }
 
-  count(h: number): number {
+  count(h: Handle): number {
     const count = this.arena.view[segmentOf(h)].getUint16(this.base(h) + 4, true);
     if (count !== UNKNOWN_COUNT) return count;
     let elements = 0;
@@ -142,27 +142,27 @@ export class CompactList {
   }
 
   /** Returns the offset of the first element, or 0 if the list is empty. */
-  first(h: number): number {
+  first(h: Handle): number {
     return this.arena.u8[segmentOf(h)][this.base(h) + HEADER_BYTES] === END ? 0 : HEADER_BYTES;
   }
 
-  last(h: number): number {
+  last(h: Handle): number {
     return this.before(h, this.bytes(h) - 1);
   }
 
   /** Returns the offset of the element `count` places further on, or 0 if there is none. */
-  next(h: number, at: number, count = 1): number {
+  next(h: Handle, at: number, count = 1): number {
     const base = this.base(h);
     const p = skipElements(this.arena.u8[segmentOf(h)], base + at, count);
     return p === 0 ? 0 : p - base;
   }
 
-  prev(h: number, at: number): number {
+  prev(h: Handle, at: number): number {
     return this.before(h, at);
   }
 
   /** Returns the offset of the element that ends at `at`, or 0 if there is none. */
-  private before(h: number, at: number): number {
+  private before(h: Handle, at: number): number {
     if (at === HEADER_BYTES) return 0;
     const u8 = this.arena.u8[segmentOf(h)];
     const end = this.base(h) + at - 1;
@@ -176,7 +176,7 @@ export class CompactList {
   }
 
   /** Returns the offset of element `index`, counted from the end if negative, or 0 if there is none. */
-  seek(h: number, index: number): number {
+  seek(h: Handle, index: number): number {
     const count = this.arena.view[segmentOf(h)].getUint16(this.base(h) + 4, true);
     if (count !== UNKNOWN_COUNT) {
       if (index >= count || index < -count) return 0;
@@ -195,7 +195,7 @@ export class CompactList {
   }
 
   /** Fills the registers with the element at `at`. */
-  read(h: number, at: number): void {
+  read(h: Handle, at: number): void {
     const segment = segmentOf(h);
     const u8 = this.arena.u8[segment];
     const p = this.base(h) + at;
@@ -215,7 +215,7 @@ export class CompactList {
    * Returns the integer at `at` without formatting it as a string, or NaN if the element is a string. It is rounded
    * beyond ±2^53.
    */
-  integerAt(h: number, at: number): number {
+  integerAt(h: Handle, at: number): number {
     return integerOf(this.arena.view[segmentOf(h)], this.base(h) + at);
   }
 
@@ -254,7 +254,7 @@ export class CompactList {
   }
 
   /** Returns true if the element at `at` equals bytes[start, end). Overwrites the registers of `read`. */
-  equals(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
+  equals(h: Handle, at: number, bytes: Buffer, start: number, end: number): boolean {
     this.read(h, at);
     const length = end - start;
     if (this.vEnd - this.vStart !== length) return false;
@@ -265,7 +265,7 @@ export class CompactList {
    * Returns the offset of the first element at or after `at` that equals bytes[start, end), or 0. Skips `skip` elements
    * after each comparison.
    */
-  find(h: number, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
+  find(h: Handle, at: number, bytes: Buffer, start: number, end: number, skip: number): number {
     if (at === 0) return 0;
     const u8 = this.arena.u8[segmentOf(h)];
     const base = this.base(h);
@@ -287,7 +287,7 @@ export class CompactList {
    * Searches the first element of every pair, like `find` with a `skip` of 1. Tries offset `near` first, because hash
    * fields are often set in their stored order.
    */
-  findNear(h: number, near: number, bytes: Buffer, start: number, end: number): number {
+  findNear(h: Handle, near: number, bytes: Buffer, start: number, end: number): number {
     if (near !== 0) {
       this.measure(bytes, start, end);
       const u8 = this.arena.u8[segmentOf(h)];
@@ -313,7 +313,7 @@ export class CompactList {
   }
 
   private sameElement(
-    h: number,
+    h: Handle,
     u8: Uint8Array,
     p: number,
     encoding: number,
@@ -350,7 +350,7 @@ export class CompactList {
    * Inserts bytes[start, end) before offset `at`, or at the end if `at` is 0. The bytes must not be in this list.
    * Returns the list.
    */
-  insert(h: number, at: number, bytes: Buffer, start: number, end: number): number {
+  insert(h: Handle, at: number, bytes: Buffer, start: number, end: number): Handle {
     if (this.insertShort(h, at, bytes, start, end)) return h;
     const size = this.measure(bytes, start, end);
     h = this.open(h, at, size);
@@ -360,7 +360,7 @@ export class CompactList {
   }
 
   /** The fast path of `insert`, for a short string that fits into the block. Returns false if it did nothing. */
-  private insertShort(h: number, at: number, bytes: Buffer, start: number, end: number): boolean {
+  private insertShort(h: Handle, at: number, bytes: Buffer, start: number, end: number): boolean {
     if (!isShortText(bytes, start, end)) return false;
     const length = end - start;
     const arena = this.arena;
@@ -382,16 +382,16 @@ export class CompactList {
     return true;
   }
 
-  append(h: number, bytes: Buffer, start: number, end: number): number {
+  append(h: Handle, bytes: Buffer, start: number, end: number): Handle {
     return this.insert(h, 0, bytes, start, end);
   }
 
-  prepend(h: number, bytes: Buffer, start: number, end: number): number {
+  prepend(h: Handle, bytes: Buffer, start: number, end: number): Handle {
     return this.insert(h, HEADER_BYTES, bytes, start, end);
   }
 
   /** Inserts an integer (within ±2^53) before offset `at`, or at the end if that is 0. Returns the list. */
-  insertInteger(h: number, at: number, value: number): number {
+  insertInteger(h: Handle, at: number, value: number): Handle {
     const size = this.measureInteger(value);
     h = this.open(h, at, size);
     this.writeElement(h, this.texts, 0, 0);
@@ -400,18 +400,18 @@ export class CompactList {
   }
 
   /** Replaces the element at `at` by bytes[start, end), which must not be in this list. Returns the list. */
-  replace(h: number, at: number, bytes: Buffer, start: number, end: number): number {
+  replace(h: Handle, at: number, bytes: Buffer, start: number, end: number): Handle {
     const size = this.measure(bytes, start, end);
     return this.exchange(h, at, size, bytes, start, end);
   }
 
   /** Replaces the element at `at` by an integer within ±2^53. Returns the list. */
-  replaceInteger(h: number, at: number, value: number): number {
+  replaceInteger(h: Handle, at: number, value: number): Handle {
     const size = this.measureInteger(value);
     return this.exchange(h, at, size, this.texts, 0, 0);
   }
 
-  private exchange(h: number, at: number, size: number, bytes: Buffer, start: number, end: number): number {
+  private exchange(h: Handle, at: number, size: number, bytes: Buffer, start: number, end: number): Handle {
     const old = elementBytes(this.arena.u8[segmentOf(h)], this.base(h) + at);
     if (size > old) {
       h = this.open(h, at, size - old);
@@ -428,7 +428,7 @@ export class CompactList {
    * Removes up to `count` elements starting at `at`, and returns the list. The following element is then at `at`,
    * unless `atEnd` is true.
    */
-  remove(h: number, at: number, count = 1): number {
+  remove(h: Handle, at: number, count = 1): Handle {
     const u8 = this.arena.u8[segmentOf(h)];
     const base = this.base(h);
     let p = base + at;
@@ -447,12 +447,12 @@ export class CompactList {
   }
 
   /** Returns true if `at` is the end of the list. */
-  atEnd(h: number, at: number): boolean {
+  atEnd(h: Handle, at: number): boolean {
     return this.arena.u8[segmentOf(h)][this.base(h) + at] === END;
   }
 
   /** Makes space for `size` bytes at `at` (0 means the end), in a new block if necessary. Returns the list. */
-  protected open(h: number, at: number, size: number): number {
+  protected open(h: Handle, at: number, size: number): Handle {
     const arena = this.arena;
     const base = this.base(h);
     const total = arena.view[segmentOf(h)].getUint32(base, true);
@@ -476,14 +476,14 @@ export class CompactList {
     return next;
   }
 
-  private copyLead(from: number, to: number): void {
+  private copyLead(from: Handle, to: Handle): void {
     const source = this.arena.i32[segmentOf(from)];
     const target = this.arena.i32[segmentOf(to)];
     for (let i = 0; i < this.lead >> 2; i++) target[wordIndex(to) + i] = source[wordIndex(from) + i];
   }
 
   /** Removes `size` bytes at `at`; the caller has called willChange. */
-  private close(h: number, at: number, size: number): void {
+  private close(h: Handle, at: number, size: number): void {
     const base = this.base(h);
     const view = this.arena.view[segmentOf(h)];
     const total = view.getUint32(base, true);
@@ -492,12 +492,12 @@ export class CompactList {
   }
 
   /** Reallocates a list to a smaller block if it uses less than about half of its block. Returns the list. */
-  protected shrunk(h: number): number {
+  protected shrunk(h: Handle): Handle {
     return (this.lead + this.bytes(h)) * 2 + 64 > this.arena.blockBytes(h) ? h : this.shrinkToFit(h);
   }
 
   /** Reallocates a list to a block that just fits it, if memory is available. Returns the list. */
-  shrinkToFit(h: number): number {
+  shrinkToFit(h: Handle): Handle {
     const arena = this.arena;
     const bytes = this.lead + this.bytes(h);
     if (!arena.reserve(bytes)) return h;
@@ -509,14 +509,14 @@ export class CompactList {
     return next;
   }
 
-  protected changeCount(h: number, change: number): void {
+  protected changeCount(h: Handle, change: number): void {
     const view = this.arena.view[segmentOf(h)];
     const at = this.base(h) + 4;
     const count = view.getUint16(at, true);
     if (count !== UNKNOWN_COUNT) view.setUint16(at, Math.min(count + change, UNKNOWN_COUNT), true);
   }
 
-  protected recount(h: number): void {
+  protected recount(h: Handle): void {
     const u8 = this.arena.u8[segmentOf(h)];
     const base = this.base(h);
     let count = 0;
@@ -575,7 +575,7 @@ export class CompactList {
   }
 
   /** Writes the measured element at `writeOffset`. */
-  protected writeElement(h: number, bytes: Buffer, start: number, end: number): void {
+  protected writeElement(h: Handle, bytes: Buffer, start: number, end: number): void {
     const segment = segmentOf(h);
     const view = this.arena.view[segment];
     const p = this.base(h) + this.writeOffset;
@@ -645,7 +645,7 @@ export class CompactList {
   }
 
   /** Returns the size of the element at `at`. */
-  sizeAt(h: number, at: number): number {
+  sizeAt(h: Handle, at: number): number {
     return elementBytes(this.arena.u8[segmentOf(h)], this.base(h) + at);
   }
 
@@ -653,7 +653,7 @@ export class CompactList {
    * Moves the elements from offset `at` onwards to a new list, whose lead is undefined, and stores the new list's
    * handle in `writeOffset`. Returns the handle of the shortened list. `at` must be neither 0 nor the first offset.
    */
-  split(h: number, at: number): number {
+  split(h: Handle, at: number): Handle {
     const arena = this.arena;
     const total = this.bytes(h);
     const tail = this.create(HEADER_BYTES + total - at);
@@ -674,7 +674,7 @@ export class CompactList {
    * Appends all elements of `other` to `h`, without changing `other`. Returns the handle of the combined list, which
    * may have been reallocated.
    */
-  concatenate(h: number, other: number): number {
+  concatenate(h: Handle, other: Handle): Handle {
     const arena = this.arena;
     const body = this.bytes(other) - EMPTY_COMPACT_BYTES;
     h = this.open(h, 0, body);
@@ -685,7 +685,7 @@ export class CompactList {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(h: number): void {
+  check(h: Handle): void {
     const bytes = this.bytes(h);
     if (bytes > this.capacityFrom(h, this.base(h))) throw new Error('compact list: longer than its block');
     const base = this.base(h);

@@ -13,7 +13,7 @@
 
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
 
 const HEADER_BYTES = 8;
@@ -73,7 +73,7 @@ export class IntSet {
   }
 
   /** Creates an empty set. */
-  create(): number {
+  create(): Handle {
     const h = this.arena.allocate(HEADER_BYTES);
     const at = wordIndex(h);
     const i32 = this.arena.i32[segmentOf(h)];
@@ -83,23 +83,23 @@ export class IntSet {
   }
 
   /** Creates a set by copying the intset bytes[start, end), which must be valid (`isValidIntSet`). */
-  createFrom(bytes: Buffer, start: number, end: number): number {
+  createFrom(bytes: Buffer, start: number, end: number): Handle {
     const h = this.arena.allocate(end - start);
     bytes.copy(this.arena.buf[segmentOf(h)], byteIndex(h), start, end);
     return h;
   }
 
   /** Returns the bytes per integer. */
-  width(h: number): number {
+  width(h: Handle): number {
     return this.arena.i32[segmentOf(h)][wordIndex(h)];
   }
 
-  count(h: number): number {
+  count(h: Handle): number {
     return this.arena.i32[segmentOf(h)][wordIndex(h) + 1];
   }
 
   /** Returns the bytes of the whole set. */
-  bytes(h: number): number {
+  bytes(h: Handle): number {
     return HEADER_BYTES + this.width(h) * this.count(h);
   }
 
@@ -140,7 +140,7 @@ export class IntSet {
   }
 
   /** Returns true if the probe is in the set. Remembers its index for `add` and `remove`. */
-  find(h: number): boolean {
+  find(h: Handle): boolean {
     const width = this.width(h);
     const count = this.count(h);
     if (this.probeWidth() > width) {
@@ -179,7 +179,7 @@ export class IntSet {
   }
 
   /** Adds the probe, which the last `find` did not find in this set; returns the set. */
-  add(h: number): number {
+  add(h: Handle): Handle {
     const width = this.width(h);
     const needed = this.probeWidth();
     const count = this.count(h);
@@ -191,7 +191,7 @@ export class IntSet {
   }
 
   /** Makes space for one more integer at `probeIndex`. */
-  private open(h: number, width: number, count: number): number {
+  private open(h: Handle, width: number, count: number): Handle {
     const arena = this.arena;
     const base = byteIndex(h);
     const end = base + HEADER_BYTES + count * width;
@@ -212,7 +212,7 @@ export class IntSet {
   }
 
   /** Moves the set to a new block with wider integers and space at `probeIndex`, which is 0 or the end. */
-  private widen(h: number, width: number): number {
+  private widen(h: Handle, width: number): Handle {
     const arena = this.arena;
     const count = this.count(h);
     const next = arena.allocate(HEADER_BYTES + (count + 1) * width);
@@ -229,11 +229,11 @@ export class IntSet {
     return next;
   }
 
-  private writeProbe(h: number, index: number): void {
+  private writeProbe(h: Handle, index: number): void {
     this.write(h, index, this.probeHigh, this.probeLow);
   }
 
-  private write(h: number, index: number, high: number, low: number): void {
+  private write(h: Handle, index: number, high: number, low: number): void {
     const width = this.width(h);
     const at = byteIndex(h) + HEADER_BYTES + index * width;
     const view = this.arena.view[segmentOf(h)];
@@ -243,12 +243,12 @@ export class IntSet {
   }
 
   /** Removes the probe, which the last `find` found in this set; returns the set. */
-  remove(h: number): number {
+  remove(h: Handle): Handle {
     return this.removeAt(h, this.probeIndex);
   }
 
   /** Removes integer `index`; returns the set. */
-  removeAt(h: number, index: number): number {
+  removeAt(h: Handle, index: number): Handle {
     const arena = this.arena;
     const width = this.width(h);
     const count = this.count(h);
@@ -262,7 +262,7 @@ export class IntSet {
   }
 
   /** Reallocates a set to a smaller block if it uses less than about half of its block. Returns the set. */
-  private shrunk(h: number): number {
+  private shrunk(h: Handle): Handle {
     const arena = this.arena;
     const bytes = this.bytes(h);
     if (bytes * 2 + 64 > arena.blockBytes(h) || !arena.reserve(bytes)) return h;
@@ -275,7 +275,7 @@ export class IntSet {
   // ---- reading
 
   /** Loads the integer at `index` into `high` and `low`. */
-  load(h: number, index: number): void {
+  load(h: Handle, index: number): void {
     const width = this.width(h);
     const at = byteIndex(h) + HEADER_BYTES + index * width;
     const view = this.arena.view[segmentOf(h)];
@@ -290,7 +290,7 @@ export class IntSet {
   }
 
   /** Fills the registers with integer `index`. */
-  read(h: number, index: number): void {
+  read(h: Handle, index: number): void {
     this.load(h, index);
     const start = this.tStart === (TEXT_SLOTS - 1) * TEXT_SLOT_BYTES ? 0 : this.tStart + TEXT_SLOT_BYTES;
     this.tStart = start;
@@ -307,7 +307,7 @@ export class IntSet {
   /**
    * Returns the maximum decimal length of the set's integers. Only the first and the last integer need to be checked.
    */
-  longestText(h: number): number {
+  longestText(h: Handle): number {
     this.read(h, 0);
     const first = this.tEnd - this.tStart;
     this.read(h, this.count(h) - 1);
@@ -315,7 +315,7 @@ export class IntSet {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(h: number): void {
+  check(h: Handle): void {
     const bytes = this.bytes(h);
     if (bytes > this.arena.blockBytes(h)) throw new Error('int set: longer than its block');
     const base = byteIndex(h);

@@ -14,7 +14,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -57,7 +57,7 @@ export class HashFields {
   vView: DataView;
   vStart = 0;
   vEnd = 0;
-  block = 0;
+  block: Handle = 0;
   private readonly arena: Arena;
   private readonly hasher: HalfSipHash;
   /** Hash of the field in the last call of `find`. */
@@ -75,13 +75,13 @@ export class HashFields {
   // ---- reading
 
   /** Returns the entry of a field, or 0. */
-  find(table: number, buf: Buffer, start: number, end: number): number {
+  find(table: Handle, buf: Buffer, start: number, end: number): Handle {
     this.hash = this.hasher.hash(buf, start, end);
     return this.table.find(table, this.hash, buf, start, end);
   }
 
   /** Returns the expiry time in unix ms, or NO_FIELD_EXPIRY. */
-  expiryOf(entry: number): number {
+  expiryOf(entry: Handle): number {
     const i32 = this.arena.i32[segmentOf(entry)];
     const w = wordIndex(entry);
     if ((i32[w + WORD_META] & HAS_EXPIRY) === 0) return NO_FIELD_EXPIRY;
@@ -89,11 +89,11 @@ export class HashFields {
   }
 
   /** Returns the position in the heap of an entry that has an expiry time. */
-  heapPosition(entry: number): number {
+  heapPosition(entry: Handle): number {
     return this.arena.i32[segmentOf(entry)][wordIndex(entry) + WORD_POSITION];
   }
 
-  loadField(entry: number): void {
+  loadField(entry: Handle): void {
     const segment = segmentOf(entry);
     const base = byteIndex(entry);
     const meta = this.arena.i32[segment][(base >> 2) + WORD_META];
@@ -103,7 +103,7 @@ export class HashFields {
     this.fEnd = this.fStart + (meta & FIELD_BYTES_MASK);
   }
 
-  loadValue(entry: number): void {
+  loadValue(entry: Handle): void {
     let segment = segmentOf(entry);
     const base = byteIndex(entry);
     const i32 = this.arena.i32[segment];
@@ -111,7 +111,7 @@ export class HashFields {
     let at = base + ((meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT) + (meta & FIELD_BYTES_MASK);
     this.block = 0;
     if ((meta & LARGE) !== 0) {
-      const block = (this.block = i32[(at + 3) >> 2]);
+      const block = (this.block = i32[(at + 3) >> 2] as Handle);
       segment = segmentOf(block);
       at = byteIndex(block);
     }
@@ -128,15 +128,15 @@ export class HashFields {
    * (Arena.allocatePrivate) that already has the value, or 0.
    */
   insertMissing(
-    table: number,
+    table: Handle,
     fBuf: Buffer,
     fStart: number,
     fEnd: number,
     vBuf: Buffer,
     vStart: number,
     vEnd: number,
-    given: number,
-  ): number {
+    given: Handle,
+  ): Handle {
     const entry = this.newEntry(this.hash, fBuf, fStart, fEnd, vBuf, vStart, vEnd, NO_FIELD_EXPIRY, given);
     this.table.insert(table, this.hash, entry);
     return entry;
@@ -147,15 +147,15 @@ export class HashFields {
    * the hash has an expiry time. Returns the entry, which may have been reallocated.
    */
   setValue(
-    table: number,
-    heap: number,
-    entry: number,
+    table: Handle,
+    heap: Handle,
+    entry: Handle,
     vBuf: Buffer,
     vStart: number,
     vEnd: number,
-    given: number,
+    given: Handle,
     keepsExpiry: boolean,
-  ): number {
+  ): Handle {
     const i32 = this.arena.i32[segmentOf(entry)];
     const w = wordIndex(entry);
     const has = (i32[w + WORD_META] & HAS_EXPIRY) !== 0;
@@ -171,7 +171,7 @@ export class HashFields {
   }
 
   /** Changes the value without moving the entry, if possible. Returns false otherwise. */
-  private overwrite(entry: number, vBuf: Buffer, vStart: number, vEnd: number, given: number): boolean {
+  private overwrite(entry: Handle, vBuf: Buffer, vStart: number, vEnd: number, given: Handle): boolean {
     const { arena } = this;
     const segment = segmentOf(entry);
     const base = byteIndex(entry);
@@ -182,7 +182,7 @@ export class HashFields {
     const at = base + ((meta & HAS_EXPIRY) !== 0 ? TIMED_FIELD_AT : FIELD_AT) + (meta & FIELD_BYTES_MASK);
     if (((meta & LARGE) !== 0) !== length > MAX_EMBEDDED_BYTES) return false;
     if ((meta & LARGE) !== 0) {
-      const old = i32[(at + 3) >> 2];
+      const old = i32[(at + 3) >> 2] as Handle;
       arena.willChange(entry);
       i32[(at + 3) >> 2] = this.valueBlock(vBuf, vStart, vEnd, given);
       i32[w + WORD_VALUE] = length;
@@ -197,7 +197,7 @@ export class HashFields {
   }
 
   /** Sets the expiry time in unix ms; returns the entry. */
-  setExpiry(table: number, heap: number, entry: number, expiry: number): number {
+  setExpiry(table: Handle, heap: Handle, entry: Handle, expiry: number): Handle {
     const i32 = this.arena.i32[segmentOf(entry)];
     const w = wordIndex(entry);
     if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) {
@@ -212,13 +212,13 @@ export class HashFields {
   }
 
   /** Removes the expiry time, which the field must have; returns the entry. */
-  clearExpiry(table: number, heap: number, entry: number): number {
+  clearExpiry(table: Handle, heap: Handle, entry: Handle): Handle {
     this.heap.remove(heap, this.arena.i32[segmentOf(entry)][wordIndex(entry) + WORD_POSITION]);
     return this.reshape(table, entry, NO_FIELD_EXPIRY);
   }
 
   /** Reallocates an entry to add or remove the header words for an expiry time. Does not update the heap. */
-  private reshape(table: number, entry: number, expiry: number): number {
+  private reshape(table: Handle, entry: Handle, expiry: number): Handle {
     const i32 = this.arena.i32[segmentOf(entry)];
     const hash = i32[wordIndex(entry)];
     this.loadField(entry);
@@ -232,7 +232,7 @@ export class HashFields {
   }
 
   /** Removes a field and frees it. */
-  remove(table: number, heap: number, entry: number): void {
+  remove(table: Handle, heap: Handle, entry: Handle): void {
     const i32 = this.arena.i32[segmentOf(entry)];
     const w = wordIndex(entry);
     if ((i32[w + WORD_META] & HAS_EXPIRY) !== 0) this.heap.remove(heap, i32[w + WORD_POSITION]);
@@ -249,8 +249,8 @@ export class HashFields {
     vStart: number,
     vEnd: number,
     expiry: number,
-    given: number,
-  ): number {
+    given: Handle,
+  ): Handle {
     const length = vEnd - vStart;
     const block = length > MAX_EMBEDDED_BYTES ? this.valueBlock(vBuf, vStart, vEnd, given) : 0;
     const entry = this.openEntry(hash, fBuf, fStart, fEnd, length, expiry, block);
@@ -259,7 +259,7 @@ export class HashFields {
   }
 
   /** Returns the block of a LARGE value: the given private one, which is adopted, or a new one. */
-  private valueBlock(vBuf: Buffer, vStart: number, vEnd: number, given: number): number {
+  private valueBlock(vBuf: Buffer, vStart: number, vEnd: number, given: Handle): Handle {
     if (given !== 0) {
       this.arena.adopt(given);
       return given;
@@ -277,8 +277,8 @@ export class HashFields {
     fEnd: number,
     length: number,
     expiry: number,
-    block: number,
-  ): number {
+    block: Handle,
+  ): Handle {
     const { arena } = this;
     const fieldBytes = fEnd - fStart;
     const header = expiry >= 0 ? TIMED_FIELD_AT : FIELD_AT;
@@ -306,7 +306,7 @@ export class HashFields {
    * Moves an entry and the block of its value out of sparse slabs. Returns the entry, which the caller stores in the
    * table.
    */
-  moveEntry(heap: number, old: number, mover: BlockMover): number {
+  moveEntry(heap: Handle, old: Handle, mover: BlockMover): Handle {
     const entry = mover.move(old);
     const i32 = this.arena.i32[segmentOf(entry)];
     const w = wordIndex(entry);
@@ -316,36 +316,36 @@ export class HashFields {
   }
 
   /** Copies the blocks of an entry without an expiry time from arena `from`. The copy is in no table. */
-  copyEntry(from: Arena, entry: number): number {
+  copyEntry(from: Arena, entry: Handle): Handle {
     const copy = copyBlock(from, entry, this.arena);
     const i32 = this.arena.i32[segmentOf(copy)];
     const w = wordIndex(copy);
     if ((i32[w + WORD_META] & LARGE) !== 0)
-      i32[largeWord(i32, w)] = copyBlock(from, i32[largeWord(i32, w)], this.arena);
+      i32[largeWord(i32, w)] = copyBlock(from, i32[largeWord(i32, w)] as Handle, this.arena);
     return copy;
   }
 
   /** Frees the blocks of an entry that is no longer in the table. */
-  readonly releaseEntry = (entry: number): void => {
+  readonly releaseEntry = (entry: Handle): void => {
     const i32 = this.arena.i32[segmentOf(entry)];
     const w = wordIndex(entry);
-    if ((i32[w + WORD_META] & LARGE) !== 0) this.arena.release(i32[largeWord(i32, w)]);
+    if ((i32[w + WORD_META] & LARGE) !== 0) this.arena.release(i32[largeWord(i32, w)] as Handle);
     this.arena.release(entry);
   };
 
   /** Returns the bytes of the entry's blocks. */
-  entryBytes(entry: number): number {
+  entryBytes(entry: Handle): number {
     const i32 = this.arena.i32[segmentOf(entry)];
     const w = wordIndex(entry);
     const own = this.arena.blockBytes(entry);
-    return (i32[w + WORD_META] & LARGE) === 0 ? own : own + this.arena.blockBytes(i32[largeWord(i32, w)]);
+    return (i32[w + WORD_META] & LARGE) === 0 ? own : own + this.arena.blockBytes(i32[largeWord(i32, w)] as Handle);
   }
 
   /**
    * Returns an upper bound of the bytes that adding fields allocates. `bytes` counts their names and values. `table` 0
    * means a new table.
    */
-  growthBytes(table: number, fields: number, bytes: number): number {
+  growthBytes(table: Handle, fields: number, bytes: number): number {
     // Block sizes are rounded up to multiples of 16 up to 512 bytes, then in steps of an eighth, then to whole pages. A
     // large value takes two blocks.
     const blocks = fields * (TIMED_FIELD_AT + 40) + bytes * 1.25 + Math.min(fields, bytes / MAX_EMBEDDED_BYTES) * 4096;

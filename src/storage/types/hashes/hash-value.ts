@@ -18,6 +18,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -32,7 +33,7 @@ const LIST = 0;
 const TABLE = 1;
 const TIMED = 2;
 const ROOT_BYTES = 16;
-const WORD_HEAP = 1;
+const WORD_HEAP = 1 as HandleField;
 const WORD_POSITION = 2;
 /** The maximum size of a compact list in bytes. */
 const MAX_LIST_BYTES = 2 ** 30;
@@ -51,7 +52,7 @@ export class Hashes implements ValueKind {
   readonly fields: HashFields;
   readonly list: CompactList;
   /** The open hash. */
-  root = 0;
+  root: Handle = 0;
   encoding = LIST;
   /** The current time in unix ms. A field whose expiry time is not later is lapsed: expired, but not yet removed. */
   nowMs = 0;
@@ -65,7 +66,7 @@ export class Hashes implements ValueKind {
   vView: DataView;
   vStart = 0;
   vEnd = 0;
-  block = 0;
+  block: Handle = 0;
   /** The location of the field at the cursor: its offset in the list, or its entry handle in a hash table. */
   at = 0;
 
@@ -74,7 +75,7 @@ export class Hashes implements ValueKind {
   /**
    * The state of the cursor over a table: the entries of the current bucket, and the scan cursor of the next bucket.
    */
-  private readonly bucket: number[] = [];
+  private readonly bucket: Handle[] = [];
   private bucketAt = 0;
   private scanCursor = 0;
   private begun = false;
@@ -104,16 +105,16 @@ export class Hashes implements ValueKind {
   }
 
   /** Returns the number of fields, including expired fields that are not yet removed. */
-  count(root: number, encoding: number): number {
+  count(root: Handle, encoding: number): number {
     if (encoding === LIST) return this.list.count(root) >> 1;
     return this.fields.table.count(this.tableOf(root, encoding));
   }
 
-  freeEffort(root: number, encoding: number): number {
+  freeEffort(root: Handle, encoding: number): number {
     return encoding === LIST ? 1 : this.count(root, encoding) + 4;
   }
 
-  releaseStep(root: number, encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, encoding: number, budget: number): boolean {
     if (encoding !== LIST) {
       // `budget` counts blocks, but the table counts buckets. Assume 8 entries per bucket (the table grows above 9).
       const { table, heap, releaseEntry } = this.fields;
@@ -125,7 +126,7 @@ export class Hashes implements ValueKind {
     return false;
   }
 
-  memoryBytes(root: number, encoding: number, samples: number): number {
+  memoryBytes(root: Handle, encoding: number, samples: number): number {
     if (encoding === LIST) return this.arena.blockBytes(root);
     const { table, heap } = this.fields;
     const count = this.count(root, encoding);
@@ -147,7 +148,7 @@ export class Hashes implements ValueKind {
   }
 
   /** See DataType.defragment. */
-  defragment(root: number, encoding: number, mover: BlockMover): boolean {
+  defragment(root: Handle, encoding: number, mover: BlockMover): boolean {
     if (encoding === LIST) return false;
     const { fields } = this;
     const table = encoding === TIMED ? mover.moveAt(root, 0) : root;
@@ -157,7 +158,7 @@ export class Hashes implements ValueKind {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number, encoding: number): void {
+  check(root: Handle, encoding: number): void {
     if (encoding === LIST) {
       this.list.check(root);
       if (this.list.count(root) % 2 !== 0) throw new Error('hash: a field without a value');
@@ -169,7 +170,7 @@ export class Hashes implements ValueKind {
     for (this.rewind(); this.next(); ) {
       if (this.expiryAt(this.at) === NO_FIELD_EXPIRY) continue;
       expiries++;
-      const position = this.fields.heapPosition(this.at);
+      const position = this.fields.heapPosition(this.at as Handle);
       if (this.fields.heap.entryAtPosition(this.word(root, WORD_HEAP), position) !== this.at)
         throw new Error('hash: the heap has another entry at the position of a field');
     }
@@ -178,17 +179,17 @@ export class Hashes implements ValueKind {
     if (timed !== expiries) throw new Error(`hash: ${expiries} fields with expiry times, the heap has ${timed}`);
   }
 
-  private word(root: number, word: number): number {
-    return this.arena.i32[segmentOf(root)][wordIndex(root) + word];
+  private word<Field extends number>(root: Handle, word: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(root)][wordIndex(root) + word] as WordIn<Field>;
   }
 
-  private tableOf(root: number, encoding: number): number {
-    return encoding === TIMED ? this.word(root, 0) : root;
+  private tableOf(root: Handle, encoding: number): Handle {
+    return encoding === TIMED ? (this.word(root, 0) as Handle) : root;
   }
 
   // ---- the open hash
 
-  open(root: number, encoding: number, nowMs: number): void {
+  open(root: Handle, encoding: number, nowMs: number): void {
     this.root = root;
     this.encoding = encoding;
     this.nowMs = nowMs;
@@ -244,7 +245,7 @@ export class Hashes implements ValueKind {
 
   /** Returns the number of bytes that reallocating this field's entry would copy, or 0 if it has no entry. */
   entryBytes(buf: Buffer, start: number, end: number): number {
-    const entry = this.encoding === LIST ? 0 : this.locate(buf, start, end);
+    const entry = this.encoding === LIST ? 0 : (this.locate(buf, start, end) as Handle);
     return entry === 0 ? 0 : this.arena.blockBytes(entry);
   }
 
@@ -272,7 +273,7 @@ export class Hashes implements ValueKind {
    * Counts the expired fields in the heap's subtree at `position`. The search stops at the first unexpired field of
    * each branch.
    */
-  private lapsedFrom(heapRoot: number, position: number): number {
+  private lapsedFrom(heapRoot: Handle, position: number): number {
     const { heap } = this.fields;
     if (position >= heap.count(heapRoot) || heap.expiryAtPosition(heapRoot, position) > this.nowMs) return 0;
     let lapsed = 1;
@@ -304,13 +305,13 @@ export class Hashes implements ValueKind {
 
   /** Returns the expiry time in unix ms, or NO_FIELD_EXPIRY. */
   expiryAt(location: number): number {
-    return this.encoding === TIMED ? this.fields.expiryOf(location) : NO_FIELD_EXPIRY;
+    return this.encoding === TIMED ? this.fields.expiryOf(location as Handle) : NO_FIELD_EXPIRY;
   }
 
   loadField(location: number): void {
     if (this.encoding !== LIST) {
       const { fields } = this;
-      fields.loadField(location);
+      fields.loadField(location as Handle);
       this.fBuf = fields.fBuf;
       this.fView = fields.fView;
       this.fStart = fields.fStart;
@@ -328,7 +329,7 @@ export class Hashes implements ValueKind {
   loadValue(location: number): void {
     if (this.encoding !== LIST) {
       const { fields } = this;
-      fields.loadValue(location);
+      fields.loadValue(location as Handle);
       this.vBuf = fields.vBuf;
       this.vView = fields.vView;
       this.vStart = fields.vStart;
@@ -364,7 +365,7 @@ export class Hashes implements ValueKind {
     vBuf: Buffer,
     vStart: number,
     vEnd: number,
-    given = 0,
+    given: Handle = 0,
     keepsExpiry = false,
   ): boolean {
     if (this.encoding === LIST) {
@@ -416,12 +417,12 @@ export class Hashes implements ValueKind {
     vBuf: Buffer,
     vStart: number,
     vEnd: number,
-    given: number,
+    given: Handle,
     keepsExpiry: boolean,
   ): boolean {
     const { fields } = this;
     const isTimed = this.encoding === TIMED;
-    const table = isTimed ? this.word(this.root, 0) : this.root;
+    const table = isTimed ? (this.word(this.root, 0) as Handle) : this.root;
     const entry = fields.find(table, fBuf, fStart, fEnd);
     if (entry === 0) {
       fields.insertMissing(table, fBuf, fStart, fEnd, vBuf, vStart, vEnd, given);
@@ -441,7 +442,7 @@ export class Hashes implements ValueKind {
       return;
     }
     const heap = this.encoding === TIMED ? this.word(this.root, WORD_HEAP) : 0;
-    this.fields.remove(this.tableOf(this.root, this.encoding), heap, location);
+    this.fields.remove(this.tableOf(this.root, this.encoding), heap, location as Handle);
   }
 
   private toTable(): void {
@@ -484,7 +485,7 @@ export class Hashes implements ValueKind {
    */
   makeUntimed(): void {
     const { root } = this;
-    this.root = this.word(root, 0);
+    this.root = this.word(root, 0) as Handle;
     this.encoding = TABLE;
     this.fields.heap.releaseAll(this.word(root, WORD_HEAP));
     this.arena.release(root);
@@ -500,10 +501,10 @@ export class Hashes implements ValueKind {
    * becomes invalid.
    */
   setExpiry(location: number, expiry: number): void {
-    const table = this.word(this.root, 0);
+    const table = this.word(this.root, 0) as Handle;
     const heap = this.word(this.root, WORD_HEAP);
-    if (expiry >= 0) this.fields.setExpiry(table, heap, location, expiry);
-    else if (this.fields.expiryOf(location) >= 0) this.fields.clearExpiry(table, heap, location);
+    if (expiry >= 0) this.fields.setExpiry(table, heap, location as Handle, expiry);
+    else if (this.fields.expiryOf(location as Handle) >= 0) this.fields.clearExpiry(table, heap, location as Handle);
   }
 
   /** Returns the earliest expiry time of a field in unix ms, or Infinity. */
@@ -518,7 +519,7 @@ export class Hashes implements ValueKind {
     if (this.encoding === TIMED) this.collectLapsedFrom(this.word(this.root, WORD_HEAP), 0, max, out);
   }
 
-  private collectLapsedFrom(heapRoot: number, position: number, max: number, out: number[]): void {
+  private collectLapsedFrom(heapRoot: Handle, position: number, max: number, out: number[]): void {
     const { heap } = this.fields;
     if (out.length >= max || position >= heap.count(heapRoot)) return;
     if (heap.expiryAtPosition(heapRoot, position) > this.nowMs) return;
@@ -561,7 +562,7 @@ export class Hashes implements ValueKind {
     return this.at !== 0;
   }
 
-  private readonly collect = (entry: number): void => {
+  private readonly collect = (entry: Handle): void => {
     this.bucket.push(entry);
   };
 
@@ -577,7 +578,7 @@ export class Hashes implements ValueKind {
    * Visits the fields of one bucket, including expired ones. The hash must have a table encoding. The cursor and the
    * result are those of HashTable.scan.
    */
-  scan(cursor: number, visit: (location: number) => void): number {
+  scan(cursor: number, visit: (location: Handle) => void): number {
     return this.fields.table.scan(this.tableOf(this.root, this.encoding), cursor, visit);
   }
 }

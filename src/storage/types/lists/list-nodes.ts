@@ -10,7 +10,7 @@
 
 import { moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { elementBytes, isShortText, writeShortText } from '../encodings/compact-element.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 
@@ -32,7 +32,7 @@ export class ListNodes extends CompactList {
     super(arena, LEAD_BYTES, true);
   }
 
-  override prepend(h: number, bytes: Buffer, start: number, end: number): number {
+  override prepend(h: Handle, bytes: Buffer, start: number, end: number): Handle {
     const isShort = isShortText(bytes, start, end);
     const size = isShort ? end - start + 2 : this.measure(bytes, start, end);
     const node = this.gap(h) >= size ? h : this.widenGap(h, size);
@@ -48,7 +48,7 @@ export class ListNodes extends CompactList {
     return node;
   }
 
-  override remove(h: number, at: number, count = 1): number {
+  override remove(h: Handle, at: number, count = 1): Handle {
     const { arena } = this;
     const view = arena.view[segmentOf(h)];
     const base = this.base(h);
@@ -73,7 +73,7 @@ export class ListNodes extends CompactList {
   }
 
   /** Moves the start of the list by `by` bytes and writes its header there; the caller has called willChange. */
-  private moveStart(h: number, by: number, bytes: number, elements: number): void {
+  private moveStart(h: Handle, by: number, bytes: number, elements: number): void {
     const segment = segmentOf(h);
     const { arena } = this;
     arena.i32[segment][wordIndex(h) + GAP] += by;
@@ -83,7 +83,7 @@ export class ListNodes extends CompactList {
     view.setUint16(base + 4, elements, true);
   }
 
-  private gap(h: number): number {
+  private gap(h: Handle): number {
     return this.arena.i32[segmentOf(h)][wordIndex(h) + GAP];
   }
 
@@ -91,7 +91,7 @@ export class ListNodes extends CompactList {
    * Makes a gap of at least `size` bytes: moves the list to the middle of its block, or to the end of a longer one.
    * Returns the node.
    */
-  private widenGap(h: number, size: number): number {
+  private widenGap(h: Handle, size: number): Handle {
     const { arena } = this;
     const total = this.bytes(h);
     const free = arena.blockBytes(h) - LEAD_BYTES - total;
@@ -113,7 +113,7 @@ export class ListNodes extends CompactList {
   }
 
   /** Moves the list within its block to make the gap `gap` bytes long. */
-  private slide(h: number, gap: number): void {
+  private slide(h: Handle, gap: number): void {
     const { arena } = this;
     const base = this.base(h);
     const total = this.bytes(h);
@@ -122,7 +122,7 @@ export class ListNodes extends CompactList {
     moveWithin(arena.buf[segmentOf(h)], this.base(h), base, base + total);
   }
 
-  protected override open(h: number, at: number, size: number): number {
+  protected override open(h: Handle, at: number, size: number): Handle {
     const total = this.bytes(h);
     if (total + size > this.capacityFrom(h, this.base(h))) {
       const free = this.arena.blockBytes(h) - LEAD_BYTES - total;
@@ -132,7 +132,7 @@ export class ListNodes extends CompactList {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  override check(h: number): void {
+  override check(h: Handle): void {
     if (this.gap(h) < 0 || this.bytes(h) > this.capacityFrom(h, this.base(h)))
       throw new Error('list node: its gap is too long');
     super.check(h);

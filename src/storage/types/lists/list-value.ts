@@ -13,7 +13,7 @@
  * Invariant 2: an empty list exists only within the command that created or emptied it.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
@@ -45,12 +45,12 @@ export class Lists implements ValueKind {
   /** A reader for scanning many consecutive elements. */
   readonly reader: ElementReader;
   /** The open list. */
-  root = 0;
+  root: Handle = 0;
   encoding: number = COMPACT;
   /** The object that reads `node` in the encoding of the open list. */
   list: CompactList;
   /** The cursor. */
-  node = 0;
+  node: Handle = 0;
   at = 0;
   private readonly arena: Arena;
 
@@ -68,33 +68,33 @@ export class Lists implements ValueKind {
     return encoding === COMPACT ? 'listpack' : 'quicklist';
   }
 
-  count(root: number, encoding: number): number {
+  count(root: Handle, encoding: number): number {
     return encoding === COMPACT ? this.compact.count(root) : this.quick.count(root);
   }
 
-  freeEffort(root: number, encoding: number): number {
+  freeEffort(root: Handle, encoding: number): number {
     return encoding === COMPACT ? 1 : this.quick.nodeCount(root) + 1;
   }
 
-  releaseStep(root: number, encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, encoding: number, budget: number): boolean {
     if (encoding !== COMPACT) return this.quick.releaseStep(root, budget);
     this.arena.release(root);
     return false;
   }
 
-  memoryBytes(root: number, encoding: number, samples: number): number {
+  memoryBytes(root: Handle, encoding: number, samples: number): number {
     return encoding === COMPACT ? this.arena.blockBytes(root) : this.quick.bytes(root, samples);
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number, encoding: number): void {
+  check(root: Handle, encoding: number): void {
     if (encoding === COMPACT) this.compact.check(root);
     else this.quick.check(root);
   }
 
   // ---- the open list
 
-  open(root: number, encoding: number): void {
+  open(root: Handle, encoding: number): void {
     this.root = root;
     this.encoding = encoding;
     this.list = encoding === COMPACT ? this.compact : this.quick.nodes;
@@ -198,7 +198,7 @@ export class Lists implements ValueKind {
    * Like `removeRange`, but detaches a long range instead of freeing it immediately. Returns the root of a quicklist
    * with the detached nodes, which the caller must drop, or 0.
    */
-  cutRange(index: number, count: number): number {
+  cutRange(index: number, count: number): Handle {
     if (this.encoding !== COMPACT) return this.quick.cutRange(this.root, index, count);
     this.removeRange(index, count);
     return 0;

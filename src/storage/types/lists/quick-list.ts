@@ -19,17 +19,18 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
 
 const ROOT_BYTES = 32;
-const FIRST = 0;
-const LAST = 1;
+const FIRST = 0 as HandleField;
+const LAST = 1 as HandleField;
 const ELEMENTS = 2;
 const NODES = 3;
-const BOOKMARK = 4;
+const BOOKMARK = 4 as HandleField;
 const PREV = LIST_NODE.prev;
 const NEXT = LIST_NODE.next;
 const NODE_LEAD_BYTES = LIST_NODE_LEAD_BYTES;
@@ -69,7 +70,7 @@ function elementOverhead(bytes: number): number {
 export class QuickList {
   readonly nodes: ListNodes;
   /** The position that the last seek or change left. */
-  node = 0;
+  node: Handle = 0;
   at = 0;
   /** The numbers of elements and nodes before the node that `seekNode` found. */
   private before = 0;
@@ -83,39 +84,39 @@ export class QuickList {
     this.nodes = new ListNodes(arena);
   }
 
-  create(): number {
+  create(): Handle {
     return this.arena.allocateZeroed(ROOT_BYTES);
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.word(root, ELEMENTS);
   }
 
-  nodeCount(root: number): number {
+  nodeCount(root: Handle): number {
     return this.word(root, NODES);
   }
 
-  first(root: number): number {
+  first(root: Handle): Handle {
     return this.word(root, FIRST);
   }
 
-  last(root: number): number {
+  last(root: Handle): Handle {
     return this.word(root, LAST);
   }
 
-  next(node: number): number {
-    return this.word(node, NEXT);
+  next(node: Handle): Handle {
+    return this.word(node, NEXT) as Handle;
   }
 
-  prev(node: number): number {
-    return this.word(node, PREV);
+  prev(node: Handle): Handle {
+    return this.word(node, PREV) as Handle;
   }
 
-  private word(h: number, i: number): number {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + i];
+  private word<Field extends number>(h: Handle, i: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + i] as WordIn<Field>;
   }
 
-  private setWord(h: number, i: number, value: number): void {
+  private setWord(h: Handle, i: number, value: number): void {
     this.arena.willChange(h);
     this.arena.i32[segmentOf(h)][wordIndex(h) + i] = value;
   }
@@ -151,7 +152,7 @@ export class QuickList {
   }
 
   /** Returns true if a node has space for one more element of `bytes` bytes. */
-  private hasSpaceFor(node: number, bytes: number): boolean {
+  private hasSpaceFor(node: Handle, bytes: number): boolean {
     const { nodes } = this;
     const limit = this.limits.listMaxListpackSize;
     const all = nodes.bytes(node) + bytes + elementOverhead(bytes) + NODE_LEAD_BYTES;
@@ -161,7 +162,7 @@ export class QuickList {
   // ---- the chain
 
   /** Updates the root and the neighbours after a node was reallocated from `old` to `node`. */
-  private moved(root: number, old: number, node: number): void {
+  private moved(root: Handle, old: Handle, node: Handle): void {
     if (old === node) return;
     if (this.word(root, BOOKMARK) === old) this.setWord(root, BOOKMARK, node);
     const prev = this.prev(node);
@@ -173,7 +174,7 @@ export class QuickList {
   }
 
   /** Links a new node after `prev`, or at the front if `prev` is 0. Does not update the list's element count. */
-  private link(root: number, prev: number, node: number): void {
+  private link(root: Handle, prev: Handle, node: Handle): void {
     const next = prev === 0 ? this.first(root) : this.next(prev);
     const i32 = this.arena.i32[segmentOf(node)];
     const w = wordIndex(node);
@@ -187,7 +188,7 @@ export class QuickList {
   }
 
   /** Unlinks a node and frees it. Does not update the list's element count. */
-  private unlink(root: number, node: number): void {
+  private unlink(root: Handle, node: Handle): void {
     const prev = this.prev(node);
     const next = this.next(node);
     if (prev === 0) this.setWord(root, FIRST, next);
@@ -199,19 +200,19 @@ export class QuickList {
     this.arena.release(node);
   }
 
-  private changeCount(root: number, change: number): void {
+  private changeCount(root: Handle, change: number): void {
     this.setWord(root, ELEMENTS, this.count(root) + change);
   }
 
   /** Creates a node with one element, without linking it. */
-  private newNode(buf: Buffer, start: number, end: number): number {
+  private newNode(buf: Buffer, start: number, end: number): Handle {
     const { nodes } = this;
     const node = nodes.create(FIRST_OFFSET + 1 + nodes.elementBytes(buf, start, end));
     return nodes.append(node, buf, start, end);
   }
 
   /** Appends a node from the bytes of a compact list, which must be valid and not empty. */
-  appendNode(root: number, buf: Buffer, start: number, end: number): void {
+  appendNode(root: Handle, buf: Buffer, start: number, end: number): void {
     const node = this.nodes.createFrom(buf, start, end);
     this.link(root, this.last(root), node);
     this.changeCount(root, this.nodes.count(node));
@@ -219,7 +220,7 @@ export class QuickList {
 
   // ---- elements; new bytes must not be in this list
 
-  push(root: number, atFront: boolean, buf: Buffer, start: number, end: number): void {
+  push(root: Handle, atFront: boolean, buf: Buffer, start: number, end: number): void {
     const { nodes } = this;
     const node = atFront ? this.first(root) : this.last(root);
     if (node !== 0 && this.hasSpaceFor(node, end - start)) {
@@ -232,7 +233,7 @@ export class QuickList {
   }
 
   /** Inserts after or before the element at a position. */
-  insert(root: number, node: number, at: number, after: boolean, buf: Buffer, start: number, end: number): void {
+  insert(root: Handle, node: Handle, at: number, after: boolean, buf: Buffer, start: number, end: number): void {
     const { nodes } = this;
     const bytes = end - start;
     this.changeCount(root, 1);
@@ -256,8 +257,8 @@ export class QuickList {
    * element goes into the half that `toTail` selects if it has space, or else into a new node.
    */
   private insertSplitting(
-    root: number,
-    node: number,
+    root: Handle,
+    node: Handle,
     at: number,
     toTail: boolean,
     buf: Buffer,
@@ -266,7 +267,7 @@ export class QuickList {
   ): void {
     const { nodes } = this;
     const head = nodes.split(node, at);
-    const tail = nodes.writeOffset;
+    const tail = nodes.writeOffset as Handle;
     this.moved(root, node, head);
     this.link(root, head, tail);
     const half = toTail ? tail : head;
@@ -282,7 +283,7 @@ export class QuickList {
   }
 
   /** Merges `centre` and its neighbours as far as the limits allow, like _quicklistMergeNodes in Redis. */
-  private mergeAround(root: number, centre: number): void {
+  private mergeAround(root: Handle, centre: Handle): void {
     const prev = this.prev(centre);
     if (prev !== 0 && this.prev(prev) !== 0) this.mergeWithNext(root, this.prev(prev));
     const next = this.next(centre);
@@ -293,7 +294,7 @@ export class QuickList {
   }
 
   /** Merges a node with the next one and returns the node, or null if they are too large or there is no next one. */
-  private mergeWithNext(root: number, node: number): number | null {
+  private mergeWithNext(root: Handle, node: Handle): Handle | null {
     const { nodes } = this;
     const next = this.next(node);
     if (next === 0) return null;
@@ -305,7 +306,7 @@ export class QuickList {
     return grown;
   }
 
-  replace(root: number, node: number, at: number, buf: Buffer, start: number, end: number): void {
+  replace(root: Handle, node: Handle, at: number, buf: Buffer, start: number, end: number): void {
     const { nodes } = this;
     const bytes = end - start;
     const count = nodes.count(node);
@@ -330,7 +331,7 @@ export class QuickList {
    * Removes up to `count` elements of one node from a position on, and returns how many. `node` and `at` are then the
    * position of the next element; `node` is 0 if there is none.
    */
-  removeAt(root: number, node: number, at: number, count: number): number {
+  removeAt(root: Handle, node: Handle, at: number, count: number): number {
     const { nodes } = this;
     const before = nodes.count(node);
     let removed = before;
@@ -350,7 +351,7 @@ export class QuickList {
   }
 
   /** Removes `count` elements from `index` on, which must exist. */
-  removeRange(root: number, index: number, count: number): void {
+  removeRange(root: Handle, index: number, count: number): void {
     if (count > 0) this.seek(root, index);
     while (count > 0) count -= this.removeAt(root, this.node, this.at, count);
   }
@@ -359,7 +360,7 @@ export class QuickList {
    * Works like `removeRange`, but moves a long run of nodes to another list, which the caller frees in steps. Returns
    * its root, or 0.
    */
-  cutRange(root: number, index: number, count: number): number {
+  cutRange(root: Handle, index: number, count: number): Handle {
     const cut = this.arena.reserve(ROOT_BYTES) ? this.detach(root, index, index + count) : 0;
     this.removeRange(root, index, cut === 0 ? count : count - this.count(cut));
     return cut;
@@ -369,7 +370,7 @@ export class QuickList {
    * Moves the nodes that are entirely within elements index … end - 1 to a new list. Returns its root, or 0 if they are
    * too few.
    */
-  private detach(root: number, index: number, end: number): number {
+  private detach(root: Handle, index: number, end: number): Handle {
     if (end - index < DETACHED_NODES) return 0;
     this.seekNode(root, index);
     const startsBefore = this.before < index;
@@ -407,7 +408,7 @@ export class QuickList {
    * Finds the node of element `index`, and the number of elements and nodes before it, from the nearer end of the
    * chain.
    */
-  private seekNode(root: number, index: number): void {
+  private seekNode(root: Handle, index: number): void {
     const { nodes } = this;
     const all = this.count(root);
     const fromFront = index < all >> 1;
@@ -425,16 +426,16 @@ export class QuickList {
   }
 
   /** Sets the position to the first element of the next node. */
-  private toNext(node: number): void {
+  private toNext(node: Handle): void {
     this.node = this.next(node);
     this.at = FIRST_OFFSET;
   }
 
   /** Sets the position to element `index`, 0 … count - 1, from the nearer end of the chain. */
-  seek(root: number, index: number): void {
+  seek(root: Handle, index: number): void {
     const { nodes } = this;
     const count = this.count(root);
-    let node: number;
+    let node: Handle;
     if (index < count >> 1) {
       node = this.first(root);
       for (let n = nodes.count(node); index >= n; n = nodes.count(node)) {
@@ -458,7 +459,7 @@ export class QuickList {
   // ---- whole lists
 
   /** Frees up to `budget` nodes. Returns true while there are more. The last call frees the root. Allocates nothing. */
-  releaseStep(root: number, budget: number): boolean {
+  releaseStep(root: Handle, budget: number): boolean {
     let node = this.first(root);
     for (; node !== 0 && budget > 0; budget--) {
       const next = this.next(node);
@@ -477,7 +478,7 @@ export class QuickList {
    * Moves the nodes out of sparse slabs. The loop position counts the remaining nodes, so that pushes between steps
    * cannot prolong the loop. Returns true if the next step must continue.
    */
-  defragment(root: number, mover: BlockMover): boolean {
+  defragment(root: Handle, mover: BlockMover): boolean {
     let node = this.word(root, BOOKMARK);
     const hasMore = mover.repeat((left) => {
       if (left === 0) node = this.first(root);
@@ -493,7 +494,7 @@ export class QuickList {
   }
 
   /** Returns the bytes of all blocks, estimated from `samples` nodes (0 means all). */
-  bytes(root: number, samples: number): number {
+  bytes(root: Handle, samples: number): number {
     let bytes = 0;
     let seen = 0;
     for (let node = this.first(root); node !== 0 && (samples === 0 || seen < samples); node = this.next(node)) {
@@ -504,11 +505,11 @@ export class QuickList {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number): void {
+  check(root: Handle): void {
     const { nodes } = this;
     let count = 0;
     let elements = 0;
-    let prev = 0;
+    let prev: Handle = 0;
     let hasBookmark = this.word(root, BOOKMARK) === 0;
     for (let node = this.first(root); node !== 0; node = this.next(node)) {
       nodes.check(node);

@@ -17,6 +17,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleArray } from '../../../../native-free-shm/memory/handle.ts';
 import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -52,7 +53,7 @@ export class Sets implements ValueKind {
   readonly list: CompactList;
   readonly table: HashTable;
   /** The root and encoding of the set after the last change. */
-  root = 0;
+  root: Handle = 0;
   encoding: number = INTEGERS;
   /** The bytes of the member that was loaded last. */
   mBuf: Buffer;
@@ -78,25 +79,25 @@ export class Sets implements ValueKind {
     return ENCODING_NAMES[encoding];
   }
 
-  count(root: number, encoding: number): number {
+  count(root: Handle, encoding: number): number {
     if (encoding === TABLE) return this.table.count(root);
     return encoding === INTEGERS ? this.integers.count(root) : this.list.count(root);
   }
 
-  freeEffort(root: number, encoding: number): number {
+  freeEffort(root: Handle, encoding: number): number {
     return encoding === TABLE ? this.table.count(root) + 1 : 1;
   }
 
-  releaseStep(root: number, encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, encoding: number, budget: number): boolean {
     // The budget is converted from blocks to buckets, and a bucket contains about nine entries.
     if (encoding === TABLE) return this.table.releaseStep(root, Math.ceil(budget / 8), this.releaseEntry);
     this.arena.release(root);
     return false;
   }
 
-  private readonly releaseEntry = (entry: number): void => this.arena.release(entry);
+  private readonly releaseEntry = (entry: Handle): void => this.arena.release(entry);
 
-  memoryBytes(root: number, encoding: number, samples: number): number {
+  memoryBytes(root: Handle, encoding: number, samples: number): number {
     if (encoding !== TABLE) return this.arena.blockBytes(root);
     const count = this.table.count(root);
     const wanted = samples === 0 ? count : Math.min(samples, count);
@@ -111,7 +112,7 @@ export class Sets implements ValueKind {
 
   private sampled = 0;
   private sampledBytes = 0;
-  private readonly sampleEntry = (entry: number): void => {
+  private readonly sampleEntry = (entry: Handle): void => {
     this.sampled++;
     this.sampledBytes += this.arena.blockBytes(entry);
   };
@@ -142,7 +143,7 @@ export class Sets implements ValueKind {
    * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a
    * change of encoding. `root` 0 means a new set.
    */
-  growthBytes(root: number, encoding: number, members: number, memberBytes: number): number {
+  growthBytes(root: Handle, encoding: number, members: number, memberBytes: number): number {
     if (root !== 0 && encoding === TABLE)
       return entriesBytes(members, memberBytes) + this.table.growthBytes(root, members);
     const present = root === 0 ? 0 : this.count(root, encoding);
@@ -158,7 +159,7 @@ export class Sets implements ValueKind {
    * Converts the set to a hash table if `members` new members alone exceed the limit of its encoding. Call it before
    * adding them in bulk.
    */
-  expect(root: number, encoding: number, members: number): void {
+  expect(root: Handle, encoding: number, members: number): void {
     this.root = root;
     this.encoding = encoding;
     const { limits } = this;
@@ -193,7 +194,7 @@ export class Sets implements ValueKind {
     else this.insertEntry(this.root, this.hasher.hash(bytes, start, end), bytes, start, end);
   }
 
-  private insertEntry(root: number, hash: number, bytes: Buffer, start: number, end: number): void {
+  private insertEntry(root: Handle, hash: number, bytes: Buffer, start: number, end: number): void {
     const length = end - start;
     const entry = this.arena.allocate(MEMBER_AT + length);
     const segment = segmentOf(entry);
@@ -207,14 +208,14 @@ export class Sets implements ValueKind {
   // ---- members
 
   /** Returns true if bytes[start, end) is a member. */
-  has(root: number, encoding: number, bytes: Buffer, start: number, end: number): boolean {
+  has(root: Handle, encoding: number, bytes: Buffer, start: number, end: number): boolean {
     if (encoding === TABLE) return this.table.find(root, this.hasher.hash(bytes, start, end), bytes, start, end) !== 0;
     if (encoding === LIST) return this.list.find(root, this.list.first(root), bytes, start, end, 0) !== 0;
     return this.integers.probeText(bytes, start, end) && this.integers.find(root);
   }
 
   /** Returns true if the set contains the current member of `cursor`, which may iterate over a set in another shard. */
-  hasMember(root: number, encoding: number, cursor: SetCursor): boolean {
+  hasMember(root: Handle, encoding: number, cursor: SetCursor): boolean {
     if (encoding === INTEGERS && cursor.isInteger) {
       this.integers.probeHalves(cursor.high, cursor.low);
       return this.integers.find(root);
@@ -225,7 +226,7 @@ export class Sets implements ValueKind {
   }
 
   /** Adds a member. Returns false if the set already has it. The bytes must not be in this set. */
-  add(root: number, encoding: number, bytes: Buffer, start: number, end: number): boolean {
+  add(root: Handle, encoding: number, bytes: Buffer, start: number, end: number): boolean {
     this.root = root;
     this.encoding = encoding;
     if (encoding === TABLE) {
@@ -309,7 +310,7 @@ export class Sets implements ValueKind {
   }
 
   /** Removes a member. Returns false if it is absent. If the set is empty then, the caller removes its key. */
-  remove(root: number, encoding: number, bytes: Buffer, start: number, end: number): boolean {
+  remove(root: Handle, encoding: number, bytes: Buffer, start: number, end: number): boolean {
     this.root = root;
     this.encoding = encoding;
     if (encoding === TABLE) {
@@ -330,7 +331,7 @@ export class Sets implements ValueKind {
     return true;
   }
 
-  private removeEntry(entry: number): void {
+  private removeEntry(entry: Handle): void {
     this.table.remove(this.root, this.arena.i32[segmentOf(entry)][wordIndex(entry)], entry);
     this.arena.release(entry);
   }
@@ -341,10 +342,10 @@ export class Sets implements ValueKind {
   private picked = 0;
 
   /** Loads a random member of a set that is not empty. Returns its entry, or 0 if the set is not a table. */
-  pick(root: number, encoding: number, random32: () => number): number {
+  pick(root: Handle, encoding: number, random32: () => number): number {
     if (encoding === TABLE) {
       this.picked = this.table.randomEntry(root, random32);
-      this.loadEntry(this.picked);
+      this.loadEntry(this.picked as Handle);
       return this.picked;
     }
     this.loadIndex(root, encoding, Math.floor((random32() / 2 ** 32) * this.count(root, encoding)));
@@ -352,16 +353,16 @@ export class Sets implements ValueKind {
   }
 
   /** Removes the picked member. The set must not have changed since it was picked. */
-  removePicked(root: number, encoding: number): void {
+  removePicked(root: Handle, encoding: number): void {
     this.root = root;
     this.encoding = encoding;
-    if (encoding === TABLE) this.removeEntry(this.picked);
+    if (encoding === TABLE) this.removeEntry(this.picked as Handle);
     else if (encoding === LIST) this.root = this.list.remove(root, this.picked);
     else this.root = this.integers.removeAt(root, this.picked);
   }
 
   /** Loads the member at `index` of an intset or listpack set. */
-  loadIndex(root: number, encoding: number, index: number): void {
+  loadIndex(root: Handle, encoding: number, index: number): void {
     if (encoding === INTEGERS) {
       this.picked = index;
       this.integers.read(root, index);
@@ -381,7 +382,7 @@ export class Sets implements ValueKind {
   }
 
   /** Loads the member of an entry of a hash table set. */
-  loadEntry(entry: number): void {
+  loadEntry(entry: Handle): void {
     const segment = segmentOf(entry);
     this.mBuf = this.arena.buf[segment];
     this.mView = this.arena.view[segment];
@@ -390,7 +391,7 @@ export class Sets implements ValueKind {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number, encoding: number): void {
+  check(root: Handle, encoding: number): void {
     if (encoding === INTEGERS) return this.integers.check(root);
     if (encoding === LIST) return this.list.check(root);
     this.table.check(root);
@@ -421,7 +422,7 @@ export class SetCursor {
   high = 0;
   low = 0;
   private sets: Sets | null = null;
-  private root = 0;
+  private root: Handle = 0;
   private encoding: number = INTEGERS;
   /** The member's index in an intset, or its offset in a listpack. */
   private at = 0;
@@ -429,7 +430,7 @@ export class SetCursor {
   /** For a hash table set: the scan cursor and the entries of the current bucket. */
   private scanAt = 0;
   private scanned = false;
-  private bucket = new Int32Array(64);
+  private bucket = new Int32Array(64) as HandleArray;
   private bucketCount = 0;
   private isLoaded = false;
   private hashValue = 0;
@@ -442,7 +443,7 @@ export class SetCursor {
   private readonly textView = new DataView(this.text.buffer, this.text.byteOffset, this.text.length);
 
   /** Moves to the first member. Returns false if there is none. */
-  open(sets: Sets, root: number, encoding: number): boolean {
+  open(sets: Sets, root: Handle, encoding: number): boolean {
     this.sets = sets;
     this.root = root;
     this.encoding = encoding;
@@ -550,9 +551,9 @@ export class SetCursor {
     return true;
   }
 
-  private readonly keepEntry = (entry: number): void => {
+  private readonly keepEntry = (entry: Handle): void => {
     if (this.bucketCount === this.bucket.length) {
-      const wider = new Int32Array(this.bucketCount * 2);
+      const wider = new Int32Array(this.bucketCount * 2) as HandleArray;
       wider.set(this.bucket);
       this.bucket = wider;
     }

@@ -13,6 +13,7 @@
 
 import { copyInto, LastView } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -53,7 +54,7 @@ export class SortedSetIndex implements TieBreak {
     this.probeView = arena.view[0];
   }
 
-  create(): number {
+  create(): Handle {
     const root = this.arena.allocate(ROOT_BYTES);
     const words = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
@@ -64,50 +65,50 @@ export class SortedSetIndex implements TieBreak {
     return root;
   }
 
-  tableOf(root: number): number {
-    return this.arena.i32[segmentOf(root)][wordIndex(root)];
+  tableOf(root: Handle): Handle {
+    return this.arena.i32[segmentOf(root)][wordIndex(root)] as Handle;
   }
 
-  treeOf(root: number): number {
-    return this.arena.i32[segmentOf(root)][wordIndex(root) + 1];
+  treeOf(root: Handle): Handle {
+    return this.arena.i32[segmentOf(root)][wordIndex(root) + 1] as Handle;
   }
 
-  count(root: number): number {
+  count(root: Handle): number {
     return this.tree.count(this.treeOf(root));
   }
 
   /** Returns the entry of a member, or 0. */
-  find(root: number, buf: Buffer, start: number, end: number): number {
+  find(root: Handle, buf: Buffer, start: number, end: number): Handle {
     this.hash = this.hasher.hash(buf, start, end);
     return this.table.find(this.tableOf(root), this.hash, buf, start, end);
   }
 
   /** Adds the member that the last `find` did not find. */
-  insertMissing(root: number, buf: Buffer, start: number, end: number, score: number): void {
+  insertMissing(root: Handle, buf: Buffer, start: number, end: number, score: number): void {
     this.link(root, this.newEntry(this.hash, buf, start, end, score), buf, start, end, score);
   }
 
   /** Adds a member that is known not to be in the set. */
-  insert(root: number, buf: Buffer, start: number, end: number, score: number): void {
+  insert(root: Handle, buf: Buffer, start: number, end: number, score: number): void {
     this.hash = this.hasher.hash(buf, start, end);
     this.insertMissing(root, buf, start, end, score);
   }
 
   /** Adds a member that comes after all others. */
-  append(root: number, buf: Buffer, start: number, end: number, score: number): void {
+  append(root: Handle, buf: Buffer, start: number, end: number, score: number): void {
     const hash = this.hasher.hash(buf, start, end);
     const entry = this.newEntry(hash, buf, start, end, score);
     this.tree.append(this.treeOf(root), score, entry);
     this.table.insert(this.tableOf(root), hash, entry);
   }
 
-  private link(root: number, entry: number, buf: Buffer, start: number, end: number, score: number): void {
+  private link(root: Handle, entry: Handle, buf: Buffer, start: number, end: number, score: number): void {
     this.probeMember(buf, start, end);
     this.tree.insert(this.treeOf(root), score, entry);
     this.table.insert(this.tableOf(root), this.hash, entry);
   }
 
-  private newEntry(hash: number, buf: Buffer, start: number, end: number, score: number): number {
+  private newEntry(hash: number, buf: Buffer, start: number, end: number, score: number): Handle {
     const length = end - start;
     const entry = this.arena.allocate(MEMBER_AT + length);
     const segment = segmentOf(entry);
@@ -120,7 +121,7 @@ export class SortedSetIndex implements TieBreak {
   }
 
   /** Changes the score of an entry. */
-  setScore(root: number, entry: number, score: number): void {
+  setScore(root: Handle, entry: Handle, score: number): void {
     const tree = this.treeOf(root);
     this.probeEntry(entry);
     if (this.tree.remove(tree, this.scoreOf(entry)) !== entry)
@@ -131,7 +132,7 @@ export class SortedSetIndex implements TieBreak {
   }
 
   /** Removes an entry and frees it. */
-  remove(root: number, entry: number): void {
+  remove(root: Handle, entry: Handle): void {
     this.probeEntry(entry);
     if (this.tree.remove(this.treeOf(root), this.scoreOf(entry)) !== entry)
       throw new Error('sorted set: a member is not in the tree');
@@ -139,34 +140,34 @@ export class SortedSetIndex implements TieBreak {
   }
 
   /** Removes the element at `rank`, which must exist. */
-  removeRank(root: number, rank: number): void {
+  removeRank(root: Handle, rank: number): void {
     this.drop(root, this.tree.removeRank(this.treeOf(root), rank));
   }
 
   /** Removes an entry that is no longer in the tree from the table, and frees it. */
-  private drop(root: number, entry: number): void {
+  private drop(root: Handle, entry: Handle): void {
     const hash = this.arena.i32[segmentOf(entry)][wordIndex(entry)];
     this.table.remove(this.tableOf(root), hash, entry);
     this.arena.release(entry);
   }
 
-  scoreOf(entry: number): number {
+  scoreOf(entry: Handle): number {
     return this.arena.f64[segmentOf(entry)][doubleIndex(entry) + 1];
   }
 
   /** Returns the offset of the member in the buffer of the entry's segment. */
-  memberStart(entry: number): number {
+  memberStart(entry: Handle): number {
     return byteIndex(entry) + MEMBER_AT;
   }
 
-  memberBytes(entry: number): number {
+  memberBytes(entry: Handle): number {
     return this.arena.i32[segmentOf(entry)][wordIndex(entry) + 1] & MEMBER_BYTES_MASK;
   }
 
   // ---- ranks
 
   /** Returns the rank of an entry: the number of elements before it. */
-  rankOf(root: number, entry: number): number {
+  rankOf(root: Handle, entry: Handle): number {
     const tree = this.treeOf(root);
     this.probeEntry(entry);
     if (!this.tree.seek(tree, this.scoreOf(entry), false)) throw new Error('sorted set: a member is not in the tree');
@@ -174,39 +175,39 @@ export class SortedSetIndex implements TieBreak {
   }
 
   /** Counts the elements before a range of scores. */
-  countBelow(root: number, range: ScoreRange): number {
+  countBelow(root: Handle, range: ScoreRange): number {
     if (range.min === Number.NEGATIVE_INFINITY && !range.minExcluded) return 0;
     this.probe = range.minExcluded ? PROBE_AFTER_ALL : PROBE_BEFORE_ALL;
     return this.rankAt(root, range.min, false);
   }
 
   /** Counts the elements before the end of a range of scores. */
-  countUpTo(root: number, range: ScoreRange): number {
+  countUpTo(root: Handle, range: ScoreRange): number {
     if (range.max === Number.POSITIVE_INFINITY && !range.maxExcluded) return this.count(root);
     this.probe = range.maxExcluded ? PROBE_BEFORE_ALL : PROBE_AFTER_ALL;
     return this.rankAt(root, range.max, false);
   }
 
   /** Counts the elements before a lexicographic range. The result is meaningful only if all scores are equal. */
-  countBelowLex(root: number, range: LexRange): number {
+  countBelowLex(root: Handle, range: LexRange): number {
     if (range.minKind === LEX_END.first) return 0;
     if (range.minKind === LEX_END.last) return this.count(root);
     this.probeMember(range.buf, range.minStart, range.minEnd);
     return this.rankAt(root, this.firstScore(root), range.minKind === LEX_END.excluded);
   }
 
-  countUpToLex(root: number, range: LexRange): number {
+  countUpToLex(root: Handle, range: LexRange): number {
     if (range.maxKind === LEX_END.first) return 0;
     if (range.maxKind === LEX_END.last) return this.count(root);
     this.probeMember(range.buf, range.maxStart, range.maxEnd);
     return this.rankAt(root, this.firstScore(root), range.maxKind === LEX_END.included);
   }
 
-  private firstScore(root: number): number {
+  private firstScore(root: Handle): number {
     return this.tree.first(this.treeOf(root)) ? this.tree.key() : 0;
   }
 
-  private rankAt(root: number, score: number, after: boolean): number {
+  private rankAt(root: Handle, score: number, after: boolean): number {
     const tree = this.treeOf(root);
     return this.tree.seek(tree, score, after) ? this.tree.rank(tree) : this.tree.count(tree);
   }
@@ -222,7 +223,7 @@ export class SortedSetIndex implements TieBreak {
     this.probeEnd = end;
   }
 
-  private probeEntry(entry: number): void {
+  private probeEntry(entry: Handle): void {
     const start = this.memberStart(entry);
     this.probeBytes(this.arena.view[segmentOf(entry)], start, start + this.memberBytes(entry));
   }
@@ -231,7 +232,7 @@ export class SortedSetIndex implements TieBreak {
    * Compares an entry's member with the probe (the member or bound that is being searched for). The tree calls it to
    * break ties between equal scores.
    */
-  compare(entry: number): number {
+  compare(entry: Handle): number {
     if (this.probe !== PROBE_BYTES) return this.probe;
     const start = byteIndex(entry) + MEMBER_AT;
     const end = start + this.memberBytes(entry);
@@ -244,7 +245,7 @@ export class SortedSetIndex implements TieBreak {
    * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate. `root` 0 means
    * a new set.
    */
-  growthBytes(root: number, members: number, memberBytes: number): number {
+  growthBytes(root: Handle, members: number, memberBytes: number): number {
     const table = root === 0 ? 0 : this.tableOf(root);
     const tree = root === 0 ? 0 : this.treeOf(root);
     // Block sizes up to 512 bytes are rounded up to a multiple of 16. Larger blocks waste at most an eighth, or up to a
@@ -256,27 +257,27 @@ export class SortedSetIndex implements TieBreak {
   }
 
   /** Frees up to about `budget` blocks. Returns false when all are freed. */
-  releaseStep(root: number, budget: number): boolean {
+  releaseStep(root: Handle, budget: number): boolean {
     const words = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     if (words[at + 2] === 0) {
       // The budget is converted from blocks to buckets, and a bucket contains about nine entries.
-      if (this.table.releaseStep(words[at], Math.ceil(budget / 8), this.releaseEntry)) return true;
+      if (this.table.releaseStep(words[at] as Handle, Math.ceil(budget / 8), this.releaseEntry)) return true;
       this.arena.willChange(root);
       words[at + 2] = 1;
       return true;
     }
-    if (this.tree.releaseStep(words[at + 1], budget)) return true;
+    if (this.tree.releaseStep(words[at + 1] as Handle, budget)) return true;
     this.arena.release(root);
     return false;
   }
 
-  private readonly releaseEntry = (entry: number): void => this.arena.release(entry);
+  private readonly releaseEntry = (entry: Handle): void => this.arena.release(entry);
 
   /** See DataType.defragment. */
-  defragment(root: number, mover: BlockMover): boolean {
+  defragment(root: Handle, mover: BlockMover): boolean {
     const table = mover.moveAt(root, 0);
-    const moveEntry = (old: number): number => {
+    const moveEntry = (old: Handle): Handle => {
       const entry = mover.move(old);
       if (entry !== old) this.table.replace(table, this.arena.i32[segmentOf(entry)][wordIndex(entry)], old, entry);
       return entry;
@@ -287,7 +288,7 @@ export class SortedSetIndex implements TieBreak {
     );
   }
 
-  memoryBytes(root: number, samples: number): number {
+  memoryBytes(root: Handle, samples: number): number {
     const tree = this.treeOf(root);
     const count = this.tree.count(tree);
     const looked = samples === 0 ? count : Math.min(samples, count);
@@ -302,9 +303,9 @@ export class SortedSetIndex implements TieBreak {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number): void {
+  check(root: Handle): void {
     this.table.check(this.tableOf(root));
-    let last = 0;
+    let last: Handle = 0;
     let elements = 0;
     this.tree.check(this.treeOf(root), (key, entry) => {
       const start = this.memberStart(entry);

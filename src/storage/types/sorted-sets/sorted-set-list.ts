@@ -5,6 +5,7 @@
  * Invariant 1: a stored score reads as the text of `formatDouble`, also after loading a file, so replies can copy it.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { formatDouble, parseFloatStrict } from '../../../resp/numbers.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { compareBytes } from './score-range.ts';
@@ -30,17 +31,17 @@ export class SortedSetList {
   }
 
   /** Returns the number of members. */
-  count(h: number): number {
+  count(h: Handle): number {
     return this.list.count(h) >> 1;
   }
 
   /** Returns the offset of a member, or 0. */
-  find(h: number, buf: Buffer, start: number, end: number): number {
+  find(h: Handle, buf: Buffer, start: number, end: number): number {
     return this.list.find(h, this.list.first(h), buf, start, end, 1);
   }
 
   /** Returns the score of the member at `at`. */
-  scoreAt(h: number, at: number): number {
+  scoreAt(h: Handle, at: number): number {
     const list = this.list;
     const scoreAt = at + list.sizeAt(h, at);
     const integer = list.integerAt(h, scoreAt);
@@ -50,23 +51,23 @@ export class SortedSetList {
   }
 
   /** Returns the offset of the next member, or 0 if there is none. */
-  next(h: number, at: number): number {
+  next(h: Handle, at: number): number {
     return this.list.next(h, at, 2);
   }
 
   /** Returns the offset of the previous member, or 0 if there is none. */
-  prev(h: number, at: number): number {
+  prev(h: Handle, at: number): number {
     const score = this.list.prev(h, at);
     return score === 0 ? 0 : this.list.prev(h, score);
   }
 
   /** Returns the offset of the element at `rank`, or 0 if there is none. */
-  seek(h: number, rank: number): number {
+  seek(h: Handle, rank: number): number {
     return rank < 0 ? 0 : this.list.seek(h, rank * 2);
   }
 
   /** Counts the elements before the member at `at`. */
-  rankOf(h: number, at: number): number {
+  rankOf(h: Handle, at: number): number {
     let rank = 0;
     for (let offset = this.list.first(h); offset !== at; offset = this.next(h, offset)) rank++;
     return rank;
@@ -77,7 +78,7 @@ export class SortedSetList {
    * Returns the offset of the next member, or 0, and sets `skipped`. Parsing a score costs much more than skipping it,
    * so the search advances in strides and then bisects the last stride.
    */
-  skipBelow(h: number, at: number, score: number, orEqual: boolean): number {
+  skipBelow(h: Handle, at: number, score: number, orEqual: boolean): number {
     this.skipped = 0;
     for (let jump = JUMP; jump > 0 && at !== 0; ) {
       const last = this.list.next(h, at, 2 * (jump - 1));
@@ -92,16 +93,16 @@ export class SortedSetList {
   }
 
   /** Adds a member that is known not to be in the set. Its bytes must not be in this list. Returns the list. */
-  insert(h: number, buf: Buffer, start: number, end: number, score: number): number {
+  insert(h: Handle, buf: Buffer, start: number, end: number, score: number): Handle {
     return this.insertAt(h, this.offsetFor(h, buf, start, end, score), buf, start, end, score);
   }
 
   /** Adds a member after all others. Returns the list. */
-  append(h: number, buf: Buffer, start: number, end: number, score: number): number {
+  append(h: Handle, buf: Buffer, start: number, end: number, score: number): Handle {
     return this.insertAt(h, 0, buf, start, end, score);
   }
 
-  private insertAt(h: number, at: number, buf: Buffer, start: number, end: number, score: number): number {
+  private insertAt(h: Handle, at: number, buf: Buffer, start: number, end: number, score: number): Handle {
     const list = this.list;
     h = list.insert(h, at, buf, start, end);
     const behind = at === 0 ? 0 : list.next(h, list.writeOffset);
@@ -116,12 +117,12 @@ export class SortedSetList {
    * Changes the score of the member at `at` from 0 to -0. Only old files contain -0 in this encoding; no command stores
    * it. Returns the list.
    */
-  setMinusZero(h: number, at: number): number {
+  setMinusZero(h: Handle, at: number): Handle {
     return this.list.replace(h, this.list.next(h, at), MINUS_ZERO, 0, MINUS_ZERO.length);
   }
 
   /** Returns the offset of the first element that comes after (score, member), or 0 if there is none. */
-  private offsetFor(h: number, buf: Buffer, start: number, end: number, score: number): number {
+  private offsetFor(h: Handle, buf: Buffer, start: number, end: number, score: number): number {
     const list = this.list;
     for (let at = this.skipBelow(h, list.first(h), score, false); at !== 0; at = this.next(h, at)) {
       if (this.scoreAt(h, at) > score) return at;
@@ -132,12 +133,12 @@ export class SortedSetList {
   }
 
   /** Removes `members` elements from offset `at` on. Returns the list. */
-  remove(h: number, at: number, members = 1): number {
+  remove(h: Handle, at: number, members = 1): Handle {
     return this.list.remove(h, at, members * 2);
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(h: number): void {
+  check(h: Handle): void {
     const list = this.list;
     list.check(h);
     if (list.count(h) % 2 !== 0) throw new Error('sorted set: a member without a score');

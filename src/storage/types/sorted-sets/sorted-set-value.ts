@@ -11,7 +11,7 @@
  * Invariant 2: no score is NaN.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
@@ -54,7 +54,7 @@ export class SortedSets implements ValueKind {
   readonly index: SortedSetIndex;
   readonly small: SortedSetList;
   /** The root and encoding of the set after the last change. */
-  root = 0;
+  root: Handle = 0;
   encoding = LIST;
   /** The score of a member, set by `find`, `rankOf`, `add` and `loadElement`. */
   score = Number.NaN;
@@ -69,7 +69,7 @@ export class SortedSets implements ValueKind {
 
   private readonly arena: Arena;
   private readonly limits: SizeLimits;
-  private cursorRoot = 0;
+  private cursorRoot: Handle = 0;
   /** The cursor's offset in a listpack. The skiplist encoding uses the tree's cursor instead. */
   private cursorAt = 0;
   private cursorEncoding = LIST;
@@ -89,26 +89,26 @@ export class SortedSets implements ValueKind {
     return encoding === LIST ? 'listpack' : 'skiplist';
   }
 
-  count(root: number, encoding: number): number {
+  count(root: Handle, encoding: number): number {
     return encoding === LIST ? this.small.count(root) : this.index.count(root);
   }
 
-  freeEffort(root: number, encoding: number): number {
+  freeEffort(root: Handle, encoding: number): number {
     return encoding === LIST ? 1 : this.index.count(root) + 4;
   }
 
-  releaseStep(root: number, encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, encoding: number, budget: number): boolean {
     if (encoding !== LIST) return this.index.releaseStep(root, budget);
     this.arena.release(root);
     return false;
   }
 
-  memoryBytes(root: number, encoding: number, samples: number): number {
+  memoryBytes(root: Handle, encoding: number, samples: number): number {
     return encoding === LIST ? this.arena.blockBytes(root) : this.index.memoryBytes(root, samples);
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number, encoding: number): void {
+  check(root: Handle, encoding: number): void {
     if (encoding === LIST) this.small.check(root);
     else this.index.check(root);
   }
@@ -163,7 +163,7 @@ export class SortedSets implements ValueKind {
    * Returns the maximum bytes that adding `members` members of `memberBytes` bytes in all may allocate, including a
    * change of encoding. `root` 0 means a new set.
    */
-  growthBytes(root: number, encoding: number, members: number, memberBytes: number): number {
+  growthBytes(root: Handle, encoding: number, members: number, memberBytes: number): number {
     if (root === 0) return this.index.growthBytes(0, members, memberBytes) + memberBytes + members * LIST_PAIR_BYTES;
     if (encoding !== LIST) return this.index.growthBytes(root, members, memberBytes);
     const list = this.small.list.bytes(root);
@@ -175,7 +175,7 @@ export class SortedSets implements ValueKind {
    * Converts the set to the skiplist encoding if `members` new members alone exceed the listpack limit. Call it before
    * adding them in bulk.
    */
-  expect(root: number, encoding: number, members: number): void {
+  expect(root: Handle, encoding: number, members: number): void {
     this.root = root;
     this.encoding = encoding;
     if (encoding === LIST && members > this.limits.sortedSetMaxListpackEntries) this.enlarge();
@@ -199,7 +199,7 @@ export class SortedSets implements ValueKind {
   // ---- members
 
   /** Finds a member and loads its score into `score`. Returns false if it is absent. */
-  find(root: number, encoding: number, buf: Buffer, start: number, end: number): boolean {
+  find(root: Handle, encoding: number, buf: Buffer, start: number, end: number): boolean {
     if (encoding === LIST) {
       const at = this.small.find(root, buf, start, end);
       if (at === 0) return false;
@@ -213,7 +213,7 @@ export class SortedSets implements ValueKind {
   }
 
   /** Returns the rank of a member and loads its score into `score`. Returns -1 if it is absent. */
-  rankOf(root: number, encoding: number, buf: Buffer, start: number, end: number): number {
+  rankOf(root: Handle, encoding: number, buf: Buffer, start: number, end: number): number {
     if (encoding === LIST) {
       const at = this.small.find(root, buf, start, end);
       if (at === 0) return -1;
@@ -230,7 +230,7 @@ export class SortedSets implements ValueKind {
    * Adds a member or changes its score, if the ADD_FLAGs in `flags` allow it. Returns an ADD_RESULT; unless that is
    * `refused` or `notANumber`, `score` is the score of the member. The bytes must not be in the arena.
    */
-  add(root: number, encoding: number, buf: Buffer, start: number, end: number, score: number, flags: number): number {
+  add(root: Handle, encoding: number, buf: Buffer, start: number, end: number, score: number, flags: number): number {
     this.root = root;
     this.encoding = encoding;
     const location =
@@ -242,7 +242,7 @@ export class SortedSets implements ValueKind {
       return ADD_RESULT.added;
     }
     if ((flags & ONLY_NEW) !== 0) return ADD_RESULT.refused;
-    const present = encoding === LIST ? this.small.scoreAt(root, location) : this.index.scoreOf(location);
+    const present = encoding === LIST ? this.small.scoreAt(root, location) : this.index.scoreOf(location as Handle);
     if ((flags & INCREMENT) !== 0) {
       score += present;
       if (Number.isNaN(score)) return ADD_RESULT.notANumber;
@@ -252,7 +252,7 @@ export class SortedSets implements ValueKind {
     if ((flags & ONLY_LESS) !== 0 && score >= present) return ADD_RESULT.refused;
     if (score === present) return ADD_RESULT.kept;
     if (encoding === LIST) this.root = this.small.insert(this.small.remove(root, location), buf, start, end, score);
-    else this.index.setScore(root, location, score);
+    else this.index.setScore(root, location as Handle, score);
     return ADD_RESULT.updated;
   }
 
@@ -284,7 +284,7 @@ export class SortedSets implements ValueKind {
   }
 
   /** Removes a member. Returns false if it is absent. If the set is empty then, the caller removes its key. */
-  remove(root: number, encoding: number, buf: Buffer, start: number, end: number): boolean {
+  remove(root: Handle, encoding: number, buf: Buffer, start: number, end: number): boolean {
     this.root = root;
     this.encoding = encoding;
     if (encoding === LIST) {
@@ -300,7 +300,7 @@ export class SortedSets implements ValueKind {
   }
 
   /** Removes `count` elements from rank `rank` on. */
-  removeRange(root: number, encoding: number, rank: number, count: number): void {
+  removeRange(root: Handle, encoding: number, rank: number, count: number): void {
     this.root = root;
     this.encoding = encoding;
     if (encoding === LIST) {
@@ -317,7 +317,7 @@ export class SortedSets implements ValueKind {
    * `encoding`. The caller must drop the old set. Returns false, and changes nothing, if copying would not be faster or
    * there is no memory for it.
    */
-  removeRangeByCopy(root: number, encoding: number, rank: number, count: number): boolean {
+  removeRangeByCopy(root: Handle, encoding: number, rank: number, count: number): boolean {
     const rest = this.count(root, encoding) - count;
     if (encoding === LIST || count < MIN_REMOVED_FOR_COPY || rest * COPY_COST > count) return false;
     const { index, arena } = this;
@@ -333,7 +333,7 @@ export class SortedSets implements ValueKind {
   }
 
   /** Returns the total length of `count` members starting at rank `rank`. Only for the skiplist encoding. */
-  private memberBytesOf(root: number, rank: number, count: number): number {
+  private memberBytesOf(root: Handle, rank: number, count: number): number {
     let bytes = 0;
     if (count > 0) this.seekRank(root, 1, rank);
     for (; count > 0; count--) {
@@ -347,7 +347,7 @@ export class SortedSets implements ValueKind {
    * Appends `count` elements of the set `from`, starting at rank `rank`, to the set in `root`. Only for the skiplist
    * encoding.
    */
-  private copyRange(from: number, rank: number, count: number): void {
+  private copyRange(from: Handle, rank: number, count: number): void {
     if (count > 0) this.seekRank(from, 1, rank);
     for (; count > 0; count--) {
       this.loadElement();
@@ -359,7 +359,7 @@ export class SortedSets implements ValueKind {
   // ---- ranges
 
   /** Finds the ranks of a range of scores: `from` … `to` - 1. */
-  scoreRange(root: number, encoding: number, range: ScoreRange): void {
+  scoreRange(root: Handle, encoding: number, range: ScoreRange): void {
     if (encoding !== LIST) {
       this.from = this.index.countBelow(root, range);
       this.to = Math.max(this.from, this.index.countUpTo(root, range));
@@ -373,7 +373,7 @@ export class SortedSets implements ValueKind {
   }
 
   /** Finds the ranks of a range of members: `from` … `to` - 1. */
-  lexRange(root: number, encoding: number, range: LexRange): void {
+  lexRange(root: Handle, encoding: number, range: LexRange): void {
     this.from = 0;
     this.to = 0;
     if (range.isEmpty()) return;
@@ -402,7 +402,7 @@ export class SortedSets implements ValueKind {
    * Returns true if not all scores are equal. The result of `lexRange` then depends on the encoding and the shape of
    * the tree, which can differ in a copy of the set. Moves the cursor.
    */
-  hasMixedScores(root: number, encoding: number): boolean {
+  hasMixedScores(root: Handle, encoding: number): boolean {
     this.seekRank(root, encoding, 0);
     this.loadElement();
     const lowest = this.score;
@@ -414,7 +414,7 @@ export class SortedSets implements ValueKind {
   // ---- cursor
 
   /** Moves the cursor to the element at `rank`. Returns false if there is none. */
-  seekRank(root: number, encoding: number, rank: number): boolean {
+  seekRank(root: Handle, encoding: number, rank: number): boolean {
     this.cursorRoot = root;
     this.cursorEncoding = encoding;
     if (encoding !== LIST) return this.index.tree.seekRank(this.index.treeOf(root), rank);
@@ -481,7 +481,7 @@ export class SortedSets implements ValueKind {
   }
 
   /** Fills the member registers with the member of an entry of a skiplist-encoded set. */
-  loadEntry(entry: number): void {
+  loadEntry(entry: Handle): void {
     this.mBuf = this.arena.buf[segmentOf(entry)];
     this.mView = this.arena.view[segmentOf(entry)];
     this.mStart = this.index.memberStart(entry);

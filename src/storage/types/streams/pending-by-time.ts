@@ -3,6 +3,7 @@
  * been idle for a long time. A group gets this tree with its first XNACK or CLAIM; root 0 means that it has none.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleArray } from '../../../../native-free-shm/memory/handle.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import type { PendingEntries } from './pending-entry.ts';
 import { IdOrder } from './stream-id.ts';
@@ -20,14 +21,14 @@ export class PendingByTime {
     this.tree = new OrderedTree(arena, this.order);
   }
 
-  put(root: number, entry: number): void {
+  put(root: Handle, entry: Handle): void {
     if (root === 0) return;
     this.entries.loadId(entry, this.order.probe);
     this.tree.insert(root, this.entries.timeKey(entry), entry);
   }
 
   /** Removes the entry from the tree. Call it before the time or the consumer of the entry changes. */
-  take(root: number, entry: number): void {
+  take(root: Handle, entry: Handle): void {
     if (root === 0) return;
     this.entries.loadId(entry, this.order.probe);
     if (this.tree.remove(root, this.entries.timeKey(entry)) !== entry)
@@ -35,17 +36,17 @@ export class PendingByTime {
   }
 
   /** Replaces an entry in the tree with its relocated copy `entry`. The old block must still be readable. */
-  replace(root: number, entry: number): void {
+  replace(root: Handle, entry: Handle): void {
     if (root === 0) return;
     this.entries.loadId(entry, this.order.probe);
     this.tree.replaceEntry(root, this.entries.timeKey(entry), entry);
   }
 
   /** Builds the tree from all entries of `byId`, the root of a tree that is ordered by id. Returns the new root. */
-  create(byId: number): number {
+  create(byId: Handle): Handle {
     const { tree } = this;
     const root = tree.create();
-    const entries = new Int32Array(tree.count(byId));
+    const entries = new Int32Array(tree.count(byId)) as HandleArray;
     const keys = new Float64Array(entries.length);
     let isSorted = true;
     tree.first(byId);
@@ -64,13 +65,13 @@ export class PendingByTime {
   }
 
   /** Returns the first entry that was delivered after `ms`, or 0 if there is none. */
-  deliveredAfter(root: number, ms: number): number {
+  deliveredAfter(root: Handle, ms: number): Handle {
     this.order.probe.setMax();
     return this.tree.seek(root, ms, true) ? this.tree.entry() : 0;
   }
 
   /** Throws if the tree is damaged, or does not have `count` entries. */
-  check(root: number, count: number): void {
+  check(root: Handle, count: number): void {
     this.tree.check(root, (key, entry) => {
       if (this.entries.timeKey(entry) !== key)
         throw new Error('stream: a pending entry is indexed under the wrong delivery time');

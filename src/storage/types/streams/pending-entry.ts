@@ -10,7 +10,7 @@
  * XNACK instead of the delivery time.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { StreamId } from './stream-id.ts';
 
 export const PENDING_BYTES = 32;
@@ -32,21 +32,21 @@ export class PendingEntries {
     this.arena = arena;
   }
 
-  loadId(entry: number, id: StreamId): void {
+  loadId(entry: Handle, id: StreamId): void {
     id.load(this.arena.i32[segmentOf(entry)], wordIndex(entry));
   }
 
   /** Returns the consumer of the entry, or 0 if it is nacked. */
-  consumerOf(entry: number): number {
-    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + PENDING_CONSUMER];
+  consumerOf(entry: Handle): Handle {
+    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + PENDING_CONSUMER] as Handle;
   }
 
   /** Sets the consumer. The caller has called willChange, or the block is new. */
-  setConsumer(entry: number, consumer: number): void {
+  setConsumer(entry: Handle, consumer: Handle): void {
     this.arena.i32[segmentOf(entry)][wordIndex(entry) + PENDING_CONSUMER] = consumer;
   }
 
-  private timeOrNumber(entry: number): number {
+  private timeOrNumber(entry: Handle): number {
     const words = this.arena.i32[segmentOf(entry)];
     const at = wordIndex(entry);
     return (words[at + PENDING_HIGHS] & 0xffff) * TWO_32 + (words[at + PENDING_MS_LOW] >>> 0);
@@ -56,7 +56,7 @@ export class PendingEntries {
    * Returns the key that orders entries by delivery time. Nacked ones come before all others, in the order in which
    * they were nacked.
    */
-  timeKey(entry: number): number {
+  timeKey(entry: Handle): number {
     const time = this.timeOrNumber(entry);
     return this.consumerOf(entry) === 0 ? time - TWO_48 : time;
   }
@@ -65,16 +65,16 @@ export class PendingEntries {
    * Returns the delivery time in unix ms. Returns 0 for a nacked entry, so that the entry satisfies any minimum idle
    * time.
    */
-  deliveredMs(entry: number): number {
+  deliveredMs(entry: Handle): number {
     return this.consumerOf(entry) === 0 ? 0 : this.timeOrNumber(entry);
   }
 
   /** Returns true if the entry is nacked, or was delivered at least `minIdleMs` ago. */
-  isIdle(entry: number, nowMs: number, minIdleMs: number): boolean {
+  isIdle(entry: Handle, nowMs: number, minIdleMs: number): boolean {
     return this.consumerOf(entry) === 0 || nowMs - this.timeOrNumber(entry) >= minIdleMs;
   }
 
-  times(entry: number): number {
+  times(entry: Handle): number {
     const words = this.arena.i32[segmentOf(entry)];
     const at = wordIndex(entry);
     return (words[at + PENDING_HIGHS] >>> 16) * TWO_32 + (words[at + PENDING_TIMES_LOW] >>> 0);
@@ -84,7 +84,7 @@ export class PendingEntries {
    * Stores `time` (the delivery time in unix ms, or the sequence number of the XNACK) and the delivery count `times`.
    * The caller has called willChange, or the block is new.
    */
-  write(entry: number, time: number, times: number): void {
+  write(entry: Handle, time: number, times: number): void {
     const words = this.arena.i32[segmentOf(entry)];
     const at = wordIndex(entry);
     const ms = Math.min(time, MAX_48);

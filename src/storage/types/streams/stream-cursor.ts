@@ -4,7 +4,7 @@
  * shared position of the node tree.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
 import { type IdOrder, StreamId } from './stream-id.ts';
@@ -22,7 +22,7 @@ export class StreamCursor {
   /** The number of fields of the current entry. Call `readName` and `readValue` alternately, once for each field. */
   fields = 0;
   /** The node of the current entry, and the offset of the entry's flags in the segment's buffer. */
-  node = 0;
+  node: Handle = 0;
   flagsAt = 0;
   /** The readers that `readName` and `readValue` return. */
   readonly names: ElementReader;
@@ -56,7 +56,7 @@ export class StreamCursor {
   }
 
   /** Begins an iteration over the entries with from <= id <= to. `root` is the root of the tree of nodes. */
-  begin(root: number, from: StreamId, to: StreamId, reverse: boolean): void {
+  begin(root: Handle, from: StreamId, to: StreamId, reverse: boolean): void {
     this.from.copy(from);
     this.to.copy(to);
     this.reverse = reverse;
@@ -70,7 +70,7 @@ export class StreamCursor {
    * forwards and found an entry with a lower id. Within a node the scan continues at that entry, so ascending lookups
    * scan each node only once.
    */
-  advanceTo(root: number, id: StreamId): boolean {
+  advanceTo(root: Handle, id: StreamId): boolean {
     this.from.copy(id);
     this.to.copy(id);
     this.seekNode(root, id);
@@ -83,7 +83,7 @@ export class StreamCursor {
    * XSETID with a lower id, Redis 7.0 adds entries to a node whose first id is greater than theirs. Returns false if
    * the stream has no nodes.
    */
-  private seekNode(root: number, id: StreamId): boolean {
+  private seekNode(root: Handle, id: StreamId): boolean {
     const { tree } = this;
     if (id.isZero()) return tree.first(root);
     this.order.probe.copy(id);

@@ -19,6 +19,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -31,13 +32,13 @@ const NAME_BYTES_MASK = 0xffffff;
 export const MAX_GROUP_NAME_BYTES = 0xfffffe;
 export const GROUP_LAST_ID = 2;
 export const GROUP_ENTRIES_READ = 6;
-export const GROUP_CONSUMERS = 9;
+export const GROUP_CONSUMERS = 9 as HandleField;
 /** The word that counts the pending entries that are already freed, while the group is freed incrementally. */
 const RELEASED = 10;
 export const GROUP_NAME_AT = 64;
 export const CONSUMER_SEEN_F64 = 1;
 export const CONSUMER_ACTIVE_F64 = 2;
-export const CONSUMER_OWN = 6;
+export const CONSUMER_OWN = 6 as HandleField;
 export const CONSUMER_NAME_AT = 32;
 const NEVER = -1;
 const MAX_WORD = 0xffffffff;
@@ -66,7 +67,7 @@ export class StreamGroups {
   private readonly arena: Arena;
   private readonly hasher: HalfSipHash;
   /** What `collect` has found. */
-  private found: number[] = [];
+  private found: Handle[] = [];
 
   constructor(arena: Arena, hasher: HalfSipHash) {
     this.arena = arena;
@@ -77,16 +78,16 @@ export class StreamGroups {
     this.nBuf = arena.buf[0];
   }
 
-  private word(h: number, word: number): number {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + word];
+  private word<Field extends number>(h: Handle, word: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + word] as WordIn<Field>;
   }
 
-  private readonly collect = (entry: number): void => {
+  private readonly collect = (entry: Handle): void => {
     this.found.push(entry);
   };
 
-  private all(table: HashTable, root: number): number[] {
-    const found: number[] = (this.found = []);
+  private all(table: HashTable, root: Handle): Handle[] {
+    const found: Handle[] = (this.found = []);
     if (root === 0) return found;
     let cursor = 0;
     do cursor = table.scan(root, cursor, this.collect);
@@ -95,7 +96,7 @@ export class StreamGroups {
   }
 
   /** Returns all entries of a table, sorted by name. */
-  private sorted(table: HashTable, root: number, nameAt: number): number[] {
+  private sorted(table: HashTable, root: Handle, nameAt: number): Handle[] {
     return this.all(table, root).sort((a, b) => {
       const aStart = byteIndex(a) + nameAt;
       const bStart = byteIndex(b) + nameAt;
@@ -106,7 +107,7 @@ export class StreamGroups {
   }
 
   /** Allocates a group or consumer block and stores its hash and name. The words between them are zeroed. */
-  private named(nameAt: number, hash: number, buf: Buffer, start: number, end: number): number {
+  private named(nameAt: number, hash: number, buf: Buffer, start: number, end: number): Handle {
     const length = end - start;
     const h = this.arena.allocate(nameAt + length);
     const words = this.arena.i32[segmentOf(h)];
@@ -118,7 +119,7 @@ export class StreamGroups {
     return h;
   }
 
-  private loadName(h: number, nameAt: number): void {
+  private loadName(h: Handle, nameAt: number): void {
     this.nBuf = this.arena.buf[segmentOf(h)];
     this.nStart = byteIndex(h) + nameAt;
     this.nEnd = this.nStart + (this.word(h, 1) & NAME_BYTES_MASK);
@@ -130,13 +131,13 @@ export class StreamGroups {
   static readonly CREATION_BYTES = 1 << 19;
 
   /** Returns the group with this name, or 0. `table` may be 0. */
-  findGroup(table: number, buf: Buffer, start: number, end: number): number {
+  findGroup(table: Handle, buf: Buffer, start: number, end: number): Handle {
     if (table === 0) return 0;
     return this.groupTable.find(table, this.hasher.hash(buf, start, end), buf, start, end);
   }
 
   /** Creates a group and returns its handle. No group with this name may exist in `table`. */
-  createGroup(table: number, buf: Buffer, start: number, end: number, lastId: StreamId, entriesRead: bigint): number {
+  createGroup(table: Handle, buf: Buffer, start: number, end: number, lastId: StreamId, entriesRead: bigint): Handle {
     const hash = this.hasher.hash(buf, start, end);
     const group = this.named(GROUP_NAME_AT, hash, buf, start, end);
     const words = this.arena.i32[segmentOf(group)];
@@ -150,29 +151,29 @@ export class StreamGroups {
   }
 
   /** Removes a group from its table. The caller frees it with `releaseStep`. */
-  unlinkGroup(table: number, group: number): void {
+  unlinkGroup(table: Handle, group: Handle): void {
     this.groupTable.remove(table, this.word(group, 0), group);
   }
 
-  groupName(group: number): void {
+  groupName(group: Handle): void {
     this.loadName(group, GROUP_NAME_AT);
   }
 
   /** Returns the groups, in any order. */
-  allGroups(table: number): number[] {
+  allGroups(table: Handle): Handle[] {
     return this.all(this.groupTable, table);
   }
 
   /** Returns the groups, sorted by name. Slow. */
-  groupsByName(table: number): number[] {
+  groupsByName(table: Handle): Handle[] {
     return this.sorted(this.groupTable, table, GROUP_NAME_AT);
   }
 
-  loadLastId(group: number, id: StreamId): void {
+  loadLastId(group: Handle, id: StreamId): void {
     id.load(this.arena.i32[segmentOf(group)], wordIndex(group) + GROUP_LAST_ID);
   }
 
-  setLastId(group: number, id: StreamId): void {
+  setLastId(group: Handle, id: StreamId): void {
     this.arena.willChange(group);
     id.store(this.arena.i32[segmentOf(group)], wordIndex(group) + GROUP_LAST_ID);
   }
@@ -181,17 +182,17 @@ export class StreamGroups {
    * Returns the group's entries-read counter: how many of all entries ever added the group has read, or -1n if that is
    * unknown.
    */
-  entriesRead(group: number): bigint {
+  entriesRead(group: Handle): bigint {
     const high = BigInt(this.word(group, GROUP_ENTRIES_READ + 1));
     return (high << 32n) + BigInt(this.word(group, GROUP_ENTRIES_READ) >>> 0);
   }
 
-  knowsEntriesRead(group: number): boolean {
+  knowsEntriesRead(group: Handle): boolean {
     return this.word(group, GROUP_ENTRIES_READ + 1) >= 0;
   }
 
   /** Increments the group's entries-read counter. If it overflows int64, it becomes unknown. */
-  countRead(group: number): void {
+  countRead(group: Handle): void {
     this.arena.willChange(group);
     const words = this.arena.i32[segmentOf(group)];
     const at = wordIndex(group) + GROUP_ENTRIES_READ;
@@ -203,12 +204,12 @@ export class StreamGroups {
     }
   }
 
-  setEntriesRead(group: number, count: bigint): void {
+  setEntriesRead(group: Handle, count: bigint): void {
     this.arena.willChange(group);
     this.writeRead(group, count);
   }
 
-  private writeRead(group: number, count: bigint): void {
+  private writeRead(group: Handle, count: bigint): void {
     const words = this.arena.i32[segmentOf(group)];
     const at = wordIndex(group) + GROUP_ENTRIES_READ;
     words[at] = Number(count & BigInt(MAX_WORD));
@@ -216,16 +217,16 @@ export class StreamGroups {
   }
 
   /** Returns the root of the tree of the group's pending entries. */
-  pendingOf(group: number): number {
+  pendingOf(group: Handle): Handle {
     return this.word(group, GROUP_PENDING);
   }
 
-  pendingCount(group: number): number {
+  pendingCount(group: Handle): number {
     return this.pending.tree.count(this.pendingOf(group));
   }
 
   /** Returns the number of pending entries without a consumer. */
-  nackedCount(group: number): number {
+  nackedCount(group: Handle): number {
     return this.word(group, GROUP_NACKED);
   }
 
@@ -233,7 +234,7 @@ export class StreamGroups {
    * Delivers the entry `id` to a consumer, and returns its pending entry. `entry` is the existing pending entry of this
    * id, or 0.
    */
-  deliver(group: number, entry: number, consumer: number, id: StreamId, deliveredMs: number, times: number): number {
+  deliver(group: Handle, entry: Handle, consumer: Handle, id: StreamId, deliveredMs: number, times: number): Handle {
     const own = this.ownOf(consumer);
     if (entry === 0) return this.pending.add(group, own, consumer, id, deliveredMs, times);
     this.pending.deliver(group, entry, this.ownerTree(entry), own, consumer, deliveredMs, times);
@@ -241,7 +242,7 @@ export class StreamGroups {
   }
 
   /** Removes a pending entry and frees it. */
-  acknowledge(group: number, entry: number): void {
+  acknowledge(group: Handle, entry: Handle): void {
     this.pending.remove(group, this.ownerTree(entry), entry);
   }
 
@@ -249,24 +250,24 @@ export class StreamGroups {
    * Releases a pending entry from its consumer (XNACK), so that other consumers can claim it. The group must have a
    * delivery time index (`openByTime`).
    */
-  nack(group: number, entry: number, times: number): void {
+  nack(group: Handle, entry: Handle, times: number): void {
     this.pending.nack(group, entry, this.ownerTree(entry), times);
   }
 
   /** Returns the root of the pending entry tree of the consumer that owns `entry`, or 0 if the entry is nacked. */
-  private ownerTree(entry: number): number {
+  private ownerTree(entry: Handle): Handle {
     const consumer = this.pending.entries.consumerOf(entry);
     return consumer === 0 ? 0 : this.ownOf(consumer);
   }
 
   // ---- consumers
 
-  consumerCount(group: number): number {
+  consumerCount(group: Handle): number {
     return this.consumerTable.count(this.word(group, GROUP_CONSUMERS));
   }
 
   /** Returns the consumer with this name, or 0. */
-  findConsumer(group: number, buf: Buffer, start: number, end: number): number {
+  findConsumer(group: Handle, buf: Buffer, start: number, end: number): Handle {
     const hash = this.hasher.hash(buf, start, end);
     return this.consumerTable.find(this.word(group, GROUP_CONSUMERS), hash, buf, start, end);
   }
@@ -275,7 +276,7 @@ export class StreamGroups {
    * Creates a consumer with the seen time `nowMs`, and returns its handle. No consumer with this name may exist in the
    * group.
    */
-  createConsumer(group: number, buf: Buffer, start: number, end: number, nowMs: number): number {
+  createConsumer(group: Handle, buf: Buffer, start: number, end: number, nowMs: number): Handle {
     const hash = this.hasher.hash(buf, start, end);
     const consumer = this.named(CONSUMER_NAME_AT, hash, buf, start, end);
     const f64 = this.arena.f64[segmentOf(consumer)];
@@ -288,7 +289,7 @@ export class StreamGroups {
   }
 
   /** Removes a consumer and its pending entries. Returns the number of those entries. */
-  removeConsumer(group: number, consumer: number): number {
+  removeConsumer(group: Handle, consumer: Handle): number {
     const own = this.ownOf(consumer);
     const count = this.pending.own.count(own);
     this.pending.removeAllOf(group, own);
@@ -297,38 +298,38 @@ export class StreamGroups {
     return count;
   }
 
-  consumerName(consumer: number): void {
+  consumerName(consumer: Handle): void {
     this.loadName(consumer, CONSUMER_NAME_AT);
   }
 
-  consumersByName(group: number): number[] {
+  consumersByName(group: Handle): Handle[] {
     return this.sorted(this.consumerTable, this.word(group, GROUP_CONSUMERS), CONSUMER_NAME_AT);
   }
 
-  ownOf(consumer: number): number {
+  ownOf(consumer: Handle): Handle {
     return this.word(consumer, CONSUMER_OWN);
   }
 
-  ownCount(consumer: number): number {
+  ownCount(consumer: Handle): number {
     return this.pending.own.count(this.ownOf(consumer));
   }
 
   /** Returns when the consumer last asked for entries, in unix ms. */
-  seenMs(consumer: number): number {
+  seenMs(consumer: Handle): number {
     return this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_SEEN_F64];
   }
 
-  setSeenMs(consumer: number, ms: number): void {
+  setSeenMs(consumer: Handle, ms: number): void {
     this.arena.willChange(consumer);
     this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_SEEN_F64] = ms;
   }
 
   /** Returns when the consumer last got an entry, in unix ms, or -1 if it never did. */
-  activeMs(consumer: number): number {
+  activeMs(consumer: Handle): number {
     return this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_ACTIVE_F64];
   }
 
-  setActiveMs(consumer: number, ms: number): void {
+  setActiveMs(consumer: Handle, ms: number): void {
     this.arena.willChange(consumer);
     this.arena.f64[segmentOf(consumer)][doubleIndex(consumer) + CONSUMER_ACTIVE_F64] = ms;
   }
@@ -336,37 +337,37 @@ export class StreamGroups {
   // ---- freeing
 
   /** Returns any entry of a table, or 0 if it is empty. */
-  private anyOf(table: HashTable, root: number): number {
-    const found: number[] = (this.found = []);
+  private anyOf(table: HashTable, root: Handle): Handle {
+    const found: Handle[] = (this.found = []);
     for (let cursor = table.scan(root, 0, this.collect); found.length === 0 && cursor !== 0; )
       cursor = table.scan(root, cursor, this.collect);
     return found.length === 0 ? 0 : found[0];
   }
 
   /** Returns the approximate number of blocks of a group. */
-  freeEffort(group: number): number {
+  freeEffort(group: Handle): number {
     return this.pendingCount(group) + this.consumerCount(group) * 3 + GROUP_EFFORT;
   }
 
   /** Returns the approximate number of blocks of all groups of a table. */
-  allEffort(table: number): number {
+  allEffort(table: Handle): number {
     let effort = 1;
     for (const group of this.groupsByName(table)) effort += this.freeEffort(group);
     return effort;
   }
 
   /** Frees up to about `budget` blocks of a group that was removed from its table. Returns false when all are freed. */
-  releaseStep(group: number, budget: number): boolean {
+  releaseStep(group: Handle, budget: number): boolean {
     if (this.contentsStep(group, budget)) return true;
     this.arena.release(group);
     return false;
   }
 
-  private contentsStep(group: number, budget: number): boolean {
+  private contentsStep(group: Handle, budget: number): boolean {
     const { arena, pending } = this;
     const words = arena.i32[segmentOf(group)];
     const at = wordIndex(group);
-    const consumers = words[at + GROUP_CONSUMERS];
+    const consumers = words[at + GROUP_CONSUMERS] as Handle;
     if (consumers !== 0) {
       const consumer = this.anyOf(this.consumerTable, consumers);
       if (consumer !== 0) {
@@ -381,21 +382,21 @@ export class StreamGroups {
       return true;
     }
     if (words[at + GROUP_BY_TIME] !== 0) {
-      if (pending.byTime.tree.releaseStep(words[at + GROUP_BY_TIME], budget)) return true;
+      if (pending.byTime.tree.releaseStep(words[at + GROUP_BY_TIME] as Handle, budget)) return true;
       arena.willChange(group);
       words[at + GROUP_BY_TIME] = 0;
       return true;
     }
     const released = words[at + RELEASED];
-    const freed = pending.releaseEntries(words[at + GROUP_PENDING], released, budget);
-    if (freed === 0) return pending.tree.releaseStep(words[at + GROUP_PENDING], budget);
+    const freed = pending.releaseEntries(words[at + GROUP_PENDING] as Handle, released, budget);
+    if (freed === 0) return pending.tree.releaseStep(words[at + GROUP_PENDING] as Handle, budget);
     arena.willChange(group);
     words[at + RELEASED] = released + freed;
     return true;
   }
 
   /** Works like `releaseStep`, for a table and all its groups. */
-  releaseAllStep(table: number, budget: number): boolean {
+  releaseAllStep(table: Handle, budget: number): boolean {
     const group = this.anyOf(this.groupTable, table);
     if (group === 0) return this.groupTable.releaseStep(table, budget, this.collect);
     if (this.contentsStep(group, budget)) return true;
@@ -409,9 +410,9 @@ export class StreamGroups {
   /**
    * Moves the groups of a table, which may be 0, with all their blocks. Returns true if the next step must continue.
    */
-  defragment(table: number, mover: BlockMover): boolean {
-    const moveConsumer = (consumer: number): number => this.moveConsumer(consumer, mover);
-    const moveOwn = (consumer: number) => mover.moveTree(this.pending.own, mover.moveAt(consumer, CONSUMER_OWN));
+  defragment(table: Handle, mover: BlockMover): boolean {
+    const moveConsumer = (consumer: Handle): Handle => this.moveConsumer(consumer, mover);
+    const moveOwn = (consumer: Handle) => mover.moveTree(this.pending.own, mover.moveAt(consumer, CONSUMER_OWN));
     return mover.moveTable(this.groupTable, table, mover.move, (group) =>
       mover.inSequence(
         () => this.movePending(group, mover),
@@ -421,7 +422,7 @@ export class StreamGroups {
     );
   }
 
-  private movePending(group: number, mover: BlockMover): boolean {
+  private movePending(group: Handle, mover: BlockMover): boolean {
     return mover.moveTree(this.pending.tree, mover.moveAt(group, GROUP_PENDING), (old) => {
       const entry = mover.copy(old);
       if (entry !== old) this.pending.replace(group, this.ownerTree(entry), old, entry);
@@ -429,7 +430,7 @@ export class StreamGroups {
     });
   }
 
-  private moveConsumer(old: number, mover: BlockMover): number {
+  private moveConsumer(old: Handle, mover: BlockMover): Handle {
     const count = this.ownCount(old);
     const consumer = count > MAX_PENDING_TO_MOVE ? old : mover.move(old);
     if (consumer === old) return old;
@@ -444,7 +445,7 @@ export class StreamGroups {
 
   // ---- sizes and checks
 
-  memoryBytes(group: number, samples: number): number {
+  memoryBytes(group: Handle, samples: number): number {
     const { arena, pending } = this;
     let bytes = arena.blockBytes(group) + this.consumerTable.bytes(this.word(group, GROUP_CONSUMERS));
     bytes += pending.tree.bytes(this.pendingOf(group)) + pending.entriesBytes(this.pendingCount(group));
@@ -458,14 +459,14 @@ export class StreamGroups {
     return bytes + (looked === 0 ? 0 : (some / looked) * consumers.length);
   }
 
-  allBytes(table: number, samples: number): number {
+  allBytes(table: Handle, samples: number): number {
     let bytes = this.groupTable.bytes(table);
     for (const group of this.groupsByName(table)) bytes += this.memoryBytes(group, samples);
     return bytes;
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(table: number): void {
+  check(table: Handle): void {
     this.groupTable.check(table);
     for (const group of this.groupsByName(table)) {
       this.consumerTable.check(this.word(group, GROUP_CONSUMERS));

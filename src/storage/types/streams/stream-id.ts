@@ -6,7 +6,7 @@
  *   as text:                 ms-seq, decimal
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { digitsValue, writeInteger } from '../../../resp/numbers.ts';
 
@@ -283,7 +283,7 @@ export class IdOrder implements TieBreak {
     this.i32 = arena.i32;
   }
 
-  compare(entry: number): number {
+  compare(entry: Handle): number {
     return -this.probe.compareWith(this.i32[segmentOf(entry)], wordIndex(entry));
   }
 }

@@ -3,6 +3,7 @@
  * the number of entries ever added, and reported only if it is certain. It is uncertain after XDEL has deleted entries
  * from the middle of the stream.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { StreamId } from './stream-id.ts';
 import { STREAM_FIRST_ID, STREAM_LAST_ID, STREAM_MAX_DELETED_ID, type Streams } from './stream-value.ts';
 
@@ -14,13 +15,13 @@ const last = new StreamId();
 const deleted = new StreamId();
 
 /** Returns true if XDEL may have deleted an entry at or after `from`, so that the stream has gaps there. */
-function hasGapsFrom(streams: Streams, root: number, from: StreamId): boolean {
+function hasGapsFrom(streams: Streams, root: Handle, from: StreamId): boolean {
   streams.loadId(root, STREAM_MAX_DELETED_ID, deleted);
   return !deleted.isZero() && streams.length(root) > 0 && from.compare(deleted) <= 0;
 }
 
 /** Returns how many entries up to and including `id` were ever added, or UNKNOWN. */
-export function entriesUpTo(streams: Streams, root: number, id: StreamId): bigint {
+export function entriesUpTo(streams: Streams, root: Handle, id: StreamId): bigint {
   const added = streams.exactEntriesAdded(root);
   if (added === 0n) return 0n;
   const length = BigInt(streams.length(root));
@@ -41,7 +42,7 @@ export function entriesUpTo(streams: Streams, root: number, id: StreamId): bigin
  * Recomputes a group's entries-read counter. Call it after the group's last delivered id has moved to `id`, from any
  * previous position.
  */
-export function recount(streams: Streams, root: number, group: number, id: StreamId): void {
+export function recount(streams: Streams, root: Handle, group: Handle, id: StreamId): void {
   const upTo = entriesUpTo(streams, root, id);
   // The computed count can be negative after XSETID; store it as unknown.
   streams.groups.setEntriesRead(group, upTo < 0n ? UNKNOWN : upTo);
@@ -51,7 +52,7 @@ export function recount(streams: Streams, root: number, group: number, id: Strea
  * Updates the entries-read counter of a group whose last delivered id advances from `before` to the next entry, `id`.
  * Increments the counter if no entry between the two can have been deleted or trimmed; otherwise recomputes it.
  */
-export function countNext(streams: Streams, root: number, group: number, before: StreamId, id: StreamId): void {
+export function countNext(streams: Streams, root: Handle, group: Handle, before: StreamId, id: StreamId): void {
   const { groups } = streams;
   streams.loadId(root, STREAM_FIRST_ID, first);
   if (groups.knowsEntriesRead(group) && before.compare(first) >= 0 && !hasGapsFrom(streams, root, before))
@@ -60,7 +61,7 @@ export function countNext(streams: Streams, root: number, group: number, before:
 }
 
 /** Returns the number of entries that have not yet been delivered to the group, or null if that is unknown. */
-export function lagOf(streams: Streams, root: number, group: number, lastDelivered: StreamId): bigint | null {
+export function lagOf(streams: Streams, root: Handle, group: Handle, lastDelivered: StreamId): bigint | null {
   const length = BigInt(streams.length(root));
   if (length === 0n) return 0n;
   streams.greatestId(root, last);

@@ -16,7 +16,7 @@
  * Invariant 3: at least SLACK_BYTES are free after the list, so that the counts can grow even if no memory is left.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { elementBytes, isShortText, writeShortText } from '../encodings/compact-element.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
@@ -79,7 +79,7 @@ export class StreamNodes extends CompactList {
     return bytes + (pairs * 2 + FIXED_ELEMENTS) * ELEMENT_EXTRA_BYTES;
   }
 
-  firstId(node: number, id: StreamId): void {
+  firstId(node: Handle, id: StreamId): void {
     id.load(this.arena.i32[segmentOf(node)], wordIndex(node));
   }
 
@@ -87,7 +87,7 @@ export class StreamNodes extends CompactList {
    * Creates a node with one entry. `bytes` is the total length of the entry's names and values, and `expectedBytes` is
    * the expected final size of the list, which is preallocated.
    */
-  begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, expectedBytes: number): number {
+  begin(id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number, expectedBytes: number): Handle {
     const capacity = Math.max(expectedBytes, LIST_HEADER_BYTES + 1 + StreamNodes.entryBytes(pairs, bytes));
     const node = this.create(capacity + SLACK_BYTES);
     id.store(this.arena.i32[segmentOf(node)], wordIndex(node));
@@ -112,14 +112,14 @@ export class StreamNodes extends CompactList {
    * list needs more.
    */
   add(
-    node: number,
+    node: Handle,
     id: StreamId,
     from: EntrySource,
     first: number,
     pairs: number,
     bytes: number,
     maxCapacityBytes: number,
-  ): number {
+  ): Handle {
     const same = this.hasFields(node, from, first, pairs);
     node = this.widened(node, StreamNodes.entryBytes(pairs, bytes), maxCapacityBytes);
     this.changeCounts(node, 1, 0);
@@ -142,7 +142,7 @@ export class StreamNodes extends CompactList {
   }
 
   /** Returns true if the master entry has exactly these names, in this order. */
-  private hasFields(node: number, from: EntrySource, first: number, pairs: number): boolean {
+  private hasFields(node: Handle, from: EntrySource, first: number, pairs: number): boolean {
     if (this.masterFields !== pairs) return false;
     const base = this.base(node);
     let at = this.namesAt - base;
@@ -157,7 +157,7 @@ export class StreamNodes extends CompactList {
    * Ensures space for `bytes` more bytes in the list. Returns either the same node, after calling willChange, or a copy
    * in a larger block.
    */
-  private widened(node: number, bytes: number, maxCapacityBytes: number): number {
+  private widened(node: Handle, bytes: number, maxCapacityBytes: number): Handle {
     const arena = this.arena;
     const total = this.bytes(node);
     const need = NODE_LEAD_BYTES + total + bytes + SLACK_BYTES;
@@ -168,7 +168,7 @@ export class StreamNodes extends CompactList {
     return this.moved(node, total, Math.max(need, Math.min(need * 2, NODE_LEAD_BYTES + maxCapacityBytes)));
   }
 
-  private moved(node: number, total: number, blockBytes: number): number {
+  private moved(node: Handle, total: number, blockBytes: number): Handle {
     const arena = this.arena;
     const next = arena.allocate(blockBytes);
     const start = byteIndex(node);
@@ -181,7 +181,7 @@ export class StreamNodes extends CompactList {
    * Copies a full node to a smaller block if its block is much too large and memory is available. Returns the copy, or
    * the same node; after a copy the caller releases the old block.
    */
-  shrinkFull(node: number): number {
+  shrinkFull(node: Handle): Handle {
     const total = this.bytes(node);
     const need = NODE_LEAD_BYTES + total + SLACK_BYTES;
     if (this.arena.blockBytes(node) - need <= need >> SETTLED_SHIFT || !this.arena.reserve(need)) return node;
@@ -192,7 +192,7 @@ export class StreamNodes extends CompactList {
    * Creates a node with the first id `id` from the bytes of a list in a file or payload. The caller has checked the
    * list and counted its entries (stream-node-check.ts).
    */
-  adopt(id: StreamId, bytes: Buffer, start: number, end: number, live: number, deleted: number): number {
+  adopt(id: StreamId, bytes: Buffer, start: number, end: number, live: number, deleted: number): Handle {
     const node = this.create(end - start + SLACK_BYTES);
     bytes.copy(this.arena.buf[segmentOf(node)], this.base(node), start, end);
     id.store(this.arena.i32[segmentOf(node)], wordIndex(node));
@@ -206,7 +206,7 @@ export class StreamNodes extends CompactList {
   /**
    * Reads the master entry into `live`, `deleted`, `masterFields` and `namesAt`. Moves the reader to the first name.
    */
-  openMaster(node: number): void {
+  openMaster(node: Handle): void {
     const reader = this.reader;
     reader.open(segmentOf(node), this.base(node) + LIST_HEADER_BYTES);
     this.live = reader.nextInteger();
@@ -216,7 +216,7 @@ export class StreamNodes extends CompactList {
   }
 
   /** Works like `openMaster`, but moves the reader to the first entry. */
-  openEntries(node: number): void {
+  openEntries(node: Handle): void {
     this.openMaster(node);
     this.reader.skip(this.masterFields + 1);
   }
@@ -243,7 +243,7 @@ export class StreamNodes extends CompactList {
   }
 
   /** Adds to the counts of the node. The caller has called willChange. */
-  changeCounts(node: number, count: number, deleted: number): void {
+  changeCounts(node: Handle, count: number, deleted: number): void {
     const u8 = this.arena.u8[segmentOf(node)];
     const at = this.base(node) + LIST_HEADER_BYTES;
     if (
@@ -261,7 +261,7 @@ export class StreamNodes extends CompactList {
   }
 
   /** Writes both counts of a node whose master entry is open. The caller has called willChange. */
-  private setCounts(node: number, live: number, deleted: number): void {
+  private setCounts(node: Handle, live: number, deleted: number): void {
     const deletedAt =
       LIST_HEADER_BYTES + elementBytes(this.arena.u8[segmentOf(node)], this.base(node) + LIST_HEADER_BYTES);
     // Write `deleted` first, because writing the first count can move it. Neither needs another block (invariant 3).
@@ -271,7 +271,7 @@ export class StreamNodes extends CompactList {
 
   // ---- writing; the block has space, and willChange was called
 
-  private putInteger(node: number, value: number): void {
+  private putInteger(node: Handle, value: number): void {
     if (value >= 0 && value < 128) {
       // Write both bytes at once: the value, then the length of its element.
       this.arena.view[segmentOf(node)].setUint16(this.base(node) + this.writeOffset, value | 0x100, true);
@@ -283,7 +283,7 @@ export class StreamNodes extends CompactList {
     this.writeOffset += size;
   }
 
-  private put(node: number, from: EntrySource, argument: number): void {
+  private put(node: Handle, from: EntrySource, argument: number): void {
     const start = from.starts[argument];
     const end = from.ends[argument];
     if (isShortText(from.buf, start, end)) {
@@ -302,7 +302,7 @@ export class StreamNodes extends CompactList {
   }
 
   /** Appends the 64-bit difference (high, low) - (baseHigh, baseLow). */
-  private putDifference(node: number, high: number, low: number, baseHigh: number, baseLow: number): void {
+  private putDifference(node: Handle, high: number, low: number, baseHigh: number, baseLow: number): void {
     if (high === baseHigh) {
       this.putInteger(node, low - baseLow);
       return;
@@ -315,7 +315,7 @@ export class StreamNodes extends CompactList {
   }
 
   /** Ends the list at `writeOffset`, and adds `elements` to its number of elements. */
-  private finish(node: number, elements: number): void {
+  private finish(node: Handle, elements: number): void {
     const view = this.arena.view[segmentOf(node)];
     const base = this.base(node);
     view.setUint8(base + this.writeOffset, END);

@@ -9,21 +9,22 @@
  * GROUP_NACKS_F64.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { PendingByTime } from './pending-by-time.ts';
 import { PENDING_BYTES, PendingEntries } from './pending-entry.ts';
 import { IdOrder, type StreamId } from './stream-id.ts';
 
-export const GROUP_PENDING = 8;
+export const GROUP_PENDING = 8 as HandleField;
 /** The word with the root of the group's delivery time index, or 0 if the group has none. */
-export const GROUP_BY_TIME = 11;
+export const GROUP_BY_TIME = 11 as HandleField;
 /** The word with the number of nacked entries, which have no consumer. */
 export const GROUP_NACKED = 12;
 /** The Float64 index of the sequence number of the group's last XNACK. */
 const GROUP_NACKS_F64 = 7;
 /** A placeholder for an entry's consumer while the group is loaded from RDB. No consumer has this handle. */
-const UNASSIGNED = -1;
+const UNASSIGNED = -1 as Handle;
 
 /** Works on the pending entries of any group of one arena. Reserve `growthBytes` before a delivery. */
 export class StreamPending {
@@ -43,18 +44,18 @@ export class StreamPending {
     this.byTime = new PendingByTime(arena, this.entries);
   }
 
-  private groupWord(group: number, word: number): number {
-    return this.arena.i32[segmentOf(group)][wordIndex(group) + word];
+  private groupWord<Field extends number>(group: Handle, word: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(group)][wordIndex(group) + word] as WordIn<Field>;
   }
 
-  treeOf(group: number): number {
+  treeOf(group: Handle): Handle {
     return this.groupWord(group, GROUP_PENDING);
   }
 
   /**
    * Returns the maximum bytes that `entries` deliveries may allocate. `own` is the consumer's tree, or 0 for a new one.
    */
-  growthBytes(entries: number, group: number, own: number): number {
+  growthBytes(entries: number, group: Handle, own: Handle): number {
     const byTime = this.byTimeOf(group);
     return (
       entries * PENDING_BYTES +
@@ -65,7 +66,7 @@ export class StreamPending {
   }
 
   /** Returns the pending entry with this id in a group's tree, or 0. */
-  find(tree: number, id: StreamId): number {
+  find(tree: Handle, id: StreamId): Handle {
     this.order.probe.copy(id);
     if (!this.tree.seek(tree, id.treeKey(), false)) return 0;
     const entry = this.tree.entry();
@@ -76,13 +77,13 @@ export class StreamPending {
    * Moves the cursor of `this.tree` to the first entry whose id is at least `id`. Returns false if there is none.
    * `tree` is the root of a group's or a consumer's tree.
    */
-  seek(tree: number, id: StreamId): boolean {
+  seek(tree: Handle, id: StreamId): boolean {
     this.order.probe.copy(id);
     return this.tree.seek(tree, id.treeKey(), false);
   }
 
   /** Returns the number of pending entries with ids from `first` to `last`. */
-  countFrom(tree: number, first: StreamId, last: StreamId): number {
+  countFrom(tree: Handle, first: StreamId, last: StreamId): number {
     if (!this.seek(tree, first)) return 0;
     const before = this.tree.rank(tree);
     this.order.probe.copy(last);
@@ -91,7 +92,7 @@ export class StreamPending {
   }
 
   /** Adds an entry that is not pending yet. */
-  add(group: number, own: number, consumer: number, id: StreamId, deliveredMs: number, times: number): number {
+  add(group: Handle, own: Handle, consumer: Handle, id: StreamId, deliveredMs: number, times: number): Handle {
     const key = id.treeKey();
     const entry = this.insert(group, id, key);
     this.own.insert(own, key, entry);
@@ -106,12 +107,12 @@ export class StreamPending {
    * Adds a nacked entry (one without a consumer), ordered after all other nacked entries. The group must have a
    * delivery time index.
    */
-  addNacked(group: number, id: StreamId, times: number): void {
+  addNacked(group: Handle, id: StreamId, times: number): void {
     this.writeNacked(group, this.insert(group, id, id.treeKey()), times);
   }
 
   /** Creates an entry in the group's tree, and leaves its id in the probe. */
-  private insert(group: number, id: StreamId, key: number): number {
+  private insert(group: Handle, id: StreamId, key: number): Handle {
     const entry = this.arena.allocate(PENDING_BYTES);
     id.store(this.arena.i32[segmentOf(entry)], wordIndex(entry));
     this.order.probe.copy(id);
@@ -124,11 +125,11 @@ export class StreamPending {
    * consumer, or 0 if it has none.
    */
   deliver(
-    group: number,
-    entry: number,
-    fromOwn: number,
-    toOwn: number,
-    consumer: number,
+    group: Handle,
+    entry: Handle,
+    fromOwn: Handle,
+    toOwn: Handle,
+    consumer: Handle,
     deliveredMs: number,
     times: number,
   ): void {
@@ -147,14 +148,14 @@ export class StreamPending {
    * Releases an entry from its consumer, whose tree is `own` (0 if it has no consumer), and marks it as nacked. The
    * group must have a delivery time index.
    */
-  nack(group: number, entry: number, own: number, times: number): void {
+  nack(group: Handle, entry: Handle, own: Handle, times: number): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.leaveConsumer(group, own, entry);
     this.arena.willChange(entry);
     this.writeNacked(group, entry, times);
   }
 
-  private writeNacked(group: number, entry: number, times: number): void {
+  private writeNacked(group: Handle, entry: Handle, times: number): void {
     const { arena } = this;
     arena.willChange(group);
     const number = ++arena.f64[segmentOf(group)][doubleIndex(group) + GROUP_NACKS_F64];
@@ -165,7 +166,7 @@ export class StreamPending {
   }
 
   /** Removes an entry from its consumer's tree `own` (0 if it has no consumer), and leaves its id in the probe. */
-  private leaveConsumer(group: number, own: number, entry: number): void {
+  private leaveConsumer(group: Handle, own: Handle, entry: Handle): void {
     const { probe } = this.order;
     this.entries.loadId(entry, probe);
     if (own === 0) {
@@ -177,7 +178,7 @@ export class StreamPending {
   }
 
   /** Removes a pending entry and frees it. `own` is the tree of its consumer, or 0 if it has none. */
-  remove(group: number, own: number, entry: number): void {
+  remove(group: Handle, own: Handle, entry: Handle): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.leaveConsumer(group, own, entry);
     if (this.tree.remove(this.treeOf(group), this.order.probe.treeKey()) !== entry)
@@ -189,7 +190,7 @@ export class StreamPending {
    * Replaces `old` with its relocated copy `entry` in the consumer's tree `own` (0 if it has no consumer) and in the
    * delivery time index, and frees the old block. The caller updates the group's tree.
    */
-  replace(group: number, own: number, old: number, entry: number): void {
+  replace(group: Handle, own: Handle, old: Handle, entry: Handle): void {
     const { probe } = this.order;
     this.entries.loadId(entry, probe);
     if (own !== 0) this.own.replaceEntry(own, probe.treeKey(), entry);
@@ -198,7 +199,7 @@ export class StreamPending {
   }
 
   /** Removes all pending entries of a consumer, and frees its tree. */
-  removeAllOf(group: number, own: number): void {
+  removeAllOf(group: Handle, own: Handle): void {
     const { order, arena } = this;
     const tree = this.treeOf(group);
     if (this.own.first(own)) {
@@ -214,7 +215,7 @@ export class StreamPending {
   }
 
   /** Frees up to `budget` entries from rank `from` on, without changing the tree. Returns how many. */
-  releaseEntries(tree: number, from: number, budget: number): number {
+  releaseEntries(tree: Handle, from: number, budget: number): number {
     if (!this.tree.seekRank(tree, from)) return 0;
     let freed = 0;
     do {
@@ -230,20 +231,20 @@ export class StreamPending {
    * Adds a new pending entry without assigning a consumer. The group must not be used until `assign` or `assignNacked`
    * has been called for the entry.
    */
-  addUnassigned(group: number, id: StreamId, deliveredMs: number, times: number): void {
+  addUnassigned(group: Handle, id: StreamId, deliveredMs: number, times: number): void {
     const entry = this.insert(group, id, id.treeKey());
     this.entries.setConsumer(entry, UNASSIGNED);
     this.entries.write(entry, deliveredMs, times);
   }
 
   /** Returns the unassigned entry with this id, or 0 if there is none. */
-  findUnassigned(group: number, id: StreamId): number {
+  findUnassigned(group: Handle, id: StreamId): Handle {
     const entry = this.find(this.treeOf(group), id);
     return entry !== 0 && this.entries.consumerOf(entry) === UNASSIGNED ? entry : 0;
   }
 
   /** Gives an unassigned entry to `consumer`, whose tree is `own`. */
-  assign(entry: number, own: number, consumer: number): void {
+  assign(entry: Handle, own: Handle, consumer: Handle): void {
     const { probe } = this.order;
     this.entries.loadId(entry, probe);
     this.own.insert(own, probe.treeKey(), entry);
@@ -255,7 +256,7 @@ export class StreamPending {
    * Marks an unassigned entry as nacked, ordered after all other nacked entries. The group must have a delivery time
    * index.
    */
-  assignNacked(group: number, entry: number): void {
+  assignNacked(group: Handle, entry: Handle): void {
     this.byTime.take(this.byTimeOf(group), entry);
     this.arena.willChange(entry);
     this.writeNacked(group, entry, this.entries.times(entry));
@@ -264,7 +265,7 @@ export class StreamPending {
   // ---- the delivery time index
 
   /** Returns the root of the group's delivery time index, or 0 if the group has none. */
-  byTimeOf(group: number): number {
+  byTimeOf(group: Handle): Handle {
     return this.groupWord(group, GROUP_BY_TIME);
   }
 
@@ -272,13 +273,13 @@ export class StreamPending {
    * Returns an upper bound on the bytes that `openByTime` and `more` subsequent deliveries allocate for the delivery
    * time index, or 0 if the index already exists.
    */
-  byTimeBytes(group: number, more: number): number {
+  byTimeBytes(group: Handle, more: number): number {
     const count = this.tree.count(this.treeOf(group));
     return this.byTimeOf(group) === 0 ? this.byTime.tree.growthBytes(count + more, 0) : 0;
   }
 
   /** Returns the root of the group's delivery time index, and builds the index if there is none. */
-  openByTime(group: number): number {
+  openByTime(group: Handle): Handle {
     const present = this.byTimeOf(group);
     if (present !== 0) return present;
     const root = this.byTime.create(this.treeOf(group));
@@ -293,7 +294,7 @@ export class StreamPending {
   }
 
   /** Throws if an entry in a consumer's tree belongs to another consumer. Returns the number of entries. */
-  checkOwn(own: number, consumer: number): number {
+  checkOwn(own: Handle, consumer: Handle): number {
     let count = 0;
     this.own.check(own, (_key, entry) => {
       if (this.entries.consumerOf(entry) !== consumer)
@@ -304,7 +305,7 @@ export class StreamPending {
   }
 
   /** Throws if a group's trees are damaged, or if its consumers do not have `owned` entries. */
-  check(group: number, owned: number): void {
+  check(group: Handle, owned: number): void {
     let nacked = 0;
     this.tree.check(this.treeOf(group), (key, entry) => {
       this.entries.loadId(entry, this.order.probe);

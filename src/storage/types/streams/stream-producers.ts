@@ -21,6 +21,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -40,19 +41,19 @@ export const MAX_IDMP_IDS = 10_000;
 const ROOT_BYTES = 48;
 export const PRODUCERS_DURATION = 0;
 export const PRODUCERS_MAX_IDS = 1;
-export const PRODUCERS_TABLE = 2;
-export const FIRST_PRODUCER = 3;
-const LAST_PRODUCER = 4;
+export const PRODUCERS_TABLE = 2 as HandleField;
+export const FIRST_PRODUCER = 3 as HandleField;
+const LAST_PRODUCER = 4 as HandleField;
 const IDS = 5;
 export const IDS_ADDED_F64 = 3;
 export const DUPLICATES_F64 = 4;
-export const PRODUCER_IDS = 2;
-export const PRODUCER_FIRST_ID = 3;
-const PRODUCER_LAST_ID = 4;
-const PRODUCER_PREVIOUS = 5;
-export const NEXT_PRODUCER = 6;
-const PREVIOUS_ID = 2;
-export const NEXT_ID = 3;
+export const PRODUCER_IDS = 2 as HandleField;
+export const PRODUCER_FIRST_ID = 3 as HandleField;
+const PRODUCER_LAST_ID = 4 as HandleField;
+const PRODUCER_PREVIOUS = 5 as HandleField;
+export const NEXT_PRODUCER = 6 as HandleField;
+const PREVIOUS_ID = 2 as HandleField;
+export const NEXT_ID = 3 as HandleField;
 export const ID_OF_ENTRY = 4;
 export const PRODUCER_NAME_AT = 32;
 const TWO_32 = 4294967296;
@@ -74,7 +75,7 @@ export class StreamProducers {
     this.table = new HashTable(arena, PRODUCER_NAME_AT, PRODUCER_NAME_AT);
   }
 
-  create(duration: number, maxIds: number): number {
+  create(duration: number, maxIds: number): Handle {
     const root = this.arena.allocate(ROOT_BYTES);
     const at = wordIndex(root);
     this.arena.i32[segmentOf(root)].fill(0, at, at + ROOT_BYTES / 4);
@@ -84,16 +85,16 @@ export class StreamProducers {
     return root;
   }
 
-  private word(h: number, word: number): number {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + word];
+  private word<Field extends number>(h: Handle, word: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(h)][wordIndex(h) + word] as WordIn<Field>;
   }
 
   /** Writes a word. The caller has called willChange, or the block is new. */
-  private setWord(h: number, word: number, value: number): void {
+  private setWord(h: Handle, word: number, value: number): void {
     this.arena.i32[segmentOf(h)][wordIndex(h) + word] = value;
   }
 
-  private change(h: number, word: number, value: number): void {
+  private change(h: Handle, word: number, value: number): void {
     this.arena.willChange(h);
     this.setWord(h, word, value);
   }
@@ -101,11 +102,11 @@ export class StreamProducers {
   // ---- settings and counts
 
   /** Returns the number of seconds for which an idempotent id is remembered. */
-  duration(root: number): number {
+  duration(root: Handle): number {
     return this.word(root, PRODUCERS_DURATION);
   }
 
-  maxIds(root: number): number {
+  maxIds(root: Handle): number {
     return this.word(root, PRODUCERS_MAX_IDS);
   }
 
@@ -113,17 +114,17 @@ export class StreamProducers {
    * Returns a lifetime counter: the number of added ids (`which` is IDS_ADDED_F64) or of detected duplicates
    * (DUPLICATES_F64).
    */
-  total(root: number, which: number): number {
+  total(root: Handle, which: number): number {
     return this.arena.f64[segmentOf(root)][doubleIndex(root) + which];
   }
 
-  addToTotal(root: number, which: number, by: number): void {
+  addToTotal(root: Handle, which: number, by: number): void {
     this.arena.willChange(root);
     this.arena.f64[segmentOf(root)][doubleIndex(root) + which] += by;
   }
 
   /** Counts the producers and their ids that are not older than `sinceMs`, into `out`. */
-  countSince(root: number, sinceMs: number, out: { producers: number; ids: number }): void {
+  countSince(root: Handle, sinceMs: number, out: { producers: number; ids: number }): void {
     out.producers = out.ids = 0;
     for (
       let producer = this.word(root, FIRST_PRODUCER);
@@ -142,11 +143,11 @@ export class StreamProducers {
   // ---- ids
 
   /** Returns the milliseconds part of the stream id that is stored in the idempotent id's block `id`. */
-  private msOf(id: number): number {
+  private msOf(id: Handle): number {
     return (this.word(id, ID_OF_ENTRY) >>> 0) * TWO_32 + (this.word(id, ID_OF_ENTRY + 1) >>> 0);
   }
 
-  private findProducer(root: number, name: Buffer): number {
+  private findProducer(root: Handle, name: Buffer): Handle {
     return this.table.find(
       this.word(root, PRODUCERS_TABLE),
       this.hasher.hash(name, 0, name.length),
@@ -160,7 +161,7 @@ export class StreamProducers {
    * Loads the id of the entry that the producer has added under `id`. Returns false if there is none, or if it is older
    * than `sinceMs`.
    */
-  find(root: number, name: Buffer, id: Buffer, sinceMs: number, entryId: StreamId): boolean {
+  find(root: Handle, name: Buffer, id: Buffer, sinceMs: number, entryId: StreamId): boolean {
     const producer = this.findProducer(root, name);
     if (producer === 0) return false;
     const found = this.findId(producer, id);
@@ -169,7 +170,7 @@ export class StreamProducers {
     return true;
   }
 
-  private findId(producer: number, id: Buffer): number {
+  private findId(producer: Handle, id: Buffer): Handle {
     const ids = this.word(producer, PRODUCER_IDS);
     return this.table.find(ids, this.hasher.hash(id, 0, id.length), id, 0, id.length);
   }
@@ -180,7 +181,7 @@ export class StreamProducers {
   }
 
   /** Returns the maximum bytes that `add` may allocate. `root` 0 means that `create` comes first. */
-  growthBytes(root: number, name: Buffer, id: Buffer): number {
+  growthBytes(root: Handle, name: Buffer, id: Buffer): number {
     const producers = root === 0 ? 0 : this.word(root, PRODUCERS_TABLE);
     const blocks = 2 * PRODUCER_NAME_AT + name.length + id.length;
     return this.creationBytes() + blocks + this.table.growthBytes(producers, 1) + this.table.growthBytes(0, 1);
@@ -190,7 +191,7 @@ export class StreamProducers {
    * Records that the producer has added the entry `entryId` under `id`, replacing an earlier record of this id. Frees
    * its oldest ids if it has more than `max`, and some ids that are older than `sinceMs`.
    */
-  add(root: number, name: Buffer, id: Buffer, entryId: StreamId, max: number, sinceMs: number): void {
+  add(root: Handle, name: Buffer, id: Buffer, entryId: StreamId, max: number, sinceMs: number): void {
     let producer = this.findProducer(root, name);
     if (producer !== 0) {
       const old = this.findId(producer, id);
@@ -210,7 +211,7 @@ export class StreamProducers {
     this.freeOld(root, producer, sinceMs);
   }
 
-  private addId(root: number, producer: number, id: Buffer, entryId: StreamId): void {
+  private addId(root: Handle, producer: Handle, id: Buffer, entryId: StreamId): void {
     const block = this.named(id);
     entryId.store(this.arena.i32[segmentOf(block)], wordIndex(block) + ID_OF_ENTRY);
     const last = this.word(producer, PRODUCER_LAST_ID);
@@ -227,7 +228,7 @@ export class StreamProducers {
    * Frees up to FREED_PER_ID ids that are older than `sinceMs`, starting with the producer that has been inactive for
    * longest.
    */
-  private freeOld(root: number, present: number, sinceMs: number): void {
+  private freeOld(root: Handle, present: Handle, sinceMs: number): void {
     for (let left = FREED_PER_ID; left > 0; left--) {
       const producer = this.word(root, FIRST_PRODUCER);
       const id = this.word(producer, PRODUCER_FIRST_ID);
@@ -238,7 +239,7 @@ export class StreamProducers {
     }
   }
 
-  private removeId(root: number, producer: number, id: number): void {
+  private removeId(root: Handle, producer: Handle, id: Handle): void {
     const previous = this.word(id, PREVIOUS_ID);
     const next = this.word(id, NEXT_ID);
     this.arena.willChange(producer);
@@ -253,7 +254,7 @@ export class StreamProducers {
 
   // ---- producers
 
-  private linkProducer(root: number, producer: number): void {
+  private linkProducer(root: Handle, producer: Handle): void {
     const last = this.word(root, LAST_PRODUCER);
     this.arena.willChange(root);
     this.change(producer, PRODUCER_PREVIOUS, last);
@@ -263,7 +264,7 @@ export class StreamProducers {
     this.setWord(root, LAST_PRODUCER, producer);
   }
 
-  private unlinkProducer(root: number, producer: number): void {
+  private unlinkProducer(root: Handle, producer: Handle): void {
     const previous = this.word(producer, PRODUCER_PREVIOUS);
     const next = this.word(producer, NEXT_PRODUCER);
     this.arena.willChange(root);
@@ -274,7 +275,7 @@ export class StreamProducers {
   }
 
   /** Frees a producer without ids. */
-  private removeProducer(root: number, producer: number): void {
+  private removeProducer(root: Handle, producer: Handle): void {
     this.unlinkProducer(root, producer);
     this.table.remove(this.word(root, PRODUCERS_TABLE), this.word(producer, 0), producer);
     while (this.table.releaseStep(this.word(producer, PRODUCER_IDS), FREED_PER_ID, ignore));
@@ -282,7 +283,7 @@ export class StreamProducers {
   }
 
   /** Allocates a producer or id block and stores its hash and name. The words between them are zeroed. */
-  private named(name: Buffer): number {
+  private named(name: Buffer): Handle {
     const { arena } = this;
     const h = arena.allocate(PRODUCER_NAME_AT + name.length);
     const at = wordIndex(h);
@@ -296,15 +297,15 @@ export class StreamProducers {
   // ---- defragmentation
 
   /** Moves the producers and their ids. `root` may be 0. Returns true if the next step must continue. */
-  defragment(root: number, mover: BlockMover): boolean {
+  defragment(root: Handle, mover: BlockMover): boolean {
     if (root === 0) return false;
-    const moveIds = (producer: number): boolean =>
+    const moveIds = (producer: Handle): boolean =>
       mover.moveTable(this.table, mover.moveAt(producer, PRODUCER_IDS), (id) => this.moveId(producer, id, mover));
     const table = mover.moveAt(root, PRODUCERS_TABLE);
     return mover.moveTable(this.table, table, (producer) => this.moveProducer(root, producer, mover), moveIds);
   }
 
-  private moveProducer(root: number, old: number, mover: BlockMover): number {
+  private moveProducer(root: Handle, old: Handle, mover: BlockMover): Handle {
     const producer = mover.move(old);
     if (producer === old) return old;
     const previous = this.word(producer, PRODUCER_PREVIOUS);
@@ -316,7 +317,7 @@ export class StreamProducers {
     return producer;
   }
 
-  private moveId(producer: number, old: number, mover: BlockMover): number {
+  private moveId(producer: Handle, old: Handle, mover: BlockMover): Handle {
     const id = mover.move(old);
     if (id === old) return old;
     const previous = this.word(id, PREVIOUS_ID);
@@ -331,12 +332,12 @@ export class StreamProducers {
   // ---- sizes, freeing, checks
 
   /** Returns the approximate number of blocks. */
-  freeEffort(root: number): number {
+  freeEffort(root: Handle): number {
     return this.word(root, IDS) + this.table.count(this.word(root, PRODUCERS_TABLE)) * 3 + 2;
   }
 
   /** Frees up to about `budget` blocks. Returns false when all are freed. */
-  releaseStep(root: number, budget: number): boolean {
+  releaseStep(root: Handle, budget: number): boolean {
     const producer = this.word(root, FIRST_PRODUCER);
     if (producer === 0) {
       if (this.table.releaseStep(this.word(root, PRODUCERS_TABLE), budget, ignore)) return true;
@@ -354,7 +355,7 @@ export class StreamProducers {
     return true;
   }
 
-  memoryBytes(root: number): number {
+  memoryBytes(root: Handle): number {
     const { arena, table } = this;
     let bytes = arena.blockBytes(root) + table.bytes(this.word(root, PRODUCERS_TABLE));
     const producer = this.word(root, LAST_PRODUCER);
@@ -366,7 +367,7 @@ export class StreamProducers {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number): void {
+  check(root: Handle): void {
     this.table.check(this.word(root, PRODUCERS_TABLE));
     let producers = 0;
     let ids = 0;

@@ -5,6 +5,7 @@
  * The radix tree has a node at each branch point (`branchDepths`), a node for each run of one or more bytes between two
  * branch points, and a node for the end of each key.
  */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import type { StreamId } from './stream-id.ts';
 import type { StreamNodes } from './stream-node.ts';
@@ -22,7 +23,7 @@ function writeKey(id: StreamId, to: Buffer): void {
 /**
  * Returns the number of nodes in Redis's radix tree for this stream. Overwrites `id` and moves the cursor of `tree`.
  */
-export function radixNodes(tree: OrderedTree, nodesRoot: number, nodes: StreamNodes, id: StreamId): number {
+export function radixNodes(tree: OrderedTree, nodesRoot: Handle, nodes: StreamNodes, id: StreamId): number {
   if (!tree.first(nodesRoot)) return 1;
   let last = Buffer.alloc(KEY_BYTES);
   let next = Buffer.alloc(KEY_BYTES);

@@ -3,7 +3,7 @@
  * inspecting them, because some entries must be kept, or each deleted entry must be reported.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { StreamId } from './stream-id.ts';
 import { StreamIdList } from './stream-id-list.ts';
 import { DELETED } from './stream-node.ts';
@@ -30,7 +30,7 @@ export class SelectiveTrim {
   private readonly first = new StreamId();
   private readonly last = new StreamId();
   /** The nodes in which entries were marked as deleted, and the number of marked entries in each. */
-  private readonly nodes: number[] = [];
+  private readonly nodes: Handle[] = [];
   private readonly marks: number[] = [];
 
   /**
@@ -45,7 +45,7 @@ export class SelectiveTrim {
   run(
     arena: Arena,
     streams: Streams,
-    root: number,
+    root: Handle,
     strategy: number,
     maxLength: number,
     minId: StreamId,
@@ -58,7 +58,7 @@ export class SelectiveTrim {
     let left = strategy === TRIM.maxLength ? streams.length(root) - maxLength : Number.POSITIVE_INFINITY;
     let deleted = 0;
     let anyKept = false;
-    let node = 0;
+    let node: Handle = 0;
     let isLastNode = false;
     cursor.begin(streams.nodesOf(root), ZERO_ID, MAX_ID, false);
     while (left > 0 && cursor.next()) {
@@ -91,7 +91,7 @@ export class SelectiveTrim {
   }
 
   /** Returns true if the filter keeps the whole node. The node's master entry must be open. */
-  private keepsNode(streams: Streams, node: number, filter: TrimFilter): boolean {
+  private keepsNode(streams: Streams, node: Handle, filter: TrimFilter): boolean {
     const { live, deleted } = streams.nodes;
     // Do not skip a node with deleted entries, because groups may still refer to those entries.
     if (deleted > 0) return false;
@@ -100,7 +100,7 @@ export class SelectiveTrim {
     return filter.keepsRange(this.first, this.last, live);
   }
 
-  private mark(arena: Arena, node: number, flagsAt: number): void {
+  private mark(arena: Arena, node: Handle, flagsAt: number): void {
     const last = this.nodes.length - 1;
     if (this.nodes[last] === node) {
       this.marks[last]++;

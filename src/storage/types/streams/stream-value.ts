@@ -16,6 +16,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -35,11 +36,11 @@ export const STREAM_FIRST_ID = 4;
 export const STREAM_MAX_DELETED_ID = 8;
 export const STREAM_ENTRIES_ADDED = 12;
 export const STREAM_LENGTH_F64 = 7;
-export const STREAM_NODES = 16;
-export const STREAM_GROUPS = 17;
+export const STREAM_NODES = 16 as HandleField;
+export const STREAM_GROUPS = 17 as HandleField;
 /** The word that counts the nodes that are already freed, while the stream is freed incrementally. */
 const RELEASED = 18;
-export const STREAM_PRODUCERS = 19;
+export const STREAM_PRODUCERS = 19 as HandleField;
 const STREAM = 0;
 /** The pseudo-encoding of a consumer group that was removed from its stream and is freed incrementally. */
 export const DETACHED_GROUP = 1;
@@ -86,7 +87,7 @@ export class Streams implements ValueKind {
   }
 
   /** Creates an empty stream; returns its root. */
-  create(): number {
+  create(): Handle {
     const root = this.arena.allocate(ROOT_BYTES);
     const words = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root);
@@ -97,36 +98,36 @@ export class Streams implements ValueKind {
 
   // ---- the root's words
 
-  private word(root: number, word: number): number {
-    return this.arena.i32[segmentOf(root)][wordIndex(root) + word];
+  private word<Field extends number>(root: Handle, word: Field): WordIn<Field> {
+    return this.arena.i32[segmentOf(root)][wordIndex(root) + word] as WordIn<Field>;
   }
 
-  length(root: number): number {
+  length(root: Handle): number {
     return this.arena.f64[segmentOf(root)][doubleIndex(root) + STREAM_LENGTH_F64];
   }
 
-  private setLength(root: number, length: number): void {
+  private setLength(root: Handle, length: number): void {
     this.arena.f64[segmentOf(root)][doubleIndex(root) + STREAM_LENGTH_F64] = length;
   }
 
   /** Loads one of STREAM_LAST_ID, STREAM_FIRST_ID, STREAM_MAX_DELETED_ID. */
-  loadId(root: number, which: number, id: StreamId): void {
+  loadId(root: Handle, which: number, id: StreamId): void {
     id.load(this.arena.i32[segmentOf(root)], wordIndex(root) + which);
   }
 
   /** Sets one of the ids that `loadId` loads. */
-  setId(root: number, which: number, id: StreamId): void {
+  setId(root: Handle, which: number, id: StreamId): void {
     this.arena.willChange(root);
     id.store(this.arena.i32[segmentOf(root)], wordIndex(root) + which);
   }
 
   /** Returns the number of entries ever added. */
-  exactEntriesAdded(root: number): bigint {
+  exactEntriesAdded(root: Handle): bigint {
     const high = BigInt(this.word(root, STREAM_ENTRIES_ADDED + 1));
     return (high << 32n) + BigInt(this.word(root, STREAM_ENTRIES_ADDED) >>> 0);
   }
 
-  setEntriesAdded(root: number, added: bigint): void {
+  setEntriesAdded(root: Handle, added: bigint): void {
     this.arena.willChange(root);
     const words = this.arena.i32[segmentOf(root)];
     const at = wordIndex(root) + STREAM_ENTRIES_ADDED;
@@ -134,17 +135,17 @@ export class Streams implements ValueKind {
     words[at + 1] = Number(added >> 32n);
   }
 
-  nodesOf(root: number): number {
+  nodesOf(root: Handle): Handle {
     return this.word(root, STREAM_NODES);
   }
 
   /** Returns the root of the table of groups, or 0 if the stream never had a group. */
-  groupsOf(root: number): number {
+  groupsOf(root: Handle): Handle {
     return this.word(root, STREAM_GROUPS);
   }
 
   /** Returns the root of the table of groups, and creates the table if there is none. */
-  openGroups(root: number): number {
+  openGroups(root: Handle): Handle {
     const groups = this.groupsOf(root);
     if (groups !== 0) return groups;
     this.arena.willChange(root);
@@ -156,12 +157,12 @@ export class Streams implements ValueKind {
    * Returns the root of the stream's idempotent producers, or 0 if there is none. In that case the server's default
    * idempotency settings apply.
    */
-  producersOf(root: number): number {
+  producersOf(root: Handle): Handle {
     return this.word(root, STREAM_PRODUCERS);
   }
 
   /** Sets the root of the producers. Returns the old one, which the caller drops. */
-  setProducers(root: number, producers: number): number {
+  setProducers(root: Handle, producers: Handle): Handle {
     const old = this.producersOf(root);
     this.arena.willChange(root);
     this.arena.i32[segmentOf(root)][wordIndex(root) + STREAM_PRODUCERS] = producers;
@@ -171,7 +172,7 @@ export class Streams implements ValueKind {
   // ---- adding
 
   /** Returns the maximum bytes that adding this entry may allocate. `root` 0 means a new stream. */
-  growthBytes(root: number, pairs: number, bytes: number): number {
+  growthBytes(root: Handle, pairs: number, bytes: number): number {
     const entry = StreamNodes.entryBytes(pairs, bytes) + MAX_PREALLOCATED_BYTES;
     if (root === 0) return ROOT_BYTES + entry * 2 + this.tree.growthBytes(1, 0);
     const nodes = this.nodesOf(root);
@@ -183,11 +184,11 @@ export class Streams implements ValueKind {
    * Appends an entry, whose id must be greater than the stream's last id. `bytes` is the total length of its names and
    * values, and is at most MAX_NODE_BYTES.
    */
-  add(root: number, id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number): void {
+  add(root: Handle, id: StreamId, from: EntrySource, first: number, pairs: number, bytes: number): void {
     const { arena, tree, nodes, limits } = this;
     const words = arena.i32[segmentOf(root)];
     const at = wordIndex(root);
-    const nodesRoot = words[at + STREAM_NODES];
+    const nodesRoot = words[at + STREAM_NODES] as Handle;
     const limit = limits.streamNodeMaxBytes;
     const maxBytes = limit === 0 || limit > MAX_NODE_BYTES ? MAX_NODE_BYTES : limit;
     let expectedBytes = 0;
@@ -217,7 +218,7 @@ export class Streams implements ValueKind {
   }
 
   /** Returns true if a node has space for one more entry. If so, its master entry is open. */
-  private hasSpaceForEntry(node: number, bytes: number, maxBytes: number): boolean {
+  private hasSpaceForEntry(node: Handle, bytes: number, maxBytes: number): boolean {
     const { nodes, limits } = this;
     if (nodes.bytes(node) + bytes >= maxBytes) return false;
     nodes.openMaster(node);
@@ -229,7 +230,7 @@ export class Streams implements ValueKind {
    * Frees the nodes of a stream of length 0, which contain only deleted entries. Their ids may be greater than that of
    * the next entry, because XSETID can lower the last id.
    */
-  private dropDeleted(root: number): void {
+  private dropDeleted(root: Handle): void {
     while (this.tree.last(this.nodesOf(root))) this.dropNode(root, this.tree.entry());
   }
 
@@ -237,7 +238,7 @@ export class Streams implements ValueKind {
    * Returns true, and opens the node's master entry, if the node's first id is not before `id`. Redis can create such
    * nodes. A new node for `id` would sort before this node, so the entry must be added to this node even if it is full.
    */
-  private beginsNotBefore(node: number, id: StreamId): boolean {
+  private beginsNotBefore(node: Handle, id: StreamId): boolean {
     this.nodes.firstId(node, this.other);
     if (this.other.compare(id) < 0) return false;
     this.nodes.openMaster(node);
@@ -245,7 +246,7 @@ export class Streams implements ValueKind {
   }
 
   /** If a node has moved to another block, updates the tree and frees the old block. */
-  private exchange(nodesRoot: number, node: number, moved: number): void {
+  private exchange(nodesRoot: Handle, node: Handle, moved: Handle): void {
     if (moved === node) return;
     const probe = this.order.probe;
     this.nodes.firstId(moved, probe);
@@ -259,7 +260,7 @@ export class Streams implements ValueKind {
    * the stream and checks the order of all ids.
    */
   addNode(
-    root: number,
+    root: Handle,
     firstId: StreamId,
     entries: Readonly<NodeEntries>,
     bytes: Buffer,
@@ -280,7 +281,7 @@ export class Streams implements ValueKind {
   }
 
   /** Sets the first id after the last `addNode`. Returns false if ids are out of order, or greater than the last id. */
-  finishLoad(root: number): boolean {
+  finishLoad(root: Handle): boolean {
     const { cursor, other } = this;
     cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, false);
     other.setZero();
@@ -296,7 +297,7 @@ export class Streams implements ValueKind {
   // ---- removing
 
   /** Moves the cursor to the entry with this id. Returns false if there is none. */
-  find(root: number, id: StreamId): boolean {
+  find(root: Handle, id: StreamId): boolean {
     this.cursor.begin(this.nodesOf(root), id, id, false);
     return this.cursor.next();
   }
@@ -305,7 +306,7 @@ export class Streams implements ValueKind {
    * Deletes an entry and updates the first and the greatest deleted id. Returns false if there is no entry with this
    * id.
    */
-  remove(root: number, id: StreamId): boolean {
+  remove(root: Handle, id: StreamId): boolean {
     if (!this.find(root, id)) return false;
     const { arena, nodes, cursor } = this;
     const node = cursor.node;
@@ -325,7 +326,7 @@ export class Streams implements ValueKind {
     return true;
   }
 
-  private dropNode(root: number, node: number): void {
+  private dropNode(root: Handle, node: Handle): void {
     const probe = this.order.probe;
     this.nodes.firstId(node, probe);
     if (this.tree.remove(this.nodesOf(root), probe.treeKey()) !== node)
@@ -334,13 +335,13 @@ export class Streams implements ValueKind {
   }
 
   /** Recomputes the id of the stream's first entry and stores it in the root. */
-  private recordFirst(root: number): void {
+  private recordFirst(root: Handle): void {
     this.cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, false);
     this.setId(root, STREAM_FIRST_ID, this.cursor.next() ? this.cursor.id : ZERO_ID);
   }
 
   /** Loads the id of the last entry, or 0-0 if the stream is empty. */
-  greatestId(root: number, id: StreamId): void {
+  greatestId(root: Handle, id: StreamId): void {
     if (this.length(root) === 0) return id.setZero();
     this.cursor.begin(this.nodesOf(root), ZERO_ID, MAX_ID, true);
     if (!this.cursor.next()) throw new Error('stream: the length is not 0, but there is no entry');
@@ -353,7 +354,7 @@ export class Streams implements ValueKind {
    * many.
    */
   trim(
-    root: number,
+    root: Handle,
     strategy: number,
     maxLength: number,
     minId: StreamId,
@@ -394,13 +395,13 @@ export class Streams implements ValueKind {
   }
 
   /** Returns true if the last entry of a node, deleted or not, is before an id. */
-  private endsBefore(node: number, id: StreamId): boolean {
+  private endsBefore(node: Handle, id: StreamId): boolean {
     this.lastIdOf(node, this.other);
     return this.other.compare(id) < 0;
   }
 
   /** Decodes an entry's id from the two deltas (relative to the node's first id) at the position of `nodes.reader`. */
-  private readId(node: number, id: StreamId): void {
+  private readId(node: Handle, id: StreamId): void {
     const reader = this.nodes.reader;
     this.nodes.firstId(node, id);
     reader.nextInteger();
@@ -417,7 +418,7 @@ export class Streams implements ValueKind {
    * Marks up to `max` entries of a node as deleted, the oldest first, and only those before `minId`. Returns how many.
    * If the node has entries left, `this.id` is then the id of the first one.
    */
-  private trimNode(node: number, max: number, minId: StreamId | null): number {
+  private trimNode(node: Handle, max: number, minId: StreamId | null): number {
     const { arena, nodes, id } = this;
     const reader = nodes.reader;
     const u8 = arena.u8[segmentOf(node)];
@@ -443,7 +444,7 @@ export class Streams implements ValueKind {
    * Updates the counts of a node after `marked` of its entries were flagged DELETED, or frees the node if no live
    * entries remain.
    */
-  settleMarked(root: number, node: number, marked: number): void {
+  settleMarked(root: Handle, node: Handle, marked: number): void {
     this.nodes.openMaster(node);
     if (this.nodes.live === marked) return this.dropNode(root, node);
     this.arena.willChange(node);
@@ -454,20 +455,20 @@ export class Streams implements ValueKind {
    * Updates the root after `settleMarked` has run for all nodes. `hole` is the id of the last deleted entry that comes
    * after a kept entry, or 0-0.
    */
-  settleTrim(root: number, deleted: number, hole: StreamId): void {
+  settleTrim(root: Handle, deleted: number, hole: StreamId): void {
     this.arena.willChange(root);
     this.setLength(root, this.length(root) - deleted);
     this.markDeleted(root, hole);
     this.recordFirst(root);
   }
 
-  private markDeleted(root: number, id: StreamId): void {
+  private markDeleted(root: Handle, id: StreamId): void {
     this.loadId(root, STREAM_MAX_DELETED_ID, this.other);
     if (id.compare(this.other) > 0) this.setId(root, STREAM_MAX_DELETED_ID, id);
   }
 
   /** Loads the id of the last entry of a node, deleted or not. */
-  lastIdOf(node: number, id: StreamId): void {
+  lastIdOf(node: Handle, id: StreamId): void {
     const { reader } = this.nodes;
     reader.p = this.nodes.base(node) + this.nodes.bytes(node) - 1;
     reader.back(1);
@@ -485,11 +486,11 @@ export class Streams implements ValueKind {
     return 'stream';
   }
 
-  count(root: number, _encoding: number): number {
+  count(root: Handle, _encoding: number): number {
     return this.length(root);
   }
 
-  freeEffort(root: number, encoding: number): number {
+  freeEffort(root: Handle, encoding: number): number {
     if (encoding === DETACHED_GROUP) return this.groups.freeEffort(root);
     if (encoding === DETACHED_PRODUCERS) return this.producers.freeEffort(root);
     const groups = this.groupsOf(root);
@@ -498,23 +499,23 @@ export class Streams implements ValueKind {
     return producers === 0 ? effort : effort + this.producers.freeEffort(producers);
   }
 
-  releaseStep(root: number, encoding: number, budget: number): boolean {
+  releaseStep(root: Handle, encoding: number, budget: number): boolean {
     if (encoding === DETACHED_GROUP) return this.groups.releaseStep(root, budget);
     if (encoding === DETACHED_PRODUCERS) return this.producers.releaseStep(root, budget);
     const { arena, tree } = this;
     const words = arena.i32[segmentOf(root)];
     const at = wordIndex(root);
     if (words[at + STREAM_GROUPS] !== 0) {
-      if (this.groups.releaseAllStep(words[at + STREAM_GROUPS], budget)) return true;
+      if (this.groups.releaseAllStep(words[at + STREAM_GROUPS] as Handle, budget)) return true;
       arena.willChange(root);
       words[at + STREAM_GROUPS] = 0;
       return true;
     }
     if (words[at + STREAM_PRODUCERS] !== 0) {
-      if (!this.producers.releaseStep(words[at + STREAM_PRODUCERS], budget)) this.setProducers(root, 0);
+      if (!this.producers.releaseStep(words[at + STREAM_PRODUCERS] as Handle, budget)) this.setProducers(root, 0);
       return true;
     }
-    const nodesRoot = words[at + STREAM_NODES];
+    const nodesRoot = words[at + STREAM_NODES] as Handle;
     const released = words[at + RELEASED];
     if (tree.seekRank(nodesRoot, released)) {
       let freed = 0;
@@ -531,7 +532,7 @@ export class Streams implements ValueKind {
     return false;
   }
 
-  memoryBytes(root: number, encoding: number, samples: number): number {
+  memoryBytes(root: Handle, encoding: number, samples: number): number {
     if (encoding === DETACHED_PRODUCERS) return this.producers.memoryBytes(root);
     if (encoding !== STREAM) return this.groups.memoryBytes(root, samples);
     const { tree, arena } = this;
@@ -554,7 +555,7 @@ export class Streams implements ValueKind {
   }
 
   /** See DataType.defragment. */
-  defragment(root: number, mover: BlockMover): boolean {
+  defragment(root: Handle, mover: BlockMover): boolean {
     return mover.inSequence(
       () => mover.moveTree(this.tree, mover.moveAt(root, STREAM_NODES), mover.move),
       () => this.groups.defragment(mover.moveAt(root, STREAM_GROUPS), mover),
@@ -563,7 +564,7 @@ export class Streams implements ValueKind {
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
-  check(root: number): void {
+  check(root: Handle): void {
     const { tree, nodes, cursor } = this;
     let length = 0;
     tree.check(this.nodesOf(root), (key, node) => {

@@ -1,5 +1,6 @@
 /** Tests the BF commands, and the false positive rate, memory usage and DUMP payloads of Bloom filters. */
 import { describe, expect, test } from 'vitest';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { extentFor, MAX_LAYERS, shapeFor } from '../../../../src/features/bloom/filter-shape.ts';
 import { filtersOf } from '../../../../src/features/bloom/filters.ts';
 import { TAIL_BYTES } from '../../../support/module-payloads.ts';
@@ -199,7 +200,7 @@ describe('memory', () => {
     let left = filters.growthBytes(0, shape, count);
     ks.arena.allocate = (bytes) => {
       left -= bytes;
-      return allocate(bytes);
+      return allocate(bytes) as Handle;
     };
     const root = filters.create(shape, 0);
     for (const prefix of ['first', 'second']) {

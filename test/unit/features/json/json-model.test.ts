@@ -4,6 +4,7 @@
  */
 import fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { ChangePlan } from '../../../../src/features/json/store/change-plan.ts';
 import { documentsOf } from '../../../../src/features/json/store/documents.ts';
@@ -193,7 +194,7 @@ test.each([8, 100])('a change allocates no more memory than it has reserved, wit
     arena.allocate = (bytes) => {
       need.bytes -= Math.max(bytes, 16);
       if (need.bytes < 0 || bytes > need.largestBytes) throw new Error(`${bytes} bytes were not reserved`);
-      return allocate(bytes);
+      return allocate(bytes) as Handle;
     };
     const root = apply.call(this);
     arena.allocate = allocate;

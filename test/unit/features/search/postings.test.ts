@@ -1,4 +1,5 @@
 import { expect, test } from 'vitest';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { Postings } from '../../../../src/features/search/index/postings.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
@@ -13,7 +14,7 @@ test.each([
   const { arena } = new SearchServer({ shards: 1 }).access.spaces[0].index!;
   const postings = new Postings(arena);
   const model = new Set<number>();
-  let set = 0;
+  let set: Handle = 0;
   const check = (): void => {
     const [from, to] = random.chance(1 / 2) ? [0, end] : [random.between(0, end / 2), random.between(end / 2, end)];
     const found: number[] = [];

@@ -1,6 +1,7 @@
 /** Helpers for HNSW tests: clustered data, synchronous graph building, and invariant checks. */
 import { expect } from 'vitest';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { GRAPH, GROUP_ROWS, rowOfLink } from '../../../../src/features/vectors/graph-layout.ts';
 import { HnswBuilder } from '../../../../src/features/vectors/hnsw-builder.ts';
 import { TimeSlice } from '../../../../src/features/vectors/time-slice.ts';
@@ -35,14 +36,18 @@ export function linkAll(arena: Arena): void {
 export function checkGraphs(arena: Arena): { linked: number; degree: number; reached: number }[] {
   const rows = new VectorRows(arena);
   const results = [];
-  for (let graph = arena.anchor, previous = 0; graph !== 0; graph = rows.graphs.word((previous = graph), GRAPH.next)) {
+  for (
+    let graph = arena.anchor, previous: Handle = 0;
+    graph !== 0;
+    graph = rows.graphs.word((previous = graph), GRAPH.next)
+  ) {
     expect(rows.graphs.word(graph, GRAPH.previous)).toBe(previous);
     results.push(checkGraph(rows, rows.graphs.word(graph, GRAPH.table)));
   }
   return results;
 }
 
-function checkGraph(rows: VectorRows, root: number) {
+function checkGraph(rows: VectorRows, root: Handle) {
   const graph = rows.openGraph(root)!;
   const all = Array.from({ length: graph.groups * GROUP_ROWS }, (_, row) => row);
   expect(all.filter((row) => rows.has(root, row) !== (graph.linkTo(row) !== 0))).toEqual([]);

@@ -1,6 +1,7 @@
 /** Row tables in one arena, whose graph searches the tests compare with a brute-force search. */
 import { expect } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { distance, type Metric } from '../../../../src/features/vectors/distances.ts';
 import type { GraphOptions } from '../../../../src/features/vectors/graph-layout.ts';
 import { Nearest } from '../../../../src/features/vectors/nearest.ts';
@@ -29,7 +30,7 @@ export interface Request {
 
 /** A row table with its exact vectors. */
 export class Table {
-  readonly root: number;
+  readonly root: Handle;
   readonly vectors = new Map<number, Float64Array>();
   readonly next: () => Float64Array;
   /** The estimated work of all searches, in steps of 5 µs. */

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import loadWabt from 'wabt';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import {
   distance,
   MAX_DIMENSIONS,
@@ -47,7 +48,7 @@ const SHAPES: Record<string, (dimensions: number) => Float64Array> = {
 };
 
 interface Table {
-  readonly root: number;
+  readonly root: Handle;
   readonly metric: Metric;
   readonly vectors: Map<number, Float64Array>;
 }

@@ -3,6 +3,7 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Arena, type ArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -12,8 +13,8 @@ import { takeTurns } from './arena-attach-turns.ts';
 export interface AttachData {
   memory: ArenaMemory;
   turn: SharedArrayBuffer;
-  root: number;
-  heapRoot: number;
+  root: Handle;
+  heapRoot: Handle;
 }
 
 const data = workerData as AttachData;

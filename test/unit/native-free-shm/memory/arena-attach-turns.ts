@@ -1,6 +1,6 @@
 /** The steps of both threads in arena-attach.test.ts: find what the other wrote last, remove it, write new keys. */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -14,8 +14,8 @@ export interface Player {
   table: HashTable;
   heap: ExpiryHeap;
   sip: HalfSipHash;
-  root: number;
-  heapRoot: number;
+  root: Handle;
+  heapRoot: Handle;
   /** Word 0 is the turn number, or -1 if a thread has failed. Even turns belong to thread 0. */
   turn: Int32Array;
   me: number;

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import type { CaptureSink } from '../../../../native-free-shm/snapshots/capture.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
@@ -13,30 +13,30 @@ const MIB = 2 ** 20;
 
 /** Keeps what is needed to undo an operation: old bytes by block, and released blocks. */
 class Undo implements CaptureSink {
-  readonly fresh = new Set<number>();
-  readonly old = new Map<number, Buffer>();
-  readonly held = new Set<number>();
-  readonly partly = new Set<number>();
+  readonly fresh = new Set<Handle>();
+  readonly old = new Map<Handle, Buffer>();
+  readonly held = new Set<Handle>();
+  readonly partly = new Set<Handle>();
   readonly parts: { buf: Buffer; at: number; bytes: Buffer }[] = [];
 
-  allocated(handle: number): void {
+  allocated(handle: Handle): void {
     this.fresh.add(handle);
   }
 
-  changing(handle: number, buf: Buffer, start: number, bytes: number): void {
+  changing(handle: Handle, buf: Buffer, start: number, bytes: number): void {
     if (!this.fresh.has(handle) && !this.old.has(handle))
       this.old.set(handle, Buffer.from(buf.subarray(start, start + bytes)));
   }
 
   /** Saves only the byte range that is about to be modified. */
-  changingPart(handle: number, buf: Buffer, start: number, _bytes: number, offset: number, partBytes: number): void {
+  changingPart(handle: Handle, buf: Buffer, start: number, _bytes: number, offset: number, partBytes: number): void {
     if (this.fresh.has(handle) || this.old.has(handle)) return;
     this.partly.add(handle);
     const at = start + offset;
     this.parts.push({ buf, at, bytes: Buffer.from(buf.subarray(at, at + partBytes)) });
   }
 
-  releasing(handle: number): boolean {
+  releasing(handle: Handle): boolean {
     if (this.fresh.delete(handle)) return false;
     this.held.add(handle);
     return true;
@@ -54,8 +54,8 @@ class Undo implements CaptureSink {
 }
 
 /** Every live block with its bytes. */
-function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
-  const blocks = new Map<number, string>();
+function picture(memory: ArenaMemory, arena: Arena): Map<Handle, string> {
+  const blocks = new Map<Handle, string>();
   checkMemory(memory, (handle) => {
     const start = byteIndex(handle);
     blocks.set(handle, arena.buf[segmentOf(handle)].toString('latin1', start, start + arena.blockBytes(handle)));
@@ -86,7 +86,7 @@ class Store {
   }
 
   /** A dropped table that is being freed. */
-  dropped(random: () => number): number {
+  dropped(random: () => number): Handle {
     const root = this.table.create();
     const entries = 100 + (random() % this.keys);
     for (let i = 0; i < entries; i++) {
@@ -130,7 +130,7 @@ class Store {
     expect(this.heap.count(this.heapRoot)).toBe(this.table.count(this.root));
   }
 
-  private positionOf(entry: number): number {
+  private positionOf(entry: Handle): number {
     return this.arena.i32[segmentOf(entry)][wordIndex(entry) + BACK_WORD];
   }
 }

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaIn, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { CLASS_BYTES, MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
 import { bufferOf } from '../../../../native-free-shm/shared-bytes.ts';
 import { seeded } from '../entry-fixture.ts';
@@ -50,7 +51,7 @@ function holedMemory(
 ): ArenaMemory {
   const memory = createArenaMemory(capacityBytes);
   const arena = new Arena(memory);
-  const handles: number[] = [];
+  const handles: Handle[] = [];
   try {
     for (let i = 0; ; i++) handles.push(arena.allocate(sizes[i % sizes.length]));
   } catch {
@@ -144,7 +145,7 @@ describe('Arena.reserve', () => {
 
   it('grants small blocks if only single slabs are free', () => {
     const arena = new Arena(createArenaMemory(64 * MIB));
-    const blocks: number[] = [];
+    const blocks: Handle[] = [];
     for (let i = 0; i < 1000; i++) blocks.push(arena.allocate(65_536));
     expect(arena.reserve(MIB)).toBe(false);
     for (let i = 0; i < blocks.length; i += 2) arena.release(blocks[i]);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, ArenaFullError, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { MAX_POOL_BYTES } from '../../../../native-free-shm/memory/pool-segments.ts';
 import { CLASS_BYTES, MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
@@ -10,13 +10,13 @@ const MIB = 2 ** 20;
 const GIB = 2 ** 30;
 
 interface Block {
-  handle: number;
+  handle: Handle;
   bytes: number;
   fill: number;
 }
 
 /** Writes a pattern over the whole block and remembers it. */
-function fill(arena: Arena, handle: number, bytes: number, value: number): Block {
+function fill(arena: Arena, handle: Handle, bytes: number, value: number): Block {
   const start = byteIndex(handle);
   arena.buf[segmentOf(handle)].fill(value, start, start + bytes);
   return { handle, bytes, fill: value };
@@ -81,7 +81,7 @@ describe('arena', () => {
   it('uses every page and reuses freed ones', () => {
     const memory = createArenaMemory(2 * MIB);
     const arena = new Arena(memory);
-    const handles: number[] = [];
+    const handles: Handle[] = [];
     expect(() => {
       for (;;) handles.push(arena.allocate(48));
     }).toThrow(ArenaFullError);
@@ -121,10 +121,10 @@ describe('arena', () => {
   it('reaches the last of 64 segments with negative handles', () => {
     const memory = createArenaMemory(MAX_POOL_BYTES);
     const arena = new Arena(memory);
-    const handles: number[] = [];
+    const handles: Handle[] = [];
     for (const pages of memory.pool.segmentPages.slice(1)) handles.push(arena.allocate(pages * 4096 - 65536));
     expect(handles.filter((handle) => handle < 0).length).toBe(32);
-    const small: number[] = [];
+    const small: Handle[] = [];
     for (let i = 0; i < 200; i++) small.push(arena.allocate(16000));
     for (const handle of small) arena.u8[segmentOf(handle)][byteIndex(handle)] = 1;
     expect(small.some((handle) => handle < 0)).toBe(true);
@@ -140,10 +140,10 @@ describe('arena', () => {
     const other = arena.allocate(100);
     const long = arena.allocate(40_000);
     expect(() => arena.release(0)).toThrow(/not a live block/);
-    expect(() => arena.release(small + 1)).toThrow(/not a live block/);
-    expect(() => arena.release(other + 7)).toThrow(/not a live block/);
-    expect(() => arena.release(long + 256)).toThrow(/not a live block/);
-    expect(() => arena.release(long + 1)).toThrow(/not a live block/);
+    expect(() => arena.release((small + 1) as Handle)).toThrow(/not a live block/);
+    expect(() => arena.release((other + 7) as Handle)).toThrow(/not a live block/);
+    expect(() => arena.release((long + 256) as Handle)).toThrow(/not a live block/);
+    expect(() => arena.release((long + 1) as Handle)).toThrow(/not a live block/);
     arena.release(small);
     expect(() => arena.release(small)).toThrow(/not a live block/);
     arena.release(long);

@@ -3,6 +3,7 @@ import { Worker } from 'node:worker_threads';
 import fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Arena, ArenaFullError, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { createPoolMemory, type DiscardPages, PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
 import { seedOf } from '../../../support/property-seed.ts';
@@ -51,7 +52,7 @@ it('reserved memory can be allocated even if another arena takes every free page
   const memory = createPoolMemory(24 * MIB);
   const user = new PoolUser(memory, seeded(2));
   const greedy = new Arena(createArenaIn(memory));
-  const taken: number[] = [];
+  const taken: Handle[] = [];
   const takeAll = (): void => {
     for (let block = greedy.allocatePrivate(20_000); block !== 0; block = greedy.allocatePrivate(20_000))
       taken.push(block);
@@ -86,7 +87,7 @@ it('pages that one arena frees are reused by the next, so resident memory does n
   const memory = poolOfOneSegment(256 * MIB);
   for (const bytes of [100, 3000, 100_000, 100, 16 * MIB]) {
     const arena = new Arena(createArenaIn(memory));
-    const blocks: number[] = [];
+    const blocks: Handle[] = [];
     while (arena.liveBytes() < 16 * MIB && arena.reserve(bytes)) blocks.push(arena.allocate(bytes));
     for (const block of blocks) arena.release(block);
     arena.returnFreePages();

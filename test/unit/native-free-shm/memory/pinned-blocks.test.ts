@@ -5,14 +5,14 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 
 const ARENA_BYTES = 8 << 20;
 
 /** A block in the test's model. It is either part of the stored data, or kept alive only by pins. */
 interface Block {
-  handle: number;
+  handle: Handle;
   bytes: number;
   stamp: number;
   pins: number;
@@ -84,7 +84,7 @@ class World {
   }
 
   check(): void {
-    const live = new Set<number>();
+    const live = new Set<Handle>();
     checkMemory(this.memory, (handle) => live.add(handle));
     for (const block of this.blocks) {
       expect(live.has(block.handle)).toBe(true);

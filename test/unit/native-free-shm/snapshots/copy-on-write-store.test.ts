@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import {
   CopyOnWriteStore,
@@ -24,7 +24,7 @@ class NumberTable {
   readonly model = new Map<number, number>();
   private readonly key = Buffer.alloc(4);
 
-  find(key: number): number {
+  find(key: number): Handle {
     this.key.writeInt32LE(key, 0);
     return this.table.find(this.root, Math.imul(key, 0x9e3779b1), this.key, 0, 4);
   }

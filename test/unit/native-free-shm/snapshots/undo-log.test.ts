@@ -2,7 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 
@@ -11,8 +11,8 @@ const MIB = 2 ** 20;
 const SIZES = [16, 48, 200, 3000, 9000, 100_000];
 
 /** All live blocks with their bytes. */
-function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
-  const blocks = new Map<number, string>();
+function picture(memory: ArenaMemory, arena: Arena): Map<Handle, string> {
+  const blocks = new Map<Handle, string>();
   checkMemory(memory, (handle) => {
     const start = byteIndex(handle);
     blocks.set(handle, arena.buf[segmentOf(handle)].toString('latin1', start, start + arena.blockBytes(handle)));
@@ -23,7 +23,7 @@ function picture(memory: ArenaMemory, arena: Arena): Map<number, string> {
 class Blocks {
   readonly memory = createArenaMemory(64 * MIB);
   readonly arena = new Arena(this.memory);
-  readonly live: number[] = [];
+  readonly live: Handle[] = [];
 
   allocate(bytes: number, content: number): void {
     const handle = this.arena.allocate(bytes);
@@ -32,13 +32,13 @@ class Blocks {
     this.live.push(handle);
   }
 
-  private fill(handle: number, content: number): void {
+  private fill(handle: Handle, content: number): void {
     const start = byteIndex(handle);
     this.arena.buf[segmentOf(handle)].fill(content, start, start + this.arena.blockBytes(handle));
   }
 
   /** Changes some bytes of a block, possibly across line boundaries. */
-  private changePart(handle: number, where: number, content: number): void {
+  private changePart(handle: Handle, where: number, content: number): void {
     const bytes = this.arena.blockBytes(handle);
     const offset = (where * 7919) % bytes;
     const length = Math.min(1 + (content % 150), bytes - offset);

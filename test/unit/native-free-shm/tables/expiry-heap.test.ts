@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { ExpiryHeap } from '../../../../native-free-shm/tables/expiry-heap.ts';
 import { BACK_WORD, newEntry, seeded } from '../entry-fixture.ts';
@@ -9,7 +9,7 @@ import { BACK_WORD, newEntry, seeded } from '../entry-fixture.ts';
 const MIB = 2 ** 20;
 const KEY = Buffer.from('key');
 
-function positionOf(arena: Arena, entry: number): number {
+function positionOf(arena: Arena, entry: Handle): number {
   return arena.i32[segmentOf(entry)][wordIndex(entry) + BACK_WORD];
 }
 
@@ -33,8 +33,8 @@ describe('expiry heap', () => {
         const arena = new Arena(memory);
         const heap = new ExpiryHeap(arena, BACK_WORD);
         const root = heap.create();
-        const model = new Map<number, number>();
-        const entryAt = (n: number): number => [...model.keys()][n % model.size];
+        const model = new Map<Handle, number>();
+        const entryAt = (n: number): Handle => [...model.keys()][n % model.size];
         for (const a of actions) {
           if ('push' in a) {
             for (let i = 0; i < a.times; i++) {

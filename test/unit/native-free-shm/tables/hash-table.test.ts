@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
@@ -13,7 +14,7 @@ class Pair {
   readonly memory = createArenaMemory(64 * MIB);
   readonly arena = new Arena(this.memory);
   readonly table = new HashTable(this.arena, 16, 28);
-  readonly model = new Map<string, number>();
+  readonly model = new Map<string, Handle>();
   readonly root = this.table.create();
   readonly hashOf: (key: Buffer) => number;
 
@@ -21,7 +22,7 @@ class Pair {
     this.hashOf = hashOf;
   }
 
-  find(key: string): number {
+  find(key: string): Handle {
     // The key is at an unaligned offset in a larger buffer, as in a socket's read buffer.
     const bytes = Buffer.from(`xyz${key}#`, 'latin1');
     return this.table.find(this.root, this.hashOf(Buffer.from(key, 'latin1')), bytes, 3, 3 + key.length);
@@ -54,7 +55,7 @@ class Pair {
     this.table.check(this.root);
     expect(this.table.count(this.root)).toBe(this.model.size);
     for (const [key, entry] of this.model) expect(this.find(key)).toBe(entry);
-    const entryBytes = [...this.model.values()].reduce((sum, entry) => sum + this.arena.blockBytes(entry), 0);
+    const entryBytes = [...this.model.values()].reduce<number>((sum, entry) => sum + this.arena.blockBytes(entry), 0);
     expect(checkMemory(this.memory).liveBytes).toBe(entryBytes + this.table.bytes(this.root));
   }
 
@@ -134,7 +135,7 @@ describe('hash table', () => {
       keyAt(i);
       hashes[i] = goodHash(key);
       entries[i] = newEntry(pair.arena, hashes[i], key, false);
-      pair.table.insert(pair.root, hashes[i], entries[i]);
+      pair.table.insert(pair.root, hashes[i], entries[i] as Handle);
     }
     pair.table.check(pair.root);
     expect(pair.table.bytes(pair.root) / greatest).toBeLessThan(9);
@@ -143,8 +144,8 @@ describe('hash table', () => {
       if (pair.table.find(pair.root, hashes[i], key, 0, 16) !== entries[i]) throw new Error(`entry ${i} is lost`);
     }
     for (let i = 0; i < greatest; i++) {
-      pair.table.remove(pair.root, hashes[i], entries[i]);
-      pair.arena.release(entries[i]);
+      pair.table.remove(pair.root, hashes[i], entries[i] as Handle);
+      pair.arena.release(entries[i] as Handle);
       if (i % 10_000 === 0) pair.table.check(pair.root);
     }
     expect(pair.table.count(pair.root)).toBe(0);
@@ -201,7 +202,7 @@ describe('hash table', () => {
     for (let i = 0; i < 20_000; i++) pair.set(`key:${i}`, false);
     let freed = 0;
     let steps = 0;
-    const free = (entry: number): void => {
+    const free = (entry: Handle): void => {
       pair.arena.release(entry);
       freed++;
     };
@@ -238,7 +239,7 @@ describe('hash table', () => {
     const keys = 100;
     for (let i = 0; i < keys; i++) pair.set(`key:${i}`, false);
     const random = seeded(4711);
-    const draws = new Map<number, number>();
+    const draws = new Map<Handle, number>();
     for (let i = 0; i < keys * 200; i++) {
       const entry = pair.table.randomEntry(pair.root, random);
       draws.set(entry, (draws.get(entry) ?? 0) + 1);

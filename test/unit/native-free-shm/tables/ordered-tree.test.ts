@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { OrderedTree, type TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { seeded } from '../entry-fixture.ts';
@@ -9,7 +9,7 @@ import { seeded } from '../entry-fixture.ts';
 const MIB = 2 ** 20;
 
 /** Entries in these tests are numbers. The upper part of the entry orders equal keys, the lowest bit is payload. */
-class ByNumber implements TieBreak {
+class ByNumber implements TieBreak<number> {
   probe = 0;
   compare(entry: number): number {
     return (entry >> 1) - this.probe;
@@ -20,8 +20,8 @@ interface Fixture {
   memory: ArenaMemory;
   arena: Arena;
   tie: ByNumber;
-  tree: OrderedTree;
-  root: number;
+  tree: OrderedTree<number>;
+  root: Handle;
 }
 
 function fixture(bytes = 16 * MIB): Fixture {
@@ -235,8 +235,8 @@ describe('ordered tree', () => {
   it('reports every block to the capture sink before changing it', () => {
     const f = fixture();
     const random = seeded(3);
-    const announced = new Set<number>();
-    const images = new Map<number, Buffer>();
+    const announced = new Set<Handle>();
+    const images = new Map<Handle, Buffer>();
     f.arena.captureSink = {
       allocated: (handle) => void announced.add(handle),
       changing: (handle) => void announced.add(handle),
@@ -247,7 +247,7 @@ describe('ordered tree', () => {
       },
     };
     f.arena.beginCapture();
-    const image = (handle: number): Buffer => {
+    const image = (handle: Handle): Buffer => {
       const start = byteIndex(handle);
       return Buffer.from(f.arena.buf[segmentOf(handle)].subarray(start, start + f.arena.blockBytes(handle)));
     };

@@ -6,7 +6,7 @@ import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
 
 test('a walk returns the elements of a tree of any size in order', () => {
   const arena = new Arena(createArenaMemory(1 << 24));
-  const tree = new OrderedTree(arena, { compare: () => 0 });
+  const tree = new OrderedTree<number>(arena, { compare: () => 0 });
   const root = tree.create();
   const walk = new TreeWalk(new LiveView(arena));
   const model: number[] = [];

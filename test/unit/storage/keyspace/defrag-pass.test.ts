@@ -3,6 +3,7 @@
  * nothing.
  */
 import { expect, test } from 'vitest';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { MAX_SMALL_BYTES } from '../../../../native-free-shm/memory/size-classes.ts';
 import { VersionView } from '../../../../native-free-shm/snapshots/block-versions.ts';
@@ -122,7 +123,7 @@ function contentsOf(view: BlockView, roots: Int32Array): string[] {
   writer.out.packs = false;
   const lines: string[] = [];
   for (let db = 0; db < DATABASES; db++) {
-    walk.start(roots[db]);
+    walk.start(roots[db] as Handle);
     for (let h = walk.next(); h !== 0; h = walk.next()) {
       writer.entry(h);
       const head = `${db} ${writer.keyBuf.toString('latin1', writer.keyStart, writer.keyEnd)} ${writer.expiry}`;
@@ -140,7 +141,7 @@ function liveContents(ks: Keyspace): string[] {
   return contentsOf(new LiveView(ks.arena), ks.roots);
 }
 
-function checkValue(ks: Keyspace, h: number): void {
+function checkValue(ks: Keyspace, h: Handle): void {
   const { lists, sets, sortedSets, hashes, streams } = ks.values;
   const [type, root, encoding] = [ks.typeOf(h), ks.structure(h), ks.encodingOf(h)];
   if (type === TYPE_LIST) lists.check(root, encoding);
@@ -155,7 +156,7 @@ function checkAll(server: InProcess): void {
   const [ks] = server.access.spaces;
   checkMemory(server.shared.shards[0].arena);
   for (let db = 0; db < DATABASES; db++) {
-    const entries = new Set<number>();
+    const entries = new Set<Handle>();
     ks.table.check(ks.root(db));
     ks.forEach(db, (h) => entries.add(h));
     ks.expiries.check(db);
@@ -216,7 +217,7 @@ test('a pass in short steps visits every block, except the root blocks of the da
   const server = newServer();
   const [ks] = server.access.spaces;
   fill(server);
-  const unseen = new Set<number>();
+  const unseen = new Set<Handle>();
   checkMemory(server.shared.shards[0].arena, (handle) => unseen.add(handle));
   ks.arena.isInSparseSlab = (handle) => unseen.delete(handle) && false;
   const pass = new DefragPass(ks);

@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
 import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
@@ -49,7 +50,7 @@ it(`follows every change and every undo, and frees all its memory (replay: INDEX
     } else undoLog.keep();
     for (let i = 0; i < 20; i++) ks.freeDropped(4);
     for (const db of [0, 1]) {
-      const entries = new Set<number>();
+      const entries = new Set<Handle>();
       ks.forEach(db, (h) => entries.add(h));
       ks.slots!.check(db, entries);
     }

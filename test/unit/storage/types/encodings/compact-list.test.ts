@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { segmentOf, wordIndex } from '../../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf, wordIndex } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { isValidCompactList } from '../../../../../src/storage/types/encodings/compact-element.ts';
 import { CompactList } from '../../../../../src/storage/types/encodings/compact-list.ts';
@@ -46,7 +46,7 @@ const step = fc.oneof(
   fc.record({ op: fc.constant('find' as const), at: fc.nat(), value }),
 );
 
-function contents(list: CompactList, h: number): string[] {
+function contents(list: CompactList, h: Handle): string[] {
   const all: string[] = [];
   for (let at = list.first(h); at !== 0; at = list.next(h, at)) {
     list.read(h, at);
@@ -55,7 +55,7 @@ function contents(list: CompactList, h: number): string[] {
   return all;
 }
 
-function backwards(list: CompactList, h: number): string[] {
+function backwards(list: CompactList, h: Handle): string[] {
   const all: string[] = [];
   for (let at = list.last(h); at !== 0; at = list.prev(h, at)) {
     list.read(h, at);
@@ -67,7 +67,7 @@ function backwards(list: CompactList, h: number): string[] {
 /** Applies a step to list and model; returns the list. */
 function apply(
   list: CompactList,
-  h: number,
+  h: Handle,
   model: string[],
   s: { op: string; at: number; value: string; count?: number },
 ) {
@@ -107,7 +107,7 @@ function apply(
   }
   if (index === 0) return h;
   const head = list.split(h, list.seek(h, index));
-  const tail = list.writeOffset;
+  const tail = list.writeOffset as Handle;
   expect(contents(list, tail)).toEqual(model.slice(index));
   const whole = list.concatenate(head, tail);
   list.arena.release(tail);
@@ -186,7 +186,7 @@ describe('a compact list', () => {
 
 describe('a node of a list', () => {
   /** Returns the offset of the last element in the segment. */
-  const placeOfLast = (list: ListNodes, h: number): number => list.base(h) + list.last(h);
+  const placeOfLast = (list: ListNodes, h: Handle): number => list.base(h) + list.last(h);
 
   test('moves no other element when one is pushed or popped at the front', () => {
     const list = new ListNodes(new Arena(createArenaMemory(1 << 20)));
@@ -229,7 +229,7 @@ describe('a node of a list', () => {
     const text = Buffer.from('element');
     for (const atFront of [true, false]) {
       let h = list.create();
-      const words = (node: number): Int32Array => arena.i32[segmentOf(node)].subarray(wordIndex(node));
+      const words = (node: Handle): Int32Array => arena.i32[segmentOf(node)].subarray(wordIndex(node));
       words(h)[LIST_NODE.prev] = 17;
       words(h)[LIST_NODE.next] = 18;
       for (let i = 0; i < 100; i++) h = atFront ? list.prepend(h, text, 0, 7) : list.append(h, text, 0, 7);

@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { byteIndex, segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { IntSet, isValidIntSet } from '../../../../../src/storage/types/encodings/int-set.ts';
 
@@ -18,7 +18,7 @@ const probe = (set: IntSet, text: string) => {
   return set.probeText(bytes, 0, bytes.length);
 };
 
-function contents(set: IntSet, h: number): string[] {
+function contents(set: IntSet, h: Handle): string[] {
   return Array.from({ length: set.count(h) }, (_, i) => {
     set.read(h, i);
     return set.tBuf.toString('latin1', set.tStart, set.tEnd);

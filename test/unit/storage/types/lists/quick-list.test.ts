@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { QuickList } from '../../../../../src/storage/types/lists/quick-list.ts';
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
@@ -20,7 +21,7 @@ function fixture(listMaxListpackSize: number) {
 }
 
 /** The elements, node by node. */
-function nodes(quick: QuickList, root: number): string[][] {
+function nodes(quick: QuickList, root: Handle): string[][] {
   const all: string[][] = [];
   for (let node = quick.first(root); node !== 0; node = quick.next(node)) {
     const texts: string[] = [];

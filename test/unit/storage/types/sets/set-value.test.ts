@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { SetCursor, Sets } from '../../../../../src/storage/types/sets/set-value.ts';
@@ -32,7 +33,7 @@ function fixture() {
   return { memory, arena, limits, random32, sets: new Sets(arena, new HalfSipHash(1, 2), limits) };
 }
 
-function contents(sets: Sets, root: number, encoding: number): string[] {
+function contents(sets: Sets, root: Handle, encoding: number): string[] {
   const cursor = new SetCursor();
   const all: string[] = [];
   for (let more = cursor.open(sets, root, encoding); more; more = cursor.next())
@@ -49,7 +50,7 @@ function addAll(sets: Sets, texts: readonly string[]): void {
   }
 }
 
-function free(sets: Sets, root: number, encoding: number): void {
+function free(sets: Sets, root: Handle, encoding: number): void {
   while (sets.releaseStep(root, encoding, 10));
 }
 

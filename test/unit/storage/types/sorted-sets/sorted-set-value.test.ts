@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
+import type { Handle } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
@@ -24,7 +25,7 @@ class Pair {
   readonly limits = new SizeLimits();
   readonly sets = new SortedSets(this.arena, new HalfSipHash(7, 9), this.limits);
   readonly model = new Map<string, number>();
-  root: number;
+  root: Handle;
   encoding: number;
 
   constructor(entries: number, valueBytes: number) {

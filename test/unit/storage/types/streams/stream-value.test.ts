@@ -1,7 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
-import { segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
+import { type Handle, segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { Args } from '../../../../../src/resp/args.ts';
@@ -42,7 +42,7 @@ class Pair {
   readonly memory = createArenaMemory(64 * 2 ** 20);
   readonly arena = new Arena(this.memory);
   readonly streams: Streams;
-  readonly root: number;
+  readonly root: Handle;
   model: Entry[] = [];
   last = 0n;
   maxDeleted = 0n;
