@@ -170,7 +170,7 @@ export class InterestTable {
 
   /**
    * Adds a watch for the client whose watch word is at `watchIndex` and contains `ticket`. Returns the watch's handle,
-   * 0 if the arena is full, or -1 if the client already watches the key.
+   * 0 if the arena is full, or null if the client already watches the key.
    */
   watch(
     db: number,
@@ -181,12 +181,12 @@ export class InterestTable {
     watchIndex: number,
     ticket: number,
     nowMs: number,
-  ): number {
+  ): Handle | null {
     const h = this.open(db, hash, buf, start, end);
     if (h === 0) return 0;
     const first = this.word(h, FIRST_WATCH);
     for (let w = first; w !== 0; w = this.word(w, NEXT)) {
-      if (this.word(w, WATCH_INDEX) === watchIndex && this.word(w, TICKET) === ticket) return -1;
+      if (this.word(w, WATCH_INDEX) === watchIndex && this.word(w, TICKET) === ticket) return null;
     }
     if (!this.arena.reserve(WATCH_BYTES)) {
       this.closeIfIdle(h);

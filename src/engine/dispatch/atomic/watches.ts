@@ -3,7 +3,6 @@
  * from the interest table later.
  */
 
-import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import {
   type CleanupSteps,
   type DeferredCleanup,
@@ -62,10 +61,12 @@ export class Watches implements WatchedKeys {
       session.watchTicket,
       ctx.nowMs,
     );
-    if (watch > 0) session.watchedBytes += bytes;
-    else session.heap.release(bytes);
-    if (watch === 0) return false;
-    if (watch > 0) session.watched.push({ shard, watch: watch as Handle });
+    if (watch === null || watch === 0) {
+      session.heap.release(bytes);
+      return watch === null;
+    }
+    session.watchedBytes += bytes;
+    session.watched.push({ shard, watch });
     clients.setWatched(session.record, session.watched.length);
     return true;
   }
