@@ -91,7 +91,8 @@ export class LongValue implements ValueSource {
   }
 }
 
-export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter, { build }: Prepared): void {
+export function jsonSet(ctx: CommandContext, args: Args, reply: ReplyWriter, prepared: Prepared): void {
+  const { build } = prepared;
   const { condition, floats } = args.count === 4 ? NO_OPTIONS : readOptions(args);
   const path = pathArgument(ctx, 2);
   const text = build === null ? valueToSet(ctx, floats) : (build.source as LongValue).text();
