@@ -58,6 +58,7 @@ const BENCHMARKS: NamedRuns = {
   all: ['all of the above: regenerates every page and table, and takes several hours', ALL.join(' && ')],
   report: ['a single report for this machine, including scaling by core count', `${INSTALL} && node bench/report.ts`],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
+  'library-pairs': ['is the library slower than in earlier commits?', 'node bench/server/library/library-pairs.ts'],
   persistence: ['the cost of durability and snapshots, and the load time', 'node bench/server/persistence.ts'],
   pools: [
     'the speedup from thread pools for an AOF rewrite, skein check and skein migrate',
