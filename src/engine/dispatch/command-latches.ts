@@ -170,6 +170,7 @@ export class CommandLatches {
    * for `spinMicros`. It is not counted as a command's acquisition.
    */
   tryShard(shard: number, spinMicros = 0): boolean {
+    if (ASSERTS_LATCHES) this.latched.assertNone('when background work begins');
     if (!this.latched.tryAcquire(shard, spinMicros)) return false;
     this.ctx.commandShards.setOne(shard);
     return true;

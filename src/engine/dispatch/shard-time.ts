@@ -15,9 +15,11 @@
  *              was changed.
  */
 
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import { isHistoryKey } from '../../storage/keyspace/own-keys.ts';
+import type { LatchSet } from '../../storage/shard/latch-set.ts';
 import { PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { OperationContext } from '../api/operation-context.ts';
@@ -31,6 +33,7 @@ const NEWEST_MS = SHARD_F64.newestMs;
 
 export interface ShardTimeDeps {
   ctx: OperationContext;
+  latched: LatchSet;
   /** Reads the system clock, in unix ms. */
   nowMs: () => number;
   uptimeMs: () => number;
@@ -74,6 +77,7 @@ export class ShardTime {
     const { f64s } = this;
     const { ids, count } = this.ctx.commandShards;
     const clockMs = this.batchClockMs;
+    if (ASSERTS_LATCHES) this.deps.latched.assertHas(this.ctx.commandShards, 'sets the time of');
     let now = clockMs;
     this.isOperationAhead = false;
     for (let i = 0; i < count; i++) {

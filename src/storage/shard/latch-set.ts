@@ -1,11 +1,12 @@
 /**
- * The latches that one thread holds for its running operation. Three lists of shards have to be told apart:
+ * The latches that one thread holds for its running operation. Two lists of shards have to be told apart:
  *
- *   wanted           the shards that an operation tries to latch: a parameter of the acquisition
- *   latched          the shards that it has latched: `LatchSet.shards`
- *   command shards   the shards that the running command uses: `ctx.commandShards`, a subset of the latched shards
+ *   ctx.commandShards   the shards that a command needs. They are the `wanted` shards of its acquisition
+ *   LatchSet.shards     the shards that are latched. In EXEC, a script or a pipeline batch, they include the shards of
+ *                       the other commands
  *
- * Code that latches a shard without running an operation, such as a snapshot, uses the Latch directly.
+ * Code that latches a shard for work that neither uses a context nor serves clients, such as a snapshot, may use the
+ * Latch directly.
  *
  * The methods named `assert…` check invariant 1 of ARCHITECTURE.md. They read every latch, so callers run them only if
  * ASSERTS_LATCHES is set, as it is in the tests.
@@ -91,6 +92,12 @@ export class LatchSet {
       if (!this.has(ids[i]) || !latch.held()) this.violate(`a handler runs without the latch of shard ${ids[i]}`);
       if (mayWrite && latch.isShared) this.violate(`a handler may write under the shared latch of shard ${ids[i]}`);
     }
+  }
+
+  /** Asserts that these shards are in the set. `action` completes the error message, as in "sets the time of". */
+  assertHas(shards: ReadonlyShardList, action: string): void {
+    for (const shard of shards)
+      if (!this.has(shard)) this.violate(`an operation ${action} shard ${shard} without its latch`);
   }
 
   /** Asserts that the running operation, if there is one, may modify the memory of `shard`. */

@@ -17,7 +17,7 @@
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { LatchSet } from '../../../storage/shard/latch-set.ts';
-import { type ReadonlyShardList, ShardList } from '../../../storage/shard/shard-list.ts';
+import type { ReadonlyShardList } from '../../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
@@ -54,14 +54,12 @@ export class AtomicBatch {
   private readonly ctx: OperationContext;
   private readonly shards: number;
   private readonly collected = new ShardSet();
-  private readonly wanted: ShardList;
 
   constructor(executor: Executor) {
     this.executor = executor;
     this.ctx = executor.ctx;
     this.shards = this.ctx.shards;
     this.latched = executor.latched;
-    this.wanted = new ShardList(this.shards);
   }
 
   /** Begins a new batch. */
@@ -105,13 +103,13 @@ export class AtomicBatch {
    * changed, and the caller must collect the shards again. For the other parameters, see `CommandLatches.acquire`.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
-    const { executor, wanted } = this;
+    const { executor } = this;
+    const wanted = this.ctx.commandShards;
     wanted.copySet(this.collected);
     const result = executor.latching.acquire(wanted, writes, gateBits, attempt);
     if (result !== DONE) return result;
     this.gateBits = gateBits;
     for (let i = 0; i < wanted.count; i++) if (this.isSettling(wanted.ids[i])) return this.giveUp(GATE);
-    this.ctx.commandShards.copy(wanted);
     const now = executor.time.enter();
     if (executor.time.isOperationAhead && executor.time.waitsForTime(writes, now)) return this.giveUp(BUSY);
     this.begin(reply, now);
@@ -148,7 +146,7 @@ export class AtomicBatch {
   /**
    * Runs one command of the batch. Returns DONE, or NEEDS_LATCHES if the command uses a shard that is not latched. If
    * the command fails before its first change, its reply is the error, and the changes of earlier commands are kept.
-   * Scripts can undo the whole batch (rule "scripts can be undone"): they capture the arenas of `latched` after
+   * Scripts can undo the whole batch (rule "scripts can be undone"): they capture the latched arenas after
    * latchCollected, and restore them before releaseLatches.
    */
   runNested(

@@ -6,7 +6,8 @@ import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 test.each<[string, (executor: Executor) => unknown]>([
-  ['runs without the latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockReturnValue(DONE)],
+  ['sets the time of shard 0 without its latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockReturnValue(DONE)],
+  ['runs without the latch', ({ latched }) => vi.spyOn(latched.latches[1], 'tryAcquire').mockReturnValue(true)],
   ['under the shared latch', ({ latching }) => (latching.acquireSpinning = latching['shareIfFree'])],
   ['held after a command', ({ latched }) => vi.spyOn(latched, 'release').mockReturnValue()],
   ['held while a command acquires', ({ latched }) => latched.latches[0].tryAcquire()],

@@ -129,3 +129,19 @@ test('a running batch can take more latches if they are free and their shards ar
     latch.release();
   }
 });
+
+test('the confirmation of an atomic batch sees its own shards, not those of the command that was routed last', () => {
+  const rig = new WorkerRig({ shards: 3 });
+  const [{ executor, reply }] = rig.workers;
+  const atomicBatch = new AtomicBatch(executor);
+  let seen: number[] = [];
+  const confirm = (): boolean => {
+    seen = [...executor.ctx.commandShards];
+    return false;
+  };
+  atomicBatch.beginCollecting();
+  atomicBatch.collectShard(1);
+  executor.router.route(COMMANDS.byName('dbsize')!, Args.of('dbsize'), 0);
+  atomicBatch.latchCollected(reply, true, 0, { ...FIRST_ATTEMPT, confirm });
+  expect(seen).toEqual([1]);
+});
