@@ -301,9 +301,9 @@ export class WorkerClients {
     return this.connections.size;
   }
 
-  /** True if the host program of an embedded server has an open connection, from any of its threads or processes. */
-  get hasOwnClients(): boolean {
-    return this.connections.values().some(({ session }) => session.user === this.deps.server.users.server);
+  /** True if a connection of `openInProcess` is open. */
+  get hasInProcessClients(): boolean {
+    return this.connections.values().some(({ isLocal, session }) => isLocal && session.isUnixSocket);
   }
 
   /** True if some connection has output that waits in the outbox or will come from another node. */

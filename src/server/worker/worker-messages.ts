@@ -41,7 +41,8 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWork
    */
   const closeClients = (endMs: number): void => {
     clients.endAll();
-    if (clients.hasOwnClients && host.clock.uptimeMs() < endMs) return void host.after(1, () => closeClients(endMs));
+    const isDelivering = clients.hasInProcessClients && !durability.diskBroken();
+    if (isDelivering && host.clock.uptimeMs() < endMs) return void host.after(1, () => closeClients(endMs));
     for (const part of featureParts) part.stop?.();
     doorbell.close();
     control.send({ kind: 'stopped' });

@@ -4,7 +4,7 @@ import { describe, expect, onTestFinished, test } from 'vitest';
 import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts';
 import type { Db, Transaction } from '../../../src/embedded/db/db-api.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
-import { nextIteration, sleep } from '../../../src/env/pauses.ts';
+import { nextIteration, pause, sleep } from '../../../src/env/pauses.ts';
 import { expectAbortsToLoseNothing, POPS } from '../../support/aborted-pops.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -298,6 +298,20 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
 
   // The remaining tests cover close(), which does not apply to an attached thread.
   if (role === 'an attached thread') return;
+
+  if (role !== 'a joined process')
+    test('close() delivers a popped element to a stream that is read late', async () => {
+      const { server, db } = await start();
+      const stream = server.connect();
+      stream.write('BLPOP jobs 0\r\n');
+      await waitUntil('the pop waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
+      db.rpush('jobs', 'x'.repeat(8e6));
+      const closing = server.close();
+      // Read only once the server has stopped, or has had ample time to stop.
+      await Promise.race([closing, pause(1000)]);
+      expect(Buffer.concat(await stream.toArray()).length).toBeGreaterThan(8e6);
+      await closing;
+    });
 
   test('close() lets pending calls finish, and ends those that block', async () => {
     const { server, db } = await start({ appendfsync: 'always' });
