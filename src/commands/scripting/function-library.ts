@@ -56,7 +56,7 @@ function isLoadedViaOtherNode(ctx: CommandContext, code: Buffer): boolean {
  * replay.
  */
 function libraryBudget(ctx: CommandContext): number | null {
-  return ctx.origin.obeysUpstream || ctx.origin.replaysRecords ? null : ctx.scripting!.budgetBytes;
+  return ctx.isRecord ? null : ctx.scripting!.budgetBytes;
 }
 
 export function functionLoad(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -32,7 +32,7 @@ import { commandsNamedBy } from '../../server/threads/command-names.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { POLICY } from '../../storage/journal/journal-memory.ts';
 import { KeyUsage } from '../../storage/keyspace/key-usage.ts';
-import { INTEREST, PROCESS, SHARD, SHARD_F64, ShardHeader } from '../../storage/shard/shared-memory.ts';
+import { PROCESS, SHARD, SHARD_F64, ShardHeader } from '../../storage/shard/shared-memory.ts';
 import { SizeLimits } from '../../storage/types/size-limits.ts';
 import { CallReporter } from './attached-calls.ts';
 import type { Admission } from './link-memory.ts';
@@ -170,9 +170,7 @@ export class LocalReads {
     let isJournalled = false;
     for (let i = 0; i < count; i++) {
       ctx.spaces[ids[i]].arena.pool.follow();
-      // Blocked clients must be served before any reader sees the element that is meant for them
-      // (rule "serve before release").
-      if ((ctx.headerWords[ids[i]][SHARD.interest] & INTEREST.settling) !== 0) return false;
+      if (ctx.isSettling(ids[i])) return false;
       nowMs = Math.max(nowMs, ctx.headerTimes[ids[i]][SHARD_F64.newestMs]);
       isJournalled ||= this.journals[ids[i]].enabled;
     }

@@ -142,8 +142,8 @@ export class OperationContext implements RecordingOperation {
   /** Only `enter`, `exit` and `dedicateTo` assign the origin and the session. */
   origin = FROM_CLIENT;
   /**
-   * The session of the client whose command runs. It is null for a forwarded command, so use it only in commands that
-   * always run on their client's thread (CommandSpec.runsOnClientThread).
+   * The session of the client whose command runs. It is null for a forwarded command, a blocked client and background
+   * work, so use it only in commands that always run on their client's thread (CommandSpec.runsOnClientThread).
    */
   session: Session | null = null;
   private baseOrigin = FROM_CLIENT;
@@ -380,14 +380,9 @@ export class OperationContext implements RecordingOperation {
    * latches.
    */
   begin(args: Args, reply: ReplyWriter, db: number, nowMs: number, noTouch: boolean): void {
-    this.args = args;
+    this.beginNextOfBatch(args, db, noTouch);
     this.reply = reply;
-    this.db = db;
     this.nowMs = nowMs;
-    this.noTouch = noTouch;
-    this.dirty = 0;
-    this.hasExplicitEffects = false;
-    this.openBudget = null;
     this.listening = this.listeners === null ? 0 : this.interest();
     this.changes = this.keyChanges.isOn ? this.keyChanges : null;
     this.refreshRules();
@@ -412,12 +407,9 @@ export class OperationContext implements RecordingOperation {
 
   /** Starts the next command of the same operation. Staged records and modified keys are retained. */
   beginNextOfBatch(args: Args, db: number, noTouch: boolean): void {
-    this.args = args;
+    this.beginNext(args);
     this.db = db;
     this.noTouch = noTouch;
-    this.dirty = 0;
-    this.hasExplicitEffects = false;
-    this.openBudget = null;
   }
 
   /**
@@ -555,6 +547,14 @@ export class OperationContext implements RecordingOperation {
   /** Returns true if this node may initiate changes, such as expiry, in the latched shard `shard`. */
   leads(shard: number): boolean {
     return this.placement === null || this.placement.leads(shard);
+  }
+
+  /**
+   * Returns true if blocked clients must be served before another operation uses the shard (rule "serve before
+   * release").
+   */
+  isSettling(shard: number): boolean {
+    return (this.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0;
   }
 
   // ---- finding keys

@@ -38,7 +38,7 @@ export interface CommandLatchDeps {
 /** Acquires the `wanted` latches for an operation that holds none, and keeps the statistics of the waits. */
 export class CommandLatches {
   readonly latched: LatchSet;
-  readonly latches: readonly Latch[];
+  private readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
   readonly batchWidth: BatchWidth;
   readonly awaitJournal: CommandLatchDeps['awaitJournal'];

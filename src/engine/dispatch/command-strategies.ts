@@ -100,7 +100,7 @@ export class CommandStrategies {
 
   /**
    * Runs one attempt with the result of `choose`, which must not be SESSION. `progress` is null for the first attempt
-   * of a client's command, which then starts no steps and returns GATE instead.
+   * of a client's command, which returns GATE if the command needs steps.
    */
   run(
     strategy: Strategy,

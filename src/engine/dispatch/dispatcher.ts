@@ -192,7 +192,7 @@ export class Dispatcher {
     } catch (error) {
       // Rethrow if data changed or a latch is held: an error reply would wrongly claim that nothing changed
       // (rule "half a change ends the process").
-      if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latching.latches) >= 0) throw error;
+      if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latched.latches) >= 0) throw error;
       this.executor.ctx.exit();
       return this.answerFailure(session, command, error, start);
     }

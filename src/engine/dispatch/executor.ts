@@ -158,12 +158,6 @@ export class Executor {
     return result;
   }
 
-  /** Runs a write after `beginExclusive`, with what its steps have prepared. The latches stay held. */
-  runPrepared(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): void {
-    this.shown.touchCommand(command, args);
-    this.runAndPublish(command, args, reply, false, prepared);
-  }
-
   /** Begins a single-command operation under exclusive latches. Any result but DONE means the command must wait. */
   beginExclusive(command: Command, args: Args, reply: ReplyWriter, db: number, noTouch: boolean): ExecutionResult {
     const now = this.time.enter();
@@ -260,7 +254,7 @@ export class Executor {
 
   /** Returns true if an exception thrown now would terminate the process (rule "half a change ends the process"). */
   readonly mustFinish = (): boolean =>
-    this.mutationsBefore < 0 ? heldByMe(this.latching.latches) >= 0 : this.hasHandlerChanged;
+    this.mutationsBefore < 0 ? heldByMe(this.latched.latches) >= 0 : this.hasHandlerChanged;
 
   /** Publishes the staged effects and notifies clients of changed keys. Returns false if no effects were staged. */
   publish(): boolean {
@@ -271,7 +265,7 @@ export class Executor {
     }
   }
 
-  /** Returns a number that changes whenever this thread changes the memory of a held shard. */
+  /** Returns a number that changes whenever this thread changes the memory of the command's shards. */
   mutations(): number {
     const { spaces } = this.ctx;
     const { ids, count } = this.ctx.commandShards;
@@ -281,7 +275,7 @@ export class Executor {
   }
 
   /**
-   * Marks the held shards as unusable and terminates the process, because a command failed after its first change
+   * Marks the command's shards as unusable and terminates the process, because a command failed after its first change
    * (rule "half a change ends the process").
    */
   poison(error: unknown): never {

@@ -4,15 +4,7 @@
  */
 
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import {
-  INTEREST,
-  LOADING_BITS,
-  PROCESS,
-  SHARD,
-  SHARD_F64,
-  STATE,
-  WAIT_BITS,
-} from '../../storage/shard/shared-memory.ts';
+import { LOADING_BITS, PROCESS, SHARD_F64, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { removeExpiredKey } from '../api/records/expired-keys.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Executor } from './executor.ts';
@@ -104,11 +96,11 @@ export class LocalExpiries {
   }
 
   private mayRemove({ shard }: Keyspace): boolean {
-    const { process, headerWords } = this.executor.ctx;
+    const { process } = this.executor.ctx;
     return (
       (process[PROCESS.state] & (LOADING_BITS | WAIT_BITS | STATE.shuttingDown)) === 0 &&
       process[PROCESS.expiryPaused] === 0 &&
-      (headerWords[shard][SHARD.interest] & INTEREST.settling) === 0
+      !this.executor.ctx.isSettling(shard)
     );
   }
 }

@@ -20,7 +20,6 @@ import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { ShardList } from '../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
@@ -61,7 +60,6 @@ export class PipelineBatchRunner {
   private readonly latches: readonly Latch[];
   private readonly calls: CallStatistics;
   private readonly batchedCalls: BatchedCalls;
-  private readonly wanted: ShardList;
   private readonly collected = new ShardSet();
   private isShared = false;
   private gateBits = 0;
@@ -75,10 +73,9 @@ export class PipelineBatchRunner {
     this.executor = executor;
     this.ctx = executor.ctx;
     this.reply = reply;
-    this.latches = executor.latching.latches;
+    this.latches = executor.latched.latches;
     this.calls = calls;
     this.batchedCalls = new BatchedCalls(calls.timing, commandStats);
-    this.wanted = new ShardList(this.ctx.shards);
   }
 
   /**
@@ -97,7 +94,7 @@ export class PipelineBatchRunner {
       if (!isShared && !collected.has(shard) && (shardsLeft-- === 0 || this.hasWaiters(shard))) break;
       collected.add(shard);
     }
-    this.wanted.copySet(collected);
+    this.ctx.commandShards.copySet(collected);
     return next;
   }
 
@@ -111,12 +108,12 @@ export class PipelineBatchRunner {
    * `gateBits`. Returns false, with no latch held, if the commands may have to wait or the state has changed.
    */
   begin(session: Session, args: Args, isShared: boolean, writes: boolean, gateBits: number): boolean {
-    const { executor, ctx, wanted } = this;
+    const { executor, ctx } = this;
+    const wanted = ctx.commandShards;
     const result = isShared
       ? executor.latching.acquireShared(wanted, gateBits, FIRST_ATTEMPT)
       : executor.latching.acquire(wanted, writes, gateBits, FIRST_ATTEMPT);
     if (result !== DONE) return false;
-    ctx.commandShards.copy(wanted);
     if (!this.beginOperation(session, args, isShared)) {
       executor.latched.release();
       return false;

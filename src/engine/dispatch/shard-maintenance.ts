@@ -4,15 +4,7 @@
  */
 
 import { estimateLifetimes } from '../../storage/shard/lifetimes.ts';
-import {
-  INTEREST,
-  OPEN_PARTS,
-  PROCESS,
-  SHARD,
-  type ShardHeader,
-  STATE,
-  WAIT_BITS,
-} from '../../storage/shard/shared-memory.ts';
+import { OPEN_PARTS, PROCESS, SHARD, type ShardHeader, STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
 import { removeExpiredFields, removeExpiredKey } from '../api/records/expired-keys.ts';
 import { writeAbort } from '../api/records/part-records.ts';
 import type { Executor } from './executor.ts';
@@ -122,7 +114,7 @@ export class ShardMaintenance {
     if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
     if (!latching.tryShard(shard)) return false;
     // Skip the shard until its blocked clients are served: the key that they are about to receive must not expire.
-    if ((headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0) {
+    if (ctx.isSettling(shard)) {
       latched.release();
       return false;
     }

@@ -70,8 +70,8 @@ export class ShardTime {
   }
 
   /**
-   * Sets and returns the operation's time in unix ms: the clock or the latest time of the held shards, whichever is
-   * later (rule "time per shard"). The latches must be held.
+   * Sets and returns the operation's time in unix ms: the clock or the latest time of the command's shards, whichever
+   * is later (rule "time per shard"). The latches must be held.
    */
   enter(): number {
     const { f64s } = this;
@@ -132,7 +132,7 @@ export class ShardTime {
     return true;
   }
 
-  /** Sets the time of the held shards. */
+  /** Sets the time of the command's shards. */
   private enterAt(now: number): void {
     const { ctx, f64s } = this;
     const clock = this.usageBits();
@@ -159,7 +159,8 @@ export class ShardTime {
   }
 
   /**
-   * Reads the clock and moves the held shards' times as close to it as is allowed. Returns the latest of these times.
+   * Reads the clock and moves the command's shards' times as close to it as is allowed. Returns the latest of these
+   * times.
    */
   private advanceHeld(): number {
     const { ids, count } = this.ctx.commandShards;
@@ -194,8 +195,8 @@ export class ShardTime {
   }
 
   /**
-   * Returns true if a read at unix time `nowMs` would wrongly treat a key or hash field as expired, in a held shard
-   * that is not ahead.
+   * Returns true if a read at unix time `nowMs` would wrongly treat a key or hash field as expired, in a shard of the
+   * command that is not ahead.
    */
   private hidesLiveKeys(nowMs: number): boolean {
     const { ids, count } = this.ctx.commandShards;
@@ -204,7 +205,7 @@ export class ShardTime {
   }
 
   /**
-   * Must be called before a record from the master or leader changes held shards that may be ahead. A master deletes
+   * Must be called before a record from the master or leader changes shards that may be ahead. A master deletes
    * everything that expired at its old time before it writes anything else. So any record other than a deletion proves
    * that the remaining keys are alive, and the shard's time is lowered.
    */

@@ -1,5 +1,5 @@
 /**
- * Registers the keys that commands read, for clients with CLIENT TRACKING. One object per thread: the dispatcher sets
+ * Registers the keys that commands read, for clients with CLIENT TRACKING. One object per thread: `ctx.enter` sets
  * the client of each command, and the executor reports the keys that the command reads, under their latches.
  */
 import { EVENT, type EventLog } from './event-log.ts';

@@ -4,7 +4,7 @@ import { latchFor } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
 import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { INTEREST, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 export const KEYS_PER_STEP = 64;
@@ -77,9 +77,9 @@ export class ShardSteps {
     for (; ; await this.nextWake()) {
       this.worker.readClock();
       const count = await this.read(shard, (ks) => {
-        const isSettling = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) !== 0;
+        const { ctx } = executor;
         const isPaused = (access.stateBits() & (waitBits() | STATE.loading | STATE.shuttingDown)) !== 0;
-        if (isSettling || isPaused || executor.ctx.records.isBehind(shard, executor.ctx.monotonicMs)) return null;
+        if (ctx.isSettling(shard) || isPaused || ctx.records.isBehind(shard, ctx.monotonicMs)) return null;
         const entries = choose(ks);
         if (entries.length > 0) this.deleteEntries(ks, db, entries, event);
         return entries.length;

@@ -25,9 +25,9 @@ const RELEASED_BETWEEN_CALLS: Plant[] = [
   {
     ...SLOW,
     replacement: `const mine = Array.from(this.atomicBatch.latched.shards).sort((a, b) => a - b);
-      for (const shard of mine) this.executor.latching.latches[shard].release();
+      for (const shard of mine) this.executor.latched.latches[shard].release();
       ${busy(60)}
-      for (const shard of mine) while (!this.executor.latching.latches[shard].acquireSpin(1000));
+      for (const shard of mine) while (!this.executor.latched.latches[shard].acquireSpin(1000));
       ${BEFORE_A_CALL}`,
   },
 ];

@@ -28,9 +28,9 @@ const RELEASED_BETWEEN_COMMANDS: Plant[] = [
     ...SLOW,
     replacement: `session.parked = false; const start = reply.pos;
       const mine = Array.from(this.atomicBatch.latched.shards);
-      for (const shard of mine) executor.latching.latches[shard].release();
+      for (const shard of mine) executor.latched.latches[shard].release();
       ${busy(60)}
-      for (const shard of mine) while (!executor.latching.latches[shard].acquireSpin(1000));`,
+      for (const shard of mine) while (!executor.latched.latches[shard].acquireSpin(1000));`,
   },
 ];
 const WATCHES_NOT_MARKED: Plant[] = [

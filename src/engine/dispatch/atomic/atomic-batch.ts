@@ -109,7 +109,7 @@ export class AtomicBatch {
     const result = executor.latching.acquire(wanted, writes, gateBits, attempt);
     if (result !== DONE) return result;
     this.gateBits = gateBits;
-    for (let i = 0; i < wanted.count; i++) if (this.isSettling(wanted.ids[i])) return this.giveUp(GATE);
+    for (let i = 0; i < wanted.count; i++) if (this.ctx.isSettling(wanted.ids[i])) return this.giveUp(GATE);
     const now = executor.time.enter();
     if (executor.time.isOperationAhead && executor.time.waitsForTime(writes, now)) return this.giveUp(BUSY);
     this.begin(reply, now);
@@ -123,14 +123,6 @@ export class AtomicBatch {
 
   hasCollected(shard: number): boolean {
     return this.collected.has(shard);
-  }
-
-  /**
-   * Returns true if blocked clients must be served in this shard before another command runs
-   * (rule "serve before release").
-   */
-  private isSettling(shard: number): boolean {
-    return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0;
   }
 
   private begin(reply: ReplyWriter, now: number): void {
@@ -222,7 +214,8 @@ export class AtomicBatch {
       const shard = wanted.ids[i];
       if (latched.has(shard)) continue;
       if (!latched.tryAcquire(shard)) return this.releaseFrom(before);
-      if (!this.executor.time.canJoin(shard, this.ctx.nowMs) || this.isSettling(shard)) return this.releaseFrom(before);
+      if (!this.executor.time.canJoin(shard, this.ctx.nowMs) || this.ctx.isSettling(shard))
+        return this.releaseFrom(before);
     }
     // A script without keys has held no latch so far, so a replica may have connected or a pause may have started
     // (rule "decide under the latch").

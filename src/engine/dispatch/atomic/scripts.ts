@@ -300,7 +300,7 @@ export class Scripts implements ScriptHost {
     const { ctx } = this.executor;
     // Never evict a script that comes from a record: Redis before version 7 writes EVALSHA after an earlier EVAL to its
     // AOF and replication stream, no matter how many other scripts come in between.
-    const isLoaded = ctx.origin.obeysUpstream || ctx.origin.replaysRecords;
+    const isLoaded = ctx.isRecord;
     return this.runtime.add(sha, source, {
       isLoaded,
       isAccepted: isLoaded,

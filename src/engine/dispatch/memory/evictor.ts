@@ -18,7 +18,7 @@ import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import { LIFECYCLE_EVENT } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
-import { INTEREST, LOADING_BITS, PROCESS, SHARD, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { LOADING_BITS, PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { FREE_WORK, type MemoryAvailability, type ShardLimits } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
@@ -274,8 +274,7 @@ export class Evictor implements ShardLimits {
     this.leave();
     const { ctx, executor } = this;
     if (!executor.latching.tryShard(shard)) return false;
-    // Blocked clients must be served first.
-    if ((ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) === 0) {
+    if (!ctx.isSettling(shard)) {
       ctx.beginBackground(0, executor.time.enter(), false);
       // Stop if the memory rules changed, because the new rules may protect the sampled keys.
       if (ctx.memoryRules === this.rules) this.entered = shard;

@@ -60,8 +60,8 @@ export function continueBuild(
  * Schedules freeing the built value if it was not stored in a key, because the command was rejected or its client
  * disconnected.
  */
-export function endBuild({ latching }: Executor, build: PayloadBuild | null, cleanup: DeferredCleanup): void {
-  if (build?.hasValue) cleanup.addDuringOperation(dropBuild(build, latching.latches[build.ks.shard]));
+export function endBuild({ latched }: Executor, build: PayloadBuild | null, cleanup: DeferredCleanup): void {
+  if (build?.hasValue) cleanup.addDuringOperation(dropBuild(build, latched.latches[build.ks.shard]));
 }
 
 function* dropBuild(build: PayloadBuild, latch: Latch): CleanupSteps {

@@ -346,7 +346,7 @@ export class ReadyKeys {
   // ---- settling
 
   private isSettling(shard: number): boolean {
-    return (this.ctx.headerWords[shard][SHARD.interest] & INTEREST.settling) !== 0 && this.settling[shard] === 0;
+    return this.ctx.isSettling(shard) && this.settling[shard] === 0;
   }
 
   /** Sets or clears INTEREST.settling of the latched shards. */

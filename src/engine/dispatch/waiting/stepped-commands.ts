@@ -35,9 +35,9 @@ export class StepRun {
   }
 
   private isLatchContended(): boolean {
-    const { ctx, latching } = this.executor;
+    const { ctx, latched } = this.executor;
     return (
-      this.shard !== NO_LATCH && ctx.spaces[this.shard].arena.isReadOnly && latching.latches[this.shard].isContended()
+      this.shard !== NO_LATCH && ctx.spaces[this.shard].arena.isReadOnly && latched.latches[this.shard].isContended()
     );
   }
 

@@ -210,12 +210,11 @@ export class CopyRun {
   private runHandler(): typeof DONE {
     const { executor, reply } = this.deps;
     const { build } = this;
+    const { command, args } = this.call;
     const copy: SteppedCopy = { bytes: this.exemptBytes, parts: this.parts?.count ?? 0 };
     this.exempt(-this.exemptBytes);
-    executor.runPrepared(this.call.command, this.call.args, reply, {
-      build,
-      stepsResult: build === null ? undefined : copy,
-    });
+    executor.shown.touchCommand(command, args);
+    executor.runAndPublish(command, args, reply, false, { build, stepsResult: build === null ? undefined : copy });
     this.closeDestination(copy.parts > 0 && this.ctx.dirty > 0);
     executor.latched.release();
     return DONE;

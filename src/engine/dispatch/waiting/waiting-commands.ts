@@ -146,26 +146,12 @@ export class WaitingCommands {
   }
 
   private enqueue(session: Session, command: Command, ownArgs: Args, tracks: boolean): void {
+    const { latching, large } = this.deps.executor;
+    const { record, db, resp, noTouch } = session;
     session.park();
-    this.items.push({
-      session,
-      sender: -1,
-      request: -1,
-      record: session.record,
-      command,
-      args: ownArgs,
-      db: session.db,
-      resp: session.resp,
-      noTouch: session.noTouch,
-      tracks,
-      attempts: 0,
-      spentMs: 0,
-      isRefused: false,
-      waitBeganMs: this.deps.executor.latching.beginWait(),
-      throttled: false,
-      privates: this.deps.executor.ctx.large.detachPrivates(),
-      progress: new Progress(true, ONE_STEP),
-    });
+    const item = this.push(session, -1, command, { request: -1, record, args: ownArgs, db, resp, noTouch, tracks });
+    item.waitBeganMs = latching.beginWait();
+    item.privates = large.detachPrivates();
     // Schedule an immediate retry, which registers this thread as a waiter on the latches.
     this.deps.transport.pollAgain();
   }
@@ -184,17 +170,27 @@ export class WaitingCommands {
   }
 
   addForwarded(message: Forward, sender: number): void {
-    this.items.push({
-      session: null,
+    this.push(null, sender, this.deps.executor.commands.byId[message.rowId], message);
+  }
+
+  private push(
+    session: Session | null,
+    sender: number,
+    command: Command,
+    call: Omit<Forward, 'rowId'>,
+  ): WaitingCommand {
+    const { request, record, args, db, resp, noTouch, tracks } = call;
+    const item: WaitingCommand = {
+      session,
       sender,
-      request: message.request,
-      record: message.record,
-      command: this.deps.executor.commands.byId[message.rowId],
-      args: message.args,
-      db: message.db,
-      resp: message.resp,
-      noTouch: message.noTouch,
-      tracks: message.tracks,
+      request,
+      record,
+      command,
+      args,
+      db,
+      resp,
+      noTouch,
+      tracks,
       attempts: 0,
       spentMs: 0,
       isRefused: false,
@@ -202,7 +198,9 @@ export class WaitingCommands {
       throttled: false,
       privates: null,
       progress: new Progress(true, ONE_STEP),
-    });
+    };
+    this.items.push(item);
+    return item;
   }
 
   retry(): void {
@@ -386,7 +384,7 @@ export class WaitingCommands {
     const { executor, reply, calls, strategies, copies, latchPriority } = this.deps;
     const { session, command, args, progress } = item;
     const strategy = strategies.choose(session, command, args, item.db);
-    // A region may have been split while the command waited.
+    // Only the dispatcher runs session handlers. Routing fails if a region was split while the command waited.
     if (strategy === SESSION || (typeof strategy === 'string' && executor.ctx.hasRegions)) return RETRY;
     if (typeof strategy === 'string') {
       reply.error(strategy);

@@ -20,7 +20,6 @@ import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
-import { ShardList } from '../../../storage/shard/shard-list.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { OPEN_PARTS, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
@@ -43,7 +42,6 @@ export class EntryApplier {
   /** The parts of values whose end records are still to come, by shard. */
   private readonly collectors = new Map<number, PartCollector>();
   private readonly pipeline: PipelineReader;
-  private readonly wanted: ShardList;
   private readonly reader = new RequestReader();
   private readonly reply = new ReplyWriter();
   private readonly onBadRecord: (error: BadEntryError) => void;
@@ -55,10 +53,9 @@ export class EntryApplier {
    */
   constructor(executor: Executor, onBadRecord: (error: BadEntryError) => void) {
     this.onBadRecord = onBadRecord;
-    const { ctx, commands } = executor;
+    const { commands } = executor;
     this.executor = executor;
     this.pipeline = new PipelineReader(executor, { lookup: (args) => commands.lookupOwn(args) });
-    this.wanted = new ShardList(ctx.shards);
     this.applier = new RecordApplier(executor, FROM_LOG);
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
@@ -133,10 +130,9 @@ export class EntryApplier {
     const { ctx, latching } = executor;
     const parts = this.partsOf(entry)?.filter(({ shard }) => shard >= shards.first && shard < shards.end);
     if (parts === undefined) return true;
-    this.wanted.count = 0;
-    for (const { shard } of parts) this.wanted.add(shard);
-    if (!latching.acquireWaiting(this.wanted, priority)) return false;
-    ctx.commandShards.copy(this.wanted);
+    ctx.commandShards.count = 0;
+    for (const { shard } of parts) ctx.commandShards.add(shard);
+    if (!latching.acquireWaiting(ctx.commandShards, priority)) return false;
     this.applier.beginHeld(this.reply, this.enterShards(timeOfEntry(entry), shards, nowMs));
     try {
       for (const part of parts) this.applyPart(part, part.records.byteOffset - entry.byteOffset);
@@ -181,7 +177,7 @@ export class EntryApplier {
   }
 
   private release(): void {
-    this.executor.ctx.commandShards.copy(this.wanted);
+    this.executor.ctx.commandShards.copy(this.executor.latched.shards);
     this.executor.publish();
     this.executor.latched.release();
   }

@@ -76,7 +76,7 @@ export class RecordedScripts implements ScriptHost {
   run(command: Command, args: Args, db: number, reply: ReplyWriter, gateBits: number): boolean {
     const { atomicBatch, session, executor } = this;
     atomicBatch.beginCollecting();
-    for (let shard = 0; shard < executor.latching.latches.length; shard++) atomicBatch.collectShard(shard);
+    for (let shard = 0; shard < executor.ctx.shards; shard++) atomicBatch.collectShard(shard);
     if (atomicBatch.latchCollected(reply, true, gateBits, FIRST_ATTEMPT) !== DONE) return false;
     session.db = db;
     const mark = reply.mark();
