@@ -8,8 +8,6 @@ export type CompareTied = (a: number, b: number) => number;
 
 /** The length of the initial runs, which are sorted by insertion sort. */
 const RUN = 8;
-/** If `limit` is at most this, the first elements are selected in one pass (`selectFirst`) instead of by merge sort. */
-const MAX_SELECTED = 32;
 
 /**
  * Sorts order[0, count), which are indexes of `keys`. `sign` is 1 for ascending order, or -1, which also reverses
@@ -23,7 +21,6 @@ export function sortIndexes(
   sign: number,
   limit: number,
 ): void {
-  if (limit <= MAX_SELECTED) return selectFirst(order, count, keys, compareTied, sign, limit);
   for (let i = 1; i < count; i++) {
     const index = order[i];
     let at = i;
@@ -47,26 +44,6 @@ export function sortIndexes(
     }
   }
   if (from !== 0) order.copyWithin(0, count, count + Math.min(limit, count));
-}
-
-/**
- * Works like `sortIndexes` by an insertion sort that keeps only `limit` indexes. Most elements are compared only with
- * the last of them.
- */
-function selectFirst(
-  order: Uint32Array,
-  count: number,
-  keys: Float64Array,
-  compareTied: CompareTied,
-  sign: number,
-  limit: number,
-): void {
-  for (let i = 1; i < count; i++) {
-    const index = order[i];
-    let at = Math.min(i, limit);
-    for (; at > 0 && precedes(index, order[at - 1], keys, compareTied, sign); at--) order[at] = order[at - 1];
-    order[at] = index;
-  }
 }
 
 function precedes(a: number, b: number, keys: Float64Array, compareTied: CompareTied, sign: number): boolean {
