@@ -190,9 +190,16 @@ test('by default, load moves connections between workers, and latch contention f
   for (const key of ['a', 'b']) await admin.must('SETBIT', key, 2 ** 25, 1);
   const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
   const counts = async () => [await info('connection_moves'), await info('forwarded_commands')];
+  // On an overloaded machine, the setup above can make worker 0 look busy, so that connections are already spread. They
+  // return to worker 0 under a light load. The counts are read first, so that every move away from it comes after them.
+  let before: number[] = [];
+  const areGathered = async (): Promise<boolean> => {
+    for (const client of clients) await client.must('PING');
+    before = await counts();
+    return (await info('worker1_clients')) === 0;
+  };
+  await waitUntil('worker 0 serves all clients', areGathered, undefined, 50);
   // A SETBIT above may already have been forwarded, if the shard's owner held the latch for maintenance.
-  const before = await counts();
-  expect(before[0], 'moves before the load').toBe(0);
   expect(before[1], 'forwarded commands before the load').toBeLessThanOrEqual(2);
   let isDone = false;
   const working = clients.map(async (client) => {
