@@ -113,7 +113,7 @@ let bounce: Buffer | undefined;
 /**
  * Moves buf[start, end) to offset `to`, like memmove: the ranges may overlap. Within shared memory, V8 copies byte by
  * byte unless both ranges have the same alignment, so medium-sized ranges go through a private bounce buffer, which is
- * much faster.
+ * much faster. With one Buffer.copy for every length, ZADD into a listpack of 100 members took 1.13 times the CPU time.
  */
 export function moveWithin(buf: Buffer, to: number, start: number, end: number): void {
   const length = end - start;

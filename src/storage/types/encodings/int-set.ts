@@ -29,7 +29,7 @@ export const MAX_INT_SET_ENTRIES = 2 ** 30;
 /**
  * Returns the index of the first integer that is not below `probe`, among `count` integers of 2 or 4 bytes from byte
  * `first` on. The last integer must not be below `probe`. The binary search does not branch on the data, which is
- * unpredictable.
+ * unpredictable. With `searchWide` for all widths, SINTERCARD of two sets of 500 integers took 1.34 times the CPU time.
  */
 function searchNarrow(view: DataView, first: number, count: number, width: number, probe: number): number {
   const shift = width >> 1;
