@@ -15,11 +15,11 @@ import type { Arena } from '../memory/arena.ts';
 import { type Handle, type HandleArray, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { BlockMover } from './block-mover.ts';
 
-const SLOTS = 12;
-const HANDLES = 3;
-const NEXT = 15;
+export const SLOTS = 12;
+export const HANDLES = 3;
+export const OVERFLOW = 15;
 const BUCKET_WORDS = 16;
-const BUCKET_BYTES = 64;
+export const BUCKET_BYTES = 64;
 
 /** A cursor on one chain at a time. It has no lock: the caller must be the only user of the arena. */
 export class BucketChains {
@@ -68,8 +68,8 @@ export class BucketChains {
     let block = this.home;
     let at = wordIndex(block) + this.homeWord;
     let words = this.segments[segmentOf(block)];
-    while (words[at + NEXT] !== 0) {
-      block = words[at + NEXT] as Handle;
+    while (words[at + OVERFLOW] !== 0) {
+      block = words[at + OVERFLOW] as Handle;
       at = wordIndex(block);
       words = this.segments[segmentOf(block)];
     }
@@ -82,7 +82,7 @@ export class BucketChains {
     const next = this.arena.allocate(BUCKET_BYTES);
     this.clear(next, 0);
     this.put(this.segments[segmentOf(next)], wordIndex(next), 0, tagOf(hash), entry);
-    words[at + NEXT] = next;
+    words[at + OVERFLOW] = next;
     return 1;
   }
 
@@ -98,7 +98,7 @@ export class BucketChains {
         words[at + HANDLES + slot] = newEntry;
         return;
       }
-      block = words[at + NEXT] as Handle;
+      block = words[at + OVERFLOW] as Handle;
       if (block === 0) throw notInTable(hash, oldEntry);
       at = wordIndex(block);
     }
@@ -114,7 +114,7 @@ export class BucketChains {
     let words = this.segments[segmentOf(block)];
     let slot = this.slotOf(words, at, entry);
     while (slot < 0) {
-      block = words[at + NEXT] as Handle;
+      block = words[at + OVERFLOW] as Handle;
       if (block === 0) throw notInTable(hash, entry);
       at = wordIndex(block);
       words = this.segments[segmentOf(block)];
@@ -125,10 +125,10 @@ export class BucketChains {
     let lastWords = words;
     let before: Handle = 0;
     let beforeAt = 0;
-    while (lastWords[lastAt + NEXT] !== 0) {
+    while (lastWords[lastAt + OVERFLOW] !== 0) {
       before = last;
       beforeAt = lastAt;
-      last = lastWords[lastAt + NEXT] as Handle;
+      last = lastWords[lastAt + OVERFLOW] as Handle;
       lastAt = wordIndex(last);
       lastWords = this.segments[segmentOf(last)];
     }
@@ -153,13 +153,13 @@ export class BucketChains {
     if (before === 0) {
       before = this.home;
       beforeAt = wordIndex(before) + this.homeWord;
-      while (this.segments[segmentOf(before)][beforeAt + NEXT] !== last) {
-        before = this.segments[segmentOf(before)][beforeAt + NEXT] as Handle;
+      while (this.segments[segmentOf(before)][beforeAt + OVERFLOW] !== last) {
+        before = this.segments[segmentOf(before)][beforeAt + OVERFLOW] as Handle;
         beforeAt = wordIndex(before);
       }
     }
     this.announceChange(before, beforeAt);
-    this.segments[segmentOf(before)][beforeAt + NEXT] = 0;
+    this.segments[segmentOf(before)][beforeAt + OVERFLOW] = 0;
     this.arena.release(last);
   }
 
@@ -168,7 +168,7 @@ export class BucketChains {
     let words = this.segments[segmentOf(this.home)];
     let at = wordIndex(this.home) + this.homeWord;
     let length = 0;
-    for (let next = words[at + NEXT] as Handle; next !== 0; next = words[at + NEXT] as Handle) {
+    for (let next = words[at + OVERFLOW] as Handle; next !== 0; next = words[at + OVERFLOW] as Handle) {
       length += SLOTS;
       words = this.segments[segmentOf(next)];
       at = wordIndex(next);
@@ -181,7 +181,7 @@ export class BucketChains {
     let words = this.segments[segmentOf(this.home)];
     let at = wordIndex(this.home) + this.homeWord;
     for (; index >= SLOTS; index -= SLOTS) {
-      const next = words[at + NEXT] as Handle;
+      const next = words[at + OVERFLOW] as Handle;
       words = this.segments[segmentOf(next)];
       at = wordIndex(next);
     }
@@ -195,23 +195,23 @@ export class BucketChains {
       const words = this.segments[segmentOf(block)];
       for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++)
         visit(words[at + HANDLES + slot] as Handle);
-      block = words[at + NEXT] as Handle;
+      block = words[at + OVERFLOW] as Handle;
       at = wordIndex(block);
     }
   }
 
   /** Moves the chain's overflow buckets out of sparse slabs. */
   moveOverflows(mover: BlockMover): void {
-    let block = mover.moveAt(this.home, this.homeWord + NEXT);
-    while (block !== 0) block = mover.moveAt(block, NEXT);
+    let block = mover.moveAt(this.home, this.homeWord + OVERFLOW);
+    while (block !== 0) block = mover.moveAt(block, OVERFLOW);
   }
 
   /** Frees the chain's overflow buckets, but not their entries. */
   releaseOverflows(): void {
-    let next = this.segments[segmentOf(this.home)][wordIndex(this.home) + this.homeWord + NEXT] as Handle;
+    let next = this.segments[segmentOf(this.home)][wordIndex(this.home) + this.homeWord + OVERFLOW] as Handle;
     while (next !== 0) {
       const block = next;
-      next = this.segments[segmentOf(block)][wordIndex(block) + NEXT] as Handle;
+      next = this.segments[segmentOf(block)][wordIndex(block) + OVERFLOW] as Handle;
       this.arena.release(block);
     }
   }
@@ -242,7 +242,7 @@ export class BucketChains {
       for (let slot = 0; slot < SLOTS && words[at + HANDLES + slot] !== 0; slot++) {
         this.entries[this.entryCount++] = words[at + HANDLES + slot] as Handle;
       }
-      block = words[at + NEXT] as Handle;
+      block = words[at + OVERFLOW] as Handle;
       if (block === 0) return;
       if (this.overflowCount === this.overflows.length) this.overflows = longer(this.overflows);
       this.overflows[this.overflowCount++] = block;
@@ -294,7 +294,7 @@ export class BucketChains {
       }
       if (from === to) return;
       block = this.overflows[this.overflowsUsed++];
-      words[at + NEXT] = block;
+      words[at + OVERFLOW] = block;
       word = 0;
     }
   }
@@ -325,7 +325,7 @@ export class BucketChains {
           throw new Error(`bucket in ${block}: entry ${entry} is in the wrong place`);
       }
       count += used;
-      const next = words[at + NEXT] as Handle;
+      const next = words[at + OVERFLOW] as Handle;
       if (next !== 0 && used < SLOTS) throw new Error(`bucket in ${block}: gap before an overflow bucket`);
       if (used === 0 && block !== this.home) throw new Error(`overflow bucket ${block} is empty`);
       if (next === 0) return count;

@@ -33,24 +33,20 @@ import { byteIndex, type Handle, segmentOf, wordIndex } from '../memory/handle.t
 import { guessWords } from '../memory/segment-views.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
 import type { BlockMover } from './block-mover.ts';
-import { BucketChains } from './bucket-chains.ts';
+import { BUCKET_BYTES, BucketChains, HANDLES, OVERFLOW, SLOTS } from './bucket-chains.ts';
 
-const COUNT = 0;
-const MASK = 1;
-const SPLIT = 2;
-const DIRECTORY = 3;
-const DIRECTORY_PAGES = 4;
+export const COUNT = 0;
+export const MASK = 1;
+export const SPLIT = 2;
+export const DIRECTORY = 3;
+export const DIRECTORY_PAGES = 4;
 const FIRST_PAGE_BUCKETS = 5;
 const OVERFLOWS = 6;
 const RELEASED = 7;
 const ROOT_BYTES = 32;
 
-const SLOTS = 12;
-const HANDLES = 3;
-const OVERFLOW = 15;
-const BUCKET_BYTES = 64;
 const PAGE_BUCKETS = 1024;
-const PAGE_BUCKETS_SHIFT = 10;
+export const PAGE_BUCKETS_SHIFT = 10;
 const PAGE_BYTES = PAGE_BUCKETS * BUCKET_BYTES;
 const FIRST_DIRECTORY_PAGES = 16;
 

@@ -2,19 +2,13 @@
  * Iterates over the entries of a HashTable through a BlockView. The table, as seen through that view, must not change
  * during the iteration.
  */
+
 import type { Handle } from '../memory/handle.ts';
 import type { BlockView } from '../snapshots/block-view.ts';
+import { HANDLES, OVERFLOW, SLOTS } from './bucket-chains.ts';
+import { COUNT, DIRECTORY, DIRECTORY_PAGES, MASK, PAGE_BUCKETS_SHIFT, SPLIT } from './hash-table.ts';
 
-const COUNT = 0;
-const MASK = 1;
-const SPLIT = 2;
-const DIRECTORY = 3;
-const DIRECTORY_PAGES = 4;
-const SLOTS = 12;
-const HANDLES = 3;
-const OVERFLOW = 15;
 const BUCKET_SHIFT = 4;
-const PAGE_BUCKETS_SHIFT = 10;
 const PAGE_BUCKETS_MASK = 1023;
 
 /** Iterates over a hash table in bucket order. Call `start`, then `next` until it returns 0. */

@@ -2,15 +2,10 @@
  * Iterates over the elements of an OrderedTree in order, through a BlockView. The tree, as seen through that view, must
  * not change during the iteration.
  */
+
 import type { Handle } from '../memory/handle.ts';
 import type { BlockView } from '../snapshots/block-view.ts';
-
-const COUNT = 0;
-const FIRST_LEAF = 3;
-const FILLED = 0;
-const CAPACITY = 1;
-const NEXT = 3;
-const HEADER_WORDS = 4;
+import { CAPACITY, COUNT, FILLED, FIRST_LEAF, HEADER_WORDS, NEXT } from './tree-nodes.ts';
 
 /** Iterates over a tree in ascending order. Call `start`, then `next` until it returns 0. */
 export class TreeWalk {

@@ -3,16 +3,11 @@
  * Redis's sdssplitargs: "…" supports the escapes \n \r \t \b \a, \xHH and \any; '…' supports only \'. A closing quote
  * must be followed by whitespace or the end of the line.
  */
-import type { Args } from './args.ts';
 
-const SPACE = 32;
+import type { Args } from './args.ts';
+import { APOSTROPHE, BACKSLASH, CR, LETTER_X, LF, QUOTE, SPACE } from './ascii.ts';
+
 const TAB = 9;
-const LF = 10;
-const CR = 13;
-const DOUBLE_QUOTE = 34;
-const SINGLE_QUOTE = 39;
-const BACKSLASH = 92;
-const LETTER_X = 120;
 
 /** Works like isspace() in C: it accepts blank, \t \n \v \f \r. */
 function isSpace(byte: number): boolean {
@@ -35,7 +30,7 @@ export function splitInline(buf: Buffer, start: number, end: number, args: Args)
   args.frameStart = args.frameEnd = -1;
   args.count = 0;
   for (let i = start; i < end; i++) {
-    if (buf[i] === DOUBLE_QUOTE || buf[i] === SINGLE_QUOTE) return new QuotedLine(buf, start, end, args).split();
+    if (buf[i] === QUOTE || buf[i] === APOSTROPHE) return new QuotedLine(buf, start, end, args).split();
   }
   args.buf = buf;
   let pos = start;
@@ -91,8 +86,8 @@ class QuotedLine {
       const byte = this.buf[this.pos];
       if (endsWord(byte)) return true;
       this.pos++;
-      if (byte === DOUBLE_QUOTE) return this.doubleQuoted();
-      if (byte === SINGLE_QUOTE) return this.singleQuoted();
+      if (byte === QUOTE) return this.doubleQuoted();
+      if (byte === APOSTROPHE) return this.singleQuoted();
       this.out[this.written++] = byte;
     }
     return true;
@@ -101,7 +96,7 @@ class QuotedLine {
   private doubleQuoted(): boolean {
     while (this.pos < this.end) {
       const byte = this.buf[this.pos++];
-      if (byte === DOUBLE_QUOTE) return this.atBlank();
+      if (byte === QUOTE) return this.atBlank();
       if (byte === BACKSLASH && this.pos < this.end) this.out[this.written++] = this.escaped();
       else this.out[this.written++] = byte;
     }
@@ -111,8 +106,8 @@ class QuotedLine {
   private singleQuoted(): boolean {
     while (this.pos < this.end) {
       let byte = this.buf[this.pos++];
-      if (byte === SINGLE_QUOTE) return this.atBlank();
-      if (byte === BACKSLASH && this.pos < this.end && this.buf[this.pos] === SINGLE_QUOTE) byte = this.buf[this.pos++];
+      if (byte === APOSTROPHE) return this.atBlank();
+      if (byte === BACKSLASH && this.pos < this.end && this.buf[this.pos] === APOSTROPHE) byte = this.buf[this.pos++];
       this.out[this.written++] = byte;
     }
     return false;

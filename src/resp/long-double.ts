@@ -7,11 +7,9 @@
  *
  * Invariant 1: a finite mantissa is 0, or has exactly 64 bits, or fewer at exponent = MIN_EXPONENT (subnormal).
  */
+import { MINUS, POINT, ZERO } from './ascii.ts';
 import { bitLength, dropBits } from './binary-rounding.ts';
 
-const ZERO = 48;
-const MINUS = 45;
-const POINT = 46;
 /** A double represents every integer with up to this many decimal digits exactly. */
 const EXACT_DIGITS = 15;
 

@@ -1,10 +1,7 @@
 /** Parses numbers in arguments and formats numbers in replies. Accepts, rejects and writes exactly what Redis does. */
+import { MINUS, PLUS, POINT, ZERO } from './ascii.ts';
 import { bitLength, dropBits, productError } from './binary-rounding.ts';
 
-const ZERO = 48;
-const MINUS = 45;
-const PLUS = 43;
-const POINT = 46;
 const LETTER_E = 101;
 
 export const MIN_INT64 = -(2n ** 63n);

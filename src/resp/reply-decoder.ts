@@ -2,6 +2,7 @@
  * Decodes RESP2 and RESP3 replies into trees of plain objects. It validates its input, so it is safe for untrusted
  * peers.
  */
+import { CR, LF } from './ascii.ts';
 import { ReceivedBytes } from './received-bytes.ts';
 
 export type ReplyKind =
@@ -45,8 +46,6 @@ const AGGREGATES: Readonly<Record<string, ReplyKind>> = {
   '|': 'map',
 };
 const VERBATIM_PREFIX = 'txt:'.length;
-const CR = 13;
-const LF = 10;
 /** The maximum nesting depth of a reply. It is limited because the code that processes replies is recursive. */
 const MAX_DEPTH = 1024;
 /** The approximate heap size of one decoded element. */

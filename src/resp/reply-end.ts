@@ -1,8 +1,5 @@
 /** Finds the end of a reply in its bytes, for RESP2 and RESP3, without decoding it. */
-
-const LF = 10;
-const MINUS = 45;
-const ZERO = 48;
+import { LF, MINUS, ZERO } from './ascii.ts';
 
 /** What follows the first line of a reply of this type. */
 const FOLLOWED_BY = { nothing: 0, bytes: 1, replies: 2, pairs: 3, pairsAndReply: 4 } as const;

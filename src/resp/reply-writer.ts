@@ -21,6 +21,26 @@
 
 import { canAllocateBuffers, newBuffer, tryAllocate } from '../../native-free-shm/available-memory.ts';
 import { copyInto, copyOf } from '../../native-free-shm/bytes.ts';
+import {
+  COLON,
+  COMMA,
+  CR,
+  DOLLAR,
+  HASH_SIGN,
+  LETTER_K,
+  LETTER_O,
+  LETTER_T,
+  LF,
+  MINUS,
+  OPEN_PARENTHESIS,
+  PERCENT,
+  PLUS,
+  SPACE,
+  STAR,
+  TILDE,
+  UNDERSCORE,
+  ZERO,
+} from './ascii.ts';
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
 
 const FIRST_BYTES = 256 * 1024;
@@ -38,8 +58,6 @@ const LOOP_CHARACTERS = 24;
 /** Payloads up to this length are copied through DataViews, and longer payloads with Buffer.copy. */
 const VIEW_BYTES = 192;
 
-const CR = 13;
-const LF = 10;
 /** CR and LF as one little-endian number. */
 const CR_LF = CR | (LF << 8);
 /** Bulk strings below this length have a one- or two-digit length, and use SHORT_HEADERS. */
@@ -48,25 +66,9 @@ const SHORT_BYTES = 100;
 const SHORT_HEADERS = Int32Array.from({ length: SHORT_BYTES }, (_, length) =>
   Buffer.from(`$${length}\r\n`).readInt32LE(0),
 );
-const ZERO = 48;
-const SPACE = 32;
-const PLUS = 43;
-const MINUS = 45;
-const COLON = 58;
-const DOLLAR = 36;
-const STAR = 42;
-const COMMA = 44;
-const HASH = 35;
-const UNDERSCORE = 95;
-const PERCENT = 37;
-const TILDE = 126;
 const GREATER = 62;
 const EQUALS = 61;
-const PAREN = 40;
 const BAR = 124;
-const LETTER_K = 75;
-const LETTER_O = 79;
-const LETTER_T = 116;
 const LETTER_F = 102;
 const QUEUED = Buffer.from('+QUEUED\r\n');
 
@@ -170,7 +172,7 @@ export class ReplyWriter {
       return;
     }
     if (!this.reserve(HEADER_BYTES)) return;
-    this.buf[this.pos] = HASH;
+    this.buf[this.pos] = HASH_SIGN;
     this.buf[this.pos + 1] = value ? LETTER_T : LETTER_F;
     this.endLine(this.pos + 2);
   }
@@ -201,7 +203,7 @@ export class ReplyWriter {
   /** Writes a number of any size in decimal. In RESP2 it is a bulk string. */
   bigNumber(text: string): void {
     if (this.resp === 2) this.bulkText(text);
-    else this.line(PAREN, text);
+    else this.line(OPEN_PARENTHESIS, text);
   }
 
   /** Writes null. In RESP2 it is the null bulk string. */

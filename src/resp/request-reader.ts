@@ -17,6 +17,7 @@
 
 import { newArray } from '../../native-free-shm/available-memory.ts';
 import type { Args } from './args.ts';
+import { CR, DOLLAR, LF, STAR } from './ascii.ts';
 import { splitInline } from './inline-request.ts';
 import { parseLong } from './numbers.ts';
 
@@ -37,11 +38,6 @@ const MIN_BULK_LIMIT = 1000;
  */
 const MAX_FRAME_BYTES = 0x7fffffff - 64;
 const DEFAULT_MAX_BULK_BYTES = 512 * 1024 * 1024;
-
-const CR = 13;
-const LF = 10;
-const STAR = 42;
-const DOLLAR = 36;
 
 /** Commands with more arguments take the slow path, which allocates only for arguments that have arrived. */
 const FAST_ARGUMENTS = 4096;

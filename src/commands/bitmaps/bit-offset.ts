@@ -1,6 +1,8 @@
 /** SETBIT and GETBIT, and the offset argument of all bitmap commands. */
+
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
+import { HASH_SIGN } from '../../resp/ascii.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -8,7 +10,6 @@ import { isStringOrAbsent, reserveFor, resize } from '../strings/string-value.ts
 
 const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const BAD_BIT = 'ERR bit is not an integer or out of range';
-const HASH_SIGN = 0x23;
 
 /**
  * Parses argument `index` as a bit offset, which must lie within the maximum string length. Returns NaN after an error

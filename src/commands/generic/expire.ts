@@ -12,10 +12,10 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 
-const NX = 1;
-const XX = 2;
-const GT = 4;
-const LT = 8;
+export const NX = 1;
+export const XX = 2;
+export const GT = 4;
+export const LT = 8;
 const CONDITIONS: readonly [word: string, bit: number][] = [
   ['nx', NX],
   ['xx', XX],

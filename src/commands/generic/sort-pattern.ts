@@ -8,13 +8,12 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
+import { HASH_SIGN, STAR } from '../../resp/ascii.ts';
 import { TYPE_HASH, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { isSessionKey } from '../../storage/keyspace/own-keys.ts';
 
 const ARROW = Buffer.from('->', 'latin1');
-const STAR = 42;
-const HASH_SIGN = 35;
 
 /** A BY or GET pattern, reusable through `parse`. The value in vBuf[vStart, vEnd) is valid until the next `lookUp`. */
 export class SortPattern {

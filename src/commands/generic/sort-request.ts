@@ -4,10 +4,10 @@ import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import { SHARD_CHOICE } from '../../engine/api/spec/spec.ts';
 import type { Args } from '../../resp/args.ts';
+import { STAR } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { slotOf, slotOfPattern } from '../../storage/keyspace/slot.ts';
 
-const STAR = 42;
 const FIRST_OPTION = 2;
 
 /** Returns true if the pattern at argument `i` has a star, so that it refers to other keys. */

@@ -7,6 +7,7 @@ import { reservePayloadRecord } from '../../engine/api/long-records.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
 import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
+import { SPACE } from '../../resp/ascii.ts';
 import { parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_LIST, TYPE_SET, TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
@@ -19,7 +20,6 @@ import { crossSlotError, SortRequest } from './sort-request.ts';
 
 const NOT_NUMBERS = "ERR One or more scores can't be converted into double";
 const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
-const BLANK = 32;
 const HEAP_BYTES_PER_PATTERN = 1024;
 const MAX_REPEATED_WEIGHT_BYTES = 64 * 2 ** 20;
 const WEIGHTS_TOO_BIG = 'OOM the weights of repeated elements need too much memory';
@@ -141,7 +141,7 @@ function sortOrder(ctx: CommandContext, args: Args, byArg: number, isAlpha: bool
 function numberIn(bytes: Buffer, start: number, end: number): number {
   for (let i = start; i < end; i++) if (bytes[i] === 0) end = i;
   if (start === end) return 0;
-  while (start < end && (bytes[start] === BLANK || (bytes[start] >= 9 && bytes[start] <= 13))) start++;
+  while (start < end && (bytes[start] === SPACE || (bytes[start] >= 9 && bytes[start] <= 13))) start++;
   return parseFloatStrict(bytes, start, end);
 }
 

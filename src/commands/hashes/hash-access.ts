@@ -13,10 +13,6 @@ import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_FIELD_BYTES } from '../../storage/types/hashes/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 
-// Local copies of imported constants: V8 inlines a module's own constants as immediate values.
-const HASH = TYPE_HASH;
-const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
-const MAX_FIELD = MAX_FIELD_BYTES;
 const LIST = 0;
 const FIELD_TOO_LONG = `ERR field is too long: ${MAX_FIELD_BYTES} bytes at most`;
 /** The default memory reservation of every write command covers up to this many new pairs and bytes. */
@@ -33,14 +29,14 @@ const MAX_EXPIRED_FIELDS = 1024;
  * the key does not exist. Returns false after a WRONGTYPE reply.
  */
 export function readHash(ctx: CommandContext, reply: ReplyWriter): boolean {
-  if (!typedRead(ctx, 1, HASH, reply)) return false;
+  if (!typedRead(ctx, 1, TYPE_HASH, reply)) return false;
   if (ctx.entry !== 0 && openHash(ctx).hasLapsed()) deleteExpiredFields(ctx);
   return true;
 }
 
 /** Like `readHash`, but looks the key up for writing. */
 export function writeHash(ctx: CommandContext, reply: ReplyWriter): boolean {
-  if (!typedWrite(ctx, 1, HASH, reply)) return false;
+  if (!typedWrite(ctx, 1, TYPE_HASH, reply)) return false;
   if (ctx.entry !== 0 && openHash(ctx).hasLapsed()) deleteExpiredFields(ctx);
   return true;
 }
@@ -71,7 +67,7 @@ export function createHash(ctx: CommandContext, args: Args): void {
   const { root, encoding } = ks.values.hashes;
   const { buf, starts, ends } = args;
   const hash = ctx.hashOf(1);
-  ctx.entry = ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], HASH, root, encoding, NO_EXPIRY, 0);
+  ctx.entry = ks.createStructure(ctx.db, hash, buf, starts[1], ends[1], TYPE_HASH, root, encoding, NO_EXPIRY, 0);
 }
 
 /**
@@ -93,7 +89,7 @@ export function storeHash(ctx: CommandContext): void {
 export function replyValueAt(ctx: CommandContext, hashes: Hashes, position: number, reply: ReplyWriter): void {
   hashes.loadValue(position);
   const { vBuf, vStart, vEnd } = hashes;
-  if (vEnd - vStart <= MAX_LATCHED_BYTES || hashes.block === 0) reply.bulkView(hashes.vView, vBuf, vStart, vEnd);
+  if (vEnd - vStart <= MAX_LATCHED_COPY_BYTES || hashes.block === 0) reply.bulkView(hashes.vView, vBuf, vStart, vEnd);
   else ctx.large.replyBlock(ctx.ks.arena, hashes.block, vBuf, vStart, vEnd, reply);
 }
 
@@ -112,9 +108,9 @@ export function reserveForPairs(
 ): boolean {
   const { hashes } = ctx.ks.values;
   const bytes = args.ends[args.count - 1] - args.starts[first];
-  if (bytes > MAX_FIELD) {
+  if (bytes > MAX_FIELD_BYTES) {
     for (let i = first; i < args.count; i += step) {
-      if (args.length(i) <= MAX_FIELD) continue;
+      if (args.length(i) <= MAX_FIELD_BYTES) continue;
       return reply.reject(FIELD_TOO_LONG, false);
     }
   }

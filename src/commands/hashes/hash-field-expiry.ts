@@ -15,18 +15,15 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
 import { NO_FIELD_EXPIRY } from '../../storage/types/hashes/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
+import { GT, LT, NX, XX } from '../generic/expire.ts';
 import { readHash, storeHash, writeHash } from './hash-access.ts';
 import { countAfter, FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
 
-const NX = 1;
-const XX = 2;
-const GT = 4;
-const LT = 8;
-const NO_FIELD = -2;
+export const NO_FIELD = -2;
 const NO_EXPIRY_SET = -1;
 const NOT_MET = 0;
-const DONE = 1;
-const DELETED = 2;
+export const DONE = 1;
+export const DELETED = 2;
 const NOT_POSITIVE = 'ERR Number of fields must be a positive integer';
 const NOT_POSITIVE_EXPIRE = 'ERR Parameter `numFields` should be greater than 0';
 

@@ -9,7 +9,15 @@ import { GENERIC_EVENT, HASH_EVENT, LIFECYCLE_EVENT } from '../../storage/keyspa
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, replyValueAt, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 import { countAfter, FieldBlock, fieldCount, fieldExpiry } from './hash-field-arguments.ts';
-import { FieldOutcomes, persistField, reserveForExpiries, setFieldExpiry } from './hash-field-expiry.ts';
+import {
+  DELETED,
+  DONE,
+  FieldOutcomes,
+  NO_FIELD,
+  persistField,
+  reserveForExpiries,
+  setFieldExpiry,
+} from './hash-field-expiry.ts';
 import { openNewHash, setPair } from './hash-write.ts';
 
 const NOT_POSITIVE = 'ERR Number of fields must be a positive integer';
@@ -20,10 +28,7 @@ const TIMES: readonly [word: string, unitMs: number, isRelative: boolean][] = [
   ['exat', 1000, false],
   ['pxat', 1, false],
 ];
-const NO_FIELD = -2;
 const EXPIRED = -3;
-const DONE = 1;
-const DELETED = 2;
 
 /**
  * The keyspace events of an HSETEX on a missing key whose expiry time has already passed. Redis creates the hash and

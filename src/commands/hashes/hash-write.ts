@@ -8,8 +8,6 @@ import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { createHash, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 
-// Local copy of an imported constant: V8 inlines a module's own constants as immediate values.
-const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 const WRONG_ARITY_HSET = "ERR wrong number of arguments for 'hset' command";
 const WRONG_ARITY_HMSET = "ERR wrong number of arguments for 'hmset' command";
 
@@ -69,7 +67,7 @@ export function setPair(
   const { buf, starts, ends } = args;
   const vStart = starts[value];
   const vEnd = ends[value];
-  const given = vEnd - vStart > MAX_LATCHED_BYTES ? ctx.large.privateOf(value) : 0;
+  const given = vEnd - vStart > MAX_LATCHED_COPY_BYTES ? ctx.large.privateOf(value) : 0;
   const isNew = hashes.set(buf, starts[field], ends[field], buf, vStart, vEnd, given, keepsExpiry);
   if (given !== 0) ctx.large.linked(value);
   return isNew;

@@ -2,6 +2,7 @@
 
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
+import { LETTER_X, ZERO } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { LexRange, ScoreRange } from '../../storage/types/sorted-sets/score-range.ts';
 
@@ -11,9 +12,6 @@ export function atLeastArgument(args: Args, index: number, min: number, reply: R
   if (!(value < min)) return value;
   return reply.reject(errorText, Number.NaN);
 }
-
-const ZERO = 48;
-const LETTER_X = 120;
 
 /**
  * Returns true if any of the numeric arguments `first` to `end` - 1 is hexadecimal, such as `0x1p3`. Valkey 9 rejects

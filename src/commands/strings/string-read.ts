@@ -13,8 +13,6 @@ import { GETEX_RULES, OPTION, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyBytes, replyValue } from './string-value.ts';
 
 const options = new StringOptions();
-// Local copy of an imported constant: V8 inlines a module's own constants as immediate values.
-const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 
 export function get(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   const h = ctx.findRead(1);
@@ -23,7 +21,7 @@ export function get(ctx: CommandContext, _args: Args, reply: ReplyWriter): void 
   if (ks.typeOf(h) !== TYPE_STRING) return reply.error(ERR.WRONGTYPE);
   ks.value(h);
   // This is replyBytes inlined, because GET is the most frequent command.
-  if (ks.vEnd - ks.vStart > MAX_LATCHED_BYTES) ctx.large.reply(ks, h, ks.vStart, ks.vEnd, reply);
+  if (ks.vEnd - ks.vStart > MAX_LATCHED_COPY_BYTES) ctx.large.reply(ks, h, ks.vStart, ks.vEnd, reply);
   else reply.bulkView(ks.vView, ks.vBuf, ks.vStart, ks.vEnd);
 }
 

@@ -11,8 +11,6 @@ import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_STRING } from '../../storage/ke
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
-// Local copy of an imported constant: V8 inlines a module's own constants as immediate values.
-const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
 /** The default memory reservation of every write command covers values up to this size. */
 const SMALL_GROWTH_BYTES = 64 * 1024;
 /** Extra memory to reserve for the entry, the spare capacity of a growing value, and hash table growth. */
@@ -46,7 +44,7 @@ export function replyValue(ctx: CommandContext, h: Handle, reply: ReplyWriter): 
  */
 export function replyBytes(ctx: CommandContext, h: Handle, start: number, end: number, reply: ReplyWriter): void {
   const ks = ctx.ks;
-  if (end - start > MAX_LATCHED_BYTES) ctx.large.reply(ks, h, start, end, reply);
+  if (end - start > MAX_LATCHED_COPY_BYTES) ctx.large.reply(ks, h, start, end, reply);
   else reply.bulkView(ks.vView, ks.vBuf, start, end);
 }
 
@@ -66,7 +64,7 @@ export function store(
   const from = starts[valueArg];
   const to = ends[valueArg];
   if (ctx.settings.signalsOverwrites) signalOverwrite(ctx, keyArg, replacedType(ctx.ks, old), TYPE_STRING);
-  if (to - from > MAX_LATCHED_BYTES && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
+  if (to - from > MAX_LATCHED_COPY_BYTES && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
   ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, expiry, old);
 }
 

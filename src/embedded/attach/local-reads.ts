@@ -27,6 +27,7 @@ import { systemFiles } from '../../env/files.ts';
 import { quickRandom32 } from '../../env/random.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { Args } from '../../resp/args.ts';
+import { MINUS } from '../../resp/ascii.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { commandsNamedBy } from '../../server/threads/command-names.ts';
 import { Journal } from '../../storage/journal/journal.ts';
@@ -41,7 +42,6 @@ import type { ReadReporter } from './read-reports.ts';
 
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
-const MINUS = 45;
 /**
  * The spin limit, some tens of microseconds. A latch that is still held after that may be held for a long time, so the
  * read falls back to the server.

@@ -23,7 +23,6 @@ import { textOf } from './reply-values.ts';
 // Module-level copies of imported constants, which the compiler can inline as immediates.
 const HITS = COUNTER.keyspaceHits;
 const MISSES = COUNTER.keyspaceMisses;
-const STRING = TYPE_STRING;
 const GENERATION = GENERATION_BITS;
 /**
  * The size limit for the request and the value. Longer values go through the dispatcher, which copies them outside the
@@ -102,7 +101,7 @@ export class GetFastPath {
     const { ctx } = this.executor;
     const h = ks.find(ctx.db, ctx.hashes[1], args.buf, args.starts[1], args.ends[1]);
     if (h === 0) return null;
-    if (ks.typeOf(h) !== STRING || ctx.isExpired(ks, h)) return undefined;
+    if (ks.typeOf(h) !== TYPE_STRING || ctx.isExpired(ks, h)) return undefined;
     ks.value(h);
     if (ks.vEnd - ks.vStart > MAX_BYTES) return undefined;
     ks.touch(h);

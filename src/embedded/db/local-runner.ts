@@ -10,6 +10,7 @@
  * Invariant 1: a result is returned only when the outbox would send it (rule "durable before visible").
  * Invariant 2: a call that throws SKEIN_MUST_WAIT has changed nothing.
  */
+
 import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ANSWERED } from '../../engine/api/session/verdict.ts';
@@ -17,6 +18,7 @@ import { LOADING } from '../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { sleep } from '../../env/pauses.ts';
 import { Args } from '../../resp/args.ts';
+import { MINUS } from '../../resp/ascii.ts';
 import { RequestReader } from '../../resp/request-reader.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { Connection } from '../../server/net/connection.ts';
@@ -44,7 +46,6 @@ const MAX_WAIT_MS = 5000;
 /** The number of times that a waiting call polls before it starts to sleep between attempts. */
 const EAGER_ATTEMPTS = 16;
 const SLEEP_MS = 0.1;
-const MINUS = 45;
 const [MULTI, EXEC] = [Args.of('MULTI'), Args.of('EXEC')];
 /** A placeholder request that `transaction` passes to `begin`. */
 const TRANSACTION_REQUEST = new Request();

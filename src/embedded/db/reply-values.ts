@@ -7,19 +7,21 @@
  */
 
 import { copyOf } from '../../../native-free-shm/bytes.ts';
+import {
+  COLON,
+  CR,
+  DOLLAR,
+  LETTER_K,
+  LETTER_O,
+  LETTER_T,
+  MINUS,
+  NINE,
+  PLUS,
+  UNDERSCORE,
+  ZERO,
+} from '../../resp/ascii.ts';
 import { replyError } from '../errors.ts';
 
-const CR = 13;
-const ZERO = 48;
-const NINE = 57;
-const MINUS = 45;
-const DOLLAR = 36;
-const PLUS = 43;
-const COLON = 58;
-const UNDERSCORE = 95;
-const LETTER_K = 75;
-const LETTER_O = 79;
-const LETTER_T = 116;
 /** Integers with up to this many characters are exact as numbers. */
 const EXACT_DIGITS = 15;
 /** The length of the format prefix (`txt:`) of a verbatim string. */

@@ -8,6 +8,7 @@ import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { Command } from '../../engine/api/command.ts';
 import { Args } from '../../resp/args.ts';
+import { CR, DOLLAR, LF, STAR, ZERO } from '../../resp/ascii.ts';
 import { writeInteger } from '../../resp/numbers.ts';
 import { skeinError } from '../errors.ts';
 
@@ -23,12 +24,6 @@ const LOOP_CHARACTERS = 24;
 /** Strings up to this length are written without first measuring their UTF-8 size. */
 const UNMEASURED_CHARACTERS = 1024;
 const MAX_BYTES_PER_CHARACTER = 3;
-
-const CR = 13;
-const LF = 10;
-const ZERO = 48;
-const DOLLAR = 36;
-const STAR = 42;
 
 /** The internal Buffer method that `write` calls after validating its arguments. Bun and Deno also provide it. */
 interface Utf8Writes {

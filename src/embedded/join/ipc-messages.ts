@@ -11,9 +11,11 @@
  *                  The joiner sends the same message to the gateway, followed by the messages of transaction-messages.ts
  *   client         joiner: client, with the token. Then RESP, as on a TCP port
  */
+
 import net from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { threadId } from 'node:worker_threads';
+import { LF } from '../../resp/ascii.ts';
 import type { SizeLimits } from '../db/request-size.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
@@ -33,7 +35,6 @@ export const GOAWAY = Buffer.from('>1\r\n+leaving\r\n');
 export const THIS_THREAD = `${process.pid}:${threadId}:${performance.timeOrigin}`;
 
 const MAX_MESSAGE_BYTES = 1024 * 1024;
-const LF = 10;
 
 export interface Proved {
   readonly kind: 'proved';

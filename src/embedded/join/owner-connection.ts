@@ -3,8 +3,10 @@
  * flight, so that a takeover cannot reorder requests. Calls that are queued meanwhile are sent together as the next
  * batch.
  */
+
 import Denque from 'denque';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
+import { LF } from '../../resp/ascii.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ServerLink } from '../attach/server-link.ts';
 import { abortable } from '../db/abortable.ts';
@@ -20,7 +22,6 @@ import { combined, isBatchable, type Outgoing, outgoingOf } from './outgoing.ts'
 /** The maximum number of calls and bytes in one batch. */
 const MAX_BATCH_CALLS = 128;
 const MAX_BATCH_BYTES = 64 * 1024;
-const LF = 10;
 
 export interface OwnerConnectionDeps {
   readonly link: ServerLink;

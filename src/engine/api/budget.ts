@@ -29,7 +29,7 @@ const WORK_PER_FIRST_BYTE = 160;
 /** A step that is able to yield should do so after this much work, which takes a few tenths of a millisecond. */
 export const WORK_PER_STEP = 2 ** 17;
 /** Values up to this size are accepted under any memory limit, as in Redis, because they cause little eviction. */
-export const MIN_REFUSED_VALUE_BYTES = 2 ** 20;
+export const MIN_REFUSED_VALUE_BYTES = 1 << 20;
 
 export const TOO_MUCH_WORK = 'ERR the command needs too much work for its arguments and data';
 export const TOO_MUCH_HEAP = 'OOM the command needs more memory than the heap limit allows';

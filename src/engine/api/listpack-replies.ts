@@ -2,17 +2,12 @@
 
 import { type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { END, INT_13, STRING_6, STRING_12 } from '../../storage/types/encodings/compact-element.ts';
 import type { CompactList } from '../../storage/types/encodings/compact-list.ts';
 
 /** Which elements of each pair a reply contains. */
 export const PART = { field: 1, value: 2, both: 3 } as const;
 const { field: FIELD, both: BOTH } = PART;
-
-/** The first bytes of the common encodings (compact-element.ts). Smaller first bytes are 7-bit integers. */
-const STRING_6 = 0x80;
-const INT_13 = 0xc0;
-const STRING_12 = 0xe0;
-const END = 0xff;
 
 /**
  * Writes up to `count` elements of the listpack `h` as bulk strings, starting at byte offset `at`. Elements that

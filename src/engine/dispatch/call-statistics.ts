@@ -8,7 +8,9 @@
  * A command that is parked after `beginCall` ends with `endParkedCall`. Pipeline batches use BatchedCalls, and the
  * commands of scripts use ScriptCalls.
  */
+
 import type { Args } from '../../resp/args.ts';
+import { MINUS } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ServerContext, Session } from '../api/session/session.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
@@ -22,13 +24,11 @@ import { COUNTER } from '../stats/server-counters.ts';
 import type { DeferredReports } from './atomic/deferred-reports.ts';
 import { CALLER, type Caller, type CommandTiming, LARGE_CALL_BYTES } from './command-timing.ts';
 
-// V8 compiles a module-local constant to an immediate operand, but not an imported value.
+// V8 compiles a module-local constant to an immediate operand, but not a field of an imported object.
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
-const LARGE_BYTES = LARGE_CALL_BYTES;
 const CLIENT = CALLER.client;
 const SCRIPT = CALLER.script;
 const HIDDEN_FROM_MONITOR = FLAG.skip_monitor | FLAG.admin;
-const MINUS = 45;
 /** Returned by `beginCall` instead of a start time when the call is not timed. */
 const UNTIMED = 0;
 
@@ -117,7 +117,7 @@ export class CallStatistics {
   ): void {
     const replyBytes = reply.pos - start;
     if (began !== UNTIMED) this.timing.end(command, args, began, session, replyBytes, caller);
-    else if (replyBytes + args.ends[args.count - 1] - args.starts[0] >= LARGE_BYTES)
+    else if (replyBytes + args.ends[args.count - 1] - args.starts[0] >= LARGE_CALL_BYTES)
       this.timing.endLarge(command, args, session, replyBytes, caller);
     if (command.runsTransaction && this.eventLog.anyMonitor) this.feedMonitors(session, command, args, caller);
     this.countReply(command, reply, start, isErrorCounted);
@@ -293,7 +293,7 @@ export class BatchedCalls {
    */
   endCall(command: CommandInfo, args: Args, reply: ReplyWriter, start: number, began: number, index: number): boolean {
     const replyBytes = reply.pos - start;
-    if (replyBytes >= LARGE_BYTES || isErrorReply(reply, start)) return false;
+    if (replyBytes >= LARGE_CALL_BYTES || isErrorReply(reply, start)) return false;
     this.commandStats.called(command.id, false);
     if (began !== UNTIMED) this.keepTimed(command, args, replyBytes, began, index);
     return true;

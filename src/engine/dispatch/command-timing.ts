@@ -47,7 +47,7 @@ const ALERT_MS = 2_000;
 /**
  * A call is *large* if its request and reply total at least this many bytes. A large call justifies reading the clock.
  */
-export const LARGE_CALL_BYTES = 16 * 1024;
+export const LARGE_CALL_BYTES = 1 << 14;
 
 /**
  * The origin of a call. `exec` and `script` are nested calls, whose duration also counts toward the outer command.

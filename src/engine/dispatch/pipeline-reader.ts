@@ -7,6 +7,7 @@
  */
 
 import { Args } from '../../resp/args.ts';
+import { STAR } from '../../resp/ascii.ts';
 import { RequestReader } from '../../resp/request-reader.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import type { Command, CommandTable } from '../api/command.ts';
@@ -24,7 +25,6 @@ const MAX_COMPARED_BYTES = 64;
  * key lookup is a minor cost.
  */
 const MAX_EXPECTED_BYTES = 256;
-const STAR = 42;
 /** The maximum number of commands that `expect` parses ahead in one event loop turn. */
 const MAX_EXPECTED = 64;
 export const NOT_EXPECTED = MAX_EXPECTED;

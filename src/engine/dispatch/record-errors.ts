@@ -5,12 +5,12 @@
 
 import { isError } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
+import { MINUS } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Command } from '../api/command.ts';
 import { withoutArguments } from '../stats/user-data.ts';
 import type { Executor } from './executor.ts';
 
-const MINUS = 45;
 /** Names and errors can contain client-supplied bytes, so they are truncated to this length and escaped for the log. */
 const MAX_SHOWN_BYTES = 200;
 const MAX_SHOWN_KEYS = 3;

@@ -3,11 +3,10 @@
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import { quoteWord } from '../../config/settings-words.ts';
 import type { Args } from '../../resp/args.ts';
+import { QUOTE, SPACE } from '../../resp/ascii.ts';
 import { EVENT, type EventLog, MONITOR_TOPIC } from './event-log.ts';
 
 const REDACTED = '(redacted)';
-const SPACE = 32;
-const QUOTE = 34;
 /** The escaped representation of each byte value inside a quoted argument. */
 const SHOWN = Array.from({ length: 256 }, (_, byte) => quoteWord(String.fromCharCode(byte)).slice(1, -1));
 

@@ -7,9 +7,9 @@
 import { allocate, checkArrayLength } from '../../lua/runtime/limits.ts';
 import type { LuaValue } from '../../lua/runtime/lua-values.ts';
 import { LuaTable } from '../../lua/runtime/table.ts';
+import { CR } from '../../resp/ascii.ts';
 import { countedTextOf } from './byte-texts.ts';
 
-const CR = 13;
 const NO_BYTES = Buffer.alloc(0);
 
 /** Parses RESP replies from a buffer into Lua values. */

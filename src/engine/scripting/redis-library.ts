@@ -9,6 +9,7 @@ import { type LuaFunction, type LuaValue, NO_RESULTS } from '../../lua/runtime/l
 import { argumentText, numberOf, textOfNumber } from '../../lua/runtime/number-texts.ts';
 import { LuaTable } from '../../lua/runtime/table.ts';
 import { Args } from '../../resp/args.ts';
+import { MINUS } from '../../resp/ascii.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { putText } from './byte-texts.ts';
 import { CommandValues } from './command-values.ts';
@@ -19,7 +20,6 @@ const NO_ARGUMENT = 'ERR Please specify at least one argument for this redis lib
 const WRONG_ARGUMENTS = 'ERR wrong number or type of arguments';
 const NO_COMMAND = 'ERR Invalid command passed to redis.acl_check_cmd()';
 const BAD_FLAGS = 'ERR Invalid replication flags. Use REPL_AOF, REPL_REPLICA, REPL_ALL or REPL_NONE.';
-const MINUS = 45;
 const FIRST_BYTES = 16 * 1024;
 /** An argument buffer larger than this is freed when the script finishes. */
 const KEPT_BYTES = 1024 * 1024;

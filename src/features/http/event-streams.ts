@@ -7,6 +7,7 @@
 
 import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
+import { CR, LF } from '../../resp/ascii.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -19,8 +20,6 @@ const COMMENT_MS = 25_000;
 const PART_BYTES = 64 * 1024;
 const NEXT_LINE = Buffer.from('\ndata: ');
 const EVENT_END = Buffer.from('\n\n');
-const CR = 13;
-const LF = 10;
 const HEAD = ['Content-Type', 'text/event-stream', 'Cache-Control', 'no-cache', 'X-Accel-Buffering', 'no'];
 
 /** Serves `/subscribe/channel/…`, `/psubscribe/pattern/…` or `/monitor`. */

@@ -7,12 +7,8 @@
  * Invariant: between two output chunks, the parser state consists only of numbers. The input may therefore arrive in
  *            several byte ranges, each containing whole replies.
  */
-const PLUS = 43;
-const MINUS = 45;
-const COLON = 58;
-const DOLLAR = 36;
-const STAR = 42;
-const LF = 10;
+import { COLON, DOLLAR, LF, MINUS, PLUS, STAR } from '../../resp/ascii.ts';
+
 /**
  * Longer strings are converted in chunks of this size. It is a multiple of 3, so base64 chunks concatenate without
  * padding.

@@ -2,14 +2,9 @@
  * Estimates the heap usage of a JSON document before parsing it. For example, `[[],[],…]` needs twenty times its
  * length.
  */
-import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 
-const QUOTE = 34;
-const COMMA = 44;
-const COLON = 58;
-const OPEN_ARRAY = 91;
-const BACKSLASH = 92;
-const OPEN_OBJECT = 123;
+import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
+import { BACKSLASH, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../resp/ascii.ts';
 
 /** Each input byte is on the heap twice: in the source text and in the parsed strings. */
 const BYTES_PER_BYTE = 2;
@@ -26,7 +21,7 @@ export function jsonFitsHeap(body: Buffer): boolean {
     if (byte === QUOTE) isInString = !isInString;
     else if (isInString) i += +(byte === BACKSLASH);
     else if (byte === COMMA) bytes += VALUE_BYTES;
-    else if (byte === OPEN_ARRAY || byte === OPEN_OBJECT || byte === COLON) bytes += CONTAINER_BYTES;
+    else if (byte === OPEN_BRACKET || byte === OPEN_BRACE || byte === COLON) bytes += CONTAINER_BYTES;
   }
   return bytes <= HEAP_SHARE.request;
 }

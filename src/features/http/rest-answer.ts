@@ -1,11 +1,11 @@
 /** Sends command replies as JSON. A long response is streamed in chunks, at the rate at which the client reads them. */
 
 import Denque from 'denque';
+import { MINUS } from '../../resp/ascii.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
 import type { JsonReplies } from './json-replies.ts';
 
-const MINUS = 45;
 /** The approximate chunk length. A shorter response is sent at once, with a Content-Length. */
 const PART_CHARACTERS = 64 * 1024;
 

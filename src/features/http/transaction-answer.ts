@@ -3,11 +3,10 @@
  * to EXEC is sent to the HTTP client.
  */
 
+import { MINUS } from '../../resp/ascii.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
 import type { HttpExchange } from './http-exchange.ts';
-
-const MINUS = 45;
 
 /**
  * Passes the reply of EXEC on to `answer`, or sends the first error with status 400. `commands` counts neither MULTI

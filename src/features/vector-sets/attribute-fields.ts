@@ -3,6 +3,7 @@
  * with one character per byte. As in Redis, the attributes need not be valid JSON: the fields before a syntax error are
  * used, and the first of two fields with the same name wins.
  */
+import { BACKSLASH, QUOTE } from '../../resp/ascii.ts';
 import { VectorSetError } from './set-access.ts';
 
 const TOO_MUCH_WORK = 'ERR FILTER needs too much work for the attributes of one element';
@@ -10,8 +11,6 @@ const TOO_MUCH_WORK = 'ERR FILTER needs too much work for the attributes of one 
 /** A value in a FILTER expression. Booleans are represented as the numbers 1 and 0. */
 export type Value = number | string | null | readonly Value[];
 
-const QUOTE = 0x22;
-const BACKSLASH = 0x5c;
 const ESCAPED: Readonly<Record<string, string | undefined>> = { b: '\b', f: '\f', n: '\n', r: '\r', t: '\t' };
 const WORDS: readonly (readonly [string, Value])[] = [
   ['true', 1],

@@ -4,15 +4,12 @@
  * `next` advances to the next token. Afterwards `token` is its kind, `text` is the identifier or string value, and
  * `number` is the numeric value.
  */
+import { APOSTROPHE, QUOTE, TILDE } from '../../resp/ascii.ts';
 import { chunkTooLarge, countNode, MAX_TOKENS } from './chunk-limits.ts';
 import { DIGIT, KINDS, LiteralReader, LuaSyntaxError, NEWLINE, RETURN, SPACE, WORD } from './literals.ts';
 import * as t from './tokens.ts';
 
 export { LuaSyntaxError };
-
-const QUOTE = 34;
-const APOSTROPHE = 39;
-const TILDE = 126;
 
 /**
  * There is no current token until the first call of `next`. Throws LuaSyntaxError for a malformed token, or after

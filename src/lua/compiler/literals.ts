@@ -1,6 +1,7 @@
 /** Reads strings, numbers and line breaks of a chunk, as Lua 5.1 does. */
 
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
+import { BACKSLASH, NINE, ZERO } from '../../resp/ascii.ts';
 import { allocate, joinedText, spend } from '../runtime/limits.ts';
 import { numberOf } from '../runtime/number-texts.ts';
 import { ASSIGN, DOT, END_OF_SOURCE, MINUS, OPEN_INDEX, PLUS, textOfToken } from './tokens.ts';
@@ -22,9 +23,6 @@ for (let byte = 0; byte < 128; byte++) {
 
 export const NEWLINE = 10;
 export const RETURN = 13;
-const ZERO = 48;
-const NINE = 57;
-const BACKSLASH = 92;
 const [SMALL_E, LARGE_E] = [101, 69];
 /** Maps the letter of an escape sequence to the character that it denotes. */
 const ESCAPES: ReadonlyMap<number, string> = new Map(

@@ -2,12 +2,9 @@
  * Byte sets for patterns: set[byte] is 1 if the byte is a member. The character classes follow the C locale, in which
  * bytes from 0x80 up belong to no class.
  */
+import { CARET, MINUS, PERCENT } from '../../resp/ascii.ts';
 import { spend } from '../runtime/limits.ts';
 export type ByteSet = Uint8Array;
-
-const PERCENT = 0x25;
-const MINUS = 0x2d;
-const CARET = 0x5e;
 
 /** The members of each character class, as pairs of the first and last byte of a range. */
 const RANGES: Readonly<Record<string, string>> = {

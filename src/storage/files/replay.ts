@@ -2,15 +2,14 @@
  * Reads the records of journal files in order and passes them to a handler. Recovery must already have verified and
  * truncated the files: a record that cannot be parsed throws DamageError.
  */
+
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully } from '../../env/files.ts';
 import { Args } from '../../resp/args.ts';
+import { HASH_SIGN, LF, STAR } from '../../resp/ascii.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
 import { DamageError } from './damage.ts';
 
-const HASH = 35;
-const STAR = 42;
-const LF = 10;
 const MAX_BULK_BYTES = 2 ** 31 - 1;
 const RECORDS_PER_STEP = 16;
 /** Returned instead of an offset if the handler could not apply the record now, so it must be retried. */
@@ -92,14 +91,14 @@ class FileReplay {
       at = 0;
       needed = 1;
       while (at < this.filled) {
-        const next = this.buf[at] === HASH ? this.skipLine(at) : this.record(at);
+        const next = this.buf[at] === HASH_SIGN ? this.skipLine(at) : this.record(at);
         if (next === LATER || ++records % RECORDS_PER_STEP === 0 || this.handler.singleSteps?.()) {
           this.report(at);
           yield;
         }
         if (next === LATER) continue;
         if (next === NEED_MORE) {
-          needed = Math.max(this.filled - at + 1, this.buf[at] === HASH ? 0 : this.reader.needBytes);
+          needed = Math.max(this.filled - at + 1, this.buf[at] === HASH_SIGN ? 0 : this.reader.needBytes);
           break;
         }
         at = next;

@@ -12,16 +12,13 @@
  *   crc     CRC-32 as 8 lower-case hex digits, seeded with the file's salt. It covers the line up to and including
  *           the space before this field, then the record bytes
  */
+
 import { crc32 } from 'node:zlib';
+import { COLON, CR, LF, MINUS, SPACE } from '../../resp/ascii.ts';
 import { writeDecimal, writeHex32 } from './decimal.ts';
 
 export const HEADER_WORD = '#SKEIN ';
 const WORD_BYTES = Buffer.from(HEADER_WORD, 'latin1');
-const BLANK = 32;
-const DASH = 45;
-const COLON = 58;
-const CR = 13;
-const LF = 10;
 /**
  * An upper bound for a header's length: the keyword, two shard numbers, four 16-digit numbers, spaces and the checksum.
  */
@@ -46,20 +43,20 @@ export function writeHeaderFields(
 ): number {
   for (let i = 0; i < WORD_BYTES.length; i++) bytes[i] = WORD_BYTES[i];
   let at = writeDecimal(bytes, WORD_BYTES.length, shard);
-  bytes[at] = BLANK;
+  bytes[at] = SPACE;
   at = writeDecimal(bytes, at + 1, end);
-  bytes[at] = BLANK;
+  bytes[at] = SPACE;
   at = writeDecimal(bytes, at + 1, length);
-  bytes[at] = BLANK;
+  bytes[at] = SPACE;
   at = writeDecimal(bytes, at + 1, safe);
-  bytes[at] = BLANK;
-  if (link === null) bytes[++at] = DASH;
+  bytes[at] = SPACE;
+  if (link === null) bytes[++at] = MINUS;
   else {
     at = writeDecimal(bytes, at + 1, link.shard);
     bytes[at] = COLON;
     at = writeDecimal(bytes, at + 1, link.end) - 1;
   }
-  bytes[at + 1] = BLANK;
+  bytes[at + 1] = SPACE;
   return at + 2;
 }
 

@@ -4,16 +4,13 @@
  *
  * Invariant 1: only whole records are published; `endRecords` throws if arguments are missing.
  */
+
 import { ChainAppender } from '../../../native-free-shm/memory/block-chain.ts';
+import { CR, DOLLAR, LF, STAR, ZERO } from '../../resp/ascii.ts';
 import { writeDecimal } from './decimal.ts';
 
-const CR = 13;
-const LF = 10;
 /** CR and LF as a little-endian 16-bit word. */
 const CRLF = CR | (LF << 8);
-const ZERO = 48;
-const DOLLAR = 36;
-const STAR = 42;
 /** The length of the longest `*<n>\r\n` or `$<n>\r\n`. */
 const MARKER_BYTES = 24;
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');

@@ -60,7 +60,7 @@ export const MAX_EMBEDDED_BYTES = 4096;
 /**
  * Copies of more bytes than this are performed outside the latch where possible (rule "nothing fails under a latch").
  */
-export const MAX_LATCHED_COPY_BYTES = 64 * 1024;
+export const MAX_LATCHED_COPY_BYTES = 1 << 16;
 
 export const CLOCK_MASK = 0xffffff;
 export const ENCODING_SHIFT = 24;

@@ -2,6 +2,7 @@
  * The names of keys that the server itself creates: CLIENT ONCE sessions, key histories, and slot import markers. All
  * strings are latin1.
  */
+import { CLOSE_BRACE, OPEN_BRACE, ZERO } from '../../resp/ascii.ts';
 import { MAX_KEY_BYTES } from './entry.ts';
 import { SLOTS, slotOf } from './slot.ts';
 
@@ -10,8 +11,6 @@ const SESSION_PREFIX = 'skein:once:';
 export const JOINED_SESSION = 'joined-';
 const INTERNAL_PREFIX = SESSION_PREFIX + JOINED_SESSION;
 const MARKER_PREFIX = 'skein:slot-copy:';
-const OPENING_BRACE = 123;
-const CLOSING_BRACE = 125;
 const HISTORY_NAME = /^\{[^}]+\}:history(:|$)/;
 const HASH_TAG = /^[^{]*\{([^}]+)\}/;
 
@@ -75,9 +74,9 @@ export function keyOfHistory(name: string): string | null {
  * nearly all other keys.
  */
 export function mayBeHistoryKey(buf: Buffer, start: number, end: number): boolean {
-  if (buf[start] !== OPENING_BRACE || end - start > MAX_KEY_BYTES) return false;
+  if (buf[start] !== OPEN_BRACE || end - start > MAX_KEY_BYTES) return false;
   let at = start;
-  while (at < end && buf[at] !== CLOSING_BRACE) at++;
+  while (at < end && buf[at] !== CLOSE_BRACE) at++;
   return beginsWith('}:history', buf, at, end);
 }
 
@@ -93,7 +92,6 @@ export function isHistoryKey(buf: Buffer, start: number, end: number): boolean {
 let numbers: Int32Array | null = null;
 let lastNumber = 0;
 const digits = Buffer.alloc(8);
-const ZERO = 48;
 
 /** Returns an integer whose decimal form, used as a hash tag, maps a key to this slot. */
 export function numberInSlot(slot: number): number {

@@ -2,7 +2,9 @@
  * Serializes sets of slots as strings such as `0-5 7 9`. Scattered slots can form 13,000 ranges, and every moved slot
  * causes the tables of all threads to be updated. As a string, an unchanged set costs only a copy.
  */
+
 import type { JsonCodec } from '../../../native-free-shm/sync/shared-json.ts';
+import { ZERO } from '../../resp/ascii.ts';
 
 type Ranges = readonly (readonly [first: number, last: number])[];
 
@@ -12,9 +14,6 @@ interface NodeList<Slots = Ranges> {
 
 /** A NodeList whose slot sets are serialized as strings. */
 export type PackedNodes = NodeList<string>;
-
-/** The character code of `0`. The separators (space and dash) have lower codes. */
-const ZERO = 0x30;
 
 /** Caches the string of each slot set. Slot sets are immutable, so a cached string never becomes stale. */
 const texts = new WeakMap<Ranges, string>();

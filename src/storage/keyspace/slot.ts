@@ -1,15 +1,14 @@
 /**
  * Hash slots: CRC16 (XMODEM) of the key, or of its `{hash tag}`, modulo 16 384, as Redis Cluster defines them.
  */
+import { CLOSE_BRACE, OPEN_BRACE } from '../../resp/ascii.ts';
+
 export const SLOTS = 16384;
 
 /** Returns true if an integer is a valid slot number. Returns false for NaN. */
 export function isSlot(number: number): boolean {
   return number >= 0 && number < SLOTS;
 }
-
-const OPEN = 123;
-const CLOSE = 125;
 
 const CRC16 = new Uint16Array(256);
 for (let i = 0; i < 256; i++) {
@@ -50,11 +49,12 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
     const b = bytes[i + 1];
     const c = bytes[i + 2];
     const d = bytes[i + 3];
-    if (a === OPEN || b === OPEN || c === OPEN || d === OPEN) return slotByTag(bytes, start, i, end);
+    if (a === OPEN_BRACE || b === OPEN_BRACE || c === OPEN_BRACE || d === OPEN_BRACE)
+      return slotByTag(bytes, start, i, end);
     crc = T3[(crc >> 8) ^ a] ^ T2[(crc & 0xff) ^ b] ^ T1[c] ^ CRC16[d];
   }
   for (; i < end; i++) {
-    if (bytes[i] === OPEN) return slotByTag(bytes, start, i, end);
+    if (bytes[i] === OPEN_BRACE) return slotByTag(bytes, start, i, end);
     crc = ((crc << 8) & 0xffff) ^ CRC16[(crc >> 8) ^ bytes[i]];
   }
   return crc & (SLOTS - 1);
@@ -63,9 +63,9 @@ export function slotOf(bytes: Uint8Array, start: number, end: number): number {
 /** Works like `slotOf` for a key that has no '{' before `from`. */
 function slotByTag(bytes: Uint8Array, start: number, from: number, end: number): number {
   for (let open = from; open < end; open++) {
-    if (bytes[open] !== OPEN) continue;
+    if (bytes[open] !== OPEN_BRACE) continue;
     let close = open + 1;
-    while (close < end && bytes[close] !== CLOSE) close++;
+    while (close < end && bytes[close] !== CLOSE_BRACE) close++;
     // Only the first '{' can start a hash tag, and only if a '}' follows with at least one byte in between.
     if (close < end && close > open + 1) return crc16(bytes, open + 1, close) & (SLOTS - 1);
     break;

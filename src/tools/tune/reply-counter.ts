@@ -2,13 +2,8 @@
  * Counts RESP2 replies in a byte stream. Unlike the decoders in src/resp, it does not store them, which keeps the load
  * generator cheap.
  */
+import { CR, DOLLAR, LF, MINUS, STAR, ZERO } from '../../resp/ascii.ts';
 
-const LF = 10;
-const CR = 13;
-const DOLLAR = 36;
-const STAR = 42;
-const MINUS = 45;
-const ZERO = 48;
 const UNUSUAL = -1;
 
 /**

@@ -3,6 +3,7 @@
  * in its keys.
  */
 
+import { ZERO } from '../../resp/ascii.ts';
 import { frameText } from '../../resp/request-frame.ts';
 import { ELEMENTS, IMITATIONS, type KeyKind } from './imitations.ts';
 import type { RequestSource } from './prepared-load.ts';
@@ -10,7 +11,6 @@ import { sumOf, type Workload } from './workload.ts';
 
 const TAG_DIGITS = 4;
 const KEY_DIGITS = 9;
-const ZERO = 48;
 
 /** Returns the kinds of keys that the mix uses, each once. All its commands must be in IMITATIONS. */
 export function kindsOf({ mix }: Workload): KeyKind[] {

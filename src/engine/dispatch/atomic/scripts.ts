@@ -15,6 +15,7 @@
  */
 
 import type { Args } from '../../../resp/args.ts';
+import { LF } from '../../../resp/ascii.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
@@ -67,7 +68,6 @@ const MAX_UNDECLARED_LENGTH = 400_000;
 const MAX_SEARCHED_BYTES = 256 * 1024;
 const FIRST_KEY = 3;
 const SHA_DIGITS = 40;
-const NEWLINE = 10;
 
 /** A script or function to run. */
 interface ScriptCall {
@@ -434,7 +434,7 @@ export class Scripts implements ScriptHost {
       return at >= 0 && /\b(redis\.|call\b|pcall\b)/.test(line.slice(at));
     };
     let line = lines.findLastIndex(returnsCall) + 1;
-    if (line > 0) for (let i = 0; i < start; i++) if (source[i] === NEWLINE) line++;
+    if (line > 0) for (let i = 0; i < start; i++) if (source[i] === LF) line++;
     return line;
   }
 

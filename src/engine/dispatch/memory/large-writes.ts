@@ -10,9 +10,6 @@ import type { Attempt } from '../attempt.ts';
 import type { CommandLatches } from '../command-latches.ts';
 import { type HugeWriteDeps, HugeWrites, MIN_HUGE_VALUE_BYTES } from './huge-writes.ts';
 
-// V8 compiles a module-local constant to an immediate operand, but not an imported value.
-const MAX_LATCHED_BYTES = MAX_LATCHED_COPY_BYTES;
-
 /** Acquires the latches for the writes of one executor that have large values. */
 export class LargeWrites {
   private readonly ctx: OperationContext;
@@ -28,7 +25,7 @@ export class LargeWrites {
   hasLargeValues(command: Command, args: Args): boolean {
     if (command.firstValue === 0) return false;
     const frame = args.ends[args.count - 1] - args.starts[0];
-    if (frame <= MAX_LATCHED_BYTES || this.ctx.large.active) return false;
+    if (frame <= MAX_LATCHED_COPY_BYTES || this.ctx.large.active) return false;
     // Do not copy a value that WriteReservation will reject: other threads would evict keys while the copy exists.
     return frame < MIN_REFUSED_VALUE_BYTES || this.ctx.isRecord || frame <= this.ctx.shardLimits.maxBytesOf(-1);
   }
@@ -64,6 +61,6 @@ function longValueArgs(command: Command, args: Args): number[] {
   const { first, step } = command.spec.storedValues!;
   const found: number[] = [];
   for (let arg = first; arg < args.count; arg += step || args.count)
-    if (args.length(arg) > MAX_LATCHED_BYTES) found.push(arg);
+    if (args.length(arg) > MAX_LATCHED_COPY_BYTES) found.push(arg);
   return found;
 }

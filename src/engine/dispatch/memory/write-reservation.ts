@@ -12,7 +12,6 @@ import type { ShardRouter } from '../shard-router.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 
 // V8 compiles a module-local constant to an immediate operand, but not a field of an imported object.
-const MIN_REFUSED_BYTES = MIN_REFUSED_VALUE_BYTES;
 const DENY_OOM = FLAG.denyoom;
 
 /** Memory reserved for a write in addition to its arguments: for table growth, a heap page, and small results. */
@@ -78,7 +77,7 @@ export class WriteReservation {
       const refusal = ctx.memoryRules === null || isInQueuedExec ? null : memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return refusal;
     }
-    return frameBytes >= MIN_REFUSED_BYTES && this.isLargerThanMemoryLimit(command, args, frameBytes)
+    return frameBytes >= MIN_REFUSED_VALUE_BYTES && this.isLargerThanMemoryLimit(command, args, frameBytes)
       ? NEVER_FITS
       : null;
   }
@@ -116,7 +115,7 @@ export class WriteReservation {
       const key = router.keyArgs[i];
       const maxBytes = shardLimits.maxBytesOf(memoryRules!.ruleOf(ctx.db, args.buf, args.starts[key], args.ends[key]));
       for (let arg = key; arg < (i + 1 < keys ? router.keyArgs[i + 1] : args.count); arg++)
-        if (args.length(arg) > Math.max(maxBytes, MIN_REFUSED_BYTES)) return true;
+        if (args.length(arg) > Math.max(maxBytes, MIN_REFUSED_VALUE_BYTES)) return true;
     }
     return false;
   }

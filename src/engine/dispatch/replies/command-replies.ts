@@ -3,6 +3,7 @@
  * run, the reply is also recorded in the `ReplyLedger`, so that it can be replaced with an error.
  */
 
+import { MINUS } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REPLY_MODE } from '../../api/session/reply-mode.ts';
 import { BAD_ONCE, type ServerContext, type Session } from '../../api/session/session.ts';
@@ -12,8 +13,6 @@ import { hidesUserData, withoutArguments } from '../../stats/user-data.ts';
 import { execRefused } from '../atomic/transactions.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { BatchEffects } from './batch-effects.ts';
-
-const MINUS = 45;
 
 export interface CommandRepliesDeps {
   server: ServerContext;

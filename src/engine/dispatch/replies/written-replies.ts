@@ -8,13 +8,12 @@
  *
  * Invariant: `add` runs for every write, so it costs only one comparison and one store.
  */
+import { LF, MINUS } from '../../../resp/ascii.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 
 const INITIAL_CAPACITY = 1024;
 const ELEMENTS = -1;
-const MINUS = 45;
-const LF = 10;
 
 /**
  * The offsets for one reply buffer. Entries are kept until `clear`. `between` copies the entries of finished batches.

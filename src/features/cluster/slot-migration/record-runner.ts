@@ -11,6 +11,7 @@ import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/record-applie
 import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
 import { nextIteration } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
@@ -18,7 +19,6 @@ import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { MigrationError } from './migration-job.ts';
 
 const TURN_MS = 1;
-const MINUS = 45;
 
 /** Takes the latches record by record, so a failed `run` leaves the earlier records applied. */
 export class RecordRunner {

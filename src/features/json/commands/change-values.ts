@@ -2,18 +2,20 @@
  * The commands that modify the values at a path. A legacy path also modifies all matches, but replies only with the
  * result for the last match.
  */
+
 import { requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { reservePayloadRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
+import { COMMA, QUOTE } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import { JsonError } from '../json-error.ts';
 import { LEGACY_ROOT } from '../path/parse-path.ts';
 import { JsonValue } from '../store/json-value.ts';
 import type { CheckedText } from '../text/check-text.ts';
-import { COMMA, decodedLength, QUOTE } from '../text/compact-text.ts';
+import { decodedLength } from '../text/compact-text.ts';
 import {
   add,
   formatNumber,

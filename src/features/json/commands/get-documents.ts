@@ -4,6 +4,16 @@ import type { Budget } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
+import {
+  CLOSE_BRACE,
+  CLOSE_BRACKET,
+  COLON,
+  COMMA,
+  DOLLAR,
+  OPEN_BRACE,
+  OPEN_BRACKET,
+  POINT,
+} from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { JsonError } from '../json-error.ts';
 import { LEGACY_ROOT } from '../path/parse-path.ts';
@@ -13,17 +23,7 @@ import { TEXT } from '../store/blocks.ts';
 import { documentsOf } from '../store/documents.ts';
 import type { JsonValue } from '../store/json-value.ts';
 import { isDocument, openDocument } from '../stored-documents.ts';
-import {
-  CLOSE_ARRAY,
-  CLOSE_OBJECT,
-  COLON,
-  COMMA,
-  encodeString,
-  OPEN_ARRAY,
-  OPEN_OBJECT,
-  type Text,
-  textOf,
-} from '../text/compact-text.ts';
+import { encodeString, type Text, textOf } from '../text/compact-text.ts';
 import { formatText, type Layout } from '../text/format-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import { checkFormat, documentEntry, missingPath, pathArgument } from './document-access.ts';
@@ -32,9 +32,6 @@ const MAX_PATHS = 4096;
 const MAX_TEXT_BYTES = 2 ** 30;
 const NO_BYTES = Buffer.alloc(0);
 const LAYOUT_OPTIONS = ['indent', 'newline', 'space'] as const;
-/** The character codes of the two root paths, `.` and `$`. */
-const DOT = 46;
-const DOLLAR = 36;
 
 interface Request {
   /** The parsed paths, keyed by their original argument. A reply for several paths uses these keys as member names. */
@@ -43,8 +40,8 @@ interface Request {
 }
 
 export function jsonGet(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const path = args.count === 2 ? DOT : args.count === 3 && args.length(2) === 1 ? args.buf[args.starts[2]] : 0;
-  const request = path === DOT || path === DOLLAR ? null : readRequest(ctx, args);
+  const path = args.count === 2 ? POINT : args.count === 3 && args.length(2) === 1 ? args.buf[args.starts[2]] : 0;
+  const request = path === POINT || path === DOLLAR ? null : readRequest(ctx, args);
   const entry = documentEntry(ctx, ctx.findRead(1));
   if (entry === 0) return reply.null();
   const { ks } = ctx;
@@ -54,8 +51,8 @@ export function jsonGet(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const isOneBlock = docs.word(block, TEXT.references) === 0;
   if (!isOneBlock) ctx.budget.checkReply(docs.documentBytes(block));
   const { buf, start, end } = isOneBlock ? docs.text(block) : openDocument(ks, entry, ctx.budget).copy();
-  if (path === DOT) reply.bulk(buf, start, end);
-  else reply.bulkBetween(OPEN_ARRAY, buf, start, end, CLOSE_ARRAY);
+  if (path === POINT) reply.bulk(buf, start, end);
+  else reply.bulkBetween(OPEN_BRACKET, buf, start, end, CLOSE_BRACKET);
 }
 
 function replySelected(root: JsonValue, { paths, layout }: Request, reply: ReplyWriter): void {
@@ -103,13 +100,13 @@ function selectedText(root: JsonValue, paths: Map<string, Path>): Text {
   const isLegacy = paths.values().every((path) => path.isLegacy);
   for (const [name, path] of paths) {
     if (paths.size > 1) {
-      out.byte(out.end === 0 ? OPEN_OBJECT : COMMA);
+      out.byte(out.end === 0 ? OPEN_BRACE : COMMA);
       out.add(textOf(encodeString(Buffer.from(name, 'latin1').toString())));
       out.byte(COLON);
     }
     if (!writeMatches(root, path, isLegacy, out)) throw missingPath(path);
   }
-  if (paths.size > 1) out.byte(CLOSE_OBJECT);
+  if (paths.size > 1) out.byte(CLOSE_BRACE);
   return out;
 }
 
@@ -128,13 +125,13 @@ function writeMatches(root: JsonValue, { segments }: Path, isLegacy: boolean, ou
     if (value !== null) write(value);
     return value !== null;
   }
-  out.byte(OPEN_ARRAY);
+  out.byte(OPEN_BRACKET);
   const start = out.end;
   visitMatches(root, segments, (value) => {
     if (out.end > start) out.byte(COMMA);
     write(value);
   });
-  out.byte(CLOSE_ARRAY);
+  out.byte(CLOSE_BRACKET);
   return true;
 }
 

@@ -1,7 +1,9 @@
 /** JSON.MERGE, which implements JSON Merge Patch (RFC 7396). It modifies only the members that the patch names. */
+
 import { hash } from 'node:crypto';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
+import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { JsonError } from '../json-error.ts';
 import type { ChangePlan } from '../store/change-plan.ts';
@@ -9,7 +11,7 @@ import { pairMembers } from '../store/compare-values.ts';
 import { documentsOf } from '../store/documents.ts';
 import { JsonValue } from '../store/json-value.ts';
 import { type CheckedText, checkText } from '../text/check-text.ts';
-import { bytesOf, CLOSE_OBJECT, COLON, COMMA, OPEN_OBJECT } from '../text/compact-text.ts';
+import { bytesOf } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import {
   DocumentChange,
@@ -77,13 +79,13 @@ function withoutNulls(patch: JsonValue): CheckedText {
 
 function writeWithoutNulls(patch: JsonValue, out: TextBuffer): void {
   if (!patch.isObject) return patch.write(out);
-  out.byte(OPEN_OBJECT);
+  out.byte(OPEN_BRACE);
   patch.each((member) => {
     if (member.isNull) return;
-    if (out.last !== OPEN_OBJECT) out.byte(COMMA);
+    if (out.last !== OPEN_BRACE) out.byte(COMMA);
     out.add(member.name);
     out.byte(COLON);
     writeWithoutNulls(member, out);
   });
-  out.byte(CLOSE_OBJECT);
+  out.byte(CLOSE_BRACE);
 }

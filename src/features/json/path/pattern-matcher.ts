@@ -6,15 +6,16 @@
  *
  * re2js does not document its instruction set, so package.json pins its version.
  */
+
 import type { RE2JS } from 're2js';
 import type { Budget } from '../../../engine/api/budget.ts';
+import { LF } from '../../../resp/ascii.ts';
 
 /** The opcodes of re2js. All opcodes from `rune` on consume one code point. */
 const OP = { alt: 1, altMatch: 2, capture: 3, assertion: 4, match: 6, nop: 7, rune: 8 } as const;
 /** The bits in the argument of an assertion. */
 const AT = { lineStart: 1, lineEnd: 2, textStart: 4, textEnd: 8, wordBoundary: 16, noWordBoundary: 32 } as const;
 const NO_BYTE = -1;
-const LINE_FEED = 10;
 const WORK_PER_INSTRUCTION = 4;
 
 interface Instruction {
@@ -104,9 +105,9 @@ function assertionsAt(subject: Buffer, at: number): number {
   const after = at < subject.length ? subject[at] : NO_BYTE;
   let bits: number = isWordByte(before) === isWordByte(after) ? AT.noWordBoundary : AT.wordBoundary;
   if (before === NO_BYTE) bits |= AT.textStart | AT.lineStart;
-  if (before === LINE_FEED) bits |= AT.lineStart;
+  if (before === LF) bits |= AT.lineStart;
   if (after === NO_BYTE) bits |= AT.textEnd | AT.lineEnd;
-  if (after === LINE_FEED) bits |= AT.lineEnd;
+  if (after === LF) bits |= AT.lineEnd;
   return bits;
 }
 

@@ -10,20 +10,11 @@ import { requireMemoryToGrow } from '../../../../native-free-shm/available-memor
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { runToEnd } from '../../../env/pauses.ts';
+import { COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../resp/ascii.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { JsonError } from '../json-error.ts';
 import type { CheckedText } from '../text/check-text.ts';
-import {
-  COMMA,
-  decodedLength,
-  MAX_DEPTH,
-  OPEN_ARRAY,
-  OPEN_OBJECT,
-  QUOTE,
-  skipString,
-  skipValue,
-  type Text,
-} from '../text/compact-text.ts';
+import { decodedLength, MAX_DEPTH, skipString, skipValue, type Text } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT } from './blocks.ts';
 import { type Chunk, type Documents, documentsOf, ENCODING, TYPE_JSON } from './documents.ts';
@@ -74,7 +65,7 @@ function writeEdited({ place, edits }: BlockEdits, rewritten: TextBuffer, onEdit
     onEdit(edit);
     rewritten.raw(buf, copied, start);
     copied = end;
-    if (kind === 'append' && rewritten.last !== OPEN_ARRAY && rewritten.last !== OPEN_OBJECT) rewritten.byte(COMMA);
+    if (kind === 'append' && rewritten.last !== OPEN_BRACKET && rewritten.last !== OPEN_BRACE) rewritten.byte(COMMA);
     rewritten.add(text);
     if (kind === 'insert') rewritten.byte(COMMA);
     if (kind !== 'remove') continue;
@@ -191,7 +182,7 @@ export class ChangePlan {
   }
 
   private isObject(node: Handle): boolean {
-    return node !== 0 && this.docs.word(node, NODE.opener) === OPEN_OBJECT;
+    return node !== 0 && this.docs.word(node, NODE.opener) === OPEN_BRACE;
   }
 
   /** Returns an upper bound on an object node's member count after the edits. Each insert edit adds one member. */
@@ -299,7 +290,7 @@ export class ChangePlan {
     if (opener === QUOTE) return decodedLength(buf, start, end);
     let count = 0;
     for (let at = start; at < end; at = skipValue(buf, at, end) + 1, count++) {
-      if (opener === OPEN_ARRAY) continue;
+      if (opener === OPEN_BRACKET) continue;
       const nameEnd = skipString(buf, at, end);
       if (sign > 0) docs.names.add(node, docs.hasher.hash(buf, at, nameEnd), id);
       else docs.names.remove(node, docs.hasher.hash(buf, at, nameEnd), id);

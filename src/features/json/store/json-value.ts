@@ -8,16 +8,8 @@ import { equalBytes } from '../../../../native-free-shm/bytes.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
-import {
-  decodedLength,
-  decodeString,
-  OPEN_ARRAY,
-  OPEN_OBJECT,
-  QUOTE,
-  skipString,
-  skipValue,
-  type Text,
-} from '../text/compact-text.ts';
+import { OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../resp/ascii.ts';
+import { decodedLength, decodeString, skipString, skipValue, type Text } from '../text/compact-text.ts';
 import { isInteger } from '../text/exact-numbers.ts';
 import { TextBuffer, type TextSink } from '../text/text-buffer.ts';
 import { ENTRY, NODE, nextReference, nodesInText, REFERENCE, REFERENCE_BYTES, referenceAt, TEXT } from './blocks.ts';
@@ -108,11 +100,11 @@ export class JsonValue implements Text {
   }
 
   get isArray(): boolean {
-    return this.opener === OPEN_ARRAY;
+    return this.opener === OPEN_BRACKET;
   }
 
   get isObject(): boolean {
-    return this.opener === OPEN_OBJECT;
+    return this.opener === OPEN_BRACE;
   }
 
   get isString(): boolean {

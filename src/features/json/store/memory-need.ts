@@ -1,5 +1,6 @@
 /** Computes how much memory must be reserved before packing.ts stores a text. */
-import { CLOSE_OBJECT, COLON, OPEN_OBJECT, QUOTE, skipString, type Text } from '../text/compact-text.ts';
+import { CLOSE_BRACE, COLON, OPEN_BRACE, QUOTE } from '../../../resp/ascii.ts';
+import { skipString, type Text } from '../text/compact-text.ts';
 import type { Documents } from './documents.ts';
 
 /**
@@ -76,10 +77,10 @@ function longValuesIn({ buf, start, end }: Text, chunkBytes: number) {
     const byte = buf[at];
     at = byte === QUOTE ? skipString(buf, at, end) : at + 1;
     if (byte === COLON) names++;
-    else if ((byte | 32) === OPEN_OBJECT) {
+    else if ((byte | 32) === OPEN_BRACE) {
       open.push(from, names);
       names = 0;
-    } else if ((byte | 32) === CLOSE_OBJECT) {
+    } else if ((byte | 32) === CLOSE_BRACE) {
       const own = names;
       names = open.pop()!;
       if (at - open.pop()! <= chunkBytes) continue;

@@ -7,17 +7,8 @@
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { runToEnd } from '../../../env/pauses.ts';
-import {
-  COMMA,
-  characterBytes,
-  closerOf,
-  OPEN_ARRAY,
-  OPEN_OBJECT,
-  QUOTE,
-  skipString,
-  skipValue,
-  type Text,
-} from '../text/compact-text.ts';
+import { COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../resp/ascii.ts';
+import { characterBytes, closerOf, skipString, skipValue, type Text } from '../text/compact-text.ts';
 import { TextBuffer } from '../text/text-buffer.ts';
 import { NODE, nodesInText, REFERENCE_BYTES, TEXT, writeReference } from './blocks.ts';
 import type { Chunk, Documents } from './documents.ts';
@@ -87,7 +78,7 @@ export class Packer {
     let names = 0;
     while (this.at < this.end && buf[this.at] !== closer) {
       const start = this.at;
-      const hashes: number[] | null = opener === OPEN_OBJECT ? [] : null;
+      const hashes: number[] | null = opener === OPEN_BRACE ? [] : null;
       const elements = opener === QUOTE ? this.takeCharacters(targetBytes) : this.takeElements(targetBytes, hashes);
       const hasChild = elements < 0;
       names += hashes?.length ?? 0;
@@ -141,7 +132,7 @@ export class Packer {
   private valueEnd(start: number): number {
     const { buf, end } = this;
     const first = buf[start];
-    if (first !== QUOTE && first !== OPEN_ARRAY && first !== OPEN_OBJECT) return skipValue(buf, start, end);
+    if (first !== QUOTE && first !== OPEN_BRACKET && first !== OPEN_BRACE) return skipValue(buf, start, end);
     const limit = Math.min(start + this.docs.chunkBytes, end);
     const valueEnd = skipValue(buf, start, limit);
     return valueEnd > limit ? -1 : valueEnd;

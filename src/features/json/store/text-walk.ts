@@ -2,9 +2,11 @@
  * Serializes a stored value by replacing each reference with the text of its node. Blocks are read through a BlockView,
  * which may show a snapshot.
  */
+
 import type { Handle, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
-import { closerOf, QUOTE } from '../text/compact-text.ts';
+import { QUOTE } from '../../../resp/ascii.ts';
+import { closerOf } from '../text/compact-text.ts';
 import type { TextSink } from '../text/text-buffer.ts';
 import {
   ENTRY,

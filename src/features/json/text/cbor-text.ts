@@ -2,23 +2,12 @@
  * Converts CBOR (RFC 8949) to JSON text. Redis 8.8 saves documents as CBOR, using RFC 8746 typed arrays for numeric
  * arrays. The cborg tokenizer reads one token at a time, so no object tree is built on the heap.
  */
+
 import type { Token, Tokenizer } from 'cborg';
 import { isError } from '../../../env/thrown.ts';
+import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../resp/ascii.ts';
 import { JsonError } from '../json-error.ts';
-import {
-  bytesOf,
-  CLOSE_ARRAY,
-  CLOSE_OBJECT,
-  COLON,
-  COMMA,
-  encodeString,
-  MAX_DEPTH,
-  OPEN_ARRAY,
-  OPEN_OBJECT,
-  QUOTE,
-  type Text,
-  textOf,
-} from './compact-text.ts';
+import { bytesOf, encodeString, MAX_DEPTH, type Text, textOf } from './compact-text.ts';
 import { formatNumber } from './exact-numbers.ts';
 import { brainFloatOf, FLOAT_TYPES, type FloatType, floatText, halfOf, WORK_PER_FLOAT } from './float-types.ts';
 import { loadCbor } from './load-cbor.ts';
@@ -109,7 +98,7 @@ class CborReader {
       }
       if (isName && out.buf[start] !== QUOTE) throw new JsonError('a CBOR map key is not a string');
       while (open.length > 0 && open.at(-1)!.read === open.at(-1)!.items)
-        out.byte(open.pop()!.isMap ? CLOSE_OBJECT : CLOSE_ARRAY);
+        out.byte(open.pop()!.isMap ? CLOSE_BRACE : CLOSE_BRACKET);
       if (out.endsStep(WORK_PER_TOKEN)) yield out.takeWork();
     } while (open.length > 0);
     if (!this.tokens.done()) throw new JsonError('trailing data after the CBOR value');
@@ -143,7 +132,7 @@ class CborReader {
       if (open.length === MAX_DEPTH) throw new JsonError('recursion limit exceeded');
       const isMap = type.name === 'map';
       open.push({ isMap, items: isMap ? 2 * value : value, read: 0 });
-      out.byte(isMap ? OPEN_OBJECT : OPEN_ARRAY);
+      out.byte(isMap ? OPEN_BRACE : OPEN_BRACKET);
     } else if (type.name === 'string') {
       out.add(textOf(encodeString(value)));
       out.endsStep(WORK_PER_TOKEN + value.length * WORK_PER_STRING_BYTE);
@@ -185,7 +174,7 @@ class CborReader {
       throw new JsonError('a CBOR typed array is malformed');
     const numbers = Buffer.from(value.buffer, value.byteOffset, value.length);
     const { float } = element;
-    out.byte(OPEN_ARRAY);
+    out.byte(OPEN_BRACKET);
     for (let at = 0; at < numbers.length; at += element.bytes) {
       const number = element.read(numbers, at);
       if (!Number.isFinite(Number(number))) throw new JsonError('a number is not finite');
@@ -193,6 +182,6 @@ class CborReader {
       out.ascii(float === undefined ? String(number) : floatText(float, Number(number)));
       if (out.endsStep(float === undefined ? WORK_PER_TOKEN : WORK_PER_FLOAT)) yield out.takeWork();
     }
-    out.byte(CLOSE_ARRAY);
+    out.byte(CLOSE_BRACKET);
   }
 }

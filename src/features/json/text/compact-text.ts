@@ -3,16 +3,10 @@
  * Stored text may also contain references in place of values (store/blocks.ts). These functions do not validate their
  * input.
  */
-import { newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
 
-export const QUOTE = 34;
-export const COMMA = 44;
-export const COLON = 58;
-const BACKSLASH = 92;
-export const OPEN_ARRAY = 91;
-export const CLOSE_ARRAY = 93;
-export const OPEN_OBJECT = 123;
-export const CLOSE_OBJECT = 125;
+import { newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { BACKSLASH, QUOTE } from '../../../resp/ascii.ts';
+
 /** The maximum nesting depth of arrays and objects. */
 export const MAX_DEPTH = 128;
 

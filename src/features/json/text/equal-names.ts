@@ -6,7 +6,8 @@
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { equalBytes } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
-import { COMMA, skipString } from './compact-text.ts';
+import { COMMA } from '../../../resp/ascii.ts';
+import { skipString } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 
 /**

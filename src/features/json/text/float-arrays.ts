@@ -1,7 +1,8 @@
 /** The FPHA option of JSON.SET, which rounds the elements of every all-numeric array to one floating-point type. */
+import { CLOSE_BRACKET, COMMA, OPEN_BRACKET, QUOTE } from '../../../resp/ascii.ts';
 import { JsonError } from '../json-error.ts';
 import type { CheckedText } from './check-text.ts';
-import { CLOSE_ARRAY, COMMA, OPEN_ARRAY, QUOTE, skipString, skipValue } from './compact-text.ts';
+import { skipString, skipValue } from './compact-text.ts';
 import { type FloatType, floatText, roundTo, WORK_PER_FLOAT } from './float-types.ts';
 import { ConvertedText } from './text-buffer.ts';
 
@@ -22,14 +23,14 @@ export function* withFloatArrays(
     const from = at;
     at = buf[at] === QUOTE ? skipString(buf, at, end) : at + 1;
     if (out.endsStep(at - from)) yield out.takeWork();
-    if (buf[from] !== OPEN_ARRAY || !beginsNumber(buf[at])) continue;
+    if (buf[from] !== OPEN_BRACKET || !beginsNumber(buf[at])) continue;
     let last = from;
-    while (buf[last] !== CLOSE_ARRAY && beginsNumber(buf[last + 1])) {
+    while (buf[last] !== CLOSE_BRACKET && beginsNumber(buf[last + 1])) {
       const next = skipValue(buf, last + 1, end);
       if (out.endsStep(next - last)) yield out.takeWork();
       last = next;
     }
-    if (buf[last] !== CLOSE_ARRAY) continue;
+    if (buf[last] !== CLOSE_BRACKET) continue;
     out.raw(buf, copied, at);
     while (at < last) {
       const numberEnd = skipValue(buf, at, end);

@@ -1,5 +1,6 @@
 /** The pretty-printing options of JSON.GET: INDENT, NEWLINE and SPACE. */
-import { CLOSE_OBJECT, COLON, COMMA, OPEN_OBJECT, QUOTE, skipString, type Text } from './compact-text.ts';
+import { CLOSE_BRACE, COLON, COMMA, OPEN_BRACE, QUOTE } from '../../../resp/ascii.ts';
+import { skipString, type Text } from './compact-text.ts';
 import { TextBuffer } from './text-buffer.ts';
 
 export interface Layout {
@@ -38,8 +39,8 @@ function eachGap({ buf, start, end }: Text, visit: (at: number, depth: number) =
     at = byte === QUOTE ? skipString(buf, at, end) : at + 1;
     if (byte === COMMA) visit(at, depth);
     else if (byte === COLON) visit(at, -1);
-    else if ((byte | 32) === CLOSE_OBJECT) visit(at - 1, --depth);
-    else if ((byte | 32) !== OPEN_OBJECT) continue;
+    else if ((byte | 32) === CLOSE_BRACE) visit(at - 1, --depth);
+    else if ((byte | 32) !== OPEN_BRACE) continue;
     else if (buf[at] === byte + 2) at++;
     else visit(at, ++depth);
   }

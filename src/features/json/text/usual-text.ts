@@ -7,20 +7,23 @@
  * Invariant 2: the last byte of the text is a closing bracket. Scanning a number, or reading the byte after a string,
  *              therefore needs no bounds check.
  */
+
 import { isUtf8 } from 'node:buffer';
+import {
+  BACKSLASH,
+  CLOSE_BRACE,
+  CLOSE_BRACKET,
+  COLON,
+  COMMA,
+  OPEN_BRACE,
+  OPEN_BRACKET,
+  QUOTE,
+} from '../../../resp/ascii.ts';
 import { ESCAPED, MAX_DEPTH } from './compact-text.ts';
 import { mayHaveEqualNames } from './equal-names.ts';
 
 // These constants and helpers are duplicated rather than imported, because the hot loops would reload an imported
 // binding at each use.
-const QUOTE = 34;
-const COMMA = 44;
-const COLON = 58;
-const OPEN_ARRAY = 91;
-const BACKSLASH = 92;
-const CLOSE_ARRAY = 93;
-const OPEN_OBJECT = 123;
-const CLOSE_OBJECT = 125;
 
 /** The value that the functions in this file return when they bail out. */
 const BAIL_OUT = -1;
@@ -74,7 +77,7 @@ function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): nu
       if (level === depth) depth++;
       if (buf[++at] !== closerOf(first)) {
         outerFirstMembers[level++] = firstMember;
-        firstMember = first === OPEN_ARRAY ? ARRAY : members;
+        firstMember = first === OPEN_BRACKET ? ARRAY : members;
         continue;
       }
       at++;
@@ -84,7 +87,7 @@ function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): nu
       if (level === 0 || at === end) return level === 0 && at === end ? depth : BAIL_OUT;
       const next = buf[at++];
       if (next === COMMA) break;
-      if (next !== (firstMember === ARRAY ? CLOSE_ARRAY : CLOSE_OBJECT)) return BAIL_OUT;
+      if (next !== (firstMember === ARRAY ? CLOSE_BRACKET : CLOSE_BRACE)) return BAIL_OUT;
       if (firstMember !== ARRAY) {
         if (mayHaveEqualNames(nameHashes, firstMember, members)) return BAIL_OUT;
         members = firstMember;
@@ -95,7 +98,7 @@ function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): nu
 }
 
 const closerOf = (opener: number): number => opener + 2;
-const isOpener = (byte: number): boolean => (byte | 32) === OPEN_OBJECT;
+const isOpener = (byte: number): boolean => (byte | 32) === OPEN_BRACE;
 const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;
 
 /**

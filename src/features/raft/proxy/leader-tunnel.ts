@@ -4,8 +4,10 @@
  * Invariant: a tunnel uses a single link. When that link closes, the client is disconnected, and its next PSYNC
  *            determines whether it can resume.
  */
+
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
+import { LF, MINUS } from '../../../resp/ascii.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
@@ -20,8 +22,6 @@ import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link
 const OUTPUT_PAUSE_BYTES = 256 * 1024;
 const MAX_UNSENT_REQUEST_BYTES = 64 * 1024;
 const EMPTY_LINE = Buffer.from('\n');
-const MINUS = 45;
-const LF = 10;
 
 /**
  * Sends `commands` one at a time, and discards the replies of all but the last. From the last command on, the client

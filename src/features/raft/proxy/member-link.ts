@@ -4,6 +4,7 @@ import type net from 'node:net';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/outgoing/dial.ts';
@@ -15,7 +16,6 @@ import { type LinkedState, notLeaderError, proofOf, STEP } from './link-protocol
 
 const HANDSHAKE_MS = 5000;
 const KEEP_ALIVE_MS = 5000;
-const MINUS = 45;
 const PUSH = 62;
 /** The buffer into which all links of a thread read. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);

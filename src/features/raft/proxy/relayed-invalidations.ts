@@ -2,11 +2,12 @@
  * Filters the invalidations of BCAST tracking by the client's ACL rights on its own node. The leader filters them only
  * by its own users.
  */
+
 import type { Session } from '../../../engine/api/session/session.ts';
+import { LF } from '../../../resp/ascii.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 
 const INVALIDATE = '>2\r\n$10\r\ninvalidate\r\n';
-const LF = 10;
 
 /** Returns the whole RESP3 push `push` without the keys that the client may not read, or null if no key is left. */
 export function filterInvalidation(session: Session, push: Buffer): Buffer | null {

@@ -5,7 +5,9 @@
  * Invariant: as on a standalone server, a subscriber that may have missed messages from a leader is disconnected as
  *            soon as that is detected.
  */
+
 import type { Session } from '../../../engine/api/session/session.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member, NodeId } from '../core/raft-types.ts';
@@ -21,7 +23,6 @@ const LONGEST_HEAD = 32;
 const RETRY_MS = 200;
 const REFUSED_RETRY_MS = 5000;
 const ARRAY = 42;
-const MINUS = 45;
 
 interface Mirror {
   link: MemberLink | null;

@@ -39,6 +39,7 @@ import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copies.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { Args } from '../../../resp/args.ts';
+import { LF } from '../../../resp/ascii.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -58,7 +59,6 @@ import { MasterUndo } from './master-undo.ts';
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
-const LF = 10;
 const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
 /**
  * Larger than the batch size for clients, because one thread must apply the writes that all workers of the master have

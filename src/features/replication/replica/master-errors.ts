@@ -4,10 +4,10 @@
  */
 
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 
-const MINUS = 45;
 /**
  * The replicated commands that change no data. Any other command, including an unknown one, is assumed to change data.
  */

@@ -3,6 +3,7 @@
 import type net from 'node:net';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
+import { LF } from '../../../resp/ascii.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
@@ -17,7 +18,6 @@ const READ_BYTES = 256 * 1024;
 /** An input buffer that has grown beyond this size for a large command is released once it is empty. */
 const KEPT_BYTES = 4 * MAX_WAITING_BYTES;
 const MAX_LINE_BYTES = 64 * 1024;
-const LF = 10;
 const NO_BYTES = Buffer.alloc(0);
 
 /** An error that closes the replication link but does not terminate the server. */

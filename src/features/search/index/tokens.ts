@@ -2,9 +2,8 @@
  * The tokenizer, which splits texts into words and tags. All strings are latin1, so a non-ASCII character is several
  * bytes, all of which count as word bytes.
  */
+import { BACKSLASH } from '../../../resp/ascii.ts';
 import { type Field, lowerCase } from '../definitions/schema.ts';
-
-const BACKSLASH = 92;
 
 /** A lookup table with a 1 for each byte that can be part of a word. */
 export const IS_WORD_BYTE = Uint8Array.from(

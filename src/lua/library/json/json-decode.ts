@@ -4,6 +4,7 @@
  * Invariant: every byte is visited a constant number of times.
  */
 
+import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, MINUS, POINT, QUOTE, ZERO } from '../../../resp/ascii.ts';
 import { allocate, checkArrayLength, joinedText, spend } from '../../runtime/limits.ts';
 import { LightUserdata, type LuaValue } from '../../runtime/lua-values.ts';
 import { numberOf } from '../../runtime/number-texts.ts';
@@ -23,15 +24,6 @@ const BYTES_PER_BYTE = 4;
 /** A double holds every whole number with this many digits exactly. */
 const EXACT_DIGITS = 15;
 const POWERS_OF_10 = Array.from({ length: EXACT_DIGITS + 1 }, (_, power) => 10 ** power);
-
-const QUOTE = 0x22;
-const COMMA = 0x2c;
-const COLON = 0x3a;
-const ARRAY_END = 0x5d;
-const OBJECT_END = 0x7d;
-const MINUS = 0x2d;
-const POINT = 0x2e;
-const ZERO = 0x30;
 
 /** What strtod accepts. */
 const NUMBER =
@@ -113,7 +105,7 @@ export class JsonDecoder {
     this.descend(2);
     const table = new LuaTable();
     let c = this.next();
-    if (c !== OBJECT_END) {
+    if (c !== CLOSE_BRACE) {
       const hash = new Map<LuaValue, LuaValue>();
       table.hash = hash;
       for (;;) {
@@ -123,7 +115,7 @@ export class JsonDecoder {
         this.at++;
         hash.set(key, this.value());
         c = this.next();
-        if (c === OBJECT_END) break;
+        if (c === CLOSE_BRACE) break;
         if (c !== COMMA) this.unexpected('comma or object end');
         this.at++;
         if (this.at > this.countedUntil) this.count();
@@ -140,11 +132,11 @@ export class JsonDecoder {
     this.at++;
     this.descend(1);
     const values: LuaValue[] = [];
-    if (this.next() !== ARRAY_END) {
+    if (this.next() !== CLOSE_BRACKET) {
       for (;;) {
         checkArrayLength(values.push(this.value()));
         const c = this.next();
-        if (c === ARRAY_END) break;
+        if (c === CLOSE_BRACKET) break;
         if (c !== COMMA) this.unexpected('comma or array end');
         this.at++;
         if (this.at > this.countedUntil) this.count();

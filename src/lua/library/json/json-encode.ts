@@ -1,5 +1,6 @@
 /** Implements cjson.encode. */
 
+import { COLON, COMMA } from '../../../resp/ascii.ts';
 import { spend } from '../../runtime/limits.ts';
 import { LightUserdata, type LuaValue, typeName } from '../../runtime/lua-values.ts';
 import { generalDigits } from '../../runtime/number-digits.ts';
@@ -13,8 +14,6 @@ import { writeInteger, writeString } from './json-writer.ts';
 const DEFAULT_PRECISION = 14;
 /** %.14g writes larger numbers with an exponent. */
 const MAX_PLAIN = 1e14;
-const COMMA = 0x2c;
-const COLON = 0x3a;
 
 /** Returns the JSON text in latin1, or throws a Lua error. It uses the shared writer (byte-writer.ts). */
 export function encodeJson(value: LuaValue, settings: JsonSettings): string {

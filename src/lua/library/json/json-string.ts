@@ -1,9 +1,8 @@
 /** Reads JSON strings with escapes. */
 
+import { BACKSLASH, QUOTE } from '../../../resp/ascii.ts';
 import { allocate, spend } from '../../runtime/limits.ts';
 
-const BACKSLASH = 0x5c;
-const QUOTE = 0x22;
 /** Longer strings are decoded in segments of this length. */
 const PART_BYTES = 16 * 1024;
 /** The maximum number of bytes that one escape sequence decodes to. */

@@ -1,4 +1,5 @@
 /** Writes numbers and strings as JSON. */
+import { MINUS, QUOTE, ZERO } from '../../../resp/ascii.ts';
 import { BUFFER_BYTES, reserve, writeByte, written } from '../byte-writer.ts';
 
 /** The maximum length of an escaped byte: \u00XX. */
@@ -10,9 +11,6 @@ const INTEGER_BYTES = 15;
 /** Integers are written in two groups of this many digits, so that each group fits into 32 bits. */
 const HALF_DIGITS = 7;
 const HALF = 10 ** HALF_DIGITS;
-const QUOTE = 0x22;
-const MINUS = 0x2d;
-const ZERO = 0x30;
 
 /** The JSON escape sequence of each byte, or undefined if the byte needs no escaping. */
 const ESCAPES: (string | undefined)[] = new Array(256).fill(undefined);

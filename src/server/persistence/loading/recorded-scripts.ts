@@ -20,13 +20,12 @@ import { CompiledEngine, type EngineDeps } from '../../../engine/scripting/compi
 import type { KnownCommand, ScriptHost } from '../../../engine/scripting/engine.ts';
 import { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import type { Args } from '../../../resp/args.ts';
+import { STAR } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { hasRelativeTtl } from './redis-records.ts';
 
 /** Commands whose replies have no defined order. Redis before version 7 sorted these replies for scripts. */
 const SORTED: ReadonlySet<string> = new Set(['sinter', 'sunion', 'sdiff', 'smembers', 'hkeys', 'hvals', 'keys']);
-
-const STAR = 42;
 
 /** Gate inputs that admit every write, for use while data is being loaded. */
 const OPEN_GATE: GateFacts = {

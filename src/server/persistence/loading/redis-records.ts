@@ -20,6 +20,7 @@ import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/record-applie
 import { REDACTED, withoutArguments } from '../../../engine/stats/user-data.ts';
 import { systemFiles } from '../../../env/files.ts';
 import type { Args } from '../../../resp/args.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { UnknownDataError } from '../../../storage/files/damage.ts';
 import { FileTooLargeError } from '../../../storage/files/rdb/rdb-load.ts';
@@ -35,7 +36,6 @@ import type { RecordsLoaded, RecordsRequest } from '../../threads/thread-message
 import type { RecordedScripts } from './recorded-scripts.ts';
 import type { UnknownTypes } from './unknown-types.ts';
 
-const MINUS = 45;
 /** Commands that change no data, and are skipped without a warning. */
 const IDLE_RECORDS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish', 'cluster|syncslots']);
 /** Commands that change the script cache, and must run because a later EVALSHA depends on it. */

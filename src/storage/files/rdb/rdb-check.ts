@@ -4,12 +4,8 @@ import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { DamageError } from '../damage.ts';
-import { rdbSignature } from './rdb-input.ts';
+import { CHECKSUM_BYTES, CHECKSUM_SINCE, rdbSignature, SIGNATURE_BYTES } from './rdb-input.ts';
 
-const SIGNATURE_BYTES = 9;
-const CHECKSUM_BYTES = 8;
-/** The first RDB version that has a checksum. */
-const CHECKSUM_SINCE = 5;
 const EOF = 255;
 
 /**

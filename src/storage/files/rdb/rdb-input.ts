@@ -15,11 +15,11 @@ import { DamageError, UnknownDataError } from '../damage.ts';
 
 const SUM_BLOCK_BYTES = 1024 * 1024;
 export const SIGNATURE_BYTES = 9;
-const CHECKSUM_BYTES = 8;
+export const CHECKSUM_BYTES = 8;
 const ADVICE_FOR_DAMAGE = 'Take another copy of the file, or a backup.';
 const ADVICE_FOR_SUMS = `${ADVICE_FOR_DAMAGE} To load the file without verifying its checksum, set rdbchecksum no.`;
 /** The first RDB version that has a checksum. */
-const CHECKSUM_SINCE = 5;
+export const CHECKSUM_SINCE = 5;
 
 /** The blocks that one thread checksums: those whose index modulo `of` equals `part`. */
 export interface SumShare {

@@ -5,14 +5,8 @@
  */
 
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import { BACKSLASH, CARET, CLOSE_BRACKET, MINUS, OPEN_BRACKET, STAR } from '../../../resp/ascii.ts';
 import { globMatch } from './glob.ts';
-
-const STAR = 0x2a;
-const OPEN = 0x5b;
-const CLOSE = 0x5d;
-const CARET = 0x5e;
-const DASH = 0x2d;
-const BACKSLASH = 0x5c;
 
 /** Longer patterns are shortened. */
 const LONG_BYTES = 1024;
@@ -54,7 +48,7 @@ function shortened(pattern: Uint8Array): Uint8Array {
       out.fill(STAR, length, (length += Math.min(p - from, 2)));
       continue;
     }
-    if (pattern[p] === OPEN) {
+    if (pattern[p] === OPEN_BRACKET) {
       const members = new Uint8Array(256);
       p = readClass(pattern, p, members);
       if (p - from > MAX_CLASS_BYTES) {
@@ -76,11 +70,11 @@ function readClass(pattern: Uint8Array, p: number, members: Uint8Array): number 
   p++;
   const isNegated = p < end && pattern[p] === CARET;
   if (isNegated) p++;
-  while (p < end && pattern[p] !== CLOSE) {
+  while (p < end && pattern[p] !== CLOSE_BRACKET) {
     if (pattern[p] === BACKSLASH && end - p >= 2) {
       members[pattern[p + 1]] = 1;
       p += 2;
-    } else if (end - p >= 3 && pattern[p + 1] === DASH) {
+    } else if (end - p >= 3 && pattern[p + 1] === MINUS) {
       const [a, b] = [(pattern[p] << 24) >> 24, (pattern[p + 2] << 24) >> 24];
       for (let byte = Math.min(a, b); byte <= Math.max(a, b); byte++) members[byte & 0xff] = 1;
       p += 3;
@@ -91,12 +85,12 @@ function readClass(pattern: Uint8Array, p: number, members: Uint8Array): number 
 }
 
 function writeClass(members: Uint8Array, out: Uint8Array, at: number): number {
-  out[at++] = OPEN;
+  out[at++] = OPEN_BRACKET;
   for (let byte = 0; byte < 256; byte++) {
     if (members[byte] === 0) continue;
     out[at++] = BACKSLASH;
     out[at++] = byte;
   }
-  out[at++] = CLOSE;
+  out[at++] = CLOSE_BRACKET;
   return at;
 }

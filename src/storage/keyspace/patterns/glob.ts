@@ -4,14 +4,9 @@
  * The matcher backtracks to the last `*` only: the last star can skip everything that an earlier one could. So its time
  * is bounded by pattern bytes × text bytes, and a hostile pattern such as `a*a*a*a*b` cannot stall a thread.
  */
+import { BACKSLASH, CARET, CLOSE_BRACKET, MINUS, OPEN_BRACKET, STAR } from '../../../resp/ascii.ts';
 
-const STAR = 0x2a;
 const QUESTION = 0x3f;
-const OPEN = 0x5b;
-const CLOSE = 0x5d;
-const CARET = 0x5e;
-const DASH = 0x2d;
-const BACKSLASH = 0x5c;
 
 /** Returns the ASCII lower case of a byte. */
 function lower(byte: number): number {
@@ -28,8 +23,8 @@ function classEnd(pattern: Uint8Array, p: number, pe: number): number {
   while (p < pe) {
     const byte = pattern[p];
     if (byte === BACKSLASH && pe - p >= 2) p += 2;
-    else if (byte === CLOSE) return p + 1;
-    else if (pe - p >= 3 && pattern[p + 1] === DASH) p += 3;
+    else if (byte === CLOSE_BRACKET) return p + 1;
+    else if (pe - p >= 3 && pattern[p + 1] === MINUS) p += 3;
     else p++;
   }
   return pe;
@@ -48,9 +43,9 @@ function classHas(pattern: Uint8Array, p: number, pe: number, byte: number, noca
       // An escaped member is case-sensitive, even with `nocase`.
       if (pattern[p + 1] === byte) found = true;
       p += 2;
-    } else if (member === CLOSE) {
+    } else if (member === CLOSE_BRACKET) {
       break;
-    } else if (pe - p >= 3 && pattern[p + 1] === DASH) {
+    } else if (pe - p >= 3 && pattern[p + 1] === MINUS) {
       // Ranges compare signed bytes, like Redis on x86: this matters for ranges across 0x7f.
       let from = (member << 24) >> 24;
       let to = (pattern[p + 2] << 24) >> 24;
@@ -110,7 +105,7 @@ export function globMatch(
         if (token === QUESTION) {
           p++;
           stepped = true;
-        } else if (token === OPEN) {
+        } else if (token === OPEN_BRACKET) {
           if (classHas(pattern, p, pe, byte, nocase)) {
             p = classEnd(pattern, p, pe);
             stepped = true;

@@ -1,20 +1,23 @@
 /** Writes the fields of large hashes to RDB, through a view of their blocks. Layout of the blocks: hash-fields.ts. */
+
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
+import {
+  FIELD_AT,
+  FIELD_BYTES_MASK,
+  HAS_EXPIRY,
+  LARGE,
+  TIMED_FIELD_AT,
+  WORD_EXPIRY_HIGH,
+  WORD_EXPIRY_LOW,
+  WORD_META,
+  WORD_VALUE,
+} from '../../types/hashes/hash-fields.ts';
 import { NO_VALKEY_EXPIRY, RDB_TYPE } from './rdb-types.ts';
 
 const TWO_32 = 4294967296;
-const FIELD_BYTES_MASK = 0xffffff;
-const HAS_EXPIRY = 1 << 28;
-const LARGE = 1 << 30;
-const FIELD_AT = 12;
-const TIMED_FIELD_AT = 24;
-const WORD_META = 1;
-const WORD_VALUE = 2;
-const WORD_EXPIRY_LOW = 3;
-const WORD_EXPIRY_HIGH = 4;
 /** The word of a root block that holds the heap of its fields. The words of a heap are described in expiry-heap.ts. */
 const ROOT_HEAP = 1;
 const HEAP_DIRECTORY = 1;

@@ -10,21 +10,22 @@
  * encoding and data, in 1 to 5 bytes of 7 bits each, the lowest bits last. All of these bytes except the first have
  * their top bit set.
  */
-import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 
-const HEADER_BYTES = 6;
-const END = 0xff;
-const UNKNOWN_COUNT = 65535;
-const STRING_12 = 0xe0;
-const STRING_32 = 0xf0;
-const INT_16 = 0xf1;
-const INT_24 = 0xf2;
-const INT_32 = 0xf3;
-const INT_64 = 0xf4;
-const SHORT_TEXT = 0x80;
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { MINUS, ZERO } from '../../../resp/ascii.ts';
+
+export const HEADER_BYTES = 6;
+export const END = 0xff;
+export const UNKNOWN_COUNT = 65535;
+export const STRING_6 = 0x80;
+export const INT_13 = 0xc0;
+export const STRING_12 = 0xe0;
+export const STRING_32 = 0xf0;
+export const INT_16 = 0xf1;
+export const INT_24 = 0xf2;
+export const INT_32 = 0xf3;
+export const INT_64 = 0xf4;
 const MAX_SHORT_TEXT = 63;
-const MINUS = 45;
-const ZERO = 48;
 const TWO_32 = 4294967296;
 /** Bytes of an empty list. */
 export const EMPTY_COMPACT_BYTES = HEADER_BYTES + 1;
@@ -183,7 +184,7 @@ export function isShortText(bytes: Buffer, start: number, end: number): boolean 
 /** Writes a string for which `isShortText` is true as an element at `p`. Returns the size of the element in bytes. */
 export function writeShortText(view: DataView, p: number, bytes: Buffer, start: number, end: number): number {
   const length = end - start;
-  view.setUint8(p++, SHORT_TEXT | length);
+  view.setUint8(p++, STRING_6 | length);
   while (start < end) view.setUint8(p++, bytes[start++]);
   view.setUint8(p, length + 1);
   return length + 2;

@@ -21,29 +21,29 @@ import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts
 import {
   backBytes,
   EMPTY_COMPACT_BYTES,
+  END,
   elementBytes,
+  HEADER_BYTES,
+  INT_13,
+  INT_16,
+  INT_24,
+  INT_32,
+  INT_64,
   integerOf,
   isShortText,
   isValidCompactList,
+  STRING_6,
+  STRING_12,
+  STRING_32,
   sameBytes,
   skipElements,
+  UNKNOWN_COUNT,
   writeShortText,
 } from './compact-element.ts';
 
-const HEADER_BYTES = 6;
-const END = 0xff;
-const UNKNOWN_COUNT = 65535;
 const MAX_LOOP_COPY = 24;
 const TWO_32 = 4294967296;
 
-const STRING_6 = 0x80;
-const STRING_12 = 0xe0;
-const STRING_32 = 0xf0;
-const INT_13 = 0xc0;
-const INT_16 = 0xf1;
-const INT_24 = 0xf2;
-const INT_32 = 0xf3;
-const INT_64 = 0xf4;
 /** The maximum length of a 64-bit integer in decimal. */
 const MAX_INTEGER_TEXT = 20;
 /** The number of recently read integers whose decimal strings stay valid in the scratch buffer. */

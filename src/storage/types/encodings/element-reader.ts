@@ -5,16 +5,20 @@
  * Registers are valid until the list changes.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { backBytes, elementBytes, sameBytes } from './compact-element.ts';
+import {
+  backBytes,
+  END,
+  elementBytes,
+  INT_16,
+  INT_24,
+  INT_32,
+  INT_64,
+  STRING_32,
+  sameBytes,
+} from './compact-element.ts';
 
 const TWO_32 = 4294967296;
 const ALL_BITS = 0xffffffff;
-const END = 0xff;
-const STRING_32 = 0xf0;
-const INT_16 = 0xf1;
-const INT_24 = 0xf2;
-const INT_32 = 0xf3;
-const INT_64 = 0xf4;
 
 /**
  * A cursor over the elements of a compact list in an arena. `open` takes a segment and the byte position of an element

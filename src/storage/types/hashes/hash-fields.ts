@@ -22,16 +22,16 @@ import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { copyBlock } from '../../../../native-free-shm/tables/table-copy.ts';
 
 const TWO_32 = 4294967296;
-const WORD_META = 1;
-const WORD_VALUE = 2;
-const WORD_EXPIRY_LOW = 3;
-const WORD_EXPIRY_HIGH = 4;
+export const WORD_META = 1;
+export const WORD_VALUE = 2;
+export const WORD_EXPIRY_LOW = 3;
+export const WORD_EXPIRY_HIGH = 4;
 const WORD_POSITION = 5;
-const FIELD_BYTES_MASK = 0xffffff;
-const HAS_EXPIRY = 1 << 28;
-const LARGE = 1 << 30;
-const FIELD_AT = 12;
-const TIMED_FIELD_AT = 24;
+export const FIELD_BYTES_MASK = 0xffffff;
+export const HAS_EXPIRY = 1 << 28;
+export const LARGE = 1 << 30;
+export const FIELD_AT = 12;
+export const TIMED_FIELD_AT = 24;
 /** Longer values have a separate block, so that setting an expiry time does not copy them. */
 export const MAX_EMBEDDED_BYTES = 4096;
 

@@ -18,7 +18,6 @@ const GAP = 2;
 /** The word indexes of a node's header. LIST_NODE_LEAD_BYTES is the size of that header. */
 export const LIST_NODE = { prev: 0, next: 1, gap: GAP } as const;
 export const LIST_NODE_LEAD_BYTES = 12;
-const LEAD_BYTES = LIST_NODE_LEAD_BYTES;
 const FIRST_OFFSET = 6;
 const END = 0xff;
 const UNKNOWN_COUNT = 65535;
@@ -29,7 +28,7 @@ const UNKNOWN_COUNT = 65535;
  */
 export class ListNodes extends CompactList {
   constructor(arena: Arena) {
-    super(arena, LEAD_BYTES, true);
+    super(arena, LIST_NODE_LEAD_BYTES, true);
   }
 
   override prepend(h: Handle, bytes: Buffer, start: number, end: number): Handle {
@@ -94,18 +93,18 @@ export class ListNodes extends CompactList {
   private widenGap(h: Handle, size: number): Handle {
     const { arena } = this;
     const total = this.bytes(h);
-    const free = arena.blockBytes(h) - LEAD_BYTES - total;
+    const free = arena.blockBytes(h) - LIST_NODE_LEAD_BYTES - total;
     if (free >= size) {
       this.slide(h, size + ((free - size) >> 1));
       return h;
     }
-    const next = arena.allocate(LEAD_BYTES + total + size);
+    const next = arena.allocate(LIST_NODE_LEAD_BYTES + total + size);
     const from = arena.i32[segmentOf(h)];
     const to = arena.i32[segmentOf(next)];
     const fromAt = wordIndex(h);
     const toAt = wordIndex(next);
     for (let i = 0; i < GAP; i++) to[toAt + i] = from[fromAt + i];
-    to[toAt + GAP] = arena.blockBytes(next) - LEAD_BYTES - total;
+    to[toAt + GAP] = arena.blockBytes(next) - LIST_NODE_LEAD_BYTES - total;
     const base = this.base(h);
     arena.buf[segmentOf(h)].copy(arena.buf[segmentOf(next)], this.base(next), base, base + total);
     arena.release(h);
@@ -125,7 +124,7 @@ export class ListNodes extends CompactList {
   protected override open(h: Handle, at: number, size: number): Handle {
     const total = this.bytes(h);
     if (total + size > this.capacityFrom(h, this.base(h))) {
-      const free = this.arena.blockBytes(h) - LEAD_BYTES - total;
+      const free = this.arena.blockBytes(h) - LIST_NODE_LEAD_BYTES - total;
       if (free >= size) this.slide(h, (free - size) >> 1);
     }
     return super.open(h, at, size);

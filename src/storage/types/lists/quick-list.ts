@@ -33,7 +33,6 @@ const NODES = 3;
 const BOOKMARK = 4 as HandleField;
 const PREV = LIST_NODE.prev;
 const NEXT = LIST_NODE.next;
-const NODE_LEAD_BYTES = LIST_NODE_LEAD_BYTES;
 /** A removed range with at least this many nodes is detached and freed in steps. Fewer nodes are freed at once. */
 const DETACHED_NODES = 64;
 /** The words of the root, for code that reads the blocks directly. */
@@ -148,14 +147,14 @@ export class QuickList {
   private fitsNode(bytes: number, elements: number): boolean {
     const limit = this.limits.listMaxListpackSize;
     // Count the node's header towards the limit, because blocks of exactly 8 KiB waste no memory.
-    return bytes + NODE_LEAD_BYTES <= limitBytes(limit) && elements <= limitElements(limit);
+    return bytes + LIST_NODE_LEAD_BYTES <= limitBytes(limit) && elements <= limitElements(limit);
   }
 
   /** Returns true if a node has space for one more element of `bytes` bytes. */
   private hasSpaceFor(node: Handle, bytes: number): boolean {
     const { nodes } = this;
     const limit = this.limits.listMaxListpackSize;
-    const all = nodes.bytes(node) + bytes + elementOverhead(bytes) + NODE_LEAD_BYTES;
+    const all = nodes.bytes(node) + bytes + elementOverhead(bytes) + LIST_NODE_LEAD_BYTES;
     return all <= limitBytes(limit) && (limit < 0 || nodes.count(node) < limitElements(limit));
   }
 

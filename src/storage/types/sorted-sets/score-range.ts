@@ -1,11 +1,8 @@
 /** Ranges of sorted sets: by score, or by member if all scores are equal. The objects are reused by every command. */
+import { MINUS, OPEN_PARENTHESIS, PLUS, SPACE } from '../../../resp/ascii.ts';
 import { parseFloatStrict } from '../../../resp/numbers.ts';
 
-const OPEN = 40; // (
 const CLOSED = 91; // [
-const MINUS = 45;
-const PLUS = 43;
-const SPACE = 32;
 const LAST_CONTROL_SPACE = 13;
 const FIRST_CONTROL_SPACE = 9;
 
@@ -20,8 +17,8 @@ export class ScoreRange {
 
   /** Parses both ends. Returns false if one of them is not a number. */
   parse(buf: Buffer, minStart: number, minEnd: number, maxStart: number, maxEnd: number): boolean {
-    this.minExcluded = minStart < minEnd && buf[minStart] === OPEN;
-    this.maxExcluded = maxStart < maxEnd && buf[maxStart] === OPEN;
+    this.minExcluded = minStart < minEnd && buf[minStart] === OPEN_PARENTHESIS;
+    this.maxExcluded = maxStart < maxEnd && buf[maxStart] === OPEN_PARENTHESIS;
     this.min = parseEnd(buf, this.minExcluded ? minStart + 1 : minStart, minEnd);
     this.max = parseEnd(buf, this.maxExcluded ? maxStart + 1 : maxStart, maxEnd);
     return !Number.isNaN(this.min) && !Number.isNaN(this.max);
@@ -104,7 +101,7 @@ function kindOf(buf: Buffer, start: number, end: number): number {
   if (start === end) return -1;
   const first = buf[start];
   if (first === CLOSED) return LEX_END.included;
-  if (first === OPEN) return LEX_END.excluded;
+  if (first === OPEN_PARENTHESIS) return LEX_END.excluded;
   if (end - start !== 1) return -1;
   return first === MINUS ? LEX_END.first : first === PLUS ? LEX_END.last : -1;
 }

@@ -5,19 +5,17 @@
  *   in a block, four words:  | ms high | ms low | seq high | seq low |
  *   as text:                 ms-seq, decimal
  */
+
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { TieBreak } from '../../../../native-free-shm/tables/ordered-tree.ts';
+import { MINUS, OPEN_PARENTHESIS, PLUS, ZERO } from '../../../resp/ascii.ts';
 import { digitsValue, writeInteger } from '../../../resp/numbers.ts';
 
 const TWO_32 = 4294967296;
 const MAX_WORD = 0xffffffff;
 /** A number whose high word is below this is within 2^53. */
 const SAFE_HIGH = 0x200000;
-const ZERO = 48;
-const DASH = 45;
-const PLUS = 43;
-const OPEN = 40;
 /** Numbers of up to this many digits are exact in a double. */
 const EXACT_DIGITS = 15;
 const MAX_U64 = 2n ** 64n - 1n;
@@ -172,7 +170,7 @@ export class StreamId {
   /** Writes the text at buf[pos], which must have space for ID_TEXT_BYTES. Returns the position after it. */
   write(buf: Buffer, pos: number): number {
     pos = writeUnsigned(buf, pos, this.msHigh, this.msLow);
-    buf[pos] = DASH;
+    buf[pos] = MINUS;
     return writeUnsigned(buf, pos + 1, this.seqHigh, this.seqLow);
   }
 
@@ -199,7 +197,7 @@ export class StreamId {
       this.seqHigh = this.seqLow = lastOfMs ? MAX_WORD : 0;
       return ID_FORM.whole;
     }
-    if (buf[i] !== DASH) return this.parseSlow(buf, start, end, lastOfMs);
+    if (buf[i] !== MINUS) return this.parseSlow(buf, start, end, lastOfMs);
     const seqStart = ++i;
     let seq = 0;
     for (; i < end; i++) {
@@ -242,11 +240,11 @@ export class StreamId {
    * the caller must increment or decrement the id.
    */
   parseEnd(buf: Buffer, start: number, end: number, isStart: boolean): number {
-    if (end - start > 1 && buf[start] === OPEN) {
+    if (end - start > 1 && buf[start] === OPEN_PARENTHESIS) {
       const form = this.parse(buf, start + 1, end, !isStart);
       return form === ID_FORM.whole ? INTERVAL_END.excluded : INTERVAL_END.none;
     }
-    if (end - start === 1 && buf[start] === DASH) this.setZero();
+    if (end - start === 1 && buf[start] === MINUS) this.setZero();
     else if (end - start === 1 && buf[start] === PLUS) this.setMax();
     else if (this.parse(buf, start, end, !isStart) !== ID_FORM.whole) return INTERVAL_END.none;
     return INTERVAL_END.included;
