@@ -59,7 +59,7 @@ import {
   SLAB_PAGES,
 } from './arena-layout.ts';
 import { FreeRuns, pagesInOneRun } from './free-runs.ts';
-import { byteIndex, type Handle, pageHandle, pageOf, segmentOf, wordIndex } from './handle.ts';
+import { byteIndex, type Handle, pageHandle, pageOf, segmentOf, type WordIn, wordIndex } from './handle.ts';
 import { createPoolMemory, MIN_SET_ASIDE_PAGES, PagePool, type PoolMemory } from './page-pool.ts';
 import { PinnedBlocks } from './pinned-blocks.ts';
 import type { PageTable } from './segment-views.ts';
@@ -429,6 +429,22 @@ export class Arena {
     this.mustBeWritable();
     this.mutations++;
     if (this.ctl[CTL_CAPTURE] !== 0) this.captureChangePart(handle, offset, bytes);
+  }
+
+  /** Loads the 32-bit word with this index from a block. Like the other accessors, it does not check the bounds. */
+  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
+    return this.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
+  }
+
+  /** Stores a word in a block that is new, that no snapshot reads, or for which `willChange` has been called. */
+  setWord(block: Handle, index: number, value: number): void {
+    this.i32[segmentOf(block)][wordIndex(block) + index] = value;
+  }
+
+  /** Announces the modification of one word (`willChangePart`), and stores the word. */
+  changeWord(block: Handle, index: number, value: number): void {
+    this.willChangePart(block, index << 2, 4);
+    this.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 
   /**

@@ -3,7 +3,7 @@
  * written against BlockView works with both.
  */
 import type { Arena } from '../memory/arena.ts';
-import { byteIndex, type Handle, segmentOf } from '../memory/handle.ts';
+import { byteIndex, type Handle, segmentOf, type WordIn } from '../memory/handle.ts';
 
 /** A view of one block at a time: `open` selects the block, and the fields give access to its bytes. */
 export abstract class BlockView {
@@ -23,6 +23,12 @@ export abstract class BlockView {
   abstract open(handle: Handle): void;
   /** Returns an independent view of the same state, so that two blocks can be open at once. */
   abstract another(): BlockView;
+
+  /** Opens a block and returns its 32-bit word with this index. */
+  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
+    this.open(block);
+    return this.i32[(this.byte >> 2) + index] as WordIn<Field>;
+  }
 }
 
 /** A view of the current contents of blocks. The caller must hold the shard's latch. */

@@ -1,6 +1,6 @@
 /** Throws on a broken invariant of an OrderedTree (ordered-tree.ts). For tests and DEBUG. */
 import type { Arena } from '../memory/arena.ts';
-import { doubleIndex, type Handle, segmentOf, type WordIn, wordIndex } from '../memory/handle.ts';
+import { doubleIndex, type Handle, segmentOf, type WordIn } from '../memory/handle.ts';
 import {
   CAPACITY,
   CHILDREN,
@@ -41,23 +41,19 @@ class TreeCheck {
   }
 
   run(root: Handle): void {
-    const word = <Field extends number>(at: Field): WordIn<Field> => this.word(root, at);
+    const word = <Field extends number>(at: Field): WordIn<Field> => this.arena.word(root, at);
     const top = word(TOP);
     const height = word(HEIGHT);
     const count = top === 0 ? 0 : this.node(top, height);
     if (count !== word(COUNT)) throw new Error(`tree: ${count} elements, root has ${word(COUNT)}`);
-    if (top !== 0 && height > 0 && this.word(top, FILLED) < 2)
+    if (top !== 0 && height > 0 && this.arena.word(top, FILLED) < 2)
       throw new Error('tree: the top inner node has only one child');
     if (top === 0 && height !== 0) throw new Error('tree: an empty tree has a non-zero height');
     if (this.firstLeaf !== word(FIRST_LEAF)) throw new Error('tree: the root points to the wrong first leaf');
     if (this.lastLeaf !== word(LAST_LEAF)) throw new Error('tree: the root points to the wrong last leaf');
-    if (this.lastLeaf !== 0 && this.word(this.lastLeaf, NEXT) !== 0)
+    if (this.lastLeaf !== 0 && this.arena.word(this.lastLeaf, NEXT) !== 0)
       throw new Error('tree: the last leaf has a next one');
     if (this.leaves !== word(LEAVES) || this.inners !== word(INNERS)) throw new Error('tree: nodes miscounted');
-  }
-
-  private word<Field extends number>(block: Handle, at: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + at] as WordIn<Field>;
   }
 
   private key(node: Handle, slot: number): number {
@@ -65,21 +61,21 @@ class TreeCheck {
   }
 
   private entry(leaf: Handle, slot: number): number {
-    return this.word(leaf, HEADER_WORDS + this.word(leaf, CAPACITY) * 2 + slot);
+    return this.arena.word(leaf, HEADER_WORDS + this.arena.word(leaf, CAPACITY) * 2 + slot);
   }
 
   /** Checks a node and everything below it; returns the number of elements. */
   private node(node: Handle, height: number): number {
-    const filled = this.word(node, FILLED);
-    if (filled < 1 || filled > (height === 0 ? this.word(node, CAPACITY) : INNER_CAPACITY))
+    const filled = this.arena.word(node, FILLED);
+    if (filled < 1 || filled > (height === 0 ? this.arena.word(node, CAPACITY) : INNER_CAPACITY))
       throw new Error(`tree: node ${node} has ${filled} slots`);
     return height === 0 ? this.leaf(node, filled) : this.inner(node, filled, height);
   }
 
   private leaf(leaf: Handle, filled: number): number {
-    if (this.word(leaf, PREVIOUS) !== this.lastLeaf) throw new Error('tree: broken back link');
+    if (this.arena.word(leaf, PREVIOUS) !== this.lastLeaf) throw new Error('tree: broken back link');
     if (this.lastLeaf === 0) this.firstLeaf = leaf;
-    else if (this.word(this.lastLeaf, NEXT) !== leaf) throw new Error('tree: broken link');
+    else if (this.arena.word(this.lastLeaf, NEXT) !== leaf) throw new Error('tree: broken link');
     this.lastLeaf = leaf;
     this.leaves++;
     for (let i = 0; i < filled; i++) {
@@ -95,12 +91,12 @@ class TreeCheck {
     this.inners++;
     let count = 0;
     for (let i = 0; i < filled; i++) {
-      const child = this.word(node, CHILDREN + i) as Handle;
-      const entry = height === 1 ? this.entry(child, 0) : this.word(child, FIRSTS);
-      if (this.key(child, 0) !== this.key(node, i) || entry !== this.word(node, FIRSTS + i))
+      const child = this.arena.word(node, CHILDREN + i) as Handle;
+      const entry = height === 1 ? this.entry(child, 0) : this.arena.word(child, FIRSTS);
+      if (this.key(child, 0) !== this.key(node, i) || entry !== this.arena.word(node, FIRSTS + i))
         throw new Error(`tree: node ${node} stores the wrong first element for child ${i}`);
       const below = this.node(child, height - 1);
-      if (below !== this.word(node, COUNTS + i)) throw new Error(`tree: node ${node} miscounts child ${i}`);
+      if (below !== this.arena.word(node, COUNTS + i)) throw new Error(`tree: node ${node} miscounts child ${i}`);
       count += below;
     }
     return count;

@@ -159,10 +159,10 @@ export class SubscriptionRegistry {
       if (!arena.reserve(table.growthBytes(words[rootAt] as Handle, 1) + this.nameAt + name.length + 64)) return false;
       words[rootAt] ||= table.create();
       entry = this.create(words[rootAt] as Handle, hash, name);
-      this.setWord(entry, ENTRY_TOPIC, topic);
+      this.arena.setWord(entry, ENTRY_TOPIC, topic);
       this.countName(topic, name, 1);
     }
-    if (by > 0) this.setWord(entry, IS_OVERRUN, 0);
+    if (by > 0) this.arena.setWord(entry, IS_OVERRUN, 0);
     const counts = this.countsOf(entry);
     arena.i32[segmentOf(entry)][counts + this.worker] += by;
     if (by > 0 || this.receivers(entry) > 0) return true;
@@ -210,7 +210,8 @@ export class SubscriptionRegistry {
   lastRecord(topic: number, name: Buffer): number {
     lockWord(this.words, LOCK);
     const entry = this.find(tableOf(topic, name), name, 0, name.length);
-    const position = entry === 0 ? -1 : this.word(entry, LAST_HIGH) * LOW_RANGE + this.word(entry, LAST_LOW) - 1;
+    const position =
+      entry === 0 ? -1 : this.arena.word(entry, LAST_HIGH) * LOW_RANGE + this.arena.word(entry, LAST_LOW) - 1;
     unlockWord(this.words, LOCK);
     return position;
   }
@@ -346,7 +347,7 @@ export class SubscriptionRegistry {
     let isWanted = false;
     for (let i = 0; i < this.matchCount; i++) {
       const entry = this.matches[i];
-      if (this.word(entry, IS_OVERRUN) !== 0) continue;
+      if (this.arena.word(entry, IS_OVERRUN) !== 0) continue;
       const used = isInBurst ? (burstBytes.get(entry) ?? 0) + RECORD_HEADER_BYTES + bytes : 0;
       if (isInBurst) burstBytes.set(entry, used);
       if (isInBurst && used > log.burstCapacity / 2) this.overrun(log, entry);
@@ -358,8 +359,8 @@ export class SubscriptionRegistry {
   private overrun(log: EventLog, entry: Handle): void {
     const at = this.nameStart(entry);
     const name = this.arena.buf[segmentOf(entry)];
-    const topic = this.word(entry, ENTRY_TOPIC);
-    this.setWord(entry, IS_OVERRUN, 1);
+    const topic = this.arena.word(entry, ENTRY_TOPIC);
+    this.arena.setWord(entry, IS_OVERRUN, 1);
     this.setLastRecord(entry, log.append(EVENT.overrun, -1, topic, 0, name, at, at + this.nameBytes(entry)));
   }
 
@@ -371,22 +372,14 @@ export class SubscriptionRegistry {
 
   private setLastRecord(entry: Handle, position: number): void {
     const high = Math.floor((position + 1) / LOW_RANGE);
-    this.setWord(entry, LAST_HIGH, high);
-    this.setWord(entry, LAST_LOW, position + 1 - high * LOW_RANGE);
+    this.arena.setWord(entry, LAST_HIGH, high);
+    this.arena.setWord(entry, LAST_LOW, position + 1 - high * LOW_RANGE);
   }
 
   private find(table: number, buf: Buffer, start: number, end: number): Handle {
     const root = this.words[ROOTS + table] as Handle;
     this.arena.pool.follow();
     return root === 0 ? 0 : this.table.find(root, this.hasher.hash(buf, start, end), buf, start, end);
-  }
-
-  private word(entry: Handle, index: number): number {
-    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + index];
-  }
-
-  private setWord(entry: Handle, index: number, value: number): void {
-    this.arena.i32[segmentOf(entry)][wordIndex(entry) + index] = value;
   }
 
   private nameStart(entry: Handle): number {

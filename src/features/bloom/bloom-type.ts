@@ -7,7 +7,7 @@
  * A filter that contains layers imported from Redis uses encoding version 2. After `items`, that version stores the
  * number of imported layers, and the capacity, hashes and bytes of each.
  */
-import type { Handle, WordIn } from '../../../native-free-shm/memory/handle.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -45,25 +45,21 @@ export const BLOOM_TYPE: DataType = {
 function filterWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
   const view = blocks.another();
   let [directory, bytes, page]: [Handle, number, number] = [0, 0, 0];
-  const word = <Field extends number>(block: Handle, index: Field): WordIn<Field> => {
-    view.open(block);
-    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
-  };
   return {
     rdbType: () => RDB_TYPE.moduleValue,
     begin(root) {
-      const [redisLayers, table] = [word(root, ROOT.redisLayers), word(root, ROOT.table)];
+      const [redisLayers, table] = [view.word(root, ROOT.redisLayers), view.word(root, ROOT.table)];
       out.bigLength(redisLayers === 0 ? MODULE_ID : ID_WITH_REDIS_LAYERS);
-      for (const index of SAVED_WORDS) writeNumberPart(out, word(root, index) >>> 0);
+      for (const index of SAVED_WORDS) writeNumberPart(out, view.word(root, index) >>> 0);
       if (redisLayers > 0) writeNumberPart(out, redisLayers);
-      for (let i = 0; i < redisLayers * LAYER_WORDS; i++) writeNumberPart(out, word(table, i) >>> 0);
-      [directory, bytes, page] = [word(root, ROOT.directory), word(root, ROOT.bytes), 0];
+      for (let i = 0; i < redisLayers * LAYER_WORDS; i++) writeNumberPart(out, view.word(table, i) >>> 0);
+      [directory, bytes, page] = [view.word(root, ROOT.directory), view.word(root, ROOT.bytes), 0];
       return true;
     },
     step(budget) {
       for (; page < pageCount(bytes); page++, budget--) {
         if (budget <= 0) return true;
-        const block = word(directory, page) as Handle;
+        const block = view.word(directory, page) as Handle;
         if (block === 0) continue;
         writeNumberPart(out, page);
         out.length(MODULE_PART.string);

@@ -120,11 +120,6 @@ export class Filters implements ValueKind {
     return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as Handle;
   }
 
-  private setWord(block: Handle, index: number, value: number): void {
-    this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
-  }
-
   shape(root: Handle): Shape {
     const [capacity, expansion] = [this.word(root, ROOT.capacity), this.word(root, ROOT.expansion)];
     const shape = { capacity, expansion, hashes: this.word(root, ROOT.hashes) };
@@ -145,11 +140,11 @@ export class Filters implements ValueKind {
   create(shape: Shape, items: number): Handle {
     const root = this.arena.allocateZeroed(ROOT_BYTES);
     const extent = extentFor(shape, items);
-    this.setWord(root, ROOT.capacity, shape.capacity);
-    this.setWord(root, ROOT.expansion, shape.expansion);
-    this.setWord(root, ROOT.hashes, shape.hashes);
-    this.setWord(root, ROOT.items, items);
-    this.setWord(root, ROOT.directory, this.arena.allocateZeroed(4 * pageCount(extent.bytes)));
+    this.arena.changeWord(root, ROOT.capacity, shape.capacity);
+    this.arena.changeWord(root, ROOT.expansion, shape.expansion);
+    this.arena.changeWord(root, ROOT.hashes, shape.hashes);
+    this.arena.changeWord(root, ROOT.items, items);
+    this.arena.changeWord(root, ROOT.directory, this.arena.allocateZeroed(4 * pageCount(extent.bytes)));
     this.setExtent(root, extent);
     if (shape.redisLayers !== undefined) this.createTable(root, shape.redisLayers);
     return root;
@@ -157,19 +152,19 @@ export class Filters implements ValueKind {
 
   private createTable(root: Handle, layers: readonly RedisLayer[]): void {
     const table = this.arena.allocateZeroed(4 * LAYER_WORDS * layers.length);
-    this.setWord(root, ROOT.redisLayers, layers.length);
-    this.setWord(root, ROOT.table, table);
+    this.arena.changeWord(root, ROOT.redisLayers, layers.length);
+    this.arena.changeWord(root, ROOT.table, table);
     for (const [i, { capacity, hashes, bytes }] of layers.entries()) {
-      this.setWord(table, i * LAYER_WORDS + LAYER.capacity, capacity);
-      this.setWord(table, i * LAYER_WORDS + LAYER.hashes, hashes);
-      this.setWord(table, i * LAYER_WORDS + LAYER.bytes, bytes);
+      this.arena.changeWord(table, i * LAYER_WORDS + LAYER.capacity, capacity);
+      this.arena.changeWord(table, i * LAYER_WORDS + LAYER.hashes, hashes);
+      this.arena.changeWord(table, i * LAYER_WORDS + LAYER.bytes, bytes);
     }
   }
 
   private setExtent(root: Handle, { layers, capacity, bytes }: Extent): void {
-    this.setWord(root, ROOT.layers, layers);
-    this.setWord(root, ROOT.totalCapacity, capacity);
-    this.setWord(root, ROOT.bytes, bytes);
+    this.arena.changeWord(root, ROOT.layers, layers);
+    this.arena.changeWord(root, ROOT.totalCapacity, capacity);
+    this.arena.changeWord(root, ROOT.bytes, bytes);
   }
 
   /** Returns the handle of a page, or 0 if the page is not allocated. */
@@ -181,8 +176,8 @@ export class Filters implements ValueKind {
   addPage(root: Handle, page: number): Handle {
     const bytes = pageLength(this.word(root, ROOT.bytes), page);
     const block = this.arena.allocateZeroed(bytes);
-    this.setWord(this.handle(root, ROOT.directory), page, block);
-    this.setWord(root, ROOT.pageBytes, this.word(root, ROOT.pageBytes) + bytes);
+    this.arena.changeWord(this.handle(root, ROOT.directory), page, block);
+    this.arena.changeWord(root, ROOT.pageBytes, this.word(root, ROOT.pageBytes) + bytes);
     return block;
   }
 
@@ -247,7 +242,8 @@ export class Filters implements ValueKind {
   add(root: Handle, buf: Buffer, start: number, end: number, overfills: boolean): number {
     if (this.has(root, buf, start, end)) return ADD.known;
     const items = this.word(root, ROOT.items);
-    if (items < this.word(root, ROOT.totalCapacity) || this.grow(root)) this.setWord(root, ROOT.items, items + 1);
+    if (items < this.word(root, ROOT.totalCapacity) || this.grow(root))
+      this.arena.changeWord(root, ROOT.items, items + 1);
     else if (!overfills) return ADD.full;
     const layer = this.word(root, ROOT.layers) - this.word(root, ROOT.redisLayers) - 1;
     if (layer < 0) this.setInRedisLayer(root);
@@ -292,7 +288,7 @@ export class Filters implements ValueKind {
     if (this.handle(directory, last) !== 0) {
       const [before, after] = [pageLength(bytes, last), pageLength(extent.bytes, last)];
       this.lengthen(directory, last, before, after);
-      this.setWord(root, ROOT.pageBytes, this.word(root, ROOT.pageBytes) + after - before);
+      this.arena.changeWord(root, ROOT.pageBytes, this.word(root, ROOT.pageBytes) + after - before);
     }
     this.setExtent(root, extent);
     return true;
@@ -309,7 +305,7 @@ export class Filters implements ValueKind {
     const block = arena.allocateZeroed(after);
     arena.bytesOf(old, before).copy(arena.bytesOf(block, before));
     arena.release(old);
-    this.setWord(owner, index, block);
+    this.arena.changeWord(owner, index, block);
     return block;
   }
 
@@ -359,7 +355,7 @@ export class Filters implements ValueKind {
       if (block !== 0) this.arena.release(block);
     }
     if (pages > 0) {
-      this.setWord(root, ROOT.bytes, pages * PAGE_BYTES);
+      this.arena.changeWord(root, ROOT.bytes, pages * PAGE_BYTES);
       return true;
     }
     this.arena.release(this.handle(root, ROOT.directory));

@@ -56,8 +56,8 @@ function documentWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     begin(root) {
       out.bigLength(MODULE_ID);
       out.length(MODULE_PART.string);
-      const bytes = walk.word(root, TEXT.documentBytes);
-      if (walk.word(root, TEXT.references) === 0) {
+      const bytes = view.word(root, TEXT.documentBytes);
+      if (view.word(root, TEXT.references) === 0) {
         out.string(view.buf, view.byte + TEXT_HEADER_BYTES, view.byte + TEXT_HEADER_BYTES + bytes);
         out.length(MODULE_PART.end);
         return false;

@@ -107,7 +107,7 @@ export function vadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (!ctx.reserve(growth + args.length(1) + SLACK_BYTES)) throw new VectorSetError(ERR.OOM);
 
   const root = set?.root ?? sets.create(shape);
-  sets.rows.setEfConstruction(sets.word(root, ROOT.rows), addition.efConstruction);
+  sets.rows.setEfConstruction(sets.arena.word(root, ROOT.rows), addition.efConstruction);
   const old = sets.find(root, name);
   if (old !== 0) sets.setVector(root, old, stored);
   const element = old || sets.add(root, name, stored);

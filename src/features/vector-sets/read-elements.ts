@@ -84,7 +84,7 @@ export function vinfo(ctx: CommandContext, _args: Args, reply: ReplyWriter): voi
     'projection-input-dim': shape.inputDimensions,
     size: sets.count(root),
     'max-level': Math.max(0, graph?.topLayer() ?? 0),
-    'attributes-count': sets.word(root, ROOT.attributes),
+    'attributes-count': sets.arena.word(root, ROOT.attributes),
     'vset-uid': 0,
     'hnsw-max-node-uid': 0,
     'hnsw-linked': graph?.linked ?? 0,

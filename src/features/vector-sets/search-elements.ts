@@ -131,7 +131,7 @@ export function vsim(ctx: CommandContext, args: Args, reply: ReplyWriter, prepar
 /** Returns the HNSW graph of a set if the element is linked in that graph, otherwise null. */
 function graphWith({ sets, root }: OpenSet, element: Handle): OpenGraph | null {
   const graph = sets.graph(root);
-  return graph?.isLinked(sets.word(element, ELEMENT.row)) === true ? graph : null;
+  return graph?.isLinked(sets.arena.word(element, ELEMENT.row)) === true ? graph : null;
 }
 
 /** Returns the request for an exact search for the M nearest neighbors of an existing element. */
@@ -164,7 +164,7 @@ function replyLinks(
   reply: ReplyWriter,
 ): void {
   const shape = sets.shape(root);
-  const row = sets.word(element, ELEMENT.row);
+  const row = sets.arena.word(element, ELEMENT.row);
   const own = new Float64Array(shape.dimensions);
   decode(shape, sets.stored(root, element), 0, own);
   reply.array(graph.levelOf(row) + 1);

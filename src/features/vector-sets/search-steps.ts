@@ -33,7 +33,7 @@ interface Outcome {
 }
 
 const identityOf = ({ sets, root }: OpenSet): number => sets.identity(root);
-const changesOf = ({ sets, root }: OpenSet): number => sets.word(root, ROOT.changes);
+const changesOf = ({ sets, root }: OpenSet): number => sets.arena.word(root, ROOT.changes);
 
 /**
  * Returns the vector set at the command's key, or null. A step of a read command must not write records, so an expired

@@ -93,7 +93,7 @@ export class SimilaritySearch implements SearchVisitor {
   /** Returns true after the last step. Throws a CommandError if the hits or the filter exceed a limit of the budget. */
   searchStep(set: OpenSet, timeSlice: TimeSlice): boolean {
     this.set = set;
-    return this.search.step(set.sets.rows, set.sets.word(set.root, ROOT.rows), timeSlice, this);
+    return this.search.step(set.sets.rows, set.sets.arena.word(set.root, ROOT.rows), timeSlice, this);
   }
 
   /**

@@ -6,7 +6,7 @@
  *   | module id | dimensions | input dimensions | quantization | M | elements | end mark |
  *   element   | name | stored vector | attributes, or the number 0 |
  */
-import type { Handle, WordIn } from '../../../native-free-shm/memory/handle.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import { TreeWalk } from '../../../native-free-shm/tables/tree-walk.ts';
 import type { DataType, StructureWriter, ValueSink } from '../../storage/keyspace/data-type.ts';
@@ -67,10 +67,6 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
    */
   let rows: Handle = 0;
   let codeBytes = 0;
-  const word = <Field extends number>(block: Handle, index: Field): WordIn<Field> => {
-    view.open(block);
-    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
-  };
   /**
    * Writes bytes of the open block as an RDB string, to which the caller appends `moreBytes` further bytes. Vectors do
    * not compress well, so compression is not attempted.
@@ -85,11 +81,11 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
     rdbType: () => RDB_TYPE.moduleValue,
     begin(root) {
       out.bigLength(MODULE_ID);
-      for (const index of SAVED_WORDS) writeNumberPart(out, word(root, index));
-      vectorBytes = word(root, ROOT.storedBytes);
-      rows = word(root, ROOT.rows);
-      codeBytes = vectorBytes === NUMBERS_AT ? word(root, ROOT.dimensions) : 0;
-      names.start(word(root, ROOT.names));
+      for (const index of SAVED_WORDS) writeNumberPart(out, view.word(root, index));
+      vectorBytes = view.word(root, ROOT.storedBytes);
+      rows = view.word(root, ROOT.rows);
+      codeBytes = vectorBytes === NUMBERS_AT ? view.word(root, ROOT.dimensions) : 0;
+      names.start(view.word(root, ROOT.names));
       return true;
     },
     step(budget) {
@@ -99,15 +95,15 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
           out.length(MODULE_PART.end);
           return false;
         }
-        const attributes = word(element, ELEMENT.attributes);
-        let bytes = writeBytes(ELEMENT_HEADER_BYTES + vectorBytes, word(element, ELEMENT.nameBytes));
+        const attributes = view.word(element, ELEMENT.attributes);
+        let bytes = writeBytes(ELEMENT_HEADER_BYTES + vectorBytes, view.word(element, ELEMENT.nameBytes));
         bytes += writeBytes(ELEMENT_HEADER_BYTES, vectorBytes, codeBytes);
         if (codeBytes > 0) {
-          const start = openCodes(view, rows, word(element, ELEMENT.row));
+          const start = openCodes(view, rows, view.word(element, ELEMENT.row));
           out.raw(view.buf, start, start + codeBytes);
         }
         if (attributes === 0) writeNumberPart(out, 0);
-        else bytes += writeBytes(ATTRIBUTES_HEADER_BYTES, word(attributes, 0));
+        else bytes += writeBytes(ATTRIBUTES_HEADER_BYTES, view.word(attributes, 0));
         budget -= Math.ceil(bytes / BYTES_PER_ELEMENT);
       }
       return true;
@@ -171,7 +167,7 @@ function* readSet(from: RdbReader, sink: ValueSink): Generator<void, void> {
 }
 
 function digestSet(digest: Buffer, sets: VectorSets, root: Handle): void {
-  mixInto(digest, Buffer.from(SAVED_WORDS.map((index) => sets.word(root, index)).join(' ')));
+  mixInto(digest, Buffer.from(SAVED_WORDS.map((index) => sets.arena.word(root, index)).join(' ')));
   for (let rank = 0; rank < sets.count(root); rank++) {
     const element = sets.elementAt(root, rank);
     const attributes = sets.attributes(element);

@@ -16,8 +16,8 @@
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../native-free-shm/memory/handle.ts';
-import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, doubleIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/tables/ordered-tree.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -85,7 +85,7 @@ export function vectorSetsOf(ks: Keyspace): VectorSets {
  */
 export class VectorSets implements ValueKind, TieBreak {
   readonly rows: VectorRows;
-  private readonly arena: Arena;
+  readonly arena: Arena;
   private openedTree: OrderedTree | null = null;
   /** The name that `compare` compares with, and the byte offset of the name in each element of the searched set. */
   private probe: Buffer | null = null;
@@ -106,10 +106,10 @@ export class VectorSets implements ValueKind, TieBreak {
 
   shape(root: Handle): Shape {
     return {
-      dimensions: this.word(root, ROOT.dimensions),
-      inputDimensions: this.word(root, ROOT.inputDimensions),
-      quantization: QUANTIZATIONS[this.word(root, ROOT.quantization)],
-      m: this.word(root, ROOT.m),
+      dimensions: this.arena.word(root, ROOT.dimensions),
+      inputDimensions: this.arena.word(root, ROOT.inputDimensions),
+      quantization: QUANTIZATIONS[this.arena.word(root, ROOT.quantization)],
+      m: this.arena.word(root, ROOT.m),
     };
   }
 
@@ -118,11 +118,11 @@ export class VectorSets implements ValueKind, TieBreak {
    * blocks.
    */
   identity(root: Handle): number {
-    return this.word(root, ROOT.thread) * 2 ** 32 + (this.word(root, ROOT.serial) >>> 0);
+    return this.arena.word(root, ROOT.thread) * 2 ** 32 + (this.arena.word(root, ROOT.serial) >>> 0);
   }
 
   count(root: Handle): number {
-    return this.tree.count(this.word(root, ROOT.names));
+    return this.tree.count(this.arena.word(root, ROOT.names));
   }
 
   /** Returns the element with this name, or 0. */
@@ -141,7 +141,7 @@ export class VectorSets implements ValueKind, TieBreak {
 
   /** Returns the element with the given rank in name order, from 0 to count - 1. */
   elementAt(root: Handle, rank: number): Handle {
-    this.tree.seekRank(this.word(root, ROOT.names), rank);
+    this.tree.seekRank(this.arena.word(root, ROOT.names), rank);
     return this.tree.entry();
   }
 
@@ -158,39 +158,38 @@ export class VectorSets implements ValueKind, TieBreak {
    * a graph.
    */
   graph(root: Handle): OpenGraph | null {
-    return this.rows.openGraph(this.word(root, ROOT.rows));
+    return this.rows.openGraph(this.arena.word(root, ROOT.rows));
   }
 
   elementOfRow(root: Handle, row: number): Handle {
-    return this.word(this.word(root, ROOT.owners), row) as Handle;
+    return this.arena.word(this.arena.word(root, ROOT.owners), row) as Handle;
   }
 
   /** `name`, `stored` and `attributes` may return views of the arena, which are valid until the next change. */
   name(root: Handle, element: Handle): Buffer {
-    const offset = ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
-    return this.bytes(element, offset, this.word(element, ELEMENT.nameBytes));
+    const offset = ELEMENT_HEADER_BYTES + this.arena.word(root, ROOT.storedBytes);
+    return this.bytes(element, offset, this.arena.word(element, ELEMENT.nameBytes));
   }
 
   stored(root: Handle, element: Handle): Buffer {
-    const own = this.bytes(element, ELEMENT_HEADER_BYTES, this.word(root, ROOT.storedBytes));
+    const own = this.bytes(element, ELEMENT_HEADER_BYTES, this.arena.word(root, ROOT.storedBytes));
     if (own.length > NUMBERS_AT) return own;
-    return Buffer.concat([own, this.rows.codes(this.word(root, ROOT.rows), this.word(element, ELEMENT.row))]);
+    return Buffer.concat([
+      own,
+      this.rows.codes(this.arena.word(root, ROOT.rows), this.arena.word(element, ELEMENT.row)),
+    ]);
   }
 
   attributes(element: Handle): Buffer | null {
-    const block = this.word(element, ELEMENT.attributes);
-    return block === 0 ? null : this.bytes(block, ATTRIBUTES_HEADER_BYTES, this.word(block, 0));
+    const block = this.arena.word(element, ELEMENT.attributes);
+    return block === 0 ? null : this.bytes(block, ATTRIBUTES_HEADER_BYTES, this.arena.word(block, 0));
   }
 
   /** Replies with the name of an element. Avoids creating a Buffer view, which would take longer than the copy. */
   replyName(root: Handle, element: Handle, reply: ReplyWriter): void {
-    const start = byteIndex(element) + ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
-    const end = start + this.word(element, ELEMENT.nameBytes);
+    const start = byteIndex(element) + ELEMENT_HEADER_BYTES + this.arena.word(root, ROOT.storedBytes);
+    const end = start + this.arena.word(element, ELEMENT.nameBytes);
     reply.bulkView(this.arena.view[segmentOf(element)], this.arena.buf[segmentOf(element)], start, end);
-  }
-
-  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
   // ---- changing
@@ -200,43 +199,43 @@ export class VectorSets implements ValueKind, TieBreak {
    * `textBytes`. With root 0 the result includes the creation of the set.
    */
   growthBytes(root: Handle, shape: Shape, textBytes: number): number {
-    const row = root === 0 ? 0 : this.word(root, ROOT.usedRows);
+    const row = root === 0 ? 0 : this.arena.word(root, ROOT.usedRows);
     const element = ELEMENT_HEADER_BYTES + ownBytes(shape) + ATTRIBUTES_HEADER_BYTES + textBytes;
     const owners = root !== 0 && row < this.ownerSlots(root) ? 0 : ownersBytesFor(row);
     const creation = root === 0 ? ROOT_BYTES + VectorRows.createBytes(shape.dimensions) : 0;
-    const rows = this.rows.growthBytes(root && this.word(root, ROOT.rows), shape.dimensions, shape.m, row);
+    const rows = this.rows.growthBytes(root && this.arena.word(root, ROOT.rows), shape.dimensions, shape.m, row);
     return creation + element + owners + this.tree.growthBytes(1) + rows;
   }
 
   create(shape: Shape): Handle {
     const root = this.arena.allocateZeroed(ROOT_BYTES);
-    this.setWord(root, ROOT.dimensions, shape.dimensions);
-    this.setWord(root, ROOT.inputDimensions, shape.inputDimensions);
-    this.setWord(root, ROOT.quantization, QUANTIZATIONS.indexOf(shape.quantization));
-    this.setWord(root, ROOT.m, shape.m);
-    this.setWord(root, ROOT.storedBytes, ownBytes(shape));
-    this.setWord(root, ROOT.names, this.tree.create());
+    this.arena.changeWord(root, ROOT.dimensions, shape.dimensions);
+    this.arena.changeWord(root, ROOT.inputDimensions, shape.inputDimensions);
+    this.arena.changeWord(root, ROOT.quantization, QUANTIZATIONS.indexOf(shape.quantization));
+    this.arena.changeWord(root, ROOT.m, shape.m);
+    this.arena.changeWord(root, ROOT.storedBytes, ownBytes(shape));
+    this.arena.changeWord(root, ROOT.names, this.tree.create());
     // Uses the metric IP, not COSINE: the stored vectors are already normalized, and normalizing them again after
     // quantization would change the scores.
-    this.setWord(
+    this.arena.changeWord(
       root,
       ROOT.rows,
       this.rows.create(shape.dimensions, 'IP', { m: shape.m, efConstruction: DEFAULT_EF.construction }),
     );
-    this.setWord(root, ROOT.owners, this.arena.allocate(MIN_OWNERS_BYTES));
-    this.setWord(root, ROOT.thread, threadId);
-    this.setWord(root, ROOT.serial, ++serial);
+    this.arena.changeWord(root, ROOT.owners, this.arena.allocate(MIN_OWNERS_BYTES));
+    this.arena.changeWord(root, ROOT.thread, threadId);
+    this.arena.changeWord(root, ROOT.serial, ++serial);
     return root;
   }
 
   /** Adds an element and returns its handle. The set must not contain `name` yet. */
   add(root: Handle, name: Buffer, stored: Buffer): Handle {
-    const element = this.allocate(root, ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes) + name.length);
+    const element = this.allocate(root, ELEMENT_HEADER_BYTES + this.arena.word(root, ROOT.storedBytes) + name.length);
     const row = this.takeRow(root);
-    this.setWord(this.word(root, ROOT.owners), row, element);
-    this.setWord(element, ELEMENT.nameBytes, name.length);
-    this.setWord(element, ELEMENT.row, row);
-    this.setWord(element, ELEMENT.attributes, 0);
+    this.arena.changeWord(this.arena.word(root, ROOT.owners), row, element);
+    this.arena.changeWord(element, ELEMENT.nameBytes, name.length);
+    this.arena.changeWord(element, ELEMENT.row, row);
+    this.arena.changeWord(element, ELEMENT.attributes, 0);
     name.copy(this.name(root, element));
     this.withProbe(root, name, (names, key) => this.tree.insert(names, key, element));
     this.setVector(root, element, stored);
@@ -244,13 +243,13 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   setVector(root: Handle, element: Handle, stored: Buffer): void {
-    const [rows, row] = [this.word(root, ROOT.rows), this.word(element, ELEMENT.row)];
-    const bytes = this.word(root, ROOT.storedBytes);
+    const [rows, row] = [this.arena.word(root, ROOT.rows), this.arena.word(element, ELEMENT.row)];
+    const bytes = this.arena.word(root, ROOT.storedBytes);
     this.arena.willChangePart(element, ELEMENT_HEADER_BYTES, bytes);
     stored.copy(this.bytes(element, ELEMENT_HEADER_BYTES, bytes));
     if (bytes === NUMBERS_AT) this.rows.setCodes(rows, row, stored.subarray(NUMBERS_AT), stepOf(stored, 0));
     else {
-      const unit = scratchVector(this.word(root, ROOT.dimensions));
+      const unit = scratchVector(this.arena.word(root, ROOT.dimensions));
       decode(this.shape(root), stored, 0, unit);
       this.rows.set(rows, row, unit);
     }
@@ -259,25 +258,29 @@ export class VectorSets implements ValueKind, TieBreak {
 
   /** Replaces the attributes of an element. Null removes them. */
   setAttributes(root: Handle, element: Handle, text: Buffer | null): void {
-    const old = this.word(element, ELEMENT.attributes);
+    const old = this.arena.word(element, ELEMENT.attributes);
     const block = text === null ? 0 : this.allocate(root, ATTRIBUTES_HEADER_BYTES + text.length);
     if (text !== null) {
-      this.setWord(block, 0, text.length);
+      this.arena.changeWord(block, 0, text.length);
       text.copy(this.bytes(block, ATTRIBUTES_HEADER_BYTES, text.length));
     }
     if (old !== 0) this.release(root, old);
-    this.setWord(element, ELEMENT.attributes, block);
-    this.setWord(root, ROOT.attributes, this.word(root, ROOT.attributes) + Number(block !== 0) - Number(old !== 0));
+    this.arena.changeWord(element, ELEMENT.attributes, block);
+    this.arena.changeWord(
+      root,
+      ROOT.attributes,
+      this.arena.word(root, ROOT.attributes) + Number(block !== 0) - Number(old !== 0),
+    );
     this.countChange(root);
   }
 
   /** Removes an element. Allocates nothing. */
   remove(root: Handle, element: Handle): void {
-    const row = this.word(element, ELEMENT.row);
+    const row = this.arena.word(element, ELEMENT.row);
     this.withProbe(root, this.name(root, element), (names, key) => this.tree.remove(names, key));
-    this.rows.delete(this.word(root, ROOT.rows), row);
-    this.setWord(this.word(root, ROOT.owners), row, this.word(root, ROOT.firstFreeRow));
-    this.setWord(root, ROOT.firstFreeRow, row + 1);
+    this.rows.delete(this.arena.word(root, ROOT.rows), row);
+    this.arena.changeWord(this.arena.word(root, ROOT.owners), row, this.arena.word(root, ROOT.firstFreeRow));
+    this.arena.changeWord(root, ROOT.firstFreeRow, row + 1);
     this.setAttributes(root, element, null);
     this.release(root, element);
   }
@@ -289,28 +292,32 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   freeEffort(root: Handle): number {
-    return this.count(root) + this.word(root, ROOT.attributes) + this.rows.blocks(this.word(root, ROOT.rows));
+    return (
+      this.count(root) + this.arena.word(root, ROOT.attributes) + this.rows.blocks(this.arena.word(root, ROOT.rows))
+    );
   }
 
   memoryBytes(root: Handle): number {
     const elements = this.arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_ELEMENT_BYTES];
-    const tables = this.tree.bytes(this.word(root, ROOT.names)) + this.rows.bytes(this.word(root, ROOT.rows));
+    const tables =
+      this.tree.bytes(this.arena.word(root, ROOT.names)) + this.rows.bytes(this.arena.word(root, ROOT.rows));
     return ROOT_BYTES + elements + tables + this.ownerSlots(root) * 4;
   }
 
   releaseStep(root: Handle, _encoding: number, budget: number): boolean {
     const { arena, tree } = this;
-    const names = this.word(root, ROOT.names);
-    this.rows.stopLinking(this.word(root, ROOT.rows));
+    const names = this.arena.word(root, ROOT.names);
+    this.rows.stopLinking(this.arena.word(root, ROOT.rows));
     for (; tree.count(names) > 0; budget--) {
       if (budget <= 0) return true;
       const element = tree.removeRank(names, tree.count(names) - 1);
-      if (this.word(element, ELEMENT.attributes) !== 0) arena.release(this.word(element, ELEMENT.attributes));
+      if (this.arena.word(element, ELEMENT.attributes) !== 0)
+        arena.release(this.arena.word(element, ELEMENT.attributes));
       arena.release(element);
     }
-    if (this.rows.releaseStep(this.word(root, ROOT.rows), budget)) return true;
+    if (this.rows.releaseStep(this.arena.word(root, ROOT.rows), budget)) return true;
     tree.releaseStep(names, 1);
-    arena.release(this.word(root, ROOT.owners));
+    arena.release(this.arena.word(root, ROOT.owners));
     arena.release(root);
     return false;
   }
@@ -320,7 +327,7 @@ export class VectorSets implements ValueKind, TieBreak {
     const owners = mover.moveAt(root, ROOT.owners);
     const moveElement = (old: Handle): Handle => {
       const element = mover.move(old);
-      if (element !== old) this.setWord(owners, this.word(element, ELEMENT.row), element);
+      if (element !== old) this.arena.changeWord(owners, this.arena.word(element, ELEMENT.row), element);
       mover.moveAt(element, ELEMENT.attributes);
       return element;
     };
@@ -334,7 +341,7 @@ export class VectorSets implements ValueKind, TieBreak {
   compare(element: Handle): number {
     const probe = this.probe as Buffer;
     const start = byteIndex(element) + this.nameAt;
-    const end = start + this.word(element, ELEMENT.nameBytes);
+    const end = start + this.arena.word(element, ELEMENT.nameBytes);
     return compareBytes(this.arena.buf[segmentOf(element)], start, end, probe, 0, probe.length);
   }
 
@@ -350,32 +357,32 @@ export class VectorSets implements ValueKind, TieBreak {
     let key = 0;
     for (let i = 0; i < KEY_BYTES; i++) key = key * 256 + (i < name.length ? name[i] : 0);
     this.probe = name;
-    this.nameAt = ELEMENT_HEADER_BYTES + this.word(root, ROOT.storedBytes);
-    const result = use(this.word(root, ROOT.names), key);
+    this.nameAt = ELEMENT_HEADER_BYTES + this.arena.word(root, ROOT.storedBytes);
+    const result = use(this.arena.word(root, ROOT.names), key);
     this.probe = null;
     return result;
   }
 
   private takeRow(root: Handle): number {
-    const owners = this.word(root, ROOT.owners);
-    const free = this.word(root, ROOT.firstFreeRow) - 1;
+    const owners = this.arena.word(root, ROOT.owners);
+    const free = this.arena.word(root, ROOT.firstFreeRow) - 1;
     if (free >= 0) {
-      this.setWord(root, ROOT.firstFreeRow, this.word(owners, free));
+      this.arena.changeWord(root, ROOT.firstFreeRow, this.arena.word(owners, free));
       return free;
     }
-    const row = this.word(root, ROOT.usedRows);
+    const row = this.arena.word(root, ROOT.usedRows);
     if (row === this.ownerSlots(root)) {
       const longer = this.arena.allocate(ownersBytesFor(row));
       this.bytes(owners, 0, row * 4).copy(this.bytes(longer, 0, row * 4));
       this.arena.release(owners);
-      this.setWord(root, ROOT.owners, longer);
+      this.arena.changeWord(root, ROOT.owners, longer);
     }
-    this.setWord(root, ROOT.usedRows, row + 1);
+    this.arena.changeWord(root, ROOT.usedRows, row + 1);
     return row;
   }
 
   private ownerSlots(root: Handle): number {
-    return this.arena.blockBytes(this.word(root, ROOT.owners)) >> 2;
+    return this.arena.blockBytes(this.arena.word(root, ROOT.owners)) >> 2;
   }
 
   private allocate(root: Handle, bytes: number): Handle {
@@ -390,7 +397,7 @@ export class VectorSets implements ValueKind, TieBreak {
   }
 
   private countChange(root: Handle): void {
-    this.setWord(root, ROOT.changes, this.word(root, ROOT.changes) + 1);
+    this.arena.changeWord(root, ROOT.changes, this.arena.word(root, ROOT.changes) + 1);
   }
 
   private countBytes(root: Handle, change: number): void {
@@ -401,11 +408,6 @@ export class VectorSets implements ValueKind, TieBreak {
   private bytes(block: Handle, offset: number, length: number): Buffer {
     const start = byteIndex(block) + offset;
     return this.arena.buf[segmentOf(block)].subarray(start, start + length);
-  }
-
-  private setWord(block: Handle, index: number, value: number): void {
-    this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }
 }
 

@@ -4,7 +4,7 @@
  */
 import { threadId } from 'node:worker_threads';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { doubleIndex, type Handle, segmentOf, type WordIn, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { doubleIndex, type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { NO_KEY } from '../../storage/keyspace/key-accounts.ts';
 import {
@@ -40,7 +40,7 @@ let serial = 0;
  * Operates on graphs, which are identified by the handles of their blocks. Defragmentation never moves those blocks.
  */
 export class RowGraphs {
-  private readonly arena: Arena;
+  readonly arena: Arena;
 
   constructor(arena: Arena) {
     this.arena = arena;
@@ -61,24 +61,24 @@ export class RowGraphs {
   create(table: Handle, { m, efConstruction }: GraphOptions, row: number): Handle {
     const { arena } = this;
     const graph = arena.allocateZeroed(GRAPH_BYTES);
-    this.setWord(graph, GRAPH.thread, threadId);
-    this.setWord(graph, GRAPH.serial, ++serial);
-    this.setWord(graph, GRAPH.table, table);
-    this.setWord(graph, GRAPH.m, m);
+    this.arena.changeWord(graph, GRAPH.thread, threadId);
+    this.arena.changeWord(graph, GRAPH.serial, ++serial);
+    this.arena.changeWord(graph, GRAPH.table, table);
+    this.arena.changeWord(graph, GRAPH.m, m);
     this.setEfConstruction(graph, efConstruction);
-    this.setWord(graph, GRAPH.directory, arena.allocateZeroed(directoryBytesFor(row >> GROUP_SHIFT)));
-    this.setWord(graph, GRAPH.next, arena.anchor);
-    if (arena.anchor !== 0) this.setWord(arena.anchor, GRAPH.previous, graph);
+    this.arena.changeWord(graph, GRAPH.directory, arena.allocateZeroed(directoryBytesFor(row >> GROUP_SHIFT)));
+    this.arena.changeWord(graph, GRAPH.next, arena.anchor);
+    if (arena.anchor !== 0) this.arena.changeWord(arena.anchor, GRAPH.previous, graph);
     arena.anchor = graph;
     return graph;
   }
 
   /** Sets efConstruction for future insertions. The value is clamped to the range from M to MAX_EF_CONSTRUCTION. */
   setEfConstruction(graph: Handle, efConstruction: number): void {
-    this.setWord(
+    this.arena.changeWord(
       graph,
       GRAPH.efConstruction,
-      Math.min(MAX_EF_CONSTRUCTION, Math.max(efConstruction, this.word(graph, GRAPH.m))),
+      Math.min(MAX_EF_CONSTRUCTION, Math.max(efConstruction, this.arena.word(graph, GRAPH.m))),
     );
   }
 
@@ -86,17 +86,17 @@ export class RowGraphs {
   put(graph: Handle, row: number): void {
     const group = row >> GROUP_SHIFT;
     if (group >= this.directorySlots(graph)) this.growDirectory(graph, group);
-    if (group >= this.word(graph, GRAPH.groups)) this.setWord(graph, GRAPH.groups, group + 1);
-    const directory = this.word(graph, GRAPH.directory);
+    if (group >= this.arena.word(graph, GRAPH.groups)) this.arena.changeWord(graph, GRAPH.groups, group + 1);
+    const directory = this.arena.word(graph, GRAPH.directory);
     const at = group * GROUP_WORDS;
-    if (this.word(directory, at + GROUP.block) === 0) {
-      const bytes = groupBytesFor(this.word(graph, GRAPH.m), defaultLevelOf(rowInLayer(1, group)));
+    if (this.arena.word(directory, at + GROUP.block) === 0) {
+      const bytes = groupBytesFor(this.arena.word(graph, GRAPH.m), defaultLevelOf(rowInLayer(1, group)));
       this.replaceBlock(graph, group, this.arena.allocateZeroed(bytes));
     }
     this.forget(graph, row);
     const place = row % GROUP_ROWS;
-    const generations = this.word(directory, at + GROUP.generations);
-    this.setWord(directory, at + GROUP.generations, nextGenerations(generations, 1 << (2 * place)));
+    const generations = this.arena.word(directory, at + GROUP.generations);
+    this.arena.changeWord(directory, at + GROUP.generations, nextGenerations(generations, 1 << (2 * place)));
     this.add(directory, at + GROUP.present, 1 << place);
     this.add(directory, at + GROUP.pending, 1 << place);
     this.add(graph, GRAPH.rows, 1);
@@ -107,7 +107,7 @@ export class RowGraphs {
   delete(graph: Handle, row: number): void {
     const group = row >> GROUP_SHIFT;
     this.forget(graph, row);
-    if (this.word(this.word(graph, GRAPH.directory), group * GROUP_WORDS + GROUP.present) === 0)
+    if (this.arena.word(this.arena.word(graph, GRAPH.directory), group * GROUP_WORDS + GROUP.present) === 0)
       this.replaceBlock(graph, group, 0);
   }
 
@@ -120,7 +120,7 @@ export class RowGraphs {
     if (!arena.reserve(4 * words)) return false;
     const block = this.chargingNoKey(() => arena.allocateZeroed(4 * words));
     arena.i32[segmentOf(block)].set(head, wordIndex(block));
-    this.setWord(graph, GRAPH.restored, block);
+    this.arena.changeWord(graph, GRAPH.restored, block);
     arena.trim();
     return true;
   }
@@ -137,23 +137,23 @@ export class RowGraphs {
   bytes(graph: Handle): number {
     const { arena } = this;
     const groupBytes = arena.f64[segmentOf(graph)][doubleIndex(graph) + GRAPH_GROUP_BYTES];
-    return GRAPH_BYTES + arena.blockBytes(this.word(graph, GRAPH.directory)) + groupBytes;
+    return GRAPH_BYTES + arena.blockBytes(this.arena.word(graph, GRAPH.directory)) + groupBytes;
   }
 
   /** Frees up to `budget` groups of a graph that is no longer used. Returns false when the whole graph is freed. */
   releaseStep(graph: Handle, budget: number): boolean {
-    const directory = this.word(graph, GRAPH.directory);
+    const directory = this.arena.word(graph, GRAPH.directory);
     this.unlist(graph);
-    let groups = this.word(graph, GRAPH.groups);
+    let groups = this.arena.word(graph, GRAPH.groups);
     for (; groups > 0 && budget > 0; budget--) {
-      const block = this.word(directory, --groups * GROUP_WORDS + GROUP.block) as Handle;
+      const block = this.arena.word(directory, --groups * GROUP_WORDS + GROUP.block) as Handle;
       if (block !== 0) this.arena.release(block);
     }
     if (groups > 0) {
-      this.setWord(graph, GRAPH.groups, groups);
+      this.arena.changeWord(graph, GRAPH.groups, groups);
       return true;
     }
-    const restored = this.word(graph, GRAPH.restored);
+    const restored = this.arena.word(graph, GRAPH.restored);
     if (restored !== 0) this.chargingNoKey(() => this.arena.release(restored));
     this.arena.release(directory);
     this.arena.release(graph);
@@ -162,7 +162,7 @@ export class RowGraphs {
 
   /** Updates the graph's reference to its table after defragmentation has moved the table's root. */
   setTable(graph: Handle, table: Handle): void {
-    if (this.word(graph, GRAPH.table) !== table) this.setWord(graph, GRAPH.table, table);
+    if (this.arena.word(graph, GRAPH.table) !== table) this.arena.changeWord(graph, GRAPH.table, table);
   }
 
   /** Moves the directory and the groups out of sparse slabs. Returns true if the next step must continue. */
@@ -170,7 +170,7 @@ export class RowGraphs {
     const directory = mover.moveAt(graph, GRAPH.directory);
     mover.moveAt(graph, GRAPH.restored);
     return mover.repeat((group) => {
-      if (!(group >= 0 && group < this.word(graph, GRAPH.groups))) return 0;
+      if (!(group >= 0 && group < this.arena.word(graph, GRAPH.groups))) return 0;
       mover.moveAt(directory, group * GROUP_WORDS + GROUP.block);
       return group + 1;
     });
@@ -181,24 +181,27 @@ export class RowGraphs {
    * Idempotent.
    */
   unlist(graph: Handle): void {
-    if (this.word(graph, GRAPH.table) === 0) return;
-    const [next, previous] = [this.word(graph, GRAPH.next), this.word(graph, GRAPH.previous)];
-    if (next !== 0) this.setWord(next, GRAPH.previous, previous);
-    if (previous !== 0) this.setWord(previous, GRAPH.next, next);
+    if (this.arena.word(graph, GRAPH.table) === 0) return;
+    const [next, previous] = [this.arena.word(graph, GRAPH.next), this.arena.word(graph, GRAPH.previous)];
+    if (next !== 0) this.arena.changeWord(next, GRAPH.previous, previous);
+    if (previous !== 0) this.arena.changeWord(previous, GRAPH.next, next);
     else this.arena.anchor = next;
-    this.setWord(graph, GRAPH.table, 0);
+    this.arena.changeWord(graph, GRAPH.table, 0);
   }
 
   /** Removes a row from the bit masks and the counters, if the row is present. */
   private forget(graph: Handle, row: number): void {
-    const directory = this.word(graph, GRAPH.directory);
+    const directory = this.arena.word(graph, GRAPH.directory);
     const at = (row >> GROUP_SHIFT) * GROUP_WORDS;
     const bit = 1 << (row % GROUP_ROWS);
     const bits = bit | (bit << GROUP_ROWS);
-    const [present, pending] = [this.word(directory, at + GROUP.present), this.word(directory, at + GROUP.pending)];
+    const [present, pending] = [
+      this.arena.word(directory, at + GROUP.present),
+      this.arena.word(directory, at + GROUP.pending),
+    ];
     if ((present & bit) === 0) return;
-    this.setWord(directory, at + GROUP.present, present & ~bits);
-    this.setWord(directory, at + GROUP.pending, pending & ~bits);
+    this.arena.changeWord(directory, at + GROUP.present, present & ~bits);
+    this.arena.changeWord(directory, at + GROUP.pending, pending & ~bits);
     this.add(graph, GRAPH.rows, -1);
     if ((present & (bit << GROUP_ROWS)) !== 0) this.add(graph, GRAPH.loose, -1);
     if ((pending & bit) !== 0) this.add(graph, GRAPH.pending, -1);
@@ -211,18 +214,19 @@ export class RowGraphs {
    */
   countLosses(graph: Handle, count: number): void {
     this.add(graph, GRAPH.changes, count);
-    const linked = this.word(graph, GRAPH.rows) - this.word(graph, GRAPH.pending);
-    const lost = this.word(graph, GRAPH.lost) + count;
-    const unrepaired = lost + (this.word(graph, GRAPH.sweepLeft) > 0 ? this.word(graph, GRAPH.sweptLost) : 0);
+    const linked = this.arena.word(graph, GRAPH.rows) - this.arena.word(graph, GRAPH.pending);
+    const lost = this.arena.word(graph, GRAPH.lost) + count;
+    const unrepaired =
+      lost + (this.arena.word(graph, GRAPH.sweepLeft) > 0 ? this.arena.word(graph, GRAPH.sweptLost) : 0);
     if (unrepaired > linked) this.restart(graph);
-    else if (lost * ROWS_PER_LOSS > linked) this.setSweep(graph, this.word(graph, GRAPH.groups), unrepaired);
-    else this.setWord(graph, GRAPH.lost, lost);
+    else if (lost * ROWS_PER_LOSS > linked) this.setSweep(graph, this.arena.word(graph, GRAPH.groups), unrepaired);
+    else this.arena.changeWord(graph, GRAPH.lost, lost);
   }
 
   private setSweep(graph: Handle, groups: number, lost: number): void {
-    this.setWord(graph, GRAPH.sweepLeft, groups);
-    this.setWord(graph, GRAPH.sweptLost, lost);
-    this.setWord(graph, GRAPH.lost, 0);
+    this.arena.changeWord(graph, GRAPH.sweepLeft, groups);
+    this.arena.changeWord(graph, GRAPH.sweptLost, lost);
+    this.arena.changeWord(graph, GRAPH.lost, 0);
   }
 
   /**
@@ -230,59 +234,49 @@ export class RowGraphs {
    * repair could not find neighbors by searching it.
    */
   private restart(graph: Handle): void {
-    const directory = this.word(graph, GRAPH.directory);
+    const directory = this.arena.word(graph, GRAPH.directory);
     const words = this.arena.i32[segmentOf(directory)];
     const first = wordIndex(directory);
     this.arena.willChange(directory);
-    for (let at = first, end = at + this.word(graph, GRAPH.groups) * GROUP_WORDS; at < end; at += GROUP_WORDS) {
+    for (let at = first, end = at + this.arena.word(graph, GRAPH.groups) * GROUP_WORDS; at < end; at += GROUP_WORDS) {
       words[at + GROUP.pending] = words[at + GROUP.present] &= ALL_ROWS;
       words[at + GROUP.generations] = nextGenerations(words[at + GROUP.generations], LOW_BITS);
     }
-    this.setWord(graph, GRAPH.pending, this.word(graph, GRAPH.rows));
-    this.setWord(graph, GRAPH.loose, 0);
-    this.setWord(graph, GRAPH.cursor, 0);
+    this.arena.changeWord(graph, GRAPH.pending, this.arena.word(graph, GRAPH.rows));
+    this.arena.changeWord(graph, GRAPH.loose, 0);
+    this.arena.changeWord(graph, GRAPH.cursor, 0);
     this.setSweep(graph, 0, 0);
     this.add(graph, GRAPH.restarts, 1);
   }
 
   private growDirectory(graph: Handle, group: number): void {
     const { arena } = this;
-    const old = this.word(graph, GRAPH.directory);
+    const old = this.arena.word(graph, GRAPH.directory);
     const directory = arena.allocateZeroed(directoryBytesFor(group));
-    const bytes = this.word(graph, GRAPH.groups) * GROUP_WORDS * 4;
+    const bytes = this.arena.word(graph, GRAPH.groups) * GROUP_WORDS * 4;
     arena.bytesOf(old, bytes).copy(arena.bytesOf(directory, bytes));
     arena.release(old);
-    this.setWord(graph, GRAPH.directory, directory);
+    this.arena.changeWord(graph, GRAPH.directory, directory);
   }
 
   /** Stores the block of a group, or 0, in the directory, and frees the previous block. */
   private replaceBlock(graph: Handle, group: number, block: Handle): void {
     const { arena } = this;
-    const directory = this.word(graph, GRAPH.directory);
-    const old = this.word(directory, group * GROUP_WORDS + GROUP.block) as Handle;
+    const directory = this.arena.word(graph, GRAPH.directory);
+    const old = this.arena.word(directory, group * GROUP_WORDS + GROUP.block) as Handle;
     const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
     arena.willChange(graph);
     arena.f64[segmentOf(graph)][doubleIndex(graph) + GRAPH_GROUP_BYTES] += growth;
-    this.setWord(directory, group * GROUP_WORDS + GROUP.block, block);
+    this.arena.changeWord(directory, group * GROUP_WORDS + GROUP.block, block);
     if (old !== 0) arena.release(old);
   }
 
   private directorySlots(graph: Handle): number {
-    return this.arena.blockBytes(this.word(graph, GRAPH.directory)) / (GROUP_WORDS * 4);
-  }
-
-  /** Returns a word of a graph's block (GRAPH), or of another block. */
-  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
+    return this.arena.blockBytes(this.arena.word(graph, GRAPH.directory)) / (GROUP_WORDS * 4);
   }
 
   private add(block: Handle, index: number, change: number): void {
-    this.setWord(block, index, this.word(block, index) + change);
-  }
-
-  private setWord(block: Handle, index: number, value: number): void {
-    this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
+    this.arena.changeWord(block, index, this.arena.word(block, index) + change);
   }
 }
 

@@ -4,8 +4,8 @@
  * HNSW graph, which this module updates on each write.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import type { Handle, WordIn } from '../../../native-free-shm/memory/handle.ts';
-import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, doubleIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric } from './distances.ts';
@@ -56,7 +56,7 @@ export class VectorRows {
   growthBytes(root: Handle, dimensions: number, m: number, row: number): number {
     const rows = rowsPerBlockFor(dimensions);
     const own = BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions) + directoryBytesFor(Math.floor(row / rows));
-    const graph = root && this.word(root, ROOT.graph);
+    const graph = root && this.arena.word(root, ROOT.graph);
     if (m === 0 || (graph === 0 && row < MIN_GRAPH_ROWS)) return own;
     return own + this.graphs.growthBytes(graph, clampM(dimensions, m), row);
   }
@@ -69,24 +69,25 @@ export class VectorRows {
     if (!(dimensions >= 1 && dimensions <= MAX_DIMENSIONS))
       throw new RangeError(`vectors: invalid number of dimensions: ${dimensions}`);
     const root = this.arena.allocateZeroed(VectorRows.createBytes(dimensions));
-    this.setWord(root, ROOT.dimensions, dimensions);
-    this.setWord(root, ROOT.metric, METRICS.indexOf(metric));
+    this.arena.changeWord(root, ROOT.dimensions, dimensions);
+    this.arena.changeWord(root, ROOT.metric, METRICS.indexOf(metric));
     if (graph === null) return root;
-    this.setWord(root, ROOT.m, clampM(dimensions, graph.m));
+    this.arena.changeWord(root, ROOT.m, clampM(dimensions, graph.m));
     this.setEfConstruction(root, graph.efConstruction);
     return root;
   }
 
   /** Sets efConstruction for the rows that are inserted into the graph from now on. */
   setEfConstruction(root: Handle, efConstruction: number): void {
-    if (this.word(root, ROOT.efConstruction) === Math.min(efConstruction, MAX_EF_CONSTRUCTION)) return;
-    this.setWord(root, ROOT.efConstruction, Math.min(efConstruction, MAX_EF_CONSTRUCTION));
-    if (this.word(root, ROOT.graph) !== 0) this.graphs.setEfConstruction(this.word(root, ROOT.graph), efConstruction);
+    if (this.arena.word(root, ROOT.efConstruction) === Math.min(efConstruction, MAX_EF_CONSTRUCTION)) return;
+    this.arena.changeWord(root, ROOT.efConstruction, Math.min(efConstruction, MAX_EF_CONSTRUCTION));
+    if (this.arena.word(root, ROOT.graph) !== 0)
+      this.graphs.setEfConstruction(this.arena.word(root, ROOT.graph), efConstruction);
   }
 
   /** Returns the table's graph, valid until the latch is released, or null if the table has no graph. */
   openGraph(root: Handle): OpenGraph | null {
-    const graph = this.word(root, ROOT.graph);
+    const graph = this.arena.word(root, ROOT.graph);
     return graph === 0 ? null : new OpenGraph(this.arena, graph);
   }
 
@@ -99,36 +100,36 @@ export class VectorRows {
   }
 
   dimensions(root: Handle): number {
-    return this.word(root, ROOT.dimensions);
+    return this.arena.word(root, ROOT.dimensions);
   }
 
   metric(root: Handle): Metric {
-    return METRICS[this.word(root, ROOT.metric)];
+    return METRICS[this.arena.word(root, ROOT.metric)];
   }
 
   /** Returns the number of rows that contain a vector. */
   count(root: Handle): number {
-    return this.word(root, ROOT.count);
+    return this.arena.word(root, ROOT.count);
   }
 
   /** Returns an exclusive upper bound for the table's block indexes. */
   blocks(root: Handle): number {
-    return this.word(root, ROOT.blocks);
+    return this.arena.word(root, ROOT.blocks);
   }
 
   /** Returns the handle of the directory, which contains the handles of the blocks, or 0. */
   directory(root: Handle): Handle {
-    return this.word(root, ROOT.directory);
+    return this.arena.word(root, ROOT.directory);
   }
 
   /** Returns the handle of the block with this index, or 0 if that block contains no vector. */
   block(root: Handle, index: number): Handle {
-    return index < this.blocks(root) ? (this.word(this.word(root, ROOT.directory), index) as Handle) : 0;
+    return index < this.blocks(root) ? (this.arena.word(this.arena.word(root, ROOT.directory), index) as Handle) : 0;
   }
 
   /** Returns the number of rows in a block, including empty rows. */
   capacity(block: Handle): number {
-    return block === 0 ? 0 : this.word(block, BLOCK.capacity);
+    return block === 0 ? 0 : this.arena.word(block, BLOCK.capacity);
   }
 
   /** Returns a view of the table's centre (row-layout.ts). */
@@ -142,7 +143,7 @@ export class VectorRows {
     const rows = rowsPerBlockFor(this.dimensions(root));
     const block = this.block(root, Math.floor(row / rows));
     if (row % rows >= this.capacity(block)) return false;
-    return this.word(block, this.offsetOf(root, row) >> 2) !== KIND.empty;
+    return this.arena.word(block, this.offsetOf(root, row) >> 2) !== KIND.empty;
   }
 
   /**
@@ -153,11 +154,11 @@ export class VectorRows {
     const dimensions = this.dimensions(root);
     if (vector.length !== dimensions)
       throw new RangeError(`vectors: expected ${dimensions} dimensions, got ${vector.length}`);
-    const samples = this.word(root, ROOT.samples);
+    const samples = this.arena.word(root, ROOT.samples);
     if (samples === CENTRE_SAMPLES) return this.put(root, row, this.rowFor(root, vector));
     this.arena.willChange(root);
     const bytes = quantizeRow(this.metric(root), vector, this.centre(root), samples);
-    if (Number.isFinite(bytes.readFloatLE(ROW.error))) this.setWord(root, ROOT.samples, samples + 1);
+    if (Number.isFinite(bytes.readFloatLE(ROW.error))) this.arena.changeWord(root, ROOT.samples, samples + 1);
     this.put(root, row, bytes);
   }
 
@@ -182,13 +183,13 @@ export class VectorRows {
     const dimensions = this.dimensions(root);
     const block = this.block(root, Math.floor(row / rowsPerBlockFor(dimensions)));
     const at = (this.offsetOf(root, row) + rowBytesFor(dimensions) - FINGERPRINT_BYTES) >> 2;
-    out[2 * row] = this.word(block, at);
-    out[2 * row + 1] = this.word(block, at + 1);
+    out[2 * row] = this.arena.word(block, at);
+    out[2 * row + 1] = this.arena.word(block, at + 1);
   }
 
   /** Encodes a vector as a row of this table without storing it. Returns the scratch buffer of row-writer.ts. */
   rowFor(root: Handle, vector: Float64Array): Buffer {
-    const hasCentre = this.word(root, ROOT.samples) === CENTRE_SAMPLES;
+    const hasCentre = this.arena.word(root, ROOT.samples) === CENTRE_SAMPLES;
     return quantizeRow(this.metric(root), vector, hasCentre ? this.centre(root) : null);
   }
 
@@ -197,10 +198,10 @@ export class VectorRows {
     if (!this.has(root, row)) return false;
     const index = Math.floor(row / rowsPerBlockFor(this.dimensions(root)));
     const block = this.block(root, index);
-    this.setWord(block, this.offsetOf(root, row) >> 2, KIND.empty);
+    this.arena.changeWord(block, this.offsetOf(root, row) >> 2, KIND.empty);
     this.addToCounts(root, block, -1);
-    if (this.word(block, BLOCK.vectors) === 0) this.replaceBlock(root, index, 0);
-    if (this.word(root, ROOT.graph) !== 0) this.graphs.delete(this.word(root, ROOT.graph), row);
+    if (this.arena.word(block, BLOCK.vectors) === 0) this.replaceBlock(root, index, 0);
+    if (this.arena.word(root, ROOT.graph) !== 0) this.graphs.delete(this.arena.word(root, ROOT.graph), row);
     return true;
   }
 
@@ -208,7 +209,7 @@ export class VectorRows {
   bytes(root: Handle): number {
     const { arena } = this;
     const blockBytes = arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_BLOCK_BYTES];
-    const graph = this.word(root, ROOT.graph);
+    const graph = this.arena.word(root, ROOT.graph);
     return arena.blockBytes(root) + this.directorySlots(root) * 4 + blockBytes + (graph && this.graphs.bytes(graph));
   }
 
@@ -217,7 +218,7 @@ export class VectorRows {
    * may need many steps to free its other data before it frees the table.
    */
   stopLinking(root: Handle): void {
-    if (this.word(root, ROOT.graph) !== 0) this.graphs.unlist(this.word(root, ROOT.graph));
+    if (this.arena.word(root, ROOT.graph) !== 0) this.graphs.unlist(this.arena.word(root, ROOT.graph));
   }
 
   /**
@@ -225,9 +226,9 @@ export class VectorRows {
    * the root.
    */
   releaseStep(root: Handle, budget: number): boolean {
-    if (this.word(root, ROOT.graph) !== 0) {
-      if (this.graphs.releaseStep(this.word(root, ROOT.graph), budget)) return true;
-      this.setWord(root, ROOT.graph, 0);
+    if (this.arena.word(root, ROOT.graph) !== 0) {
+      if (this.graphs.releaseStep(this.arena.word(root, ROOT.graph), budget)) return true;
+      this.arena.changeWord(root, ROOT.graph, 0);
     }
     let blocks = this.blocks(root);
     for (; blocks > 0 && budget > 0; budget--) {
@@ -235,10 +236,10 @@ export class VectorRows {
       if (block !== 0) this.arena.release(block);
     }
     if (blocks > 0) {
-      this.setWord(root, ROOT.blocks, blocks);
+      this.arena.changeWord(root, ROOT.blocks, blocks);
       return true;
     }
-    if (this.directorySlots(root) > 0) this.arena.release(this.word(root, ROOT.directory));
+    if (this.directorySlots(root) > 0) this.arena.release(this.arena.word(root, ROOT.directory));
     this.arena.release(root);
     return false;
   }
@@ -248,7 +249,7 @@ export class VectorRows {
    * if the next step must continue.
    */
   defragment(root: Handle, mover: BlockMover): boolean {
-    const graph = this.word(root, ROOT.graph);
+    const graph = this.arena.word(root, ROOT.graph);
     if (graph !== 0) this.graphs.setTable(graph, root);
     const directory = mover.moveAt(root, ROOT.directory);
     const moveBlock = (index: number): number => {
@@ -271,12 +272,12 @@ export class VectorRows {
     const offset = this.offsetOf(root, row);
     const buf = this.arena.buf[segmentOf(block)];
     const start = byteIndex(block) + offset;
-    if (this.word(block, offset >> 2) === KIND.empty) this.addToCounts(root, block, 1);
+    if (this.arena.word(block, offset >> 2) === KIND.empty) this.addToCounts(root, block, 1);
     else if (bytes.compare(buf, start, start + bytes.length) === 0) return;
     this.arena.willChangePart(block, offset, bytes.length);
     bytes.copy(buf, start);
-    if (this.word(root, ROOT.graph) !== 0) this.graphs.put(this.word(root, ROOT.graph), row);
-    else if (row >= MIN_GRAPH_ROWS && this.word(root, ROOT.m) !== 0) this.createGraph(root, row);
+    if (this.arena.word(root, ROOT.graph) !== 0) this.graphs.put(this.arena.word(root, ROOT.graph), row);
+    else if (row >= MIN_GRAPH_ROWS && this.arena.word(root, ROOT.m) !== 0) this.createGraph(root, row);
   }
 
   /**
@@ -284,9 +285,9 @@ export class VectorRows {
    * MIN_GRAPH_ROWS.
    */
   private createGraph(root: Handle, row: number): void {
-    const options = { m: this.word(root, ROOT.m), efConstruction: this.word(root, ROOT.efConstruction) };
+    const options = { m: this.arena.word(root, ROOT.m), efConstruction: this.arena.word(root, ROOT.efConstruction) };
     const graph = this.graphs.create(root, options, row);
-    this.setWord(root, ROOT.graph, graph);
+    this.arena.changeWord(root, ROOT.graph, graph);
     for (let earlier = 0; earlier < MIN_GRAPH_ROWS; earlier++)
       if (this.has(root, earlier)) this.graphs.put(graph, earlier);
     this.graphs.put(graph, row);
@@ -303,21 +304,21 @@ export class VectorRows {
     const capacity = Math.min(rows, 2 * row + 1);
     const block = arena.allocateZeroed(BLOCK_HEADER_BYTES + capacity * rowBytes);
     if (old !== 0) this.copy(old, block, BLOCK_HEADER_BYTES + this.capacity(old) * rowBytes);
-    this.setWord(block, BLOCK.capacity, capacity);
+    this.arena.changeWord(block, BLOCK.capacity, capacity);
     if (index >= this.directorySlots(root)) this.growDirectory(root, index);
-    if (index >= this.blocks(root)) this.setWord(root, ROOT.blocks, index + 1);
+    if (index >= this.blocks(root)) this.arena.changeWord(root, ROOT.blocks, index + 1);
     this.replaceBlock(root, index, block);
     return block;
   }
 
   private growDirectory(root: Handle, index: number): void {
-    const old = this.word(root, ROOT.directory);
+    const old = this.arena.word(root, ROOT.directory);
     const directory = this.arena.allocateZeroed(directoryBytesFor(index));
     if (old !== 0) {
       this.copy(old, directory, this.blocks(root) * 4);
       this.arena.release(old);
     }
-    this.setWord(root, ROOT.directory, directory);
+    this.arena.changeWord(root, ROOT.directory, directory);
   }
 
   /** Stores a block, or 0, in the directory, and frees the previous block. */
@@ -327,17 +328,17 @@ export class VectorRows {
     const growth = (block === 0 ? 0 : arena.blockBytes(block)) - (old === 0 ? 0 : arena.blockBytes(old));
     arena.willChangePart(root, ROOT_BLOCK_BYTES << 3, 8);
     arena.f64[segmentOf(root)][doubleIndex(root) + ROOT_BLOCK_BYTES] += growth;
-    this.setWord(this.word(root, ROOT.directory), index, block);
+    this.arena.changeWord(this.arena.word(root, ROOT.directory), index, block);
     if (old !== 0) arena.release(old);
   }
 
   private addToCounts(root: Handle, block: Handle, change: number): void {
-    this.setWord(root, ROOT.count, this.count(root) + change);
-    this.setWord(block, BLOCK.vectors, this.word(block, BLOCK.vectors) + change);
+    this.arena.changeWord(root, ROOT.count, this.count(root) + change);
+    this.arena.changeWord(block, BLOCK.vectors, this.arena.word(block, BLOCK.vectors) + change);
   }
 
   private directorySlots(root: Handle): number {
-    const directory = this.word(root, ROOT.directory);
+    const directory = this.arena.word(root, ROOT.directory);
     return directory === 0 ? 0 : this.arena.blockBytes(directory) >> 2;
   }
 
@@ -351,15 +352,6 @@ export class VectorRows {
     const start = byteIndex(from);
     this.arena.buf[segmentOf(from)].copy(this.arena.buf[segmentOf(to)], byteIndex(to), start, start + bytes);
   }
-
-  private word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
-  }
-
-  private setWord(block: Handle, index: number, value: number): void {
-    this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
-  }
 }
 
 /**
@@ -367,13 +359,9 @@ export class VectorRows {
  * `view.buf`.
  */
 export function openCodes(view: BlockView, root: Handle, row: number): number {
-  const word = <Field extends number>(block: Handle, index: Field): WordIn<Field> => {
-    view.open(block);
-    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
-  };
-  const dimensions = word(root, ROOT.dimensions);
+  const dimensions = view.word(root, ROOT.dimensions);
   const rows = rowsPerBlockFor(dimensions);
-  view.open(word(word(root, ROOT.directory), Math.floor(row / rows)) as Handle);
+  view.open(view.word(view.word(root, ROOT.directory), Math.floor(row / rows)) as Handle);
   return view.byte + BLOCK_HEADER_BYTES + (row % rows) * rowBytesFor(dimensions) + ROW.codes;
 }
 

@@ -23,7 +23,7 @@
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
 import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../native-free-shm/memory/handle.ts';
 import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
@@ -204,7 +204,7 @@ export class KeyIndex {
     if (!this.hasPrefix(buf, start, end)) return;
     if (this.isUndoable) this.stamp ||= words[LAST_STAMP] = (words[LAST_STAMP] % MAX_STAMP) + 1;
     const waiting = this.findUntouched(hash, buf, start, end);
-    if (waiting !== 0) return this.setWord(waiting, ENTRY.stamp, this.stamp);
+    if (waiting !== 0) return this.arena.setWord(waiting, ENTRY.stamp, this.stamp);
     const bytes = KEY_AT + end - start;
     if (this.pending > 2 * keys + SPARE_NAMES || !arena.reserve(bytes + table.growthBytes(words[TABLE] as Handle, 1)))
       return this.reset();
@@ -219,7 +219,7 @@ export class KeyIndex {
     table.insert((words[TABLE] ||= table.create()) as Handle, hash, entry);
     const last = words[LAST] as Handle;
     if (last === 0) words[FIRST] = entry;
-    else this.setWord(last, ENTRY.next, entry);
+    else this.arena.setWord(last, ENTRY.next, entry);
     words[LAST] = entry;
     words[ADDED]++;
   }
@@ -236,14 +236,6 @@ export class KeyIndex {
   private findUntouched(hash: number, buf: Buffer, start: number, end: number): Handle {
     const { words } = this;
     return words[FIRST] === 0 ? 0 : this.table.find(words[TABLE] as Handle, hash, buf, start, end);
-  }
-
-  private word<Field extends number>(entry: Handle, at: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(entry)][wordIndex(entry) + at] as WordIn<Field>;
-  }
-
-  private setWord(entry: Handle, at: number, value: number): void {
-    this.arena.i32[segmentOf(entry)][wordIndex(entry) + at] = value;
   }
 
   private keyOf(entry: Handle): QueuedKey {
@@ -273,16 +265,16 @@ export class KeyIndex {
     const progress = visit(key, words[PROGRESS] - 1);
     words[PROGRESS] = progress === null ? 0 : progress + 1;
     if (progress !== null) return;
-    words[FIRST] = this.word(entry, ENTRY.next);
+    words[FIRST] = this.arena.word(entry, ENTRY.next);
     if (words[FIRST] === 0) words[LAST] = 0;
     words[TAKEN]++;
     if (!this.hasStamp(entry)) return arena.release(entry);
-    this.setWord(entry, ENTRY.next, this.retained);
+    this.arena.setWord(entry, ENTRY.next, this.retained);
     this.retained = entry;
   }
 
   private hasStamp(entry: Handle): boolean {
-    return this.stamp !== 0 && this.word(entry, ENTRY.stamp) === this.stamp;
+    return this.stamp !== 0 && this.arena.word(entry, ENTRY.stamp) === this.stamp;
   }
 
   /**
@@ -306,7 +298,7 @@ export class KeyIndex {
   /** Ends the operation, and frees the retained entries. */
   keep(): void {
     for (let entry = this.retained; entry !== 0; entry = this.retained) {
-      this.retained = this.word(entry, ENTRY.next);
+      this.retained = this.arena.word(entry, ENTRY.next);
       this.arena.release(entry);
     }
     this.isUndoable = false;
@@ -321,7 +313,7 @@ export class KeyIndex {
     if (this.wasReset) this.reset();
     for (const discard of this.discards ?? []) discard();
     if (words[PROGRESS] !== 0 && this.hasStamp(words[FIRST] as Handle)) this.requeue(words[FIRST] as Handle, keys);
-    for (let entry = this.retained; entry !== 0; entry = this.word(entry, ENTRY.next)) this.requeue(entry, keys);
+    for (let entry = this.retained; entry !== 0; entry = this.arena.word(entry, ENTRY.next)) this.requeue(entry, keys);
     this.keep();
   }
 

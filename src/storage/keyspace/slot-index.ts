@@ -70,7 +70,7 @@ export class SlotIndex {
   /** Returns the root of the slot's HashTable, or 0. A snapshot can walk it like the table of a database. */
   root(db: number, slot: number): Handle {
     const directory = this.roots[this.firstRoot + db] as Handle;
-    return directory === 0 ? 0 : (this.word(directory, slot) as Handle);
+    return directory === 0 ? 0 : (this.arena.word(directory, slot) as Handle);
   }
 
   /** Returns the number of keys in a slot, including expired ones that are not removed yet. */
@@ -99,8 +99,8 @@ export class SlotIndex {
     const slot = this.slotOfEntry(h);
     this.beginCharging();
     const directory = (this.roots[this.firstRoot + db] ||= this.arena.allocateZeroed(DIRECTORY_BYTES)) as Handle;
-    if (this.word(directory, slot) === 0) this.setWord(directory, slot, this.table.create());
-    this.table.insert(this.word(directory, slot) as Handle, hash, h);
+    if (this.arena.word(directory, slot) === 0) this.arena.changeWord(directory, slot, this.table.create());
+    this.table.insert(this.arena.word(directory, slot) as Handle, hash, h);
     this.endCharging();
   }
 
@@ -117,7 +117,7 @@ export class SlotIndex {
     table.remove(root, hash, h);
     if (table.count(root) === 0) {
       table.releaseStep(root, table.bucketCount(root), keepEntry);
-      this.setWord(this.roots[this.firstRoot + db] as Handle, slot, 0);
+      this.arena.changeWord(this.roots[this.firstRoot + db] as Handle, slot, 0);
     } else if (table.rehashing(root)) {
       // Advance the rehashing here, because maintenance does not visit the thousands of per-slot tables.
       table.rehashStep(root, 1);
@@ -137,7 +137,7 @@ export class SlotIndex {
     const directory = roots[this.firstRoot + db] as Handle;
     if (directory === 0) return;
     roots[this.firstRoot + db] = 0;
-    this.setWord(directory, NEXT_DROPPED, roots[this.droppedRoot]);
+    this.arena.changeWord(directory, NEXT_DROPPED, roots[this.droppedRoot]);
     roots[this.droppedRoot] = directory;
   }
 
@@ -152,16 +152,16 @@ export class SlotIndex {
     const directory = roots[this.droppedRoot] as Handle;
     if (directory === 0) return false;
     this.beginCharging();
-    let slot = this.word(directory, FREED_SLOTS);
+    let slot = this.arena.word(directory, FREED_SLOTS);
     for (let left = budget; slot < SLOTS && left > 0; slot++) {
-      const root = this.word(directory, slot) as Handle;
+      const root = this.arena.word(directory, slot) as Handle;
       if (root === 0) continue;
       left -= table.bucketCount(root);
       if (table.releaseStep(root, budget, keepEntry)) break;
     }
-    this.setWord(directory, FREED_SLOTS, slot);
+    this.arena.changeWord(directory, FREED_SLOTS, slot);
     if (slot === SLOTS) {
-      roots[this.droppedRoot] = this.word(directory, NEXT_DROPPED);
+      roots[this.droppedRoot] = this.arena.word(directory, NEXT_DROPPED);
       this.arena.release(directory);
     }
     this.endCharging();
@@ -178,7 +178,7 @@ export class SlotIndex {
     return mover.repeat((slot) => {
       if (mover.moveTable(this.table, mover.moveAt(directory, slot))) return null;
       let next = slot + 1;
-      while (next < SLOTS && this.word(directory, next) === 0) next++;
+      while (next < SLOTS && this.arena.word(directory, next) === 0) next++;
       return next % SLOTS;
     });
   }
@@ -201,19 +201,10 @@ export class SlotIndex {
    * rely on.
    */
   private slotOfEntry(h: Handle): number {
-    const meta = this.word(h, WORD_META);
+    const meta = this.arena.word(h, WORD_META);
     const w = wordIndex(h);
     const start = (w << 2) + headerBytesOf(meta);
     return slotOf(this.arena.buf[segmentOf(h)], start, start + keyBytesOf(this.arena.i32[segmentOf(h)], w, meta));
-  }
-
-  private word(block: Handle, at: number): number {
-    return this.arena.i32[segmentOf(block)][wordIndex(block) + at];
-  }
-
-  private setWord(directory: Handle, at: number, value: number): void {
-    this.arena.willChangePart(directory, at * 4, 4);
-    this.arena.i32[segmentOf(directory)][wordIndex(directory) + at] = value;
   }
 
   /**

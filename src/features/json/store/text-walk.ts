@@ -3,7 +3,7 @@
  * which may show a snapshot.
  */
 
-import type { Handle, WordIn } from '../../../../native-free-shm/memory/handle.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { QUOTE } from '../../../resp/ascii.ts';
 import { closerOf } from '../text/compact-text.ts';
@@ -41,19 +41,13 @@ export class TextWalk {
     this.out = out;
   }
 
-  word<Field extends number>(block: Handle, index: Field): WordIn<Field> {
-    const { view } = this;
-    view.open(block);
-    return view.i32[(view.byte >> 2) + index] as WordIn<Field>;
-  }
-
   beginDocument(root: Handle): void {
     this.root = root;
     this.positions = [{ node: 0, chunk: 0, offset: 0 }];
   }
 
   beginNode(node: Handle): void {
-    this.out.byte(this.word(node, NODE.opener));
+    this.out.byte(this.view.word(node, NODE.opener));
     this.positions.push({ node, chunk: 0, offset: 0 });
   }
 
@@ -66,14 +60,14 @@ export class TextWalk {
   /** Writes one run: the text up to the next reference or the end of the block. */
   private writeRun(position: Position): void {
     const { node, chunk } = position;
-    const isLast = node === 0 || chunk === this.word(node, NODE.chunks) - 1;
-    const opener = node === 0 ? QUOTE : this.word(node, NODE.opener);
+    const isLast = node === 0 || chunk === this.view.word(node, NODE.chunks) - 1;
+    const opener = node === 0 ? QUOTE : this.view.word(node, NODE.opener);
     const block =
       node === 0
         ? this.root
-        : (this.word(this.word(node, NODE.directory), chunk * ENTRY_WORDS + ENTRY.block) as Handle);
-    const hasReferences = this.word(block, TEXT.references) !== 0;
-    const bytes = this.word(block, TEXT.bytes);
+        : (this.view.word(this.view.word(node, NODE.directory), chunk * ENTRY_WORDS + ENTRY.block) as Handle);
+    const hasReferences = this.view.word(block, TEXT.references) !== 0;
+    const bytes = this.view.word(block, TEXT.bytes);
     const { buf, byte } = this.view;
     const start = byte + TEXT_HEADER_BYTES;
     // The closing bracket takes the place of the last comma.

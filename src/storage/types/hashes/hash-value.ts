@@ -18,7 +18,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -120,7 +120,7 @@ export class Hashes implements ValueKind {
       const { table, heap, releaseEntry } = this.fields;
       if (table.releaseStep(this.tableOf(root, encoding), Math.ceil(budget / 8), releaseEntry)) return true;
       if (encoding === TABLE) return false;
-      heap.releaseAll(this.word(root, WORD_HEAP));
+      heap.releaseAll(this.arena.word(root, WORD_HEAP));
     }
     this.arena.release(root);
     return false;
@@ -143,7 +143,7 @@ export class Hashes implements ValueKind {
       }
     } while (cursor !== 0 && seen < looked);
     const entries = seen === 0 ? 0 : (bytes / seen) * count;
-    const timed = encoding === TIMED ? ROOT_BYTES + heap.bytes(this.word(root, WORD_HEAP)) : 0;
+    const timed = encoding === TIMED ? ROOT_BYTES + heap.bytes(this.arena.word(root, WORD_HEAP)) : 0;
     return Math.round(entries + table.bytes(tableRoot) + timed);
   }
 
@@ -171,20 +171,16 @@ export class Hashes implements ValueKind {
       if (this.expiryAt(this.at) === NO_FIELD_EXPIRY) continue;
       expiries++;
       const position = this.fields.heapPosition(this.at as Handle);
-      if (this.fields.heap.entryAtPosition(this.word(root, WORD_HEAP), position) !== this.at)
+      if (this.fields.heap.entryAtPosition(this.arena.word(root, WORD_HEAP), position) !== this.at)
         throw new Error('hash: the heap has another entry at the position of a field');
     }
-    if (encoding === TIMED) this.fields.heap.check(this.word(root, WORD_HEAP));
-    const timed = encoding === TIMED ? this.fields.heap.count(this.word(root, WORD_HEAP)) : 0;
+    if (encoding === TIMED) this.fields.heap.check(this.arena.word(root, WORD_HEAP));
+    const timed = encoding === TIMED ? this.fields.heap.count(this.arena.word(root, WORD_HEAP)) : 0;
     if (timed !== expiries) throw new Error(`hash: ${expiries} fields with expiry times, the heap has ${timed}`);
   }
 
-  private word<Field extends number>(root: Handle, word: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(root)][wordIndex(root) + word] as WordIn<Field>;
-  }
-
   private tableOf(root: Handle, encoding: number): Handle {
-    return encoding === TIMED ? (this.word(root, 0) as Handle) : root;
+    return encoding === TIMED ? (this.arena.word(root, 0) as Handle) : root;
   }
 
   // ---- the open hash
@@ -223,7 +219,7 @@ export class Hashes implements ValueKind {
   /** Returns the maximum bytes that setting fields in the open hash may allocate, including a change of encoding. */
   growthBytes(fields: number, bytes: number): number {
     if (this.encoding !== LIST) {
-      const heap = this.encoding === TIMED ? this.word(this.root, WORD_HEAP) : 0;
+      const heap = this.encoding === TIMED ? this.arena.word(this.root, WORD_HEAP) : 0;
       const table = this.tableOf(this.root, this.encoding);
       return this.fields.growthBytes(table, fields, bytes) + this.fields.heap.growthBytes(heap, fields) + ROOT_BYTES;
     }
@@ -262,7 +258,7 @@ export class Hashes implements ValueKind {
   /** Counts the fields of the open hash that have not expired. */
   liveFields(): number {
     const all = this.count(this.root, this.encoding);
-    return this.encoding === TIMED ? all - this.lapsedFrom(this.word(this.root, WORD_HEAP), 0) : all;
+    return this.encoding === TIMED ? all - this.lapsedFrom(this.arena.word(this.root, WORD_HEAP), 0) : all;
   }
 
   hasLapsed(): boolean {
@@ -422,14 +418,14 @@ export class Hashes implements ValueKind {
   ): boolean {
     const { fields } = this;
     const isTimed = this.encoding === TIMED;
-    const table = isTimed ? (this.word(this.root, 0) as Handle) : this.root;
+    const table = isTimed ? (this.arena.word(this.root, 0) as Handle) : this.root;
     const entry = fields.find(table, fBuf, fStart, fEnd);
     if (entry === 0) {
       fields.insertMissing(table, fBuf, fStart, fEnd, vBuf, vStart, vEnd, given);
       return true;
     }
     const lapsed = isTimed && this.isLapsed(entry);
-    const heap = isTimed ? this.word(this.root, WORD_HEAP) : 0;
+    const heap = isTimed ? this.arena.word(this.root, WORD_HEAP) : 0;
     fields.setValue(table, heap, entry, vBuf, vStart, vEnd, given, keepsExpiry && !lapsed);
     return lapsed;
   }
@@ -441,7 +437,7 @@ export class Hashes implements ValueKind {
       this.root = this.list.remove(this.root, location, 2);
       return;
     }
-    const heap = this.encoding === TIMED ? this.word(this.root, WORD_HEAP) : 0;
+    const heap = this.encoding === TIMED ? this.arena.word(this.root, WORD_HEAP) : 0;
     this.fields.remove(this.tableOf(this.root, this.encoding), heap, location as Handle);
   }
 
@@ -485,9 +481,9 @@ export class Hashes implements ValueKind {
    */
   makeUntimed(): void {
     const { root } = this;
-    this.root = this.word(root, 0) as Handle;
+    this.root = this.arena.word(root, 0) as Handle;
     this.encoding = TABLE;
-    this.fields.heap.releaseAll(this.word(root, WORD_HEAP));
+    this.fields.heap.releaseAll(this.arena.word(root, WORD_HEAP));
     this.arena.release(root);
   }
 
@@ -501,8 +497,8 @@ export class Hashes implements ValueKind {
    * becomes invalid.
    */
   setExpiry(location: number, expiry: number): void {
-    const table = this.word(this.root, 0) as Handle;
-    const heap = this.word(this.root, WORD_HEAP);
+    const table = this.arena.word(this.root, 0) as Handle;
+    const heap = this.arena.word(this.root, WORD_HEAP);
     if (expiry >= 0) this.fields.setExpiry(table, heap, location as Handle, expiry);
     else if (this.fields.expiryOf(location as Handle) >= 0) this.fields.clearExpiry(table, heap, location as Handle);
   }
@@ -510,13 +506,13 @@ export class Hashes implements ValueKind {
   /** Returns the earliest expiry time of a field in unix ms, or Infinity. */
   firstExpiry(): number {
     if (this.encoding !== TIMED) return Number.POSITIVE_INFINITY;
-    return this.fields.heap.firstExpiry(this.word(this.root, WORD_HEAP));
+    return this.fields.heap.firstExpiry(this.arena.word(this.root, WORD_HEAP));
   }
 
   /** Fills `out` with the entries of up to `max` expired fields, in any order. */
   collectLapsed(max: number, out: number[]): void {
     out.length = 0;
-    if (this.encoding === TIMED) this.collectLapsedFrom(this.word(this.root, WORD_HEAP), 0, max, out);
+    if (this.encoding === TIMED) this.collectLapsedFrom(this.arena.word(this.root, WORD_HEAP), 0, max, out);
   }
 
   private collectLapsedFrom(heapRoot: Handle, position: number, max: number, out: number[]): void {

@@ -19,7 +19,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { SizeLimits } from '../size-limits.ts';
@@ -88,31 +88,27 @@ export class QuickList {
   }
 
   count(root: Handle): number {
-    return this.word(root, ELEMENTS);
+    return this.arena.word(root, ELEMENTS);
   }
 
   nodeCount(root: Handle): number {
-    return this.word(root, NODES);
+    return this.arena.word(root, NODES);
   }
 
   first(root: Handle): Handle {
-    return this.word(root, FIRST);
+    return this.arena.word(root, FIRST);
   }
 
   last(root: Handle): Handle {
-    return this.word(root, LAST);
+    return this.arena.word(root, LAST);
   }
 
   next(node: Handle): Handle {
-    return this.word(node, NEXT) as Handle;
+    return this.arena.word(node, NEXT) as Handle;
   }
 
   prev(node: Handle): Handle {
-    return this.word(node, PREV) as Handle;
-  }
-
-  private word<Field extends number>(h: Handle, i: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + i] as WordIn<Field>;
+    return this.arena.word(node, PREV) as Handle;
   }
 
   private setWord(h: Handle, i: number, value: number): void {
@@ -163,7 +159,7 @@ export class QuickList {
   /** Updates the root and the neighbours after a node was reallocated from `old` to `node`. */
   private moved(root: Handle, old: Handle, node: Handle): void {
     if (old === node) return;
-    if (this.word(root, BOOKMARK) === old) this.setWord(root, BOOKMARK, node);
+    if (this.arena.word(root, BOOKMARK) === old) this.setWord(root, BOOKMARK, node);
     const prev = this.prev(node);
     const next = this.next(node);
     if (prev === 0) this.setWord(root, FIRST, node);
@@ -194,7 +190,7 @@ export class QuickList {
     else this.setWord(prev, NEXT, next);
     if (next === 0) this.setWord(root, LAST, prev);
     else this.setWord(next, PREV, prev);
-    if (this.word(root, BOOKMARK) === node) this.setWord(root, BOOKMARK, next);
+    if (this.arena.word(root, BOOKMARK) === node) this.setWord(root, BOOKMARK, next);
     this.setWord(root, NODES, this.nodeCount(root) - 1);
     this.arena.release(node);
   }
@@ -388,7 +384,7 @@ export class QuickList {
     this.setWord(prev === 0 ? root : prev, prev === 0 ? FIRST : NEXT, next);
     this.setWord(next === 0 ? root : next, next === 0 ? LAST : PREV, prev);
     // The bookmark may be among the detached nodes.
-    if (this.word(root, BOOKMARK) !== 0) this.setWord(root, BOOKMARK, next);
+    if (this.arena.word(root, BOOKMARK) !== 0) this.setWord(root, BOOKMARK, next);
     this.setWord(root, NODES, this.nodeCount(root) - count);
     this.changeCount(root, before - behind);
     this.setWord(first, PREV, 0);
@@ -478,7 +474,7 @@ export class QuickList {
    * cannot prolong the loop. Returns true if the next step must continue.
    */
   defragment(root: Handle, mover: BlockMover): boolean {
-    let node = this.word(root, BOOKMARK);
+    let node = this.arena.word(root, BOOKMARK);
     const hasMore = mover.repeat((left) => {
       if (left === 0) node = this.first(root);
       if (node === 0) return 0;
@@ -488,7 +484,7 @@ export class QuickList {
       return Math.max((left === 0 ? this.nodeCount(root) : left) - 1, 0);
     });
     const bookmark = hasMore ? node : 0;
-    if (this.word(root, BOOKMARK) !== bookmark) this.setWord(root, BOOKMARK, bookmark);
+    if (this.arena.word(root, BOOKMARK) !== bookmark) this.setWord(root, BOOKMARK, bookmark);
     return hasMore;
   }
 
@@ -509,7 +505,7 @@ export class QuickList {
     let count = 0;
     let elements = 0;
     let prev: Handle = 0;
-    let hasBookmark = this.word(root, BOOKMARK) === 0;
+    let hasBookmark = this.arena.word(root, BOOKMARK) === 0;
     for (let node = this.first(root); node !== 0; node = this.next(node)) {
       nodes.check(node);
       if (nodes.count(node) === 0) throw new Error('quick list: an empty node');
@@ -517,7 +513,7 @@ export class QuickList {
       elements += nodes.count(node);
       count++;
       prev = node;
-      hasBookmark ||= node === this.word(root, BOOKMARK);
+      hasBookmark ||= node === this.arena.word(root, BOOKMARK);
     }
     if (!hasBookmark) throw new Error('quick list: the bookmark is not in the chain');
     if (this.last(root) !== prev) throw new Error('quick list: wrong last node');

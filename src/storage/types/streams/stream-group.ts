@@ -19,7 +19,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -78,10 +78,6 @@ export class StreamGroups {
     this.nBuf = arena.buf[0];
   }
 
-  private word<Field extends number>(h: Handle, word: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + word] as WordIn<Field>;
-  }
-
   private readonly collect = (entry: Handle): void => {
     this.found.push(entry);
   };
@@ -100,8 +96,8 @@ export class StreamGroups {
     return this.all(table, root).sort((a, b) => {
       const aStart = byteIndex(a) + nameAt;
       const bStart = byteIndex(b) + nameAt;
-      const aEnd = aStart + (this.word(a, 1) & NAME_BYTES_MASK);
-      const bEnd = bStart + (this.word(b, 1) & NAME_BYTES_MASK);
+      const aEnd = aStart + (this.arena.word(a, 1) & NAME_BYTES_MASK);
+      const bEnd = bStart + (this.arena.word(b, 1) & NAME_BYTES_MASK);
       return this.arena.buf[segmentOf(a)].compare(this.arena.buf[segmentOf(b)], bStart, bEnd, aStart, aEnd);
     });
   }
@@ -122,7 +118,7 @@ export class StreamGroups {
   private loadName(h: Handle, nameAt: number): void {
     this.nBuf = this.arena.buf[segmentOf(h)];
     this.nStart = byteIndex(h) + nameAt;
-    this.nEnd = this.nStart + (this.word(h, 1) & NAME_BYTES_MASK);
+    this.nEnd = this.nStart + (this.arena.word(h, 1) & NAME_BYTES_MASK);
   }
 
   // ---- groups
@@ -152,7 +148,7 @@ export class StreamGroups {
 
   /** Removes a group from its table. The caller frees it with `releaseStep`. */
   unlinkGroup(table: Handle, group: Handle): void {
-    this.groupTable.remove(table, this.word(group, 0), group);
+    this.groupTable.remove(table, this.arena.word(group, 0), group);
   }
 
   groupName(group: Handle): void {
@@ -183,12 +179,12 @@ export class StreamGroups {
    * unknown.
    */
   entriesRead(group: Handle): bigint {
-    const high = BigInt(this.word(group, GROUP_ENTRIES_READ + 1));
-    return (high << 32n) + BigInt(this.word(group, GROUP_ENTRIES_READ) >>> 0);
+    const high = BigInt(this.arena.word(group, GROUP_ENTRIES_READ + 1));
+    return (high << 32n) + BigInt(this.arena.word(group, GROUP_ENTRIES_READ) >>> 0);
   }
 
   knowsEntriesRead(group: Handle): boolean {
-    return this.word(group, GROUP_ENTRIES_READ + 1) >= 0;
+    return this.arena.word(group, GROUP_ENTRIES_READ + 1) >= 0;
   }
 
   /** Increments the group's entries-read counter. If it overflows int64, it becomes unknown. */
@@ -218,7 +214,7 @@ export class StreamGroups {
 
   /** Returns the root of the tree of the group's pending entries. */
   pendingOf(group: Handle): Handle {
-    return this.word(group, GROUP_PENDING);
+    return this.arena.word(group, GROUP_PENDING);
   }
 
   pendingCount(group: Handle): number {
@@ -227,7 +223,7 @@ export class StreamGroups {
 
   /** Returns the number of pending entries without a consumer. */
   nackedCount(group: Handle): number {
-    return this.word(group, GROUP_NACKED);
+    return this.arena.word(group, GROUP_NACKED);
   }
 
   /**
@@ -263,13 +259,13 @@ export class StreamGroups {
   // ---- consumers
 
   consumerCount(group: Handle): number {
-    return this.consumerTable.count(this.word(group, GROUP_CONSUMERS));
+    return this.consumerTable.count(this.arena.word(group, GROUP_CONSUMERS));
   }
 
   /** Returns the consumer with this name, or 0. */
   findConsumer(group: Handle, buf: Buffer, start: number, end: number): Handle {
     const hash = this.hasher.hash(buf, start, end);
-    return this.consumerTable.find(this.word(group, GROUP_CONSUMERS), hash, buf, start, end);
+    return this.consumerTable.find(this.arena.word(group, GROUP_CONSUMERS), hash, buf, start, end);
   }
 
   /**
@@ -284,7 +280,7 @@ export class StreamGroups {
     f64[at + CONSUMER_SEEN_F64] = nowMs;
     f64[at + CONSUMER_ACTIVE_F64] = NEVER;
     this.arena.i32[segmentOf(consumer)][(at << 1) + CONSUMER_OWN] = this.pending.own.create();
-    this.consumerTable.insert(this.word(group, GROUP_CONSUMERS), hash, consumer);
+    this.consumerTable.insert(this.arena.word(group, GROUP_CONSUMERS), hash, consumer);
     return consumer;
   }
 
@@ -293,7 +289,7 @@ export class StreamGroups {
     const own = this.ownOf(consumer);
     const count = this.pending.own.count(own);
     this.pending.removeAllOf(group, own);
-    this.consumerTable.remove(this.word(group, GROUP_CONSUMERS), this.word(consumer, 0), consumer);
+    this.consumerTable.remove(this.arena.word(group, GROUP_CONSUMERS), this.arena.word(consumer, 0), consumer);
     this.arena.release(consumer);
     return count;
   }
@@ -303,11 +299,11 @@ export class StreamGroups {
   }
 
   consumersByName(group: Handle): Handle[] {
-    return this.sorted(this.consumerTable, this.word(group, GROUP_CONSUMERS), CONSUMER_NAME_AT);
+    return this.sorted(this.consumerTable, this.arena.word(group, GROUP_CONSUMERS), CONSUMER_NAME_AT);
   }
 
   ownOf(consumer: Handle): Handle {
-    return this.word(consumer, CONSUMER_OWN);
+    return this.arena.word(consumer, CONSUMER_OWN);
   }
 
   ownCount(consumer: Handle): number {
@@ -372,7 +368,7 @@ export class StreamGroups {
       const consumer = this.anyOf(this.consumerTable, consumers);
       if (consumer !== 0) {
         if (pending.own.releaseStep(this.ownOf(consumer), budget)) return true;
-        this.consumerTable.remove(consumers, this.word(consumer, 0), consumer);
+        this.consumerTable.remove(consumers, this.arena.word(consumer, 0), consumer);
         arena.release(consumer);
         return true;
       }
@@ -447,9 +443,9 @@ export class StreamGroups {
 
   memoryBytes(group: Handle, samples: number): number {
     const { arena, pending } = this;
-    let bytes = arena.blockBytes(group) + this.consumerTable.bytes(this.word(group, GROUP_CONSUMERS));
+    let bytes = arena.blockBytes(group) + this.consumerTable.bytes(this.arena.word(group, GROUP_CONSUMERS));
     bytes += pending.tree.bytes(this.pendingOf(group)) + pending.entriesBytes(this.pendingCount(group));
-    const byTime = this.word(group, GROUP_BY_TIME);
+    const byTime = this.arena.word(group, GROUP_BY_TIME);
     if (byTime !== 0) bytes += pending.byTime.tree.bytes(byTime);
     const consumers = this.consumersByName(group);
     const looked = samples === 0 ? consumers.length : Math.min(samples, consumers.length);
@@ -469,7 +465,7 @@ export class StreamGroups {
   check(table: Handle): void {
     this.groupTable.check(table);
     for (const group of this.groupsByName(table)) {
-      this.consumerTable.check(this.word(group, GROUP_CONSUMERS));
+      this.consumerTable.check(this.arena.word(group, GROUP_CONSUMERS));
       let owned = 0;
       for (const consumer of this.consumersByName(group))
         owned += this.pending.checkOwn(this.ownOf(consumer), consumer);

@@ -9,7 +9,7 @@
  * GROUP_NACKS_F64.
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { PendingByTime } from './pending-by-time.ts';
@@ -44,12 +44,8 @@ export class StreamPending {
     this.byTime = new PendingByTime(arena, this.entries);
   }
 
-  private groupWord<Field extends number>(group: Handle, word: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(group)][wordIndex(group) + word] as WordIn<Field>;
-  }
-
   treeOf(group: Handle): Handle {
-    return this.groupWord(group, GROUP_PENDING);
+    return this.arena.word(group, GROUP_PENDING);
   }
 
   /**
@@ -266,7 +262,7 @@ export class StreamPending {
 
   /** Returns the root of the group's delivery time index, or 0 if the group has none. */
   byTimeOf(group: Handle): Handle {
-    return this.groupWord(group, GROUP_BY_TIME);
+    return this.arena.word(group, GROUP_BY_TIME);
   }
 
   /**
@@ -314,7 +310,7 @@ export class StreamPending {
       if (this.entries.consumerOf(entry) === 0) nacked++;
     });
     const count = this.tree.count(this.treeOf(group));
-    if (nacked !== this.groupWord(group, GROUP_NACKED)) throw new Error('stream: wrong number of nacked entries');
+    if (nacked !== this.arena.word(group, GROUP_NACKED)) throw new Error('stream: wrong number of nacked entries');
     if (count !== owned + nacked) throw new Error('stream: a pending entry is missing in the tree of its consumer');
     if (this.byTimeOf(group) !== 0) this.byTime.check(this.byTimeOf(group), count);
   }

@@ -21,7 +21,7 @@
 
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -79,35 +79,26 @@ export class StreamProducers {
     const root = this.arena.allocate(ROOT_BYTES);
     const at = wordIndex(root);
     this.arena.i32[segmentOf(root)].fill(0, at, at + ROOT_BYTES / 4);
-    this.setWord(root, PRODUCERS_TABLE, this.table.create());
-    this.setWord(root, PRODUCERS_DURATION, duration);
-    this.setWord(root, PRODUCERS_MAX_IDS, maxIds);
+    this.arena.setWord(root, PRODUCERS_TABLE, this.table.create());
+    this.arena.setWord(root, PRODUCERS_DURATION, duration);
+    this.arena.setWord(root, PRODUCERS_MAX_IDS, maxIds);
     return root;
-  }
-
-  private word<Field extends number>(h: Handle, word: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + word] as WordIn<Field>;
-  }
-
-  /** Writes a word. The caller has called willChange, or the block is new. */
-  private setWord(h: Handle, word: number, value: number): void {
-    this.arena.i32[segmentOf(h)][wordIndex(h) + word] = value;
   }
 
   private change(h: Handle, word: number, value: number): void {
     this.arena.willChange(h);
-    this.setWord(h, word, value);
+    this.arena.setWord(h, word, value);
   }
 
   // ---- settings and counts
 
   /** Returns the number of seconds for which an idempotent id is remembered. */
   duration(root: Handle): number {
-    return this.word(root, PRODUCERS_DURATION);
+    return this.arena.word(root, PRODUCERS_DURATION);
   }
 
   maxIds(root: Handle): number {
-    return this.word(root, PRODUCERS_MAX_IDS);
+    return this.arena.word(root, PRODUCERS_MAX_IDS);
   }
 
   /**
@@ -127,13 +118,13 @@ export class StreamProducers {
   countSince(root: Handle, sinceMs: number, out: { producers: number; ids: number }): void {
     out.producers = out.ids = 0;
     for (
-      let producer = this.word(root, FIRST_PRODUCER);
+      let producer = this.arena.word(root, FIRST_PRODUCER);
       producer !== 0;
-      producer = this.word(producer, NEXT_PRODUCER)
+      producer = this.arena.word(producer, NEXT_PRODUCER)
     ) {
-      let ids = this.table.count(this.word(producer, PRODUCER_IDS));
-      let id = this.word(producer, PRODUCER_FIRST_ID);
-      for (; id !== 0 && this.msOf(id) < sinceMs; id = this.word(id, NEXT_ID)) ids--;
+      let ids = this.table.count(this.arena.word(producer, PRODUCER_IDS));
+      let id = this.arena.word(producer, PRODUCER_FIRST_ID);
+      for (; id !== 0 && this.msOf(id) < sinceMs; id = this.arena.word(id, NEXT_ID)) ids--;
       if (ids === 0) continue;
       out.producers++;
       out.ids += ids;
@@ -144,12 +135,12 @@ export class StreamProducers {
 
   /** Returns the milliseconds part of the stream id that is stored in the idempotent id's block `id`. */
   private msOf(id: Handle): number {
-    return (this.word(id, ID_OF_ENTRY) >>> 0) * TWO_32 + (this.word(id, ID_OF_ENTRY + 1) >>> 0);
+    return (this.arena.word(id, ID_OF_ENTRY) >>> 0) * TWO_32 + (this.arena.word(id, ID_OF_ENTRY + 1) >>> 0);
   }
 
   private findProducer(root: Handle, name: Buffer): Handle {
     return this.table.find(
-      this.word(root, PRODUCERS_TABLE),
+      this.arena.word(root, PRODUCERS_TABLE),
       this.hasher.hash(name, 0, name.length),
       name,
       0,
@@ -171,7 +162,7 @@ export class StreamProducers {
   }
 
   private findId(producer: Handle, id: Buffer): Handle {
-    const ids = this.word(producer, PRODUCER_IDS);
+    const ids = this.arena.word(producer, PRODUCER_IDS);
     return this.table.find(ids, this.hasher.hash(id, 0, id.length), id, 0, id.length);
   }
 
@@ -182,7 +173,7 @@ export class StreamProducers {
 
   /** Returns the maximum bytes that `add` may allocate. `root` 0 means that `create` comes first. */
   growthBytes(root: Handle, name: Buffer, id: Buffer): number {
-    const producers = root === 0 ? 0 : this.word(root, PRODUCERS_TABLE);
+    const producers = root === 0 ? 0 : this.arena.word(root, PRODUCERS_TABLE);
     const blocks = 2 * PRODUCER_NAME_AT + name.length + id.length;
     return this.creationBytes() + blocks + this.table.growthBytes(producers, 1) + this.table.growthBytes(0, 1);
   }
@@ -199,29 +190,29 @@ export class StreamProducers {
     }
     if (producer === 0) {
       producer = this.named(name);
-      this.setWord(producer, PRODUCER_IDS, this.table.create());
-      this.table.insert(this.word(root, PRODUCERS_TABLE), this.word(producer, 0), producer);
+      this.arena.setWord(producer, PRODUCER_IDS, this.table.create());
+      this.table.insert(this.arena.word(root, PRODUCERS_TABLE), this.arena.word(producer, 0), producer);
     } else {
       this.unlinkProducer(root, producer);
     }
     this.linkProducer(root, producer);
     this.addId(root, producer, id, entryId);
-    while (this.table.count(this.word(producer, PRODUCER_IDS)) > max)
-      this.removeId(root, producer, this.word(producer, PRODUCER_FIRST_ID));
+    while (this.table.count(this.arena.word(producer, PRODUCER_IDS)) > max)
+      this.removeId(root, producer, this.arena.word(producer, PRODUCER_FIRST_ID));
     this.freeOld(root, producer, sinceMs);
   }
 
   private addId(root: Handle, producer: Handle, id: Buffer, entryId: StreamId): void {
     const block = this.named(id);
     entryId.store(this.arena.i32[segmentOf(block)], wordIndex(block) + ID_OF_ENTRY);
-    const last = this.word(producer, PRODUCER_LAST_ID);
-    this.setWord(block, PREVIOUS_ID, last);
+    const last = this.arena.word(producer, PRODUCER_LAST_ID);
+    this.arena.setWord(block, PREVIOUS_ID, last);
     this.arena.willChange(producer);
-    if (last === 0) this.setWord(producer, PRODUCER_FIRST_ID, block);
+    if (last === 0) this.arena.setWord(producer, PRODUCER_FIRST_ID, block);
     else this.change(last, NEXT_ID, block);
-    this.setWord(producer, PRODUCER_LAST_ID, block);
-    this.table.insert(this.word(producer, PRODUCER_IDS), this.word(block, 0), block);
-    this.change(root, IDS, this.word(root, IDS) + 1);
+    this.arena.setWord(producer, PRODUCER_LAST_ID, block);
+    this.table.insert(this.arena.word(producer, PRODUCER_IDS), this.arena.word(block, 0), block);
+    this.change(root, IDS, this.arena.word(root, IDS) + 1);
   }
 
   /**
@@ -230,55 +221,55 @@ export class StreamProducers {
    */
   private freeOld(root: Handle, present: Handle, sinceMs: number): void {
     for (let left = FREED_PER_ID; left > 0; left--) {
-      const producer = this.word(root, FIRST_PRODUCER);
-      const id = this.word(producer, PRODUCER_FIRST_ID);
+      const producer = this.arena.word(root, FIRST_PRODUCER);
+      const id = this.arena.word(producer, PRODUCER_FIRST_ID);
       if (this.msOf(id) >= sinceMs) return;
       this.removeId(root, producer, id);
-      if (this.word(producer, PRODUCER_FIRST_ID) === 0) this.removeProducer(root, producer);
+      if (this.arena.word(producer, PRODUCER_FIRST_ID) === 0) this.removeProducer(root, producer);
       if (producer === present) return;
     }
   }
 
   private removeId(root: Handle, producer: Handle, id: Handle): void {
-    const previous = this.word(id, PREVIOUS_ID);
-    const next = this.word(id, NEXT_ID);
+    const previous = this.arena.word(id, PREVIOUS_ID);
+    const next = this.arena.word(id, NEXT_ID);
     this.arena.willChange(producer);
-    if (previous === 0) this.setWord(producer, PRODUCER_FIRST_ID, next);
+    if (previous === 0) this.arena.setWord(producer, PRODUCER_FIRST_ID, next);
     else this.change(previous, NEXT_ID, next);
-    if (next === 0) this.setWord(producer, PRODUCER_LAST_ID, previous);
+    if (next === 0) this.arena.setWord(producer, PRODUCER_LAST_ID, previous);
     else this.change(next, PREVIOUS_ID, previous);
-    this.table.remove(this.word(producer, PRODUCER_IDS), this.word(id, 0), id);
+    this.table.remove(this.arena.word(producer, PRODUCER_IDS), this.arena.word(id, 0), id);
     this.arena.release(id);
-    this.change(root, IDS, this.word(root, IDS) - 1);
+    this.change(root, IDS, this.arena.word(root, IDS) - 1);
   }
 
   // ---- producers
 
   private linkProducer(root: Handle, producer: Handle): void {
-    const last = this.word(root, LAST_PRODUCER);
+    const last = this.arena.word(root, LAST_PRODUCER);
     this.arena.willChange(root);
     this.change(producer, PRODUCER_PREVIOUS, last);
-    this.setWord(producer, NEXT_PRODUCER, 0);
-    if (last === 0) this.setWord(root, FIRST_PRODUCER, producer);
+    this.arena.setWord(producer, NEXT_PRODUCER, 0);
+    if (last === 0) this.arena.setWord(root, FIRST_PRODUCER, producer);
     else this.change(last, NEXT_PRODUCER, producer);
-    this.setWord(root, LAST_PRODUCER, producer);
+    this.arena.setWord(root, LAST_PRODUCER, producer);
   }
 
   private unlinkProducer(root: Handle, producer: Handle): void {
-    const previous = this.word(producer, PRODUCER_PREVIOUS);
-    const next = this.word(producer, NEXT_PRODUCER);
+    const previous = this.arena.word(producer, PRODUCER_PREVIOUS);
+    const next = this.arena.word(producer, NEXT_PRODUCER);
     this.arena.willChange(root);
-    if (previous === 0) this.setWord(root, FIRST_PRODUCER, next);
+    if (previous === 0) this.arena.setWord(root, FIRST_PRODUCER, next);
     else this.change(previous, NEXT_PRODUCER, next);
-    if (next === 0) this.setWord(root, LAST_PRODUCER, previous);
+    if (next === 0) this.arena.setWord(root, LAST_PRODUCER, previous);
     else this.change(next, PRODUCER_PREVIOUS, previous);
   }
 
   /** Frees a producer without ids. */
   private removeProducer(root: Handle, producer: Handle): void {
     this.unlinkProducer(root, producer);
-    this.table.remove(this.word(root, PRODUCERS_TABLE), this.word(producer, 0), producer);
-    while (this.table.releaseStep(this.word(producer, PRODUCER_IDS), FREED_PER_ID, ignore));
+    this.table.remove(this.arena.word(root, PRODUCERS_TABLE), this.arena.word(producer, 0), producer);
+    while (this.table.releaseStep(this.arena.word(producer, PRODUCER_IDS), FREED_PER_ID, ignore));
     this.arena.release(producer);
   }
 
@@ -288,8 +279,8 @@ export class StreamProducers {
     const h = arena.allocate(PRODUCER_NAME_AT + name.length);
     const at = wordIndex(h);
     arena.i32[segmentOf(h)].fill(0, at, at + PRODUCER_NAME_AT / 4);
-    this.setWord(h, 0, this.hasher.hash(name, 0, name.length));
-    this.setWord(h, 1, name.length);
+    this.arena.setWord(h, 0, this.hasher.hash(name, 0, name.length));
+    this.arena.setWord(h, 1, name.length);
     copyInto(arena.buf[segmentOf(h)], (at << 2) + PRODUCER_NAME_AT, name, 0, name.length);
     return h;
   }
@@ -308,8 +299,8 @@ export class StreamProducers {
   private moveProducer(root: Handle, old: Handle, mover: BlockMover): Handle {
     const producer = mover.move(old);
     if (producer === old) return old;
-    const previous = this.word(producer, PRODUCER_PREVIOUS);
-    const next = this.word(producer, NEXT_PRODUCER);
+    const previous = this.arena.word(producer, PRODUCER_PREVIOUS);
+    const next = this.arena.word(producer, NEXT_PRODUCER);
     if (previous === 0) this.change(root, FIRST_PRODUCER, producer);
     else this.change(previous, NEXT_PRODUCER, producer);
     if (next === 0) this.change(root, LAST_PRODUCER, producer);
@@ -320,8 +311,8 @@ export class StreamProducers {
   private moveId(producer: Handle, old: Handle, mover: BlockMover): Handle {
     const id = mover.move(old);
     if (id === old) return old;
-    const previous = this.word(id, PREVIOUS_ID);
-    const next = this.word(id, NEXT_ID);
+    const previous = this.arena.word(id, PREVIOUS_ID);
+    const next = this.arena.word(id, NEXT_ID);
     if (previous === 0) this.change(producer, PRODUCER_FIRST_ID, id);
     else this.change(previous, NEXT_ID, id);
     if (next === 0) this.change(producer, PRODUCER_LAST_ID, id);
@@ -333,19 +324,19 @@ export class StreamProducers {
 
   /** Returns the approximate number of blocks. */
   freeEffort(root: Handle): number {
-    return this.word(root, IDS) + this.table.count(this.word(root, PRODUCERS_TABLE)) * 3 + 2;
+    return this.arena.word(root, IDS) + this.table.count(this.arena.word(root, PRODUCERS_TABLE)) * 3 + 2;
   }
 
   /** Frees up to about `budget` blocks. Returns false when all are freed. */
   releaseStep(root: Handle, budget: number): boolean {
-    const producer = this.word(root, FIRST_PRODUCER);
+    const producer = this.arena.word(root, FIRST_PRODUCER);
     if (producer === 0) {
-      if (this.table.releaseStep(this.word(root, PRODUCERS_TABLE), budget, ignore)) return true;
+      if (this.table.releaseStep(this.arena.word(root, PRODUCERS_TABLE), budget, ignore)) return true;
       this.arena.release(root);
       return false;
     }
     for (; budget > 0; budget--) {
-      const id = this.word(producer, PRODUCER_FIRST_ID);
+      const id = this.arena.word(producer, PRODUCER_FIRST_ID);
       if (id === 0) {
         this.removeProducer(root, producer);
         return true;
@@ -357,32 +348,32 @@ export class StreamProducers {
 
   memoryBytes(root: Handle): number {
     const { arena, table } = this;
-    let bytes = arena.blockBytes(root) + table.bytes(this.word(root, PRODUCERS_TABLE));
-    const producer = this.word(root, LAST_PRODUCER);
+    let bytes = arena.blockBytes(root) + table.bytes(this.arena.word(root, PRODUCERS_TABLE));
+    const producer = this.arena.word(root, LAST_PRODUCER);
     if (producer === 0) return bytes;
-    const idBytes = arena.blockBytes(this.word(producer, PRODUCER_LAST_ID));
-    const producerBytes = arena.blockBytes(producer) + table.bytes(this.word(producer, PRODUCER_IDS));
-    bytes += idBytes * this.word(root, IDS) + producerBytes * table.count(this.word(root, PRODUCERS_TABLE));
+    const idBytes = arena.blockBytes(this.arena.word(producer, PRODUCER_LAST_ID));
+    const producerBytes = arena.blockBytes(producer) + table.bytes(this.arena.word(producer, PRODUCER_IDS));
+    bytes += idBytes * this.arena.word(root, IDS) + producerBytes * table.count(this.arena.word(root, PRODUCERS_TABLE));
     return bytes;
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
   check(root: Handle): void {
-    this.table.check(this.word(root, PRODUCERS_TABLE));
+    this.table.check(this.arena.word(root, PRODUCERS_TABLE));
     let producers = 0;
     let ids = 0;
-    for (let producer = this.word(root, FIRST_PRODUCER); producer !== 0; producers++) {
-      const own = this.word(producer, PRODUCER_IDS);
+    for (let producer = this.arena.word(root, FIRST_PRODUCER); producer !== 0; producers++) {
+      const own = this.arena.word(producer, PRODUCER_IDS);
       this.table.check(own);
       let count = 0;
-      for (let id = this.word(producer, PRODUCER_FIRST_ID); id !== 0; id = this.word(id, NEXT_ID)) count++;
+      for (let id = this.arena.word(producer, PRODUCER_FIRST_ID); id !== 0; id = this.arena.word(id, NEXT_ID)) count++;
       if (count === 0 || count !== this.table.count(own)) throw new Error('stream: ids of a producer are missing');
       ids += count;
-      producer = this.word(producer, NEXT_PRODUCER);
+      producer = this.arena.word(producer, NEXT_PRODUCER);
     }
-    if (producers !== this.table.count(this.word(root, PRODUCERS_TABLE)))
+    if (producers !== this.table.count(this.arena.word(root, PRODUCERS_TABLE)))
       throw new Error('stream: a producer is missing');
-    if (ids !== this.word(root, IDS)) throw new Error('stream: wrong number of ids of producers');
+    if (ids !== this.arena.word(root, IDS)) throw new Error('stream: wrong number of ids of producers');
   }
 }
 

@@ -16,7 +16,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
 import { doubleIndex, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
@@ -98,10 +98,6 @@ export class Streams implements ValueKind {
 
   // ---- the root's words
 
-  private word<Field extends number>(root: Handle, word: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(root)][wordIndex(root) + word] as WordIn<Field>;
-  }
-
   length(root: Handle): number {
     return this.arena.f64[segmentOf(root)][doubleIndex(root) + STREAM_LENGTH_F64];
   }
@@ -123,8 +119,8 @@ export class Streams implements ValueKind {
 
   /** Returns the number of entries ever added. */
   exactEntriesAdded(root: Handle): bigint {
-    const high = BigInt(this.word(root, STREAM_ENTRIES_ADDED + 1));
-    return (high << 32n) + BigInt(this.word(root, STREAM_ENTRIES_ADDED) >>> 0);
+    const high = BigInt(this.arena.word(root, STREAM_ENTRIES_ADDED + 1));
+    return (high << 32n) + BigInt(this.arena.word(root, STREAM_ENTRIES_ADDED) >>> 0);
   }
 
   setEntriesAdded(root: Handle, added: bigint): void {
@@ -136,12 +132,12 @@ export class Streams implements ValueKind {
   }
 
   nodesOf(root: Handle): Handle {
-    return this.word(root, STREAM_NODES);
+    return this.arena.word(root, STREAM_NODES);
   }
 
   /** Returns the root of the table of groups, or 0 if the stream never had a group. */
   groupsOf(root: Handle): Handle {
-    return this.word(root, STREAM_GROUPS);
+    return this.arena.word(root, STREAM_GROUPS);
   }
 
   /** Returns the root of the table of groups, and creates the table if there is none. */
@@ -158,7 +154,7 @@ export class Streams implements ValueKind {
    * idempotency settings apply.
    */
   producersOf(root: Handle): Handle {
-    return this.word(root, STREAM_PRODUCERS);
+    return this.arena.word(root, STREAM_PRODUCERS);
   }
 
   /** Sets the root of the producers. Returns the old one, which the caller drops. */

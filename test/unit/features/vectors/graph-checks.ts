@@ -39,10 +39,10 @@ export function checkGraphs(arena: Arena): { linked: number; degree: number; rea
   for (
     let graph = arena.anchor, previous: Handle = 0;
     graph !== 0;
-    graph = rows.graphs.word((previous = graph), GRAPH.next)
+    graph = rows.graphs.arena.word((previous = graph), GRAPH.next)
   ) {
-    expect(rows.graphs.word(graph, GRAPH.previous)).toBe(previous);
-    results.push(checkGraph(rows, rows.graphs.word(graph, GRAPH.table)));
+    expect(rows.graphs.arena.word(graph, GRAPH.previous)).toBe(previous);
+    results.push(checkGraph(rows, rows.graphs.arena.word(graph, GRAPH.table)));
   }
   return results;
 }
