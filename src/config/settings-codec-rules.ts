@@ -35,7 +35,9 @@ abstract class RulesCodec extends WordsCodec {
   protected abstract ruleAt(words: string[], at: number): string[] | Refusal;
 
   /** Returns how many of the words belong to the rule that begins with word `at`. */
-  protected abstract lengthAt(words: string[], at: number): number;
+  protected lengthAt(_words: string[], _at: number): number {
+    return this.wordsPerRule;
+  }
 
   parse(words: string[], context: ParseContext): string | Refusal {
     if (words.length === 0 || (words.length === 1 && words[0] === '')) return '';
@@ -68,10 +70,6 @@ export class DurabilityRulesCodec extends RulesCodec {
   readonly accepts = `pairs of a pattern or db:<number> and ${DURABILITIES.join(' | ')}, or ""`;
   protected readonly wordsPerRule = 2;
 
-  protected lengthAt(): number {
-    return 2;
-  }
-
   protected ruleAt(words: string[], at: number): string[] | Refusal {
     const policy = words[at + 1].toLowerCase();
     if (DURABILITIES.includes(policy)) return [words[at], policy];
@@ -88,7 +86,7 @@ export class MemoryRulesCodec extends RulesCodec {
     'a pattern or db:<number>, then a size, then a policy of maxmemory-policy if it differs; once or several times, or ""';
   protected readonly wordsPerRule = 3;
 
-  protected lengthAt(words: string[], at: number): number {
+  protected override lengthAt(words: string[], at: number): number {
     return isPolicy(words[at + 2] ?? '') ? 3 : 2;
   }
 
@@ -120,10 +118,6 @@ export function parseDuration(text: string): number | null {
 export class HistoryRulesCodec extends RulesCodec {
   readonly accepts = 'pairs of a pattern or db:<number> and a duration in ms, s, m, h or d, or ""';
   protected readonly wordsPerRule = 2;
-
-  protected lengthAt(): number {
-    return 2;
-  }
 
   protected ruleAt(words: string[], at: number): string[] | Refusal {
     const duration = words[at + 1].toLowerCase();

@@ -16,6 +16,7 @@ import { databaseArgument } from '../../engine/api/integer-arguments.ts';
 import { reservePayloadRecord } from '../../engine/api/long-records.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
 import { SEQUENCE, writeEnd } from '../../engine/api/records/part-records.ts';
+import { recordDeletion } from '../../engine/api/records/value-record.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -227,9 +228,7 @@ export function move(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
 
 /** Journals MOVE … REPLACE as DEL followed by MOVE, because only Valkey 9.2 and later support the option. */
 function recordReplacingMove(ctx: CommandContext, { buf, starts, ends }: Args, dbTo: number): void {
-  const deletion = ctx.effectIn(ctx.ks, dbTo, 2);
-  deletion.argText('DEL');
-  deletion.arg(buf, starts[1], ends[1]);
+  recordDeletion(ctx.effectIn(ctx.ks, dbTo, 2), buf, starts[1], ends[1]);
   const effect = ctx.effect(1, 3);
   effect.argText('MOVE');
   effect.arg(buf, starts[1], ends[1]);

@@ -21,8 +21,14 @@ export function zrandmember(ctx: CommandContext, args: Args, reply: ReplyWriter)
   const root = ks.structure(entry);
   const encoding = ks.encodingOf(entry);
   const all = sets.count(root, encoding);
-  if (count < 0) return replyRepeated(ctx, sets, root, encoding, -count, withScores, reply);
-  replyDistinct(ctx, sets, root, encoding, Math.min(count, all), withScores, reply);
+  if (count > 0) return replyDistinct(ctx, sets, root, encoding, Math.min(count, all), withScores, reply);
+  // With a negative count, elements can repeat.
+  const mark = reply.mark();
+  openDrawn(-count, withScores, reply);
+  drawRepeatedly(reply, mark, -count, () => {
+    sets.seekRank(root, encoding, randomBelow(ctx, all));
+    replyElement(sets, withScores, reply);
+  });
 }
 
 function replyOne(ctx: CommandContext, reply: ReplyWriter): void {
@@ -41,25 +47,6 @@ function replyElement(sets: SortedSets, withScores: boolean, reply: ReplyWriter)
   if (withScores && reply.resp === 3) reply.array(2);
   reply.bulkView(sets.mView, sets.mBuf, sets.mStart, sets.mEnd);
   if (withScores) reply.double(sets.score);
-}
-
-/** Replies with `count` random elements, which can repeat. */
-function replyRepeated(
-  ctx: CommandContext,
-  sets: SortedSets,
-  root: Handle,
-  encoding: number,
-  count: number,
-  withScores: boolean,
-  reply: ReplyWriter,
-): void {
-  const all = sets.count(root, encoding);
-  const mark = reply.mark();
-  openDrawn(count, withScores, reply);
-  drawRepeatedly(reply, mark, count, () => {
-    sets.seekRank(root, encoding, randomBelow(ctx, all));
-    replyElement(sets, withScores, reply);
-  });
 }
 
 /**

@@ -107,3 +107,11 @@ export function replyEntry(reply: ReplyWriter, cursor: StreamCursor, more = 0): 
     replyElement(reply, cursor.readValue());
   }
 }
+
+/** Replies with an array of the cursor's next entries, at most `count`. */
+export function replyNextEntries(reply: ReplyWriter, cursor: StreamCursor, count: number): void {
+  const mark = reply.mark();
+  let entries = 0;
+  for (; entries < count && cursor.next(); entries++) replyEntry(reply, cursor);
+  reply.arrayBefore(mark, entries);
+}

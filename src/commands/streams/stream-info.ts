@@ -19,7 +19,7 @@ import {
   STREAM_MAX_DELETED_ID,
   type Streams,
 } from '../../storage/types/streams/stream-value.ts';
-import { replyDeliveryCount, replyEntry, replyId, streamsOf } from './stream-arguments.ts';
+import { replyDeliveryCount, replyEntry, replyId, replyNextEntries, streamsOf } from './stream-arguments.ts';
 import { GroupAccess, noGroupError } from './stream-group-lookup.ts';
 import { replyConsumer } from './stream-pending-list.ts';
 import { idmpDuration, idmpMaxSize, retentionStartMs } from './stream-producer-ids.ts';
@@ -130,14 +130,8 @@ function replyEdge(reply: ReplyWriter, streams: Streams, root: Handle, isLast: b
 function replyEntries(reply: ReplyWriter, streams: Streams, root: Handle, count: number): void {
   const { cursor } = streams;
   reply.bulkText('entries');
-  const mark = reply.mark();
-  let entries = 0;
   cursor.begin(streams.nodesOf(root), ZERO_ID, MAX_ID, false);
-  while (entries < count && cursor.next()) {
-    replyEntry(reply, cursor);
-    entries++;
-  }
-  reply.arrayBefore(mark, entries);
+  replyNextEntries(reply, cursor, count);
 }
 
 // ---- FULL

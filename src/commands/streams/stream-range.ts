@@ -10,7 +10,7 @@ import { TYPE_STREAM } from '../../storage/keyspace/entry.ts';
 import { STREAM_EVENT } from '../../storage/keyspace/key-events.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { STREAM_LAST_ID, STREAM_MAX_DELETED_ID } from '../../storage/types/streams/stream-value.ts';
-import { endArgument, exactArgument, idArgument, replyEntry, streamsOf } from './stream-arguments.ts';
+import { endArgument, exactArgument, idArgument, replyNextEntries, streamsOf } from './stream-arguments.ts';
 
 const from = new StreamId();
 const to = new StreamId();
@@ -37,14 +37,8 @@ export function xrange(ctx: CommandContext, args: Args, isReversed: boolean, rep
   if (count === 0) return reply.nullArray();
   const streams = streamsOf(ctx);
   const cursor = streams.cursor;
-  const mark = reply.mark();
-  let entries = 0;
   cursor.begin(streams.nodesOf(ctx.ks.structure(ctx.entry)), from, to, isReversed);
-  while (entries < count && cursor.next()) {
-    replyEntry(reply, cursor);
-    entries++;
-  }
-  reply.arrayBefore(mark, entries);
+  replyNextEntries(reply, cursor, count);
 }
 
 export function xdel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -39,7 +39,8 @@ const MATRIX_TOLERANCE = 1e-6;
 
 const halves = new DataView(new ArrayBuffer(8));
 
-function check(isValid: boolean, what: string): void {
+/** Throws DamagedRdbError unless `isValid`. `what` names the defect. */
+export function check(isValid: boolean, what: string): void {
   if (!isValid) throw new DamagedRdbError(`a vector set has ${what}`);
 }
 

@@ -15,11 +15,11 @@ import { MODULE_PART } from '../../storage/keyspace/rdb/rdb-foreign-values.ts';
 import { RDB_TYPE } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
-import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
+import type { RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { MAX_DIMENSIONS } from '../vectors/distances.ts';
 import { openCodes } from '../vectors/vector-rows.ts';
-import { REDIS_SET_ID, readRedisSet } from './redis-sets.ts';
+import { check, REDIS_SET_ID, readRedisSet } from './redis-sets.ts';
 import {
   decode,
   M_OPTION,
@@ -109,10 +109,6 @@ function setWriter(blocks: BlockView, out: RdbWriter): StructureWriter {
       return true;
     },
   };
-}
-
-function check(isValid: boolean, what: string): void {
-  if (!isValid) throw new DamagedRdbError(`a vector set has ${what}`);
 }
 
 function readShape(from: RdbReader): Shape {

@@ -1,8 +1,18 @@
 /** Parsing and error reporting for command-line option values. */
+import { type ParseArgsOptionsConfig, parseArgs } from 'node:util';
 import { splitWords, toByteString } from '../../config/settings-words.ts';
 
 /** An error in the command line. Its message is shown to the user. */
 export class UsageError extends Error {}
+
+/** Returns the values of the options in `args`, as `util.parseArgs` does. Throws UsageError. */
+export function parseOptions<Options extends ParseArgsOptionsConfig>(args: readonly string[], options: Options) {
+  try {
+    return parseArgs({ args: [...args], options }).values;
+  } catch (error) {
+    throw new UsageError((error as Error).message);
+  }
+}
 
 /** Returns the integer at the start of the text, or 0, like atoi in C. */
 export function leadingInteger(text: string): number {

@@ -1,8 +1,7 @@
 /** The command line of `skein health`. */
 import { readFileSync } from 'node:fs';
-import { parseArgs } from 'node:util';
 import { toByteString } from '../../config/settings-words.ts';
-import { systemReason, UsageError } from '../cli/option-values.ts';
+import { parseOptions, systemReason, UsageError } from '../cli/option-values.ts';
 import type { Address } from '../cli/server-link.ts';
 
 export const HEALTH_USAGE = `Usage: skein health [options]
@@ -50,7 +49,7 @@ const MAX_TIMEOUT_SECONDS = 3600;
 
 /** Parses the arguments after `health`, and reads the password. Returns null for --help. Throws UsageError. */
 export function parseHealthOptions(args: string[], env: NodeJS.ProcessEnv): HealthOptions | null {
-  const values = parsedValues(args);
+  const values = parseOptions(args, OPTIONS);
   if (values.help) return null;
   const { host, socket, user, cacert, cert, key, sni, insecure } = values;
   const [port, seconds] = [Number(values.port), Number(values.timeout)];
@@ -68,14 +67,6 @@ export function parseHealthOptions(args: string[], env: NodeJS.ProcessEnv): Heal
     // With --user, send AUTH even if the password is empty, because a `nopass` user accepts any password.
     login: password === '' && user === undefined ? null : ['AUTH', ...name, password],
   };
-}
-
-function parsedValues(args: string[]) {
-  try {
-    return parseArgs({ args, options: OPTIONS }).values;
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
 }
 
 /** Returns the path in SKEIN_AUTH_FILE, unless REDISCLI_AUTH is set, which takes precedence as in `skein cli`. */

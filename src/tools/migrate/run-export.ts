@@ -1,7 +1,6 @@
 /** `skein export`: writes the data of a stopped server into one RDB file that Redis or Valkey can load. */
 import { statSync } from 'node:fs';
 import { resolve } from 'node:path';
-import { parseArgs } from 'node:util';
 import { forEachEntry } from '../../commands/generic/keys-scan.ts';
 import { systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -10,7 +9,7 @@ import { isLossyIn } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import type { OfflineData } from '../check/offline-data.ts';
 import { OTHER_STATE } from '../check/other-state.ts';
 import { isReplayError, ReplayRefusedError } from '../check/trial-replay.ts';
-import { UsageError } from '../cli/option-values.ts';
+import { parseOptions, UsageError } from '../cli/option-values.ts';
 import { parseKinds } from './migrate-options.ts';
 import { counted, flushed, say } from './migrate-screen.ts';
 import { Omissions } from './omissions.ts';
@@ -112,7 +111,7 @@ function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): 
 }
 
 function parse(args: readonly string[]): ExportOptions {
-  const values = parseWords(args);
+  const values = parseOptions(args, OPTIONS);
   const { rdb, appendonly, databases, dir = 'data', appenddirname = 'appendonlydir', dbfilename = 'dump.rdb' } = values;
   if (rdb === undefined) throw new UsageError('Specify the output file with --rdb.');
   if (values.for === undefined || !isPeerDialectName(values.for))
@@ -131,12 +130,4 @@ function parse(args: readonly string[]): ExportOptions {
     acceptedMissing: parseKinds(values['accept-missing']),
     replaces: values.replace === true,
   };
-}
-
-function parseWords(args: readonly string[]) {
-  try {
-    return parseArgs({ args: [...args], options: OPTIONS }).values;
-  } catch (error) {
-    throw new UsageError(`${(error as Error).message}.`);
-  }
 }

@@ -1,8 +1,7 @@
 /** The command line of `skein tune`. Everything here throws UsageError. */
 import { availableParallelism, tmpdir } from 'node:os';
-import { parseArgs } from 'node:util';
 import { type CliOptions, parseCliOptions } from '../cli/cli-options.ts';
-import { UsageError } from '../cli/option-values.ts';
+import { parseOptions, UsageError } from '../cli/option-values.ts';
 import { DEFAULT_LOAD_THREADS } from './load-generator.ts';
 import {
   type Choices,
@@ -64,12 +63,8 @@ function givenIn(args: string[]): Given {
   ]);
   options.help.short = 'h';
   options.pass.short = 'a';
-  try {
-    const values: Record<string, unknown> = parseArgs({ args, options }).values;
-    return (option, read) => (values[option] === undefined ? undefined : read(String(values[option]), option));
-  } catch (error) {
-    throw new UsageError((error as Error).message);
-  }
+  const values: Record<string, unknown> = parseOptions(args, options);
+  return (option, read) => (values[option] === undefined ? undefined : read(String(values[option]), option));
 }
 
 function workloadChanges(given: Given): Partial<Workload> {

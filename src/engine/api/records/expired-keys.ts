@@ -12,6 +12,7 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { RecordingOperation } from './records.ts';
+import { recordDeletion } from './value-record.ts';
 
 /**
  * The server states in which reads must not remove expired keys, either because expiry is suspended or because the
@@ -46,9 +47,7 @@ export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: numb
   if (!mayRemove(ctx, ks, h)) return false;
   const { mutations } = ks.arena;
   ks.key(h);
-  const record = ctx.recordOnEntry(ks, db, h, 2);
-  record.argText('DEL');
-  record.arg(ks.kBuf, ks.kStart, ks.kEnd);
+  recordDeletion(ctx.recordOnEntry(ks, db, h, 2), ks.kBuf, ks.kStart, ks.kEnd);
   if (ctx.listening !== 0) {
     ks.key(h);
     ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.expired);

@@ -9,6 +9,7 @@
  *
  * The stream is ordinary data: its records are part of the operation that changes the key.
  */
+
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { Args } from '../../../resp/args.ts';
@@ -26,6 +27,7 @@ import { StreamId } from '../../../storage/types/streams/stream-id.ts';
 import { STREAM_LAST_ID, TRIM } from '../../../storage/types/streams/stream-value.ts';
 import type { Operation } from './operation.ts';
 import type { RecordingOperation } from './records.ts';
+import { recordDeletion } from './value-record.ts';
 
 /** Size limits for values stored in a history, because each change copies the whole value under the latch. */
 const MAX_BYTES = 1 << 20;
@@ -141,9 +143,7 @@ function isOutdated(ctx: Operation, ks: Keyspace, h: Handle): boolean {
 }
 
 function removeHistory(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: Handle): void {
-  const removal = ctx.recordOnEntry(ks, db, h, 2);
-  removal.argText('DEL');
-  removal.arg(name, 0, name.length);
+  recordDeletion(ctx.recordOnEntry(ks, db, h, 2), name, 0, name.length);
   ks.remove(db, h);
 }
 

@@ -22,6 +22,7 @@ import { LOADING_BITS, PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/
 import { FREE_WORK, type MemoryAvailability, type ShardLimits } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
+import { recordDeletion } from '../../api/records/value-record.ts';
 import type { MemoryRules } from '../../api/rules/memory-rules.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
@@ -347,9 +348,7 @@ export class Evictor implements ShardLimits {
   private remove(ks: Keyspace, db: number, h: Handle): void {
     const { ctx } = this;
     ks.key(h);
-    const record = ctx.recordOnEntry(ks, db, h, 2);
-    record.argText('DEL');
-    record.arg(ks.kBuf, ks.kStart, ks.kEnd);
+    recordDeletion(ctx.recordOnEntry(ks, db, h, 2), ks.kBuf, ks.kStart, ks.kEnd);
     ks.key(h);
     ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.evicted);
     const isIndexed = db === 0 && ks.index?.followsType(ks.typeOf(h)) === true;

@@ -9,7 +9,7 @@ import { parseQuery } from '../query/parse-query.ts';
 import { QueryOptions } from '../query/query-options.ts';
 import type { Query } from '../query/syntax.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
-import { SearchError, shown } from '../search-error.ts';
+import { SearchError } from '../search-error.ts';
 import { CURSOR_SHARD, Cursors } from './cursors.ts';
 import { AggregateRequest, type CursorOptions, planStages, SCORE_PROPERTY } from './plan.ts';
 import { RowEncoder } from './row-encoder.ts';
@@ -39,11 +39,7 @@ export function* ftAggregate(call: SearchCall): Steps {
   const options = new QueryOptions(call.settings);
   const request = new AggregateRequest(words, options);
   const query = parseQuery(text, index, options);
-  const parameter = (name: string): string => {
-    const value = options.params.get(name);
-    if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
-    return value;
-  };
+  const parameter = (name: string): string => options.param(name);
   const run = (quota: LoadQuota): Steps<Aggregated> => aggregate(call, request, query, parameter, quota);
   const { encoder, total } = yield* withLoadQuota(budget, ALL_ROWS, run);
   yield* replyRows(call, encoder, total, request.cursor);

@@ -3,6 +3,7 @@
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { recordDeletion } from '../../../engine/api/records/value-record.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { GENERIC_EVENT } from '../../../storage/keyspace/key-events.ts';
@@ -89,9 +90,7 @@ function deleteKey(ctx: CommandContext, part: IndexPartition, doc: Handle): void
   if (entry === 0 || ks.typeOf(entry) !== typeOfKeys(part.index)) return;
   const { buf, start, end } = docs.keyOf(doc);
   if (!ctx.records.hasCapacity(ks.shard, end - start + RECORD_BYTES, true)) throw new SearchError(ERR.JOURNAL_FULL);
-  const record = ctx.recordOnEntry(ks, 0, entry, 2);
-  record.argText('DEL');
-  record.arg(buf, start, end);
+  recordDeletion(ctx.recordOnEntry(ks, 0, entry, 2), buf, start, end);
   ctx.signalKeyEvent(ks, 0, buf, start, end, GENERIC_EVENT.del);
   ks.remove(0, entry);
   ctx.counters[COUNTER.changes]++;

@@ -14,7 +14,6 @@ import { bestHits, type HitContents, type RankedHit } from '../query/find-hits.t
 import { fieldToLoad, KEY_FIELD } from '../query/load-fields.ts';
 import { type LoadQuota, withLoadQuota } from '../query/load-quota.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
-import { SearchError, shown } from '../search-error.ts';
 import { HybridRequest } from './hybrid-request.ts';
 
 const DEFAULT_ROWS = 10;
@@ -41,11 +40,7 @@ export function* ftHybrid(call: SearchCall): Steps {
   const { aggregation, options } = request;
   const { loads, steps } = aggregation;
   const showsScore = completeRequest(request);
-  const parameter = (name: string): string => {
-    const value = options.params.get(name);
-    if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
-    return value;
-  };
+  const parameter = (name: string): string => options.param(name);
   const given = [SCORE_PROPERTY, ...Object.values(request.names)];
   const stages = yield* planStages(aggregation, {
     index,

@@ -47,6 +47,13 @@ export class QueryOptions {
     this.maxIdleMs = settings.number('search-cursor-max-idle');
   }
 
+  /** Returns the value of a parameter of PARAMS. Throws SearchError if there is none with this name. */
+  param(name: string): string {
+    const value = this.params.get(name);
+    if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
+    return value;
+  }
+
   /** Consumes one query option if one comes next. Returns true if it did. */
   take(words: ArgumentCursor): boolean {
     if (words.takes('VERBATIM')) this.isVerbatim = true;

@@ -3,10 +3,8 @@
  * valid.
  */
 import { writeInteger } from '../../../resp/numbers.ts';
-import { elementBytes } from './compact-element.ts';
+import { END, elementBytes, HEADER_BYTES } from './compact-element.ts';
 
-const HEADER_BYTES = 6;
-const END = 0xff;
 const NUMBER_BYTES = 24;
 
 /** Iterates forwards over a listpack. Call `begin`, then `next`, which leaves each element in the fields. */

@@ -4,14 +4,10 @@
  */
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
-import { StreamId } from './stream-id.ts';
+import { MAX_ID, StreamId, ZERO_ID } from './stream-id.ts';
 import { StreamIdList } from './stream-id-list.ts';
 import { DELETED } from './stream-node.ts';
 import { type Streams, TRIM } from './stream-value.ts';
-
-const ZERO_ID = new StreamId();
-const MAX_ID = new StreamId();
-MAX_ID.setMax();
 
 /** Decides which entries are deleted. The methods are called with ascending ids. */
 export interface TrimFilter {

@@ -25,7 +25,7 @@ import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
 import { StreamCursor } from './stream-cursor.ts';
 import { StreamGroups } from './stream-group.ts';
-import { IdOrder, StreamId } from './stream-id.ts';
+import { IdOrder, MAX_ID, StreamId, ZERO_ID } from './stream-id.ts';
 import { DELETED, type EntrySource, StreamNodes } from './stream-node.ts';
 import type { NodeEntries } from './stream-node-check.ts';
 import { StreamProducers } from './stream-producers.ts';
@@ -51,10 +51,6 @@ const MAX_WORD = 0xffffffff;
 export const MAX_NODE_BYTES = 2 ** 30;
 /** The maximum capacity that is preallocated for a node, in bytes. A smaller stream-node-max-bytes takes precedence. */
 const MAX_PREALLOCATED_BYTES = 4096;
-
-const ZERO_ID = new StreamId();
-const MAX_ID = new StreamId();
-MAX_ID.setMax();
 
 /** What `trim` deletes: the oldest entries beyond a maximal length, or all before an id. */
 export const TRIM = { none: 0, maxLength: 1, minId: 2 } as const;
