@@ -64,11 +64,7 @@ export class ExpiryHeap {
 
   /** Creates an empty heap; returns its root. */
   create(): Handle {
-    const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.arena.i32[segmentOf(root)];
-    const at = wordIndex(root);
-    for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
-    return root;
+    return this.arena.allocateZeroed(ROOT_BYTES);
   }
 
   /** Returns an upper bound of the bytes that `pushes` pushes allocate. `root` 0 means a new heap. */

@@ -128,11 +128,7 @@ export class HashTable {
 
   /** Creates an empty table; returns its root. */
   create(): Handle {
-    const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.segments[segmentOf(root)];
-    const at = wordIndex(root);
-    for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
-    return root;
+    return this.arena.allocateZeroed(ROOT_BYTES);
   }
 
   /** Returns the entry with the key bytes[start … end), or 0. `hash` is the hash of these bytes. */

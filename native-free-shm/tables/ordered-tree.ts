@@ -84,11 +84,7 @@ export class OrderedTree<Entry extends number = Handle> extends TreeNodes<Entry>
 
   /** Creates an empty tree; returns its root. */
   create(): Handle {
-    const root = this.arena.allocate(ROOT_BYTES);
-    const r = this.i32[segmentOf(root)];
-    const at = wordIndex(root);
-    for (let i = 0; i < ROOT_BYTES / 4; i++) r[at + i] = 0;
-    return root;
+    return this.arena.allocateZeroed(ROOT_BYTES);
   }
 
   count(root: Handle): number {

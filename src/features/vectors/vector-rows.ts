@@ -4,8 +4,7 @@
  * HNSW graph, which this module updates on each write.
  */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import type { Handle } from '../../../native-free-shm/memory/handle.ts';
-import { byteIndex, doubleIndex, segmentOf } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, doubleIndex, type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric } from './distances.ts';

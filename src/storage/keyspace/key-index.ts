@@ -23,8 +23,7 @@
 
 import { copyInto, equalBytes } from '../../../native-free-shm/bytes.ts';
 import { Arena, type ArenaMemory, createArenaIn } from '../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField } from '../../../native-free-shm/memory/handle.ts';
-import { segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, type HandleField, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { compareBytes } from '../types/sorted-sets/score-range.ts';

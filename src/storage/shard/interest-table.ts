@@ -24,8 +24,7 @@
  */
 import type { GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { Arena } from '../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField, WordIn } from '../../../native-free-shm/memory/handle.ts';
-import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle, type HandleField, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import type { InterestMemory } from './interest-memory.ts';
@@ -83,14 +82,6 @@ export class InterestTable {
     this.locksRoot = ks.databases + 5;
   }
 
-  word<Field extends number>(h: Handle, word: Field): WordIn<Field> {
-    return this.arena.i32[segmentOf(h)][wordIndex(h) + word] as WordIn<Field>;
-  }
-
-  setWord(h: Handle, word: number, value: number): void {
-    this.arena.i32[segmentOf(h)][wordIndex(h) + word] = value;
-  }
-
   // ---- entries
 
   /** Returns the entry of a key, or 0 if there is none. */
@@ -110,10 +101,10 @@ export class InterestTable {
     if (!arena.reserve(needed, bytes + LARGEST_BLOCK_BYTES)) return 0;
     if (roots[db] === 0) roots[db] = table.create();
     const h = arena.allocate(bytes);
-    for (let word = 0; word < ENTRY_BYTES / 4; word++) this.setWord(h, word, 0);
-    this.setWord(h, 0, hash);
-    this.setWord(h, KEY_BYTES, end - start);
-    this.setWord(h, DB, db);
+    for (let word = 0; word < ENTRY_BYTES / 4; word++) this.arena.setWord(h, word, 0);
+    this.arena.setWord(h, 0, hash);
+    this.arena.setWord(h, KEY_BYTES, end - start);
+    this.arena.setWord(h, DB, db);
     buf.copy(arena.buf[segmentOf(h)], byteIndex(h) + ENTRY_BYTES, start, end);
     table.insert(roots[db] as Handle, hash, h);
     return h;
@@ -121,17 +112,22 @@ export class InterestTable {
 
   /** Removes the entry if it has no watches, waiters or locks. */
   closeIfIdle(h: Handle): void {
-    if (this.word(h, LOCKS) !== 0) return;
-    if (this.word(h, FIRST_WATCH) !== 0 || this.word(h, FIRST_WAITER) !== 0 || this.word(h, ENTRY_STATE) !== 0) return;
-    this.table.remove(this.roots[this.word(h, DB)] as Handle, this.word(h, 0), h);
+    if (this.arena.word(h, LOCKS) !== 0) return;
+    if (
+      this.arena.word(h, FIRST_WATCH) !== 0 ||
+      this.arena.word(h, FIRST_WAITER) !== 0 ||
+      this.arena.word(h, ENTRY_STATE) !== 0
+    )
+      return;
+    this.table.remove(this.roots[this.arena.word(h, DB)] as Handle, this.arena.word(h, 0), h);
     this.arena.release(h);
   }
 
   /** Returns the keyspace entry of the same key in database `db`, or 0 if it is absent. */
   keyOf(h: Handle, db: number): Handle {
     const start = byteIndex(h) + ENTRY_BYTES;
-    const end = start + (this.word(h, KEY_BYTES) & KEY_BYTES_MASK);
-    return this.ks.find(db, this.word(h, 0), this.arena.buf[segmentOf(h)], start, end);
+    const end = start + (this.arena.word(h, KEY_BYTES) & KEY_BYTES_MASK);
+    return this.ks.find(db, this.arena.word(h, 0), this.arena.buf[segmentOf(h)], start, end);
   }
 
   private isExpired(key: Handle, nowMs: number): boolean {
@@ -149,21 +145,21 @@ export class InterestTable {
   lock(key: Buffer): Handle {
     const h = this.open(0, this.ks.hasher.hash(key, 0, key.length), key, 0, key.length);
     if (h === 0) return 0;
-    this.setWord(h, LOCKS, this.word(h, LOCKS) + 1);
+    this.arena.setWord(h, LOCKS, this.arena.word(h, LOCKS) + 1);
     this.roots[this.locksRoot]++;
     this.header[SHARD.interest] |= INTEREST.locks;
     return h;
   }
 
   unlock(lock: Handle): void {
-    this.setWord(lock, LOCKS, this.word(lock, LOCKS) - 1);
+    this.arena.setWord(lock, LOCKS, this.arena.word(lock, LOCKS) - 1);
     this.closeIfIdle(lock);
     if (--this.roots[this.locksRoot] === 0) this.header[SHARD.interest] &= ~INTEREST.locks;
   }
 
   isLocked(buf: Buffer, start: number, end: number): boolean {
     const h = this.find(0, this.ks.hasher.hash(buf, start, end), buf, start, end);
-    return h !== 0 && this.word(h, LOCKS) !== 0;
+    return h !== 0 && this.arena.word(h, LOCKS) !== 0;
   }
 
   // ---- watches
@@ -184,23 +180,23 @@ export class InterestTable {
   ): Handle | null {
     const h = this.open(db, hash, buf, start, end);
     if (h === 0) return 0;
-    const first = this.word(h, FIRST_WATCH);
-    for (let w = first; w !== 0; w = this.word(w, NEXT)) {
-      if (this.word(w, WATCH_INDEX) === watchIndex && this.word(w, TICKET) === ticket) return null;
+    const first = this.arena.word(h, FIRST_WATCH);
+    for (let w = first; w !== 0; w = this.arena.word(w, NEXT)) {
+      if (this.arena.word(w, WATCH_INDEX) === watchIndex && this.arena.word(w, TICKET) === ticket) return null;
     }
     if (!this.arena.reserve(WATCH_BYTES)) {
       this.closeIfIdle(h);
       return 0;
     }
     const watch = this.arena.allocate(WATCH_BYTES);
-    this.setWord(watch, ENTRY, h);
-    this.setWord(watch, NEXT, first);
-    this.setWord(watch, PREVIOUS, 0);
-    this.setWord(watch, WATCH_INDEX, watchIndex);
-    this.setWord(watch, TICKET, ticket);
-    this.setWord(watch, WAS_EXPIRED, this.isExpired(this.keyOf(h, db), nowMs) ? 1 : 0);
-    if (first !== 0) this.setWord(first, PREVIOUS, watch);
-    this.setWord(h, FIRST_WATCH, watch);
+    this.arena.setWord(watch, ENTRY, h);
+    this.arena.setWord(watch, NEXT, first);
+    this.arena.setWord(watch, PREVIOUS, 0);
+    this.arena.setWord(watch, WATCH_INDEX, watchIndex);
+    this.arena.setWord(watch, TICKET, ticket);
+    this.arena.setWord(watch, WAS_EXPIRED, this.isExpired(this.keyOf(h, db), nowMs) ? 1 : 0);
+    if (first !== 0) this.arena.setWord(first, PREVIOUS, watch);
+    this.arena.setWord(h, FIRST_WATCH, watch);
     this.roots[this.watchesRoot]++;
     if (first === 0) this.roots[this.watchedKeysRoot]++;
     this.header[SHARD.interest] |= INTEREST.watches;
@@ -209,12 +205,12 @@ export class InterestTable {
 
   /** Removes a watch. */
   unwatch(watch: Handle): void {
-    const h = this.word(watch, ENTRY);
-    const next = this.word(watch, NEXT);
-    const previous = this.word(watch, PREVIOUS);
-    if (next !== 0) this.setWord(next, PREVIOUS, previous);
-    if (previous !== 0) this.setWord(previous, NEXT, next);
-    else this.setWord(h, FIRST_WATCH, next);
+    const h = this.arena.word(watch, ENTRY);
+    const next = this.arena.word(watch, NEXT);
+    const previous = this.arena.word(watch, PREVIOUS);
+    if (next !== 0) this.arena.setWord(next, PREVIOUS, previous);
+    if (previous !== 0) this.arena.setWord(previous, NEXT, next);
+    else this.arena.setWord(h, FIRST_WATCH, next);
     if (previous === 0 && next === 0) this.roots[this.watchedKeysRoot]--;
     this.arena.release(watch);
     this.closeIfIdle(h);
@@ -223,9 +219,9 @@ export class InterestTable {
 
   /** Returns true if the watched key has expired since the watch began, without being removed yet. */
   watchExpired(watch: Handle, nowMs: number): boolean {
-    if (this.word(watch, WAS_EXPIRED) !== 0) return false;
-    const h = this.word(watch, ENTRY);
-    return this.isExpired(this.keyOf(h, this.word(h, DB)), nowMs);
+    if (this.arena.word(watch, WAS_EXPIRED) !== 0) return false;
+    const h = this.arena.word(watch, ENTRY);
+    return this.isExpired(this.keyOf(h, this.arena.word(h, DB)), nowMs);
   }
 
   watchCount(): number {
@@ -245,8 +241,8 @@ export class InterestTable {
   }
 
   private mark(watch: Handle): void {
-    const ticket = this.word(watch, TICKET);
-    Atomics.compareExchange(this.watchWords.i32, this.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);
+    const ticket = this.arena.word(watch, TICKET);
+    Atomics.compareExchange(this.watchWords.i32, this.arena.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);
   }
 
   /**
@@ -257,8 +253,8 @@ export class InterestTable {
     const h = this.find(db, hash, buf, start, end);
     if (h === 0) return;
     const isAbsent = this.keyOf(h, db) === 0;
-    for (let watch = this.word(h, FIRST_WATCH); watch !== 0; watch = this.word(watch, NEXT)) {
-      if (isAbsent && this.word(watch, WAS_EXPIRED) !== 0) this.setWord(watch, WAS_EXPIRED, 0);
+    for (let watch = this.arena.word(h, FIRST_WATCH); watch !== 0; watch = this.arena.word(watch, NEXT)) {
+      if (isAbsent && this.arena.word(watch, WAS_EXPIRED) !== 0) this.arena.setWord(watch, WAS_EXPIRED, 0);
       else this.mark(watch);
     }
   }
@@ -269,8 +265,8 @@ export class InterestTable {
     this.collect(db);
     for (const h of this.found) {
       if (this.keyOf(h, db) === 0) continue;
-      for (let watch = this.word(h, FIRST_WATCH); watch !== 0; watch = this.word(watch, NEXT)) {
-        if (this.word(watch, WAS_EXPIRED) !== 0) this.setWord(watch, WAS_EXPIRED, 0);
+      for (let watch = this.arena.word(h, FIRST_WATCH); watch !== 0; watch = this.arena.word(watch, NEXT)) {
+        if (this.arena.word(watch, WAS_EXPIRED) !== 0) this.arena.setWord(watch, WAS_EXPIRED, 0);
         else this.mark(watch);
       }
     }
@@ -290,7 +286,7 @@ export class InterestTable {
       const before = this.keyOf(h, db);
       const after = this.keyOf(h, other);
       if (before === 0 && after === 0) continue;
-      for (let watch = this.word(h, FIRST_WATCH); watch !== 0; watch = this.word(watch, NEXT)) {
+      for (let watch = this.arena.word(h, FIRST_WATCH); watch !== 0; watch = this.arena.word(watch, NEXT)) {
         this.swapWatched(watch, before, after, this.isExpired(after, nowMs));
       }
     }
@@ -301,11 +297,11 @@ export class InterestTable {
    * one and expired in the other.
    */
   private swapWatched(watch: Handle, before: Handle, after: Handle, afterExpired: boolean): void {
-    if (this.word(watch, WAS_EXPIRED) !== 0) {
-      if (after === 0) this.setWord(watch, WAS_EXPIRED, 0);
+    if (this.arena.word(watch, WAS_EXPIRED) !== 0) {
+      if (after === 0) this.arena.setWord(watch, WAS_EXPIRED, 0);
       else if (!afterExpired) this.mark(watch);
     } else if (before === 0 && afterExpired) {
-      this.setWord(watch, WAS_EXPIRED, 1);
+      this.arena.setWord(watch, WAS_EXPIRED, 1);
     } else {
       this.mark(watch);
     }

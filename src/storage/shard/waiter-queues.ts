@@ -125,21 +125,21 @@ export class WaiterQueues {
     for (let i = 0; i < args.count; i++) bytes += args.length(i);
     if (!arena.reserve(bytes, Math.max(bytes, LARGEST_BLOCK_BYTES))) return 0;
     const h = arena.allocate(bytes);
-    table.setWord(h, FIRST_OF_REQUEST, 0);
-    table.setWord(h, CLAIM_INDEX, details.claimIndex);
-    table.setWord(h, TICKET, details.ticket);
-    table.setWord(h, WORKER, details.worker);
-    table.setWord(h, COMMAND, details.rowId);
-    table.setWord(h, REQUEST_DB, details.db);
-    table.setWord(h, OPTIONS, details.options);
-    table.setWord(h, RECORD, details.record);
-    table.setWord(h, ID_LOW, (details.sessionId % TWO_32) | 0);
-    table.setWord(h, ID_HIGH, Math.floor(details.sessionId / TWO_32));
-    table.setWord(h, ARGC, args.count);
+    table.arena.setWord(h, FIRST_OF_REQUEST, 0);
+    table.arena.setWord(h, CLAIM_INDEX, details.claimIndex);
+    table.arena.setWord(h, TICKET, details.ticket);
+    table.arena.setWord(h, WORKER, details.worker);
+    table.arena.setWord(h, COMMAND, details.rowId);
+    table.arena.setWord(h, REQUEST_DB, details.db);
+    table.arena.setWord(h, OPTIONS, details.options);
+    table.arena.setWord(h, RECORD, details.record);
+    table.arena.setWord(h, ID_LOW, (details.sessionId % TWO_32) | 0);
+    table.arena.setWord(h, ID_HIGH, Math.floor(details.sessionId / TWO_32));
+    table.arena.setWord(h, ARGC, args.count);
     const to = arena.buf[segmentOf(h)];
     let at = byteIndex(h) + (HEADER_WORDS + args.count) * 4;
     for (let i = 0; i < args.count; i++) {
-      table.setWord(h, HEADER_WORDS + i, args.length(i));
+      table.arena.setWord(h, HEADER_WORDS + i, args.length(i));
       copyInto(to, at, args.buf, args.starts[i], args.length(i));
       at += args.length(i);
     }
@@ -156,18 +156,18 @@ export class WaiterQueues {
       return false;
     }
     const waiter = arena.allocate(WAITER_BYTES);
-    const last = table.word(entry, LAST_WAITER);
-    table.setWord(waiter, ENTRY, entry);
-    table.setWord(waiter, NEXT, 0);
-    table.setWord(waiter, PREVIOUS, last);
-    table.setWord(waiter, REQUEST, request);
-    table.setWord(waiter, NEXT_OF_REQUEST, table.word(request, FIRST_OF_REQUEST));
-    table.setWord(waiter, KIND, kind);
-    table.setWord(waiter, QUEUED, 1);
-    table.setWord(request, FIRST_OF_REQUEST, waiter);
-    if (last !== 0) table.setWord(last, NEXT, waiter);
-    else table.setWord(entry, FIRST_WAITER, waiter);
-    table.setWord(entry, LAST_WAITER, waiter);
+    const last = table.arena.word(entry, LAST_WAITER);
+    table.arena.setWord(waiter, ENTRY, entry);
+    table.arena.setWord(waiter, NEXT, 0);
+    table.arena.setWord(waiter, PREVIOUS, last);
+    table.arena.setWord(waiter, REQUEST, request);
+    table.arena.setWord(waiter, NEXT_OF_REQUEST, table.arena.word(request, FIRST_OF_REQUEST));
+    table.arena.setWord(waiter, KIND, kind);
+    table.arena.setWord(waiter, QUEUED, 1);
+    table.arena.setWord(request, FIRST_OF_REQUEST, waiter);
+    if (last !== 0) table.arena.setWord(last, NEXT, waiter);
+    else table.arena.setWord(entry, FIRST_WAITER, waiter);
+    table.arena.setWord(entry, LAST_WAITER, waiter);
     this.count(entry, kind, last === 0, 1);
     table.header[SHARD.interest] |= INTEREST.waiters;
     return true;
@@ -182,23 +182,23 @@ export class WaiterQueues {
     table.roots[countsRoot] += by;
     if (alone) table.roots[countsRoot + 1] += by;
     if (kind !== WAITER_KIND.group) return;
-    const before = table.word(entry, ENTRY_STATE);
+    const before = table.arena.word(entry, ENTRY_STATE);
     const after = before + ONE_GROUP_WAITER * by;
-    table.setWord(entry, ENTRY_STATE, after);
+    table.arena.setWord(entry, ENTRY_STATE, after);
     if ((by > 0 ? before : after) < ONE_GROUP_WAITER) table.roots[countsRoot + 2] += by;
   }
 
   /** Removes a waiter from its queue. */
   unlink(waiter: Handle): void {
     const { table } = this;
-    if (table.word(waiter, QUEUED) === 0) return;
-    table.setWord(waiter, QUEUED, 0);
-    const entry = table.word(waiter, ENTRY);
-    const next = table.word(waiter, NEXT);
-    const previous = table.word(waiter, PREVIOUS);
-    table.setWord(next !== 0 ? next : entry, next !== 0 ? PREVIOUS : LAST_WAITER, previous);
-    table.setWord(previous !== 0 ? previous : entry, previous !== 0 ? NEXT : FIRST_WAITER, next);
-    this.count(entry, table.word(waiter, KIND), next === 0 && previous === 0, -1);
+    if (table.arena.word(waiter, QUEUED) === 0) return;
+    table.arena.setWord(waiter, QUEUED, 0);
+    const entry = table.arena.word(waiter, ENTRY);
+    const next = table.arena.word(waiter, NEXT);
+    const previous = table.arena.word(waiter, PREVIOUS);
+    table.arena.setWord(next !== 0 ? next : entry, next !== 0 ? PREVIOUS : LAST_WAITER, previous);
+    table.arena.setWord(previous !== 0 ? previous : entry, previous !== 0 ? NEXT : FIRST_WAITER, next);
+    this.count(entry, table.arena.word(waiter, KIND), next === 0 && previous === 0, -1);
     if (table.roots[this.countsRoot] === 0) table.header[SHARD.interest] &= ~INTEREST.waiters;
     table.closeIfIdle(entry);
   }
@@ -209,13 +209,13 @@ export class WaiterQueues {
    */
   drop(request: Handle, max = Number.POSITIVE_INFINITY): boolean {
     const { table, arena } = this;
-    let waiter = table.word(request, FIRST_OF_REQUEST);
+    let waiter = table.arena.word(request, FIRST_OF_REQUEST);
     for (let dropped = 0; waiter !== 0; dropped++) {
       if (dropped >= max) {
-        table.setWord(request, FIRST_OF_REQUEST, waiter);
+        table.arena.setWord(request, FIRST_OF_REQUEST, waiter);
         return false;
       }
-      const next = table.word(waiter, NEXT_OF_REQUEST);
+      const next = table.arena.word(waiter, NEXT_OF_REQUEST);
       this.unlink(waiter);
       arena.release(waiter);
       waiter = next;
@@ -229,25 +229,25 @@ export class WaiterQueues {
   /** Returns the entry of a key with waiters, or 0 if there is none. */
   entryOf(db: number, hash: number, buf: Buffer, start: number, end: number): Handle {
     const entry = this.table.find(db, hash, buf, start, end);
-    return entry === 0 || this.table.word(entry, FIRST_WAITER) === 0 ? 0 : entry;
+    return entry === 0 || this.table.arena.word(entry, FIRST_WAITER) === 0 ? 0 : entry;
   }
 
   /** Marks an entry to be served. Returns false if it is marked already. */
   markReady(entry: Handle): boolean {
-    const state = this.table.word(entry, ENTRY_STATE);
+    const state = this.table.arena.word(entry, ENTRY_STATE);
     if ((state & READY) !== 0) return false;
-    this.table.setWord(entry, ENTRY_STATE, state | READY);
+    this.table.arena.setWord(entry, ENTRY_STATE, state | READY);
     return true;
   }
 
   unmarkReady(entry: Handle): void {
-    this.table.setWord(entry, ENTRY_STATE, this.table.word(entry, ENTRY_STATE) & ~READY);
+    this.table.arena.setWord(entry, ENTRY_STATE, this.table.arena.word(entry, ENTRY_STATE) & ~READY);
     this.table.closeIfIdle(entry);
   }
 
   /** Returns true if the key has a `group` waiter, which must be unblocked when the key is removed. */
   isEndAwaited(entry: Handle): boolean {
-    return this.table.word(entry, ENTRY_STATE) >= ONE_GROUP_WAITER;
+    return this.table.arena.word(entry, ENTRY_STATE) >= ONE_GROUP_WAITER;
   }
 
   /** Returns the keyspace entry of the key, or 0 if it is absent or expired. */
@@ -260,47 +260,47 @@ export class WaiterQueues {
   }
 
   databaseOf(entry: Handle): number {
-    return this.table.word(entry, DB);
+    return this.table.arena.word(entry, DB);
   }
 
   first(entry: Handle): Handle {
-    return this.table.word(entry, FIRST_WAITER);
+    return this.table.arena.word(entry, FIRST_WAITER);
   }
 
   /** Returns the next waiter in the queue that belongs to a different request, or 0. */
   next(waiter: Handle): Handle {
     const { table } = this;
-    const request = table.word(waiter, REQUEST);
-    do waiter = table.word(waiter, NEXT);
-    while (waiter !== 0 && table.word(waiter, REQUEST) === request);
+    const request = table.arena.word(waiter, REQUEST);
+    do waiter = table.arena.word(waiter, NEXT);
+    while (waiter !== 0 && table.arena.word(waiter, REQUEST) === request);
     return waiter;
   }
 
   kindOf(waiter: Handle): number {
-    return this.table.word(waiter, KIND);
+    return this.table.arena.word(waiter, KIND);
   }
 
   requestOf(waiter: Handle): Handle {
-    return this.table.word(waiter, REQUEST);
+    return this.table.arena.word(waiter, REQUEST);
   }
 
   /** Reads a request into `details`. */
   load(request: Handle, details: WaiterRequest): void {
     const { table } = this;
-    details.claimIndex = table.word(request, CLAIM_INDEX);
-    details.ticket = table.word(request, TICKET);
-    details.worker = table.word(request, WORKER);
-    details.rowId = table.word(request, COMMAND);
-    details.db = table.word(request, REQUEST_DB);
-    details.options = table.word(request, OPTIONS);
-    details.record = table.word(request, RECORD);
-    details.sessionId = table.word(request, ID_HIGH) * TWO_32 + (table.word(request, ID_LOW) >>> 0);
+    details.claimIndex = table.arena.word(request, CLAIM_INDEX);
+    details.ticket = table.arena.word(request, TICKET);
+    details.worker = table.arena.word(request, WORKER);
+    details.rowId = table.arena.word(request, COMMAND);
+    details.db = table.arena.word(request, REQUEST_DB);
+    details.options = table.arena.word(request, OPTIONS);
+    details.record = table.arena.word(request, RECORD);
+    details.sessionId = table.arena.word(request, ID_HIGH) * TWO_32 + (table.arena.word(request, ID_LOW) >>> 0);
   }
 
   /** Points `args` to the request's arguments in the arena, valid until the request is dropped. */
   loadArgs(request: Handle, args: Args): void {
     const { table } = this;
-    const count = table.word(request, ARGC);
+    const count = table.arena.word(request, ARGC);
     args.grow(count);
     args.buf = this.arena.buf[segmentOf(request)];
     args.count = count;
@@ -309,7 +309,7 @@ export class WaiterQueues {
     let at = byteIndex(request) + (HEADER_WORDS + count) * 4;
     for (let i = 0; i < count; i++) {
       args.starts[i] = at;
-      at += table.word(request, HEADER_WORDS + i);
+      at += table.arena.word(request, HEADER_WORDS + i);
       args.ends[i] = at;
     }
   }

@@ -63,7 +63,7 @@ class QueryParser {
   private modifiers = 0;
 
   constructor(text: string, index: IndexDefinition, options: QueryOptions) {
-    this.in = new QueryText(text, options.params);
+    this.in = new QueryText(text, options);
     this.index = index;
     this.options = options;
     this.isDialect1 = options.dialect === 1;

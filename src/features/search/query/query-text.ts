@@ -2,7 +2,8 @@
 
 import { numberOf } from '../argument-cursor.ts';
 import { IS_WORD_BYTE, unescaped } from '../index/tokens.ts';
-import { SearchError, shown } from '../search-error.ts';
+import { SearchError } from '../search-error.ts';
+import type { QueryOptions } from './query-options.ts';
 
 /** The operator characters. Every other non-word character is a separator, like a space. */
 const SYNTAX = '()[]{}|-~*%"@$:;';
@@ -34,13 +35,13 @@ const WILDCARD = {
 export class QueryText {
   readonly text: string;
   at = 0;
-  private readonly params: ReadonlyMap<string, string>;
+  private readonly options: QueryOptions;
   private paramBytesLeft = MAX_REPEATED_BYTES;
 
-  constructor(text: string, params: ReadonlyMap<string, string>) {
+  constructor(text: string, options: QueryOptions) {
     this.text = text;
-    this.params = params;
-    for (const value of params.values()) this.paramBytesLeft += value.length;
+    this.options = options;
+    for (const value of options.params.values()) this.paramBytesLeft += value.length;
   }
 
   /** The next character. It is empty at the end. */
@@ -124,16 +125,10 @@ export class QueryText {
 
   /** Returns the unescaped value of a parameter that stands for a word or a tag. Throws SearchError. */
   termParam(name: string): string {
-    const value = this.param(name);
+    const value = this.options.param(name);
     this.paramBytesLeft -= value.length;
     if (this.paramBytesLeft < 0) throw this.error('long parameters are used too often');
     return value.replace(PARAM_ESCAPE, '$1');
-  }
-
-  param(name: string): string {
-    const value = this.params.get(name);
-    if (value === undefined) throw new SearchError(`No such parameter \`${shown(name)}\``);
-    return value;
   }
 
   /**
@@ -158,7 +153,7 @@ export class QueryText {
 
   /** Returns an item, or the value of the parameter that it names. */
   valueOf(item: string): string {
-    return item[0] === '$' ? this.param(item.slice(1)) : item;
+    return item[0] === '$' ? this.options.param(item.slice(1)) : item;
   }
 
   numberOf(item: string): number {

@@ -45,10 +45,10 @@ const MAX_LOOP_COPY = 24;
 const TWO_32 = 4294967296;
 
 /** The maximum length of a 64-bit integer in decimal. */
-const MAX_INTEGER_TEXT = 20;
+export const MAX_INTEGER_TEXT = 20;
 /** The number of recently read integers whose decimal strings stay valid in the scratch buffer. */
-const TEXT_SLOTS = 8;
-const TEXT_SLOT_BYTES = 24;
+export const TEXT_SLOTS = 8;
+export const TEXT_SLOT_BYTES = 24;
 
 /** The compact lists (listpacks) of one arena. The caller holds the latch and reserves memory before a change. */
 export class CompactList {

@@ -7,15 +7,31 @@ import { END, elementBytes, HEADER_BYTES } from './compact-element.ts';
 
 const NUMBER_BYTES = 24;
 
-/** Iterates forwards over a listpack. Call `begin`, then `next`, which leaves each element in the fields. */
-export class CompactWalk {
+/** The result of an iterator over strings and integers that are stored in `buf`. */
+export abstract class ElementWalk {
   /** The bytes of the element that `next` read. For an integer they are its text, valid until the next call. */
   vBuf: Buffer = Buffer.alloc(0);
   vStart = 0;
   vEnd = 0;
-  private buf: Buffer = Buffer.alloc(0);
+  protected buf: Buffer = Buffer.alloc(0);
+  protected readonly number = Buffer.alloc(NUMBER_BYTES);
+
+  protected setString(start: number, length: number): void {
+    this.vBuf = this.buf;
+    this.vStart = start;
+    this.vEnd = start + length;
+  }
+
+  protected setInteger(value: number): void {
+    this.vBuf = this.number;
+    this.vStart = 0;
+    this.vEnd = writeInteger(this.number, 0, value);
+  }
+}
+
+/** Iterates forwards over a listpack. Call `begin`, then `next`, which leaves each element in the fields. */
+export class CompactWalk extends ElementWalk {
   private at = 0;
-  private readonly number = Buffer.alloc(NUMBER_BYTES);
 
   /**
    * Begins with the list at buf[start]; returns the number of elements in its header (65535 means that many or more).
@@ -56,17 +72,5 @@ export class CompactWalk {
     this.vBuf = this.number;
     this.vStart = 0;
     this.vEnd = this.number.write(big.toString(), 0, 'latin1');
-  }
-
-  private setString(start: number, length: number): void {
-    this.vBuf = this.buf;
-    this.vStart = start;
-    this.vEnd = start + length;
-  }
-
-  private setInteger(value: number): void {
-    this.vBuf = this.number;
-    this.vStart = 0;
-    this.vEnd = writeInteger(this.number, 0, value);
   }
 }

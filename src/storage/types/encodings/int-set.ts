@@ -15,14 +15,10 @@ import { moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
+import { MAX_INTEGER_TEXT, TEXT_SLOT_BYTES, TEXT_SLOTS } from './compact-list.ts';
 
 const HEADER_BYTES = 8;
 const TWO_32 = 4294967296;
-/** The maximum length of a 64-bit integer in decimal. */
-const MAX_INTEGER_TEXT = 20;
-/** The number of recently read integers whose decimal strings stay valid in the scratch buffer. */
-const TEXT_SLOTS = 8;
-const TEXT_SLOT_BYTES = 24;
 /** The limit of Redis: sizes must fit into 32 bits. */
 export const MAX_INT_SET_ENTRIES = 2 ** 30;
 

@@ -6,7 +6,8 @@
  *            and the string, or 0xc0 i16, 0xd0 i32, 0xe0 i64, 0xf0 i24, 0xfe i8, 0xf1 … 0xfd = 0 … 12
  *   zipmap   | pairs u8 | length, field, length, spare u8, value, spare bytes | … | 0xff |   length: 1 byte, or 0xfe and 4
  */
-import { writeInteger } from '../../../resp/numbers.ts';
+
+import { ElementWalk } from './compact-walk.ts';
 import { DamagedRdbError } from './rdb-reader.ts';
 
 const END = 0xff;
@@ -15,11 +16,7 @@ const ZIPLIST_HEADER = 10;
 const UNKNOWN_COUNT = 0xffff;
 
 /** Iterates once over a ziplist or zipmap. `next` fills vBuf, vStart and vEnd. */
-export class ZipWalk {
-  vBuf: Buffer;
-  vStart = 0;
-  vEnd = 0;
-  private readonly buf: Buffer;
+export class ZipWalk extends ElementWalk {
   private pos: number;
   private readonly end: number;
   private readonly isMap: boolean;
@@ -31,12 +28,11 @@ export class ZipWalk {
   private taken = 0;
   private lastBytes = 0;
   private readonly start: number;
-  private readonly number = Buffer.alloc(24);
 
   /** Begins with buf[start, end); throws a DamagedRdbError if that is not a ziplist or zipmap. */
   constructor(buf: Buffer, start: number, end: number, isMap: boolean) {
+    super();
     this.buf = buf;
-    this.vBuf = buf;
     this.start = start;
     this.end = end;
     this.isMap = isMap;
@@ -64,18 +60,6 @@ export class ZipWalk {
     if (bytes > this.end - 1 - at) throw new DamagedRdbError('damaged ziplist');
     this.pos = at + bytes;
     return at;
-  }
-
-  private setString(start: number, length: number): void {
-    this.vBuf = this.buf;
-    this.vStart = start;
-    this.vEnd = start + length;
-  }
-
-  private setInteger(value: number): void {
-    this.vBuf = this.number;
-    this.vStart = 0;
-    this.vEnd = writeInteger(this.number, 0, value);
   }
 
   private mapElement(): void {

@@ -18,8 +18,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, type HandleField, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { CompactList } from '../encodings/compact-list.ts';

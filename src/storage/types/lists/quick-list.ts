@@ -19,8 +19,7 @@
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
-import { segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
+import { type Handle, type HandleField, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';

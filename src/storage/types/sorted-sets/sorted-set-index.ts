@@ -55,13 +55,9 @@ export class SortedSetIndex implements TieBreak {
   }
 
   create(): Handle {
-    const root = this.arena.allocate(ROOT_BYTES);
-    const words = this.arena.i32[segmentOf(root)];
-    const at = wordIndex(root);
-    words[at] = this.table.create();
-    words[at + 1] = this.tree.create();
-    words[at + 2] = 0;
-    words[at + 3] = 0;
+    const root = this.arena.allocateZeroed(ROOT_BYTES);
+    this.arena.setWord(root, 0, this.table.create());
+    this.arena.setWord(root, 1, this.tree.create());
     return root;
   }
 

@@ -84,11 +84,8 @@ export class Streams implements ValueKind {
 
   /** Creates an empty stream; returns its root. */
   create(): Handle {
-    const root = this.arena.allocate(ROOT_BYTES);
-    const words = this.arena.i32[segmentOf(root)];
-    const at = wordIndex(root);
-    for (let i = 0; i < ROOT_BYTES / 4; i++) words[at + i] = 0;
-    words[at + STREAM_NODES] = this.tree.create();
+    const root = this.arena.allocateZeroed(ROOT_BYTES);
+    this.arena.setWord(root, STREAM_NODES, this.tree.create());
     return root;
   }
 
