@@ -148,6 +148,7 @@ describe('SettingsStore', () => {
 describe('CONFIG SET and GET', () => {
   test('SET changes no setting if one of its values is invalid', () => {
     const store = fresh();
+    const { epoch } = store;
     const error = configSet(
       store,
       [
@@ -160,7 +161,7 @@ describe('CONFIG SET and GET', () => {
     expect(error).toBe(
       "ERR CONFIG SET failed (possibly related to argument 'maxclients') - argument must be between 1 and 4294967295 inclusive",
     );
-    expect([get(store, 'timeout'), get(store, 'hz'), store.epoch]).toEqual(['0', '10', store.epoch]);
+    expect([get(store, 'timeout'), get(store, 'hz'), store.epoch]).toEqual(['0', '10', epoch]);
   });
 
   test('a change that cannot be applied is rolled back, and the error names the setting', () => {
