@@ -37,7 +37,7 @@ const WATCHES_NOT_MARKED: Plant[] = [
   SLOW,
   {
     file: INTERESTS,
-    text: 'Atomics.compareExchange(this.watchWords.i32, this.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);',
+    text: 'Atomics.compareExchange(this.watchWords.i32, this.arena.word(watch, WATCH_INDEX), ticket, (ticket + 1) | 0);',
     replacement: '',
   },
 ];
