@@ -436,7 +436,7 @@ export class Arena {
     return this.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
-  /** Stores a word in a block that is new, that no snapshot reads, or for which `willChange` has been called. */
+  /** Stores a word without announcing the modification. README.md lists the cases that need no `willChange`. */
   setWord(block: Handle, index: number, value: number): void {
     this.i32[segmentOf(block)][wordIndex(block) + index] = value;
   }

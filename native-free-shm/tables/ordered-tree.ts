@@ -420,10 +420,10 @@ export class OrderedTree<Entry extends number = Handle> extends TreeNodes<Entry>
   private relinkLeaf(root: Handle, leaf: Handle): void {
     const words = this.i32[segmentOf(leaf)];
     const at = wordIndex(leaf);
-    if (words[at + PREVIOUS] === 0) this.setWord(root, FIRST_LEAF, leaf);
-    else this.setWord(words[at + PREVIOUS] as Handle, NEXT, leaf);
-    if (words[at + NEXT] === 0) this.setWord(root, LAST_LEAF, leaf);
-    else this.setWord(words[at + NEXT] as Handle, PREVIOUS, leaf);
+    if (words[at + PREVIOUS] === 0) this.changeWord(root, FIRST_LEAF, leaf);
+    else this.changeWord(words[at + PREVIOUS] as Handle, NEXT, leaf);
+    if (words[at + NEXT] === 0) this.changeWord(root, LAST_LEAF, leaf);
+    else this.changeWord(words[at + NEXT] as Handle, PREVIOUS, leaf);
   }
 
   /**
@@ -438,13 +438,13 @@ export class OrderedTree<Entry extends number = Handle> extends TreeNodes<Entry>
       if (index < last && mover.budget <= 0) return index + 1;
       const entry = moveEntry(words[at + first + index] as Handle);
       if (entry === words[at + first + index]) continue;
-      this.setWord(leaf, first + index, entry);
+      this.changeWord(leaf, first + index, entry);
       if (index === 0) this.setFirsts(this.depth - 1, this.f64[segmentOf(leaf)][(at >> 1) + HEADER_F64], entry);
     }
     return 0;
   }
 
-  private setWord(block: Handle, word: number, value: Handle): void {
+  private changeWord(block: Handle, word: number, value: Handle): void {
     this.arena.willChange(block);
     this.i32[segmentOf(block)][wordIndex(block) + word] = value;
   }

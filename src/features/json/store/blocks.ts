@@ -83,9 +83,8 @@ export class Blocks {
     return this.arena.i32[segmentOf(block)][wordIndex(block) + index] as WordIn<Field>;
   }
 
-  setWord(block: Handle, index: number, value: number): void {
-    this.arena.willChangePart(block, index << 2, 4);
-    this.arena.i32[segmentOf(block)][wordIndex(block) + index] = value;
+  changeWord(block: Handle, index: number, value: number): void {
+    this.arena.changeWord(block, index, value);
   }
 
   /**

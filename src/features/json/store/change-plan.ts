@@ -203,7 +203,7 @@ export class ChangePlan {
       else this.rewriteNode(node, chunks);
     }
     for (const node of this.dropped) this.documentBytes -= this.textBytesOf(node) - REFERENCE_BYTES;
-    docs.setWord(this.root, TEXT.documentBytes, this.documentBytes);
+    docs.changeWord(this.root, TEXT.documentBytes, this.documentBytes);
     return this.root;
   }
 

@@ -57,15 +57,15 @@ export class Documents extends Blocks implements ValueKind {
   /** Allocates a node with no chunks. The caller must add at least one chunk. */
   createNode(opener: number): Handle {
     const node = this.arena.allocateZeroed(NODE_BYTES);
-    this.setWord(node, NODE.opener, opener);
-    this.setWord(node, NODE.directory, this.arena.allocate(ENTRY_WORDS * 4));
+    this.changeWord(node, NODE.opener, opener);
+    this.changeWord(node, NODE.directory, this.arena.allocate(ENTRY_WORDS * 4));
     return node;
   }
 
   newChunkId(node: Handle): number {
     // Ids wrap around after 2^32 splits. Skip 0, which marks a free slot in the name table.
     const id = (this.word(node, NODE.nextId) + 1) | 0 || 1;
-    this.setWord(node, NODE.nextId, id);
+    this.changeWord(node, NODE.nextId, id);
     return id;
   }
 
@@ -139,7 +139,7 @@ export class Documents extends Blocks implements ValueKind {
       words[i * ENTRY_WORDS + ENTRY.id] = id;
     }
     if (growth !== 0) for (let at = tail + ENTRY.elementsEnd; at < words.length; at += ENTRY_WORDS) words[at] += growth;
-    if (count !== chunks) this.setWord(node, NODE.chunks, count);
+    if (count !== chunks) this.changeWord(node, NODE.chunks, count);
   }
 
   /**
@@ -174,7 +174,7 @@ export class Documents extends Blocks implements ValueKind {
     const directory = arena.allocate(chunks * ENTRY_WORDS * 6);
     arena.bytesOf(old, used).copy(arena.bytesOf(directory, used));
     arena.release(old);
-    this.setWord(node, NODE.directory, directory);
+    this.changeWord(node, NODE.directory, directory);
     return directory;
   }
 
@@ -238,7 +238,7 @@ export class Documents extends Blocks implements ValueKind {
       while (nodes.length > 0) {
         budget = this.releaseNode(nodes.pop()!, budget);
         if (budget < 0) return -1;
-        this.setWord(block, TEXT.references, nodes.length);
+        this.changeWord(block, TEXT.references, nodes.length);
       }
       budget -= SCAN_COST;
     }
@@ -251,7 +251,7 @@ export class Documents extends Blocks implements ValueKind {
       if (budget === 0) return -1;
       budget = this.releaseText(this.entry(node, chunk, ENTRY.block), budget);
       if (budget < 0) return -1;
-      this.setWord(node, NODE.chunks, chunk);
+      this.changeWord(node, NODE.chunks, chunk);
     }
     if (this.word(node, NODE.table) !== 0) this.arena.release(this.word(node, NODE.table));
     this.arena.release(this.word(node, NODE.directory));

@@ -72,8 +72,8 @@ export class NameTables {
       words[slot * 2] = hash;
       words[slot * 2 + 1] = id;
     }
-    blocks.setWord(node, NODE.table, table);
-    blocks.setWord(node, NODE.slots, slots);
+    blocks.changeWord(node, NODE.table, table);
+    blocks.changeWord(node, NODE.slots, slots);
     if (old !== 0) blocks.arena.release(old);
   }
 
@@ -96,8 +96,8 @@ export class NameTables {
     const slots = blocks.word(node, NODE.slots);
     let slot = homeOf(hash, slots);
     while (blocks.word(table, slot * 2 + 1) !== 0) slot = (slot + 1) % slots;
-    blocks.setWord(table, slot * 2, hash);
-    blocks.setWord(table, slot * 2 + 1, id);
+    blocks.changeWord(table, slot * 2, hash);
+    blocks.changeWord(table, slot * 2 + 1, id);
   }
 
   /** Removes a name with backward-shift deletion, so that no probe sequence stops early at the freed slot. */
@@ -112,10 +112,10 @@ export class NameTables {
     for (let slot = (gap + 1) % slots; blocks.word(table, slot * 2 + 1) !== 0; slot = (slot + 1) % slots) {
       const other = blocks.word(table, slot * 2);
       if ((slot - homeOf(other, slots) + slots) % slots < (slot - gap + slots) % slots) continue;
-      blocks.setWord(table, gap * 2, other);
-      blocks.setWord(table, gap * 2 + 1, blocks.word(table, slot * 2 + 1));
+      blocks.changeWord(table, gap * 2, other);
+      blocks.changeWord(table, gap * 2 + 1, blocks.word(table, slot * 2 + 1));
       gap = slot;
     }
-    blocks.setWord(table, gap * 2 + 1, 0);
+    blocks.changeWord(table, gap * 2 + 1, 0);
   }
 }

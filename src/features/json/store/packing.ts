@@ -45,7 +45,7 @@ export class Packer {
     this.reserve(isLong ? BYTES_PER_LEVEL : end - at);
     const node = isLong ? docs.createNode(this.buf[at]) : 0;
     const root = this.store(at, isLong ? at : end, node, false);
-    docs.setWord(root, TEXT.documentBytes, end - at);
+    docs.changeWord(root, TEXT.documentBytes, end - at);
     keep(root);
     if (isLong) yield* this.fill(node);
     return root;

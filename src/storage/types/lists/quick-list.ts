@@ -110,7 +110,7 @@ export class QuickList {
     return this.arena.word(node, PREV) as Handle;
   }
 
-  private setWord(h: Handle, i: number, value: number): void {
+  private changeWord(h: Handle, i: number, value: number): void {
     this.arena.willChange(h);
     this.arena.i32[segmentOf(h)][wordIndex(h) + i] = value;
   }
@@ -158,13 +158,13 @@ export class QuickList {
   /** Updates the root and the neighbours after a node was reallocated from `old` to `node`. */
   private moved(root: Handle, old: Handle, node: Handle): void {
     if (old === node) return;
-    if (this.arena.word(root, BOOKMARK) === old) this.setWord(root, BOOKMARK, node);
+    if (this.arena.word(root, BOOKMARK) === old) this.changeWord(root, BOOKMARK, node);
     const prev = this.prev(node);
     const next = this.next(node);
-    if (prev === 0) this.setWord(root, FIRST, node);
-    else this.setWord(prev, NEXT, node);
-    if (next === 0) this.setWord(root, LAST, node);
-    else this.setWord(next, PREV, node);
+    if (prev === 0) this.changeWord(root, FIRST, node);
+    else this.changeWord(prev, NEXT, node);
+    if (next === 0) this.changeWord(root, LAST, node);
+    else this.changeWord(next, PREV, node);
   }
 
   /** Links a new node after `prev`, or at the front if `prev` is 0. Does not update the list's element count. */
@@ -174,28 +174,28 @@ export class QuickList {
     const w = wordIndex(node);
     i32[w + PREV] = prev;
     i32[w + NEXT] = next;
-    if (prev === 0) this.setWord(root, FIRST, node);
-    else this.setWord(prev, NEXT, node);
-    if (next === 0) this.setWord(root, LAST, node);
-    else this.setWord(next, PREV, node);
-    this.setWord(root, NODES, this.nodeCount(root) + 1);
+    if (prev === 0) this.changeWord(root, FIRST, node);
+    else this.changeWord(prev, NEXT, node);
+    if (next === 0) this.changeWord(root, LAST, node);
+    else this.changeWord(next, PREV, node);
+    this.changeWord(root, NODES, this.nodeCount(root) + 1);
   }
 
   /** Unlinks a node and frees it. Does not update the list's element count. */
   private unlink(root: Handle, node: Handle): void {
     const prev = this.prev(node);
     const next = this.next(node);
-    if (prev === 0) this.setWord(root, FIRST, next);
-    else this.setWord(prev, NEXT, next);
-    if (next === 0) this.setWord(root, LAST, prev);
-    else this.setWord(next, PREV, prev);
-    if (this.arena.word(root, BOOKMARK) === node) this.setWord(root, BOOKMARK, next);
-    this.setWord(root, NODES, this.nodeCount(root) - 1);
+    if (prev === 0) this.changeWord(root, FIRST, next);
+    else this.changeWord(prev, NEXT, next);
+    if (next === 0) this.changeWord(root, LAST, prev);
+    else this.changeWord(next, PREV, prev);
+    if (this.arena.word(root, BOOKMARK) === node) this.changeWord(root, BOOKMARK, next);
+    this.changeWord(root, NODES, this.nodeCount(root) - 1);
     this.arena.release(node);
   }
 
   private changeCount(root: Handle, change: number): void {
-    this.setWord(root, ELEMENTS, this.count(root) + change);
+    this.changeWord(root, ELEMENTS, this.count(root) + change);
   }
 
   /** Creates a node with one element, without linking it. */
@@ -380,18 +380,18 @@ export class QuickList {
     if (count < DETACHED_NODES) return 0;
     const prev = this.prev(first);
     const next = this.next(last);
-    this.setWord(prev === 0 ? root : prev, prev === 0 ? FIRST : NEXT, next);
-    this.setWord(next === 0 ? root : next, next === 0 ? LAST : PREV, prev);
+    this.changeWord(prev === 0 ? root : prev, prev === 0 ? FIRST : NEXT, next);
+    this.changeWord(next === 0 ? root : next, next === 0 ? LAST : PREV, prev);
     // The bookmark may be among the detached nodes.
-    if (this.arena.word(root, BOOKMARK) !== 0) this.setWord(root, BOOKMARK, next);
-    this.setWord(root, NODES, this.nodeCount(root) - count);
+    if (this.arena.word(root, BOOKMARK) !== 0) this.changeWord(root, BOOKMARK, next);
+    this.changeWord(root, NODES, this.nodeCount(root) - count);
     this.changeCount(root, before - behind);
-    this.setWord(first, PREV, 0);
-    this.setWord(last, NEXT, 0);
+    this.changeWord(first, PREV, 0);
+    this.changeWord(last, NEXT, 0);
     const cut = this.create();
-    this.setWord(cut, FIRST, first);
-    this.setWord(cut, LAST, last);
-    this.setWord(cut, NODES, count);
+    this.changeWord(cut, FIRST, first);
+    this.changeWord(cut, LAST, last);
+    this.changeWord(cut, NODES, count);
     this.changeCount(cut, behind - before);
     return cut;
   }
@@ -461,7 +461,7 @@ export class QuickList {
       node = next;
     }
     if (node !== 0) {
-      this.setWord(root, FIRST, node);
+      this.changeWord(root, FIRST, node);
       return true;
     }
     this.arena.release(root);
@@ -483,7 +483,7 @@ export class QuickList {
       return Math.max((left === 0 ? this.nodeCount(root) : left) - 1, 0);
     });
     const bookmark = hasMore ? node : 0;
-    if (this.arena.word(root, BOOKMARK) !== bookmark) this.setWord(root, BOOKMARK, bookmark);
+    if (this.arena.word(root, BOOKMARK) !== bookmark) this.changeWord(root, BOOKMARK, bookmark);
     return hasMore;
   }
 
