@@ -47,7 +47,7 @@ export class ShardTime {
   batchClockMs = 0;
   /** True if a shard of the running operation is ahead of the clock. `enter` sets it. */
   isOperationAhead = false;
-  /** The clock reading that the last `advance` or `advanceHeld` used. */
+  /** The clock reading that the last `advance` or `advanceAll` used. */
   private clockMs = 0;
   /** See TOLERANCE_MS. It is 0 once a test has changed the clock of an embedded server. */
   toleranceMs = TOLERANCE_MS;
@@ -105,7 +105,7 @@ export class ShardTime {
    */
   private enterByClock(): number {
     const { ctx } = this;
-    const now = this.advanceHeld();
+    const now = this.advanceAll();
     this.batchClockMs = this.clockMs;
     for (let i = 0; i < ctx.commandShards.count; i++) this.isOperationAhead ||= this.isAhead(ctx.commandShards.ids[i]);
     if (!this.isOperationAhead) {
@@ -162,7 +162,7 @@ export class ShardTime {
    * Reads the clock and moves the command's shards' times as close to it as is allowed. Returns the latest of these
    * times.
    */
-  private advanceHeld(): number {
+  private advanceAll(): number {
     const { ids, count } = this.ctx.commandShards;
     let now = (this.clockMs = this.deps.nowMs());
     for (let i = 0; i < count; i++) now = Math.max(now, this.follow(ids[i]));

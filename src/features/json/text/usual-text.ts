@@ -22,9 +22,6 @@ import {
 import { ESCAPED, MAX_DEPTH } from './compact-text.ts';
 import { mayHaveEqualNames } from './equal-names.ts';
 
-// These constants and helpers are duplicated rather than imported, because the hot loops would reload an imported
-// binding at each use.
-
 /** The value that the functions in this file return when they bail out. */
 const BAIL_OUT = -1;
 /** The value of `firstMember` in an array. */
@@ -97,6 +94,7 @@ function depthOfValues(buf: Buffer, view: DataView, at: number, end: number): nu
   }
 }
 
+// These helpers are duplicated, because the hot loops would reload an imported function at each use.
 const closerOf = (opener: number): number => opener + 2;
 const isOpener = (byte: number): boolean => (byte | 32) === OPEN_BRACE;
 const isDigit = (byte: number): boolean => byte >= 48 && byte <= 57;
