@@ -69,7 +69,9 @@ export async function runExport(args: readonly string[]): Promise<number> {
     return 0;
   } catch (error) {
     if (!(error instanceof UsageError || isReplayError(error) || isSystemError(error))) throw error;
-    process.stderr.write(`${error.message}${error instanceof UsageError ? ' See skein export --help.' : ''}\n`);
+    const hint =
+      error instanceof UsageError ? `${error.message.endsWith('.') ? '' : '.'} See skein export --help.` : '';
+    process.stderr.write(`${error.message}${hint}\n`);
     return 1;
   } finally {
     await flushed();
