@@ -85,7 +85,7 @@ test.each<[string[], Options]>([
   await expectReportedWait(server, disk, 'admin', 'admin-fsync', command);
 });
 
-test('a wait of ACL SAVE is reported', async () => {
+test('a stalled fsync during ACL SAVE is reported', async () => {
   const directory = mkdtempSync(join(tmpdir(), 'skein-acl-'));
   onTestFinished(() => rmSync(directory, { recursive: true }));
   const aclfile = join(directory, 'users.acl');

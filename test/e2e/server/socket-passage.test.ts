@@ -74,7 +74,7 @@ describeSkein('sockets reach the workers', () => {
       secure.close();
     });
 
-    test('with large values in both directions, and a close by either side', async () => {
+    test('and carry large values in both directions until either side closes them', async () => {
       const socket = net.connect({ port: server.port, host: '127.0.0.1', allowHalfOpen: true });
       const value = Buffer.alloc(8 << 20, 'skein ');
       let bytes = 0;

@@ -268,7 +268,7 @@ test('hset accepts an object typed by an interface, and rejects arrays', () => {
   expect(() => db.hset('h', ['f', 'v'])).toThrow(INVALID);
 });
 
-test('JSON goes in and out as values', () => {
+test('the JSON methods accept and return JavaScript values instead of JSON text', () => {
   db.jsonSet('j', '$', { text: 'a', list: [], flag: true, when: new Date(0), left: undefined });
   db.jsonArrappend('j', '$.list', [1, 2], 'x', null);
   db.jsonStrappend('j', '$.text', '"');

@@ -38,7 +38,7 @@ describe('a log entry', () => {
   });
 
   test.each([1, 2])(
-    'includes the writes that its writes depend on, if both happen after read %i of a journal head',
+    'includes a write together with the write it depends on, if both occur after read %i of a journal head',
     (reading) => {
       const leader = new DataRig(MODE.leading);
       const { headLow } = new JournalWords(leader.memory, 0);

@@ -84,7 +84,7 @@ test('the RETURN fields of a query share its work budget, and its timeout can in
   expect(readings).toBeLessThan(150);
 });
 
-test('a query that needs too much work for one document fails, and does not leave it out', () => {
+test('a query that exceeds the work limit on one document fails instead of omitting the document', () => {
   const { server } = setUp();
   server.line('FT.CREATE i SCHEMA t TEXT');
   server.call('HSET', 'k', 't', wordsFrom(0, 50_000));
