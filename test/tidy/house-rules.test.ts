@@ -49,7 +49,7 @@ describe('the project', () => {
     // A module variable may be a lazy cache, a scratch buffer or per-thread state. Arguments and results belong in
     // parameters, return values, or fields of the object that owns them.
     const product = sources.filter(({ path }) => /^(src|native-free-shm|workers)\//.test(path));
-    expect(product.flatMap(({ text }) => text.match(/^(export )?let /gm) ?? []).length).toBeLessThanOrEqual(67);
+    expect(product.flatMap(({ text }) => text.match(/^(export )?let /gm) ?? []).length).toBeLessThanOrEqual(66);
   });
 
   test('files have valid names and are not too long', () => {

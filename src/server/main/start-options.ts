@@ -18,12 +18,13 @@ import { realDirectory } from '../../env/files.ts';
 import { renameCommands } from '../threads/command-names.ts';
 import { DAEMON_PID_FILE, isDaemon, startDaemon } from './daemon.ts';
 
-/** The configuration read from standard input, kept so that it can be passed to the daemonized process. */
-let input: Uint8Array = new Uint8Array();
+export interface StartSettings extends LoadedSettings {
+  /** The configuration read from standard input, which a daemonized process needs too. */
+  stdin: Uint8Array;
+}
 
-const SOURCES: SettingsSources = {
+const SOURCES: Omit<SettingsSources, 'readStdin'> = {
   readFile: (path) => readFileSync(path),
-  readStdin: () => (input = readFileSync(0)),
   listFiles: (pattern) => globSync(pattern).sort(),
   directory: realDirectory,
   cwd: process.cwd(),
@@ -33,7 +34,7 @@ const SOURCES: SettingsSources = {
  * Loads the settings from the command line. Returns null after printing --version or --help. Exits the process with
  * code 1 if the settings are invalid.
  */
-export function prepareStart(args: readonly string[], commands: CommandTable): LoadedSettings | null {
+export function prepareStart(args: readonly string[], commands: CommandTable): StartSettings | null {
   const wanted = informationWanted(args);
   if (wanted === 'version')
     process.stdout.write(`Skein server v=${SKEIN_VERSION} redis=${REDIS_VERSION} node=${process.versions.node}\n`);
@@ -48,9 +49,10 @@ export function prepareStart(args: readonly string[], commands: CommandTable): L
   const title = redactCommandLine(args);
   if (title !== null) process.title = title;
   try {
-    const loaded = loadSettings(args, SOURCES);
+    let stdin = new Uint8Array();
+    const loaded = loadSettings(args, { ...SOURCES, readStdin: () => (stdin = readFileSync(0)) });
     checkRenames(loaded, commands);
-    return loaded;
+    return { ...loaded, stdin };
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;
     process.stderr.write(`${error.message}\n`);
@@ -59,10 +61,10 @@ export function prepareStart(args: readonly string[], commands: CommandTable): L
 }
 
 /** Applies the setting `daemonize`. Returns only in the process that will run the server; the parent process exits. */
-export async function enterBackground({ values }: LoadedSettings): Promise<void> {
+export async function enterBackground({ values, stdin }: StartSettings): Promise<void> {
   const number = (name: SettingName): number => values.get(name) as number;
   if (number('daemonize') === 0 || supervisorOf({ number }, process.env) !== 'no') return;
-  if (!isDaemon()) process.exit(await startDaemon(input));
+  if (!isDaemon()) process.exit(await startDaemon(stdin));
   if (values.get('pidfile') === '') values.set('pidfile', DAEMON_PID_FILE);
 }
 
