@@ -115,7 +115,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
       expect(names.filter((name) => skein.run('ACL', 'SETUSER', 'u', 'reset', `-${name}`) !== '+OK\r\n')).toEqual([]);
     });
 
-    test('the file of CONFIG REWRITE starts Skein with the same settings and users, and one line names what is ignored', async () => {
+    test("Skein loads the settings and users of the peer's CONFIG REWRITE file, and logs ignored ones", async () => {
       for (const line of [...obeyed, ...ignored]) await theirs.must('CONFIG', 'SET', ...line.split(' '));
       await theirs.must('CONFIG', 'REWRITE');
       const skein = await servers.start({

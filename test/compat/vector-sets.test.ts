@@ -211,7 +211,7 @@ describeWith([REDIS?.program ?? 'redis-8.8'], `vector sets beside Redis 8.8 (VEC
     expect(hits).toBeGreaterThan(COMMANDS / 2);
   });
 
-  test('a replica that links before the first VADD follows Redis', async () => {
+  test('a replica that connects before the first VADD gets the same vector sets as its Redis master', async () => {
     const [replica, master] = await connect(2);
     await replica.must('REPLICAOF', '127.0.0.1', redis.port);
     await waitUntil('the link', async () => /master_link_status:up/.test(String(await replica.call('INFO'))));

@@ -54,7 +54,7 @@ test('the pages of the package link only to files of the package: name any other
   expect(wrong(/\]\(([\w./-]+)(?:#[^)]*)?\)/g, isRight)).toEqual([]);
 });
 
-test('paths of sources exist', () => {
+test('the source paths that the documents name exist', () => {
   expect(
     wrong(/(?<![\w./-])((?:src|test|bench|workers|docs)\/[\w./-]+\.(?:ts|sh|md))\b/g, (path) => exists(path)),
   ).toEqual([]);

@@ -114,7 +114,7 @@ const isCore = ({ path }: Source): boolean =>
   LAYERS.slice(0, firstFeature).some((layer) => path.startsWith(`${layer}/`));
 const inCore = findNames(projectSources(PROJECT_DIRECTORY).filter(isCore));
 
-test('the core names features only in the ways that are listed', () => {
+test('the core sources mention features only in the listed ways', () => {
   expect(inCore.unlisted).toEqual([]);
 });
 
@@ -128,6 +128,6 @@ test.each([
   ['const feedsRaftLog = true; // in a cluster', 2],
   ["settings.flag('cluster-enabled') && settings.flag('http-tls')", 2],
   ['/** A draft for\n * Redis\n * Cluster. */', 0],
-])('in %j the check finds %i', (text, count) => {
+])('in the source text %j, the check finds %i unlisted feature names', (text, count) => {
   expect(findNames([{ path: 'src/server/main/a.ts', text }]).unlisted).toHaveLength(count);
 });

@@ -66,7 +66,7 @@ describe('the project', () => {
     expect(crowdedDirectories(sources)).toEqual([]);
   });
 
-  test('comments wrap where code does', () => {
+  test('comments wrap at the same column as code', () => {
     expect(sources.flatMap(longComments)).toEqual([]);
   });
 

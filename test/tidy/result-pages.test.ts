@@ -20,7 +20,7 @@ test('each result page, and each guide with measured tables, names its commit, d
   expect([...PAGES, ...guides].filter((path) => !CONDITIONS.test(read(path)))).toEqual([]);
 });
 
-test('each result page has both peers in its tables', () => {
+test('each result page compares Skein with both Redis and Valkey in its tables', () => {
   // Redis and Valkey have no latches to count and no interactive transactions.
   const withoutPeers = ['counts.md', 'transactions.md'];
   const lacking = PAGES.filter((page) => !withoutPeers.includes(basename(page))).flatMap((page) => {

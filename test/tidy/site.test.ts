@@ -37,7 +37,7 @@ test('the reference of db has signatures and unique anchors', () => {
   expect(anchors.filter((anchor, at) => anchors.indexOf(anchor) !== at)).toEqual([]);
 });
 
-test('missing pages, anchors and pictures are dead links', () => {
+test('links to missing pages, anchors and images are reported as dead', () => {
   const site = mkdtempSync(join(tmpdir(), 'skein-site-'));
   onTestFinished(() => rmSync(site, { recursive: true }));
   const alive = ['/', '../#top', '#here', 'page.html', '../chart.svg', 'https://example.com/'];

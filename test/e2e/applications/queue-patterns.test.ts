@@ -252,7 +252,7 @@ describeWith(['redis-server'], 'compared with Redis', () => {
     stock = await servers.start({ command: STOCK });
   });
 
-  test.each(Object.keys(PATTERNS))('%s: the same replies', async (name) => {
+  test.each(Object.keys(PATTERNS))('%s: Skein gives the same replies', async (name) => {
     const [ours, theirs] = [await replies(server, PATTERNS[name]), await replies(stock, PATTERNS[name])];
     expect(ours).toEqual(theirs);
     expect(ours.length).toBeGreaterThanOrEqual(PATTERNS[name].length);

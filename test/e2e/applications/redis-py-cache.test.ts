@@ -10,7 +10,7 @@ const script = fileURLToPath(new URL('./redis-py-cache.py', import.meta.url));
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-test.skipIf(python === null)('the cache of redis-py answers reads, and drops what has changed', async () => {
+test.skipIf(python === null)('redis-py serves reads from its cache, and drops changed and expired keys', async () => {
   const server = await servers.start({ command: serverUnderTest(), skeinOptions: { workers: 2, shards: 2 } });
   const { stdout, stderr } = await run(python!, [script, String(server.port)]);
   expect(stderr).toBe('');

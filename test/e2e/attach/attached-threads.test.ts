@@ -55,7 +55,7 @@ test('an attached thread can make sync, async, Pub/Sub and watch calls without t
   expect(server.db.call('CLIENT', 'LIST')).toContain(`name=thread-${thread.worker.threadId} `);
 });
 
-test('reads go on while the thread of the server is blocked, and follow its clock', async () => {
+test("an attached thread can read while the server's thread is blocked, and uses the server's clock", async () => {
   const { server, thread } = await start();
   await server.clock.freeze(4e12);
   server.db.set('key', 'value', { ex: 60 });
@@ -73,7 +73,7 @@ test('reads go on while the thread of the server is blocked, and follow its cloc
   expect(await thread.run((db) => db.get('key'))).toBe(null);
 });
 
-test('a synchronous call waits for a sync, and for the end of a pause', async () => {
+test('a synchronous call works with appendfsync always, and waits for the end of CLIENT PAUSE', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'skein-attached-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const { server, thread } = await start({ dir, appendonly: true, appendfsync: 'always' });
@@ -89,7 +89,7 @@ test('a synchronous call waits for a sync, and for the end of a pause', async ()
 });
 
 test.each(['disabled', 'swapdb'] as const)(
-  'during full syncs with repl-diskless-load %s a thread sees whole data sets',
+  'during full syncs with repl-diskless-load %s, a thread never reads a mix of two data sets',
   async (load) => {
     const dir = mkdtempSync(join(tmpdir(), 'skein-attached-'));
     onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
@@ -127,7 +127,7 @@ test.each(['disabled', 'swapdb'] as const)(
   },
 );
 
-test('calls with promises that arrive together run as one batch, in their order', async () => {
+test('async calls that arrive together run in order as one batch', async () => {
   const { server, thread } = await start();
   const reads = (): number => Number(/total_reads_processed:(\d+)/.exec(String(server.db.call('INFO')))![1]);
   await thread.run((db) => db.async.del('n'));

@@ -31,7 +31,7 @@ console.log(JSON.stringify([atStart, read()]));
 await server.close();
 `;
 
-test('a read command obeys a new setting with ownThread, also after CONFIG SET', async () => {
+test('a setting added as in config/README.md applies to reads with ownThread, also after CONFIG SET', async () => {
   const readme = readFileSync(new URL('config/README.md', SRC), 'utf8');
   const [entry, use] = Array.from(readme.matchAll(/```ts\n(.*?)```/gs), ([, code]) => code);
   const { nodeOptions, env } = planted([

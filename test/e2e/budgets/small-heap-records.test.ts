@@ -15,7 +15,7 @@ const SMALL_HEAP = ['--max-old-space-size=64'];
 const skeinOptions = { workers: 1, shards: 1, 'enable-debug-command': 'yes' };
 const arrayOf = (count: number, value: string): string => `[${new Array(count).fill(value)}]`;
 
-test('a replica stops at a write that exceeds its heap, and it and a restart name --max-old-space-size', async () => {
+test('a write too large for the heap stops a replica or a restart, with a hint at --max-old-space-size', async () => {
   const master = await servers.start({
     command: SKEIN,
     options: { appendonly: 'yes', 'repl-diskless-sync-delay': 0 },

@@ -122,7 +122,7 @@ describe('histories that are not linearizable are reported as violations', () =>
     expect(verdict(rows)).toBe('violation');
   });
 
-  test('the report names the operation that does not fit', () => {
+  test('the report names the operation that cannot be linearized', () => {
     const found = checkLinearizable(STRING_MODEL, history(VIOLATIONS[1][1]));
     expect(found).toMatchObject({ kind: 'violation', stuck: { input: ['GET', 'k'], output: 'a' } });
   });

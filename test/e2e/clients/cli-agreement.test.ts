@@ -119,15 +119,15 @@ subscribe c1
 const FORMATS = ['--raw', '--no-raw', '--csv', '--json', '--quoted-json'];
 
 describeWith(['redis-cli'], 'skein cli and redis-cli agree about', () => {
-  test.each(FORMATS)('quoting, transactions and preferences with %s', (format) =>
+  test.each(FORMATS)('how to handle quoting, transactions and preferences with %s', (format) =>
     expectAgreement([format], WORDS_AND_STATES),
   );
 
-  test.each([...FORMATS, '-3'])('replies with %s', (format) => expectAgreement([format], REPLIES));
+  test.each([...FORMATS, '-3'])('how to print replies with %s', (format) => expectAgreement([format], REPLIES));
 
   // Needs the reference redis-cli, because version 7.0 cannot leave subscribed mode.
   test.skipIf(reference === null).each([[['--no-raw']], [['-3', '--no-raw']], [['--csv']]])(
-    'subscriptions with %s',
+    'how to print the messages of subscriptions with %s',
     (args) => expectAgreement(args, MESSAGES),
   );
 
@@ -157,14 +157,14 @@ describeWith(['redis-cli'], 'skein cli and redis-cli agree about', () => {
     ['protocol with an error', ['--pipe'], 'FOO\r\nGET a\r\n'],
   ])('%s', (_, args, input) => expectAgreement(args, input));
 
-  test('keys and arguments of a script', async () => {
+  test('how to pass keys and arguments to a script', async () => {
     const script = join(server.directory, 'script.lua');
     writeFileSync(script, 'return {KEYS, ARGV}');
     await expectAgreement(['--no-raw', '--eval', script, 'k1', 'k2', ',', 'a1']);
     await expectAgreement(['--no-raw', '--eval', script]);
   });
 
-  test('a reply that is larger than the pipe buffer', () =>
+  test('how to print a reply that is larger than the pipe buffer', () =>
     expectAgreement(['eval', "local all = {} for i = 1, 200000 do all[i] = 'item ' .. i end return all", '0']));
 
   test('the keys that --scan prints', async () => {

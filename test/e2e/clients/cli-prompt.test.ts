@@ -69,7 +69,7 @@ describeWith(['python3'], 'skein cli on a terminal', () => {
     expect(await program.type(' k\r', '(nil)\n')).not.toContain('key');
   });
 
-  test('completes and runs the commands of search', async () => {
+  test('completes and runs the FT.* search commands', async () => {
     const program = await open();
     await program.type('ft.cr\t', 'ft.create');
     await program.type(' shoes ', '[ON HASH|JSON] [PREFIX nargs');

@@ -136,7 +136,7 @@ describe('identity and state', () => {
     expect((await shown(clients[0], 'two'))?.get('qbuf')).toBe('0');
   });
 
-  test('a client has an input buffer only until its long command has run', async () => {
+  test('the input buffer of a client is freed after its long command has run', async () => {
     const server = await startShape(servers, SHAPES[0]);
     const [admin, client] = [await server.connect(), await named(server, 'long')];
     const bufferBytes = async (): Promise<number> => {
@@ -185,7 +185,7 @@ describe('identity and state', () => {
     expect(String(await admin.must('INFO', 'stats'))).toContain('evicted_clients:1\r\n');
   });
 
-  test('timeout spares a client that sends a command slowly', async () => {
+  test('the idle timeout does not disconnect a client that sends a command slowly', async () => {
     const server = await startShape(servers, SHAPES[0], { options: { timeout: 2 } });
     const idle = await server.connect();
     const client = await server.connect();

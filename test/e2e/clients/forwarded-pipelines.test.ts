@@ -116,7 +116,7 @@ test('clients that disconnect in the middle of a pipeline do not prevent a worke
   expect(await admin.pipeline(increments(16))).toHaveLength(16);
 });
 
-test.each(KEYS.slice(0, 4))('the commands behind CONFIG SET and ACL SETUSER see their change (%s)', async (one) => {
+test.each(KEYS.slice(0, 4))('pipelined commands after CONFIG SET and ACL SETUSER see the change (%s)', async (one) => {
   const server = await start();
   const [client, waiter] = [await server.connect(), await server.connect()];
   const reads = Array<Command>(2).fill(['EXISTS', one]);

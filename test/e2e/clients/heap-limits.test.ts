@@ -119,7 +119,7 @@ test('the matches of a JSON path have a limit, and those within it fit into the 
   expect(String(await client.callRaw(['JSON.MSET', ...triples]))).toMatch(/^-OOM the command needs more memory/);
 });
 
-test('the names of the keys of MIGRATE have a limit', async () => {
+test('MIGRATE gets an OOM error if its key names need too much memory', async () => {
   const client = await connect();
   const [key] = names(1, 500_000);
   await client.must('SET', key, 1);
@@ -127,7 +127,7 @@ test('the names of the keys of MIGRATE have a limit', async () => {
   expect(String(reply)).toMatch(/^-OOM the command needs more memory/);
 });
 
-test('CLIENT LIST does not repeat one client without limit', async () => {
+test('CLIENT LIST ID gets an OOM error if one id is repeated 80,000 times', async () => {
   const client = await connect();
   const ids = new Array(80_000).fill(await client.must('CLIENT', 'ID'));
   expect(String(await client.callRaw(['CLIENT', 'LIST', 'ID', ...ids]))).toMatch(/^-OOM too many ids/);

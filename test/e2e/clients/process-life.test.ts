@@ -174,7 +174,7 @@ describe('shutdown', () => {
     },
   );
 
-  test.skipIf(stock)('a closed standard output does not stop it', async () => {
+  test.skipIf(stock)('the server keeps running after its standard output is closed', async () => {
     const server = await start();
     server.closeOutput();
     const client = await server.connect();

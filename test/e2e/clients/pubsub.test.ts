@@ -108,7 +108,7 @@ describe('ioredis', () => {
     await redis.config('SET', 'notify-keyspace-events', '');
   });
 
-  test('new keys emit a new event, also when they replace a key, and setting an expiry emits expire', async () => {
+  test('created and replaced keys emit the event "new", and setting an expiry emits "expire"', async () => {
     const [subscriber, redis] = [io(), io()];
     await redis.config('SET', 'notify-keyspace-events', 'EAn');
     const seen: string[] = [];

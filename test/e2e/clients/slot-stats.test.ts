@@ -70,7 +70,7 @@ test.each(['auto', 'ring'])(
   },
 );
 
-test('many keys are counted in steps, and at once inside EXEC and scripts', async () => {
+test('SLOT-STATS counts the keys of a large data set correctly, also inside EXEC and scripts', async () => {
   await client.must('DEBUG', 'POPULATE', 20_000);
   await client.must('DEBUG', 'POPULATE', 5000, '{b}');
   const all = await stats('SLOTSRANGE', 0, 16383);

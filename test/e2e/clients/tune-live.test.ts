@@ -160,7 +160,7 @@ test("reads an operator's session for the interval only, and keeps the session a
   expect(await run('HOTKEYS GET')).toEqual(results);
 });
 
-test('keeps a session that an operator starts in place of its own', async () => {
+test('does not stop a HOTKEYS session that an operator starts during the measurement', async () => {
   await live(async () => {
     await waitUntil('time has passed', async () => /duration-ms,\d\d/.test(String(await run('HOTKEYS GET'))));
     await run('HOTKEYS STOP');

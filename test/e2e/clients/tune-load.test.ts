@@ -127,7 +127,7 @@ function against(command: ServerCommand): void {
     ).toBe('client|list config|get config|resetstat eval get info set');
   });
 
-  test('a load on one key is recorded and replayed as such, or the recording warns', async () => {
+  test('a single-key load is recorded and replayed on one key, and the recording warns without HOTKEYS', async () => {
     await prepare(SMALL);
     const hasHotKeys = (await admin.call('HOTKEYS', 'GET')) === null;
     const load = () => admin.pipeline(Array.from({ length: 2000 }, () => ['INCR', 'private-name']));

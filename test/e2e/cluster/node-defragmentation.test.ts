@@ -18,7 +18,7 @@ async function expectIndexed(node: ClusterNode, keys: readonly string[]): Promis
   }
 }
 
-test('a replica and its master keep their data and their index by slot while blocks move', async () => {
+test('defragmentation keeps the data and the per-slot key index of a master and its replica intact', async () => {
   const cluster = await TestCluster.start(servers, { masters: [SKEIN], replicas: [SKEIN] });
   const [master, replica] = cluster.nodes;
   const keys = await writeSparseKeys(master.client, 'old');

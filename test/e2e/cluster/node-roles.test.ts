@@ -69,7 +69,7 @@ test('a master with one stuck worker is replaced', async () => {
   await cluster.inSync(replica, master);
 });
 
-test('a replica that still has the data of its former master reports no offset', async () => {
+test('CLUSTER SHARDS shows a replica as loading while it still has the data of its former master', async () => {
   const next = cluster.nodes[1];
   const health = async () =>
     /health,(\w+)/.exec(String(await replica.must('CLUSTER', 'SHARDS')).split(replica.id)[1])![1];

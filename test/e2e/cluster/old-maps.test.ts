@@ -49,7 +49,7 @@ async function strays(nodes: readonly RespClient[]): Promise<number> {
   return (await forwarded(main)) - before;
 }
 
-test('the map follows the workers, old maps give correct totals, and connections return to their worker', async () => {
+test('the slot map tracks the worker count, old maps give correct totals, and connections move back', async () => {
   const maps = [await connectMasters(main)];
   for (const workers of [3, 1, 3]) {
     await setWorkers(workers);

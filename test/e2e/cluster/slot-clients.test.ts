@@ -96,7 +96,7 @@ describeWith(['redis-server'], 'clients of slots', () => {
     await expectPush('smessage', staying, 'still');
   });
 
-  test('a pipeline on a replica reads only its own slots, and only after READONLY', async () => {
+  test('a replica serves pipelined reads only for the slots of its master, and only after READONLY', async () => {
     await skein.must('SET', keyIn(200), 1);
     await cluster.inSync(replica, skein);
     const get = ['GET', keyIn(200)];

@@ -450,7 +450,7 @@ describe('with a replica of the target', () => {
     await expectOwner(source, slot, keys);
   });
 
-  test('a replica that missed the claim keeps the keys when its master dies with its first slot', async () => {
+  test("a replica that missed its master's claim of a first slot keeps the keys when the master dies", async () => {
     const [master, successor] = await cluster.startNodes([SKEIN, SKEIN]);
     await cluster.meet();
     const masterProxy = new StepProxy();

@@ -171,7 +171,7 @@ async function expectStories(server: ServerProcess): Promise<void> {
 }
 
 describeSkein('while syncs are held back', () => {
-  test('replies wait for their keys only, also in ring mode', async () => {
+  test('a reply waits only for the fsync of its own keys, also with cross-shard ring', async () => {
     const server = await start({});
     await expectStories(server);
     await (await server.connect()).must('CONFIG', 'SET', 'cross-shard', 'ring');

@@ -88,13 +88,13 @@ const shapes = [1, 2].flatMap((workers) =>
 );
 
 describeSkein(`blocking pops in a crash: no duplicates, and only in-flight elements are lost (seed ${SEED})`, () => {
-  test.each(shapes)('killed: $workers workers, appendfsync $appendfsync', async ({ workers, appendfsync }) => {
+  test.each(shapes)('holds on kill: $workers workers, appendfsync $appendfsync', async ({ workers, appendfsync }) => {
     const max = appendfsync === 'always' ? MAX_SYNCED_HAND_OVERS : MAX_HAND_OVERS;
     const account = await crashAgainAndAgain({ appendfsync, workers, rounds: ROUNDS, max });
     process.stdout.write(`${account.handedOver} hand-overs, ${account.lostUnderWay} under way at a kill\n`);
   });
 
-  test.each([1, 2])('power loss under always: %s workers', async (workers) => {
+  test.each([1, 2])('holds on power loss under appendfsync always: %s workers', async (workers) => {
     await crashAgainAndAgain({
       appendfsync: 'always',
       workers,

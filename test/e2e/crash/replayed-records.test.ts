@@ -60,7 +60,7 @@ test.each(['db:15 none', 'n everysec * none'])('the session of CLIENT ONCE is jo
   expect(await run('CLIENT ONCE session 1', 'INCR n', 'GET n')).toEqual('1');
 });
 
-test('COPY with two databases follows the rule of the last one', async () => {
+test('COPY with two DB options follows the durability rule of the last database', async () => {
   await setRule('db:1 none');
   await run('SET {a}1 x', 'COPY {a}1 {a}2 DB 2 DB 1');
   await replay();
@@ -77,14 +77,14 @@ test('after SWAPDB the keys follow the rule of their new database', async () => 
   expect(await run('SELECT 1', 'KEYS *')).toEqual(['kept:a']);
 });
 
-test('with durability rules, the first command with many arguments finds its key', async () => {
+test('with durability rules, an RPUSH of 300 elements as the first write stores them all', async () => {
   await setRule('cache:* none');
   const elements = Array.from({ length: 300 }, (_, i) => i);
   await run(['RPUSH', '{a}', ...elements]);
   expect(await run('LLEN {a}')).toBe(elements.length);
 });
 
-test('a journal that is turned on has the function libraries', async () => {
+test('function libraries that were loaded before the journal is enabled survive a kill', async () => {
   await run(['FUNCTION', 'LOAD', LIBRARY], 'CONFIG SET appendonly no', 'CONFIG SET appendonly yes');
   await server.kill();
   server = servers.add(await server.restart());

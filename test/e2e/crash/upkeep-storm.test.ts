@@ -236,7 +236,7 @@ describeSkein(`persistence operations in random order (seed ${SEED})`, () => {
     await weather(ROUNDS, SEED);
   });
 
-  test('a rewrite with the journal off that fails after it has moved the old files leaves none behind', async () => {
+  test('with the journal off, a rewrite that fails after moving the old files leaves no stray files', async () => {
     const text = '  const names = [...incoming].filter(';
     const failOnce = `if (!files.exists(parent + '/failed')) {
       files.makeDirectory(parent + '/failed');

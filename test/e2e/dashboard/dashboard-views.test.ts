@@ -194,7 +194,7 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     await client.must('SELECT', 0);
   });
 
-  test("the server keeps a history, and leaves the dashboard's requests out of the load", async () => {
+  test('the server records a history of its stats, and does not count dashboard requests as commands', async () => {
     const read = async (path: string) => (await fetch(new URL(path, address))).text();
     const loadOf = async (headers: Record<string, string>) => {
       const before = JSON.parse(await read('/figures')).commands;

@@ -42,7 +42,7 @@ describeWith([CHROMIUM], 'a million keys in the dashboard', () => {
     expect(await callsOf('keys')).toBe(0);
   });
 
-  test('are searched for the biggest while other clients are served and the page can be used', async () => {
+  test('can be scanned for the biggest keys without blocking other clients or the page', async () => {
     const page = await tests.open(`${address}#/hot-spots`);
     await page.getByRole('button', { name: 'Search' }).click();
     const bigKeys = page.getByRole('region', { name: 'Biggest keys' });

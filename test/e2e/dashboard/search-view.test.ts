@@ -66,7 +66,7 @@ describeWith([CHROMIUM], 'the search view of the dashboard', () => {
     await page.getByRole('alert').getByText('Unknown index name').waitFor();
   });
 
-  test('searches in pages, aggregates, shows errors, and leads to a document', async () => {
+  test('pages through results, runs aggregations, shows errors, and links to a document', async () => {
     const page = await tests.open(`${address}#/search?key=shoes`);
     await ask(page, 'boot', '', '1 to 20 of 25');
     await page.getByRole('button', { name: 'Next' }).click();

@@ -213,7 +213,7 @@ describe.each([
   });
   afterAll(() => server.close());
 
-  test(`each method agrees with a socket, and its results have its type (LIBRARY_SEED=${SEED})`, async () => {
+  test(`each method returns the same result as a socket, in its declared type (LIBRARY_SEED=${SEED})`, async () => {
     const choice = new SeededChoice(SEED);
     const lines = new Set<string>();
     for (const signature of allSignatures()) {
@@ -234,7 +234,7 @@ describe.each([
     expect(errors.slice(1)).toEqual([]);
   });
 
-  test(`long runs of call() agree with a socket (LIBRARY_SEED=${SEED})`, async () => {
+  test(`long sequences of call() return the same results as a socket (LIBRARY_SEED=${SEED})`, async () => {
     const choice = new SeededChoice(SEED);
     const commands = fc.sample(ANY_COMMAND, { numRuns: 100 * CALLS_PER_METHOD, seed: SEED });
     const calls = commands

@@ -49,7 +49,7 @@ describeWith([stock.program], "Lua's data libraries give the same results as in 
     3_600_000,
   );
 
-  test('an unpacked list that contains nil has the same length', async () => {
+  test('cmsgpack.unpack of a list that contains nil gives a table of the same length', async () => {
     const list = fc.array(fc.constantFrom('\x01', '\xc0'), { minLength: 1, maxLength: 13, size: 'max' });
     const lists = fc.array(list, { minLength: 1, maxLength: MAX_CALLS, size: 'max' });
     const script = 'local n = {} for i, list in ipairs(ARGV) do n[i] = #cmsgpack.unpack(list) end return n';

@@ -122,7 +122,7 @@ describe('the settings of a process that opens a directory in use', () => {
     expect(await config(first, 'maxmemory')).toEqual({ maxmemory: String(2 ** 30) });
   });
 
-  test.runIf(process.platform !== 'win32')('are merged with those of rejoining processes if it is owner', async () => {
+  test.runIf(process.platform !== 'win32')('merge with those of rejoining processes if it takes over', async () => {
     const dir = newDirectory();
     const options = { dir, maxmemory: 2 ** 30, hz: 20 };
     const owner = await spawn(options);

@@ -119,7 +119,7 @@ describe('a process that joins', () => {
     expect(db.get('n')).toBe(null);
   });
 
-  test('does not take CLIENT KILL for a take-over', async () => {
+  test('fails pending calls after CLIENT KILL instead of resuming them as after a take-over', async () => {
     const { owner, server, db } = await pair();
     const messages = (await db.async.subscribe('news'))[Symbol.asyncIterator]().next();
     const ends = [messages, db.async.blpop('jobs', 0)].map((one) => one.catch(({ code }) => code));
@@ -378,7 +378,7 @@ describe('who may open', () => {
     [0o755, false],
     [0o1777, false],
     [0o777, true],
-  ])('with the mode %i, another user joins: %s', async (mode, joins) => {
+  ])('with directory mode %i, another OS user can join: %s', async (mode, joins) => {
     const dir = newDirectory();
     chmodSync(dir, mode);
     await Opener.open({ dir });

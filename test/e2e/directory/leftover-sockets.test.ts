@@ -67,7 +67,7 @@ describe.runIf(process.platform !== 'win32')('no socket is left', () => {
     expect(await countInCopy(owner, dir, 'process.exit()')).toBe('1');
   });
 
-  test('after an exit in a transaction, of which nothing is written', async () => {
+  test('after process.exit() inside a transaction, and the transaction is not committed', async () => {
     const dir = newDirectory();
     const end = "db.transaction((tx) => tx.incr('n') && process.exit())";
     expect(await countInCopy(await Opener.open({ dir }), dir, end)).toBe(null);

@@ -16,7 +16,7 @@ const OWNER_KILLS = process.env['OWNER_KILLS'] ?? '5';
  */
 const LIMITS = { timeout: 240_000 + 15_000 * Number(OWNER_KILLS) };
 
-test('four workers of node:cluster count exactly while their owner is killed', LIMITS, async ({ signal }) => {
+test('four node:cluster workers lose and repeat no increment while the owner is killed', LIMITS, async ({ signal }) => {
   const args = [join(import.meta.dirname, 'counting-cluster.ts'), await bundleLibrary(), newDirectory(), OWNER_KILLS];
   const { stdout } = await promisify(execFile)(process.execPath, args, { signal });
   const { total, sum, pausesMs } = JSON.parse(stdout) as Result;

@@ -71,7 +71,7 @@ test('a cluster node exits with status 1 when its directory is removed', async (
   expect(server.log()).toMatch('The lock of the cluster config file');
 });
 
-test('the lock of a server with save points follows its setting dbfilename', async () => {
+test('a server with save points moves its lock to the new file after CONFIG SET dbfilename', async () => {
   const server = await start({ save: [900, 1], 'enable-protected-configs': 'yes' });
   const claims = (): string[] => readdirSync(server.directory).filter((name) => name.endsWith('.claim'));
   const [first] = claims();
@@ -79,7 +79,7 @@ test('the lock of a server with save points follows its setting dbfilename', asy
   await waitUntil('the new lock', () => claims().length === 1 && claims()[0] !== first);
 });
 
-test('a restored data set is not overwritten, and the data in memory can be saved', async () => {
+test('a directory replaced under a running server keeps its journal files, and SAVE still works', async () => {
   const server = await start({ appendonly: 'yes', appendfsync: 'everysec' });
   const client = await server.connect();
   const manifest = (): string => readFileSync(join(server.directory, 'appendonlydir/skein.manifest'), 'latin1');

@@ -75,7 +75,7 @@ test('server.host skips an optional bind address that could not be bound', async
   expect(server.host).toBe('127.0.0.1');
 });
 
-test('an embedded server can turn its journal on, and holds the lock then', async () => {
+test('an embedded server locks its directory when CONFIG SET enables its journal', async () => {
   const { createServer } = await builtLibrary();
   const dir = newDirectory();
   await using server = await createServer({ dir, appendonly: false });

@@ -19,7 +19,7 @@ async function startBehindProxy(options: ServerOptions = {}) {
   return { master, proxy, ...(await startReplica(proxy.port, options)) };
 }
 
-test('without waitForSync, reads throw until the data is there', async () => {
+test('without waitForSync, reads throw until the first sync has finished', async () => {
   const master = await startServer();
   master.db.set('key', 'value');
   const proxy = await startProxy(master.port);
@@ -155,7 +155,7 @@ test('a replica without a directory loads a key that exceeds the usual limit of 
   expect([db.strlen('large'), db.getrange('large', -3, -1)]).toEqual([bytes, 'end']);
 });
 
-test('a replica that cannot apply a write says so, and keeps its last state', async () => {
+test('a replica that cannot apply a write emits SKEIN_SYNC_FAILED, and keeps its data', async () => {
   const { master, db, replica } = await startBehindProxy({ databases: 2 });
   const failed = new Promise((resolve) => replica.once('failure', resolve));
   master.db.withDatabase(5).set('key', 1);

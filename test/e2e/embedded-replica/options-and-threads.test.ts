@@ -26,7 +26,7 @@ test.each<ServerOptions>([
   await expect(startServer(options)).rejects.toMatchObject(refusal);
 });
 
-test('createServer() rejects if the master is not there, or wants a password', async () => {
+test('createServer() rejects if the master is unreachable or requires a password', async () => {
   await expect(startReplica(await freePort())).rejects.toMatchObject({ code: 'SKEIN_MASTER_UNREACHABLE' });
   const master = await startServer({ requirepass: 'secret' });
   expect(master.replica).toBeNull();

@@ -28,7 +28,7 @@ for (const [name, command] of MASTERS)
     beforeEach(async () => void (await client.must('FLUSHALL')));
     afterAll(() => servers.removeAll());
 
-    test('has the data at the start, follows changes, and reads without the master', async () => {
+    test('has the data at startup, applies later changes, and serves reads without the master', async () => {
       await client.must('HSET', 'user', 'name', 'Ada');
       await client.must('SET', 'session', 'open', 'EX', 1000);
       const proxy = await startProxy(master.port);
@@ -98,7 +98,7 @@ for (const [name, command] of MASTERS)
       expect([await written, await lag]).toEqual([{ resolved: 1000 }, { resolved: true }]);
     });
 
-    test('runs transactions, watches, scripts, blocking commands and messages', async () => {
+    test('supports transactions, WATCH, scripts, blocking commands and Pub/Sub', async () => {
       const { db } = await startReplica(master.port);
       expect(await db.async.multi().incr('a').incr('b').get('a').exec()).toEqual([1, 1, '1']);
       expect(db.multi().get('a').get('b').exec()).toEqual(['1', '1']);

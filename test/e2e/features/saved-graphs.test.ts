@@ -111,7 +111,7 @@ test('graphs are saved while the server runs, and after a kill only the later ve
   await expectRestored(await servers.add(await first.restart()).connect(), 2 * COUNT, COUNT + 1000);
 });
 
-test('damaged files and an unusable directory cost a warning and a rebuild', async () => {
+test('damaged graph files or an unusable directory cause a warning and a rebuild', async () => {
   let server = await start({ appendonly: 'yes' });
   await fill(server);
   server = await shutDownAndRestart(server, () => {
@@ -163,7 +163,7 @@ test('a server without persistence leaves the files of another server in its dir
   expect(filesOf(owner)).toHaveLength(2);
 });
 
-test('a replica keeps its graphs through a full synchronization into hidden databases', async () => {
+test('a replica restores its graphs after a full synchronization with repl-diskless-load swapdb', async () => {
   const master = await start({ 'repl-diskless-sync-delay': 0, 'enable-debug-command': 'yes' });
   const atMaster = await fill(master);
   const options = { save: '3600 1', 'repl-diskless-load': 'swapdb', replicaof: ['127.0.0.1', master.port] };

@@ -196,7 +196,7 @@ test.each(SHARDS)('with %i shards, an index stays correct after Raft snapshots a
   for (const node of nodes) await untilShown(await node.connect(), /search_used_memory_indexes:0\r/);
 });
 
-test.skipIf(REDIS === null)('Redis is a replica of a master with indexes, and gets the deletions of DD', async () => {
+test.skipIf(REDIS === null)('a Redis replica syncs despite indexes, and gets the deletions of DROPINDEX', async () => {
   const options = { workers: 1, shards: 2, 'repl-diskless-sync-delay': 0 };
   const master = await servers.start({ command: SKEIN, skeinOptions: options });
   const [client, reader] = [await master.connect(), await (await servers.start({ command: REDIS! })).connect()];
@@ -289,7 +289,7 @@ test('a script that is rolled back leaves the index unchanged', async () => {
   await expectScan(client, false);
 });
 
-test('a document that is rewritten all the time, and always matches, is in every answer once', async () => {
+test('a matching document appears exactly once in every result while it is constantly rewritten', async () => {
   const server = await servers.start({ command: SKEIN, skeinOptions: { workers: 2, shards: 2 } });
   const [client, writer] = [await server.connect(), await server.connect()];
   const keys = Array.from({ length: 3000 }, (_, n) => `k${n}`);

@@ -72,7 +72,7 @@ async function fill(client: RespClient): Promise<void> {
   await client.pipeline(Array.from({ length: COUNT }, (_, i) => writes(i)).flat());
 }
 
-test('answers are right during a build, under writes and saves, on a replica, and straight after a restart', async () => {
+test('vector search is correct during a graph build, writes and saves, on a replica, and after a restart', async () => {
   const skeinOptions = { workers: 2, shards: 2, appendonly: 'yes', 'repl-diskless-sync-delay': 0 };
   const server = await servers.start({ command: SKEIN, skeinOptions });
   const [client, ...others] = await Promise.all([0, 1, 2, 3].map(() => server.connect()));
@@ -114,7 +114,7 @@ test('answers are right during a build, under writes and saves, on a replica, an
   }
 });
 
-test('a large backlog starts another worker', async () => {
+test('a large backlog of vectors to link into the graph starts another worker', async () => {
   const skeinOptions = { workers: 2, 'min-workers': 1 };
   const client = await (
     await servers.start({ command: SKEIN, hasDefaults: true, options: { save: '', appendonly: 'no' }, skeinOptions })

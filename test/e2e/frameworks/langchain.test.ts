@@ -62,7 +62,7 @@ describe('RedisVectorStore', () => {
       expect(distance).toBeCloseTo(distanceOf(DISTANCE_METRIC, query, pageContent), 5);
   });
 
-  test('no addition overwrites another, although keys are numbered by the count of FT.INFO', async () => {
+  test('addDocuments overwrites no document, although it numbers keys by the document count of FT.INFO', async () => {
     const store = await storeOf();
     for (let i = 0; i < 30; i++) await store.addDocuments([new Document({ pageContent: `more ${i}` })]);
     expect(await client.dbSize()).toBe(34);

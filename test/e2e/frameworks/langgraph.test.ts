@@ -62,7 +62,7 @@ describe('RedisSaver', () => {
     expect(await steps({ filter: { source: 'loop', step: 1 } })).toEqual([1]);
   });
 
-  test('a graph goes on from an earlier checkpoint', async () => {
+  test('a graph can resume from an earlier checkpoint', async () => {
     const saver = await opened(RedisSaver.fromUrl(server.url));
     await runToEnd(saver, 'a');
     const graph = graphWith(saver);
@@ -145,7 +145,7 @@ describe('RedisStore', () => {
     expect((await store.search([], { query: 'Bob', limit: 1 }))[0].namespace).toEqual(['notes', 'user-bob']);
   });
 
-  test('the nodes of a graph remember across threads', async () => {
+  test('graph nodes can read in one thread what they stored in another', async () => {
     const graph = new StateGraph(State)
       .addNode('remember', async ({ log }, { store }) => {
         const known = await store!.search(ADA, { query: log[0], limit: 1 });

@@ -54,7 +54,7 @@ test('revalidating a path deletes its page', async () => {
   expect(await cachedKeys()).toEqual(['app:/shop']);
 });
 
-test('another process makes its own index, and finds the entries at once', async () => {
+test('a second handler creates its own index, and can revalidate existing entries immediately', async () => {
   await set('/a', fetched('a'), { tags: ['news'] });
   await cache.revalidateTag('sports');
   await newHandler().revalidateTag('news');
@@ -62,7 +62,7 @@ test('another process makes its own index, and finds the entries at once', async
   expect(await client.ft._list()).toHaveLength(2);
 });
 
-test('an entry expires', async () => {
+test('a cache entry is removed when it expires', async () => {
   await set('/a', fetched('a'), { revalidate: 3600 });
   await server.clock.advance(3_600_000);
   // The entry is stale now, but the handler keeps it for 1.5 times its `revalidate` period.

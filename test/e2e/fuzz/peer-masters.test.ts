@@ -98,7 +98,7 @@ async function fuzzMaster(name: ReferenceName, seed: number): Promise<{ commands
 
 for (const name of ['redis-8.8', 'valkey-9.1'] as const) {
   test.runIf(referenceServer(name))(
-    `a replica has the data of its master after odd commands: ${name}`,
+    `a replica has the data of its master after commands with unusual arguments: ${name}`,
     async () => {
       const endMs = performance.now() + SECONDS * 1000;
       let [seed, total] = [SEED, 0];

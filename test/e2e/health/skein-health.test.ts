@@ -39,14 +39,14 @@ async function health(args: (string | number)[], password = ''): Promise<string>
   return `${code} ${stdout}${stderr}`;
 }
 
-test('logs in by a file or the environment, over TLS or a Unix socket', async () => {
+test('authenticates with a password from a file or the environment, over TLS or a Unix socket', async () => {
   const tls = ['--cacert', FILES.authority.cert, '--cert', FILES.client.cert, '--key', FILES.client.key];
   expect(await health(['-p', tlsPort, '--tls', ...tls, '--password-file', passwordFile])).toBe('0 ok\n');
   expect(await health(['-s', socket], 'secret')).toBe('0 ok\n');
   expect(await health(['-p', server.port], 'wrong')).toMatch(/^1 refused: WRONGPASS/);
 });
 
-test('names the reason of a server that is alive but not ready', async () => {
+test('prints the reason why a live server is not ready', async () => {
   const client = await server.connect();
   await client.must('AUTH', 'secret');
   await client.must('REPLICAOF', '127.0.0.1', await freePort());

@@ -66,7 +66,7 @@ test('everysec keeps serving and warns; with aof-strict-everysec writes wait', a
 test.each([
   ['always', 'aof-fsync-always', 'sync', { 'shard-appendfsync': '0 always' }],
   ['write', 'aof-write', 'write', {}],
-] as const)('a wait with the cause %s is reported', async (cause, event, call, settings) => {
+] as const)('a stalled disk operation is reported with the cause %s', async (cause, event, call, settings) => {
   const { server, disk } = await start(settings);
   disk.hang(call);
   await expectReportedWait(server, disk, cause, event);
@@ -78,7 +78,7 @@ test.each<[string[], Options]>([
   [['CONFIG', 'SET', 'appendonly', 'yes'], {}],
   [['CONFIG', 'SET', 'appendonly', 'no'], { appendonly: 'yes', appendfsync: 'no' }],
   [['CONFIG', 'SET', 'durability-rule', 'k* none'], { appendonly: 'yes', appendfsync: 'no' }],
-])('a wait of %j is reported', async (command, options) => {
+])('a stalled fsync during %j is reported', async (command, options) => {
   const { server, client, disk } = await start({}, options);
   await client.must('SET', 'k', '1');
   disk.hang('sync');
@@ -95,13 +95,13 @@ test('a stalled fsync during ACL SAVE is reported', async () => {
   await expectReportedWait(server, disk, 'admin', 'admin-fsync', ['ACL', 'SAVE']);
 });
 
-test('a wait for nodes.conf is reported', async () => {
+test('a stalled fsync of nodes.conf is reported', async () => {
   const { server, disk } = await start({}, { 'cluster-enabled': 'yes', 'cluster-port': await freePort() });
   disk.hang('sync');
   await expectReportedWait(server, disk, 'admin', 'admin-fsync', ['CLUSTER', 'SAVECONFIG']);
 });
 
-test('a wait for the Raft log is reported', async () => {
+test('a stalled fsync of the Raft log is reported', async () => {
   const { server, client, disk } = await start({ raft: 'yes', 'raft-port': await freePort() });
   await waitUntil('a leader', async () => (await client.call('SET', 'k', '1')) === 'OK');
   disk.hang('sync');

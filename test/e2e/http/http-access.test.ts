@@ -42,7 +42,7 @@ describe('with passwords', () => {
     ['the password of somebody else', bearer('reader:secret:word'), 'WRONGPASS'],
     ['an unknown user', basic('nobody:r'), 'WRONGPASS'],
     ['another scheme', { Authorization: 'Digest x', 'Content-Type': 'application/json' }, 'WRONGPASS'],
-  ])('%s: status 401', async (_, headers, error) => {
+  ])('a request with %s gets status 401', async (_, headers, error) => {
     const { status, text, headers: got } = await server.ask('/get/public:a', { headers });
     expect(status).toBe(401);
     expect(text).toContain(error);

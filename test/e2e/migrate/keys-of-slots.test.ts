@@ -88,7 +88,7 @@ test('a deleted key does not come back if the target restores it after the timeo
   expect(await skein.must('CLUSTER', 'COUNTKEYSINSLOT', slot)).toBe(0);
 });
 
-test('a key that expires in transit gets no ASK before its copy has arrived', async () => {
+test('a write to a key that expires during MIGRATE gets ASK only after the target has the copy', async () => {
   const { line, slot, key, moved } = await beginMove(skein, LONG_MS, 'PX', 300);
   await cluster.until('the expiry', async () => (await source.must('CLUSTER', 'COUNTKEYSINSLOT', slot)) === 0);
   const writer = await source.server.connect();

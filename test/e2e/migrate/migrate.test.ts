@@ -292,7 +292,7 @@ async function follow(replica: RespClient, master: ServerProcess): Promise<void>
   await waitUntil('the sync', async () => String(await replica.must('INFO')).includes('master_link_status:up'));
 }
 
-test('a huge value and the writes around it are in the journal of the target', async () => {
+test('the target journals a huge migrated value and the writes that run during the migration', async () => {
   await there.must('SET', '{k}huge', randomBytes(10_000_000));
   const digest = await there.must('DEBUG', 'DIGEST-VALUE', '{k}huge');
   let moved: Reply = null;

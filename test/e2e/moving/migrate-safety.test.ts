@@ -125,7 +125,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     expect(await atOwn.must('DBSIZE')).toBe(await atRedis.must('DBSIZE'));
   });
 
-  test('over TLS, it moves field expiry times to Redis 7.0 only if they may be lost', async () => {
+  test('a migration over TLS to Redis 7.0 needs --accept-losses if hash fields have expiry times', async () => {
     const old = await servers.start({ command: REDIS_7.command });
     await atOwn.must('HSETEX', 'h', 'PXAT', 4e12, 'FIELDS', 1, 'f', 'v');
     const tls = ['--cacert', FILES.authority.cert, '--cert', FILES.client.cert, '--key', FILES.client.key];

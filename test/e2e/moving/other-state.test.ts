@@ -79,7 +79,7 @@ test('suggestions are migrated, and a search setting that differs at the target 
   expect(await must(target, 'FT.SUGGET cities o WITHPAYLOADS')).toEqual(['Oslo', 'north']);
 });
 
-test('an index of the target needs --replace, and a replica with other aliases is not handed over', async () => {
+test('a target that has an index needs --replace, and differing aliases block the handover', async () => {
   const [source, target] = await Promise.all([startSkein(), startSkein()]);
   await fill(source);
   await must(target, 'FT.CREATE mine SCHEMA t TEXT');
@@ -98,7 +98,7 @@ test('an index of the target needs --replace, and a replica with other aliases i
   expect(await handOver(source, target)).toEqual({ code: 0, text: expect.stringContaining('Compared 1 search index') });
 });
 
-test('the export of a Raft member names its indexes and users, and the check counts them', async () => {
+test("skein export lists a Raft member's indexes and users as not moved, and skein check counts them", async () => {
   const [member] = await group.start(1);
   await fill(member);
   await must(member, 'ACL SETUSER app on >secret ~* +@all');

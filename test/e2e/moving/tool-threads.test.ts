@@ -84,7 +84,7 @@ describe('skein check', () => {
   });
 });
 
-test('skein migrate finds the one field that differs among hashes whose bytes all differ', async () => {
+test('skein migrate finds the one changed hash, although the DUMP payloads of all hashes differ', async () => {
   const start = () => servers.start({ command: SKEIN, skeinOptions: { workers: 1 } });
   const [source, target] = [await start(), await start()];
   const [atSource, atTarget] = [await source.connect(), await target.connect()];

@@ -5,7 +5,7 @@ import { ask, RaftGroup } from './raft-group.ts';
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
-test('all members use the rules of the first: `everysec` needs no majority, `none` keys last one term', async () => {
+test("the first member's rules apply to all: `everysec` needs no majority, `none` keys last one term", async () => {
   const calm = { 'raft-election-timeout': 15_000, 'raft-wait': 45_000 };
   const first = await group.add({ ...calm, 'durability-rule': ['cache:*', 'none', 'fast:*', 'everysec'] });
   const second = await group.add(calm);

@@ -95,7 +95,7 @@ test('the log is compacted, and nodes that lack the entries get the snapshot', a
   await writes.untilAt();
 });
 
-test('a node with an emptied directory replaces its old self, and raft-rescue recovers the last survivor', async () => {
+test('a wiped node rejoins in place of its old id, and raft-rescue restores a group from one member', async () => {
   const [first, second, third] = await group.start(3);
   await writes.write(first);
   const oldId = await field(third, 'node_id');

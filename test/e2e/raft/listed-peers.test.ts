@@ -13,7 +13,7 @@ afterEach(() => {
   return servers.removeAll();
 });
 
-test('peers found one group, replace a wiped first member, and announce the addresses of a new list', async () => {
+test('raft-peers form one group, replace a wiped first member, and announce the addresses of a new list', async () => {
   const newPorts = async () => [await freePort(), await freePort(), await freePort()];
   const [ports, raftPorts, httpPort] = [await newPorts(), await newPorts(), await freePort()];
   const { nodes } = group;

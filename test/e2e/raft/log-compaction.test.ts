@@ -47,7 +47,7 @@ test('automatic log compaction waits for BGSAVE, and writes continue', async () 
   await expectSnapshot(0);
 });
 
-test('a slow transfer to a replica ends when the log is too long, and the next one uses a file', async () => {
+test('a slow diskless sync is aborted when the log grows too long, and the next sync uses a file', async () => {
   const slow = new FakeReplica(node.port);
   await group.until('the transfer', () => slow.unread.includes('$EOF:'));
   await new NotedWrites(group).write(node, 25, 100_000);

@@ -28,7 +28,7 @@ test('WAIT and WAITAOF count the followers that have the last write', async () =
   expect(await client.call('WAITAOF', 1, 2, 0)).toEqual([1, 2]);
 });
 
-test('the messages of a transaction arrive, and applied log entries invalidate client caches', async () => {
+test('messages published in a transaction are delivered, and followers invalidate client caches', async () => {
   const leader = await group.leader();
   const [writer, subscriber, cache] = await Promise.all([
     leader.connect(),

@@ -235,7 +235,7 @@ test('a follower emits the keyspace event of an overwritten key', async () => {
   expect(events).toContain(':overwritten');
 });
 
-test('follower reads run at the follower, also between writes', async () => {
+test('a follower serves reads locally with READONLY or CONSISTENCY AFTER, and relays stricter reads', async () => {
   await group.configure('raft-max-staleness', 60_000);
   const before = await group.relayedAt(follower);
   for (let i = 1; i <= 10; i++) {

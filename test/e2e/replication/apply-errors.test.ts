@@ -175,7 +175,7 @@ test('a snapshot that cannot be loaded stops the replica, and each further attem
   expect(await infoField(client, 'slave_priority')).toBe('100');
 });
 
-test('TRIMSLOTS and CLUSTER FLUSHSLOT delete slots without cluster mode too, and clients cannot send them there', async () => {
+test('a standalone replica applies TRIMSLOTS and CLUSTER FLUSHSLOT from its master, but not from clients', async () => {
   // The slots of a, b, c and d are 15495, 3300, 7365 and 11298.
   const { link, client } = await group.start({ appendonly: 'yes' }, snapshotOf({ a: '1', b: '1', c: '1', d: '1' }));
   await link.apply(['TRIMSLOTS', 'RANGES', 2, 0, 3300, 15495, 15495], ['CLUSTER', 'FLUSHSLOT', 7365, 'ASYNC']);

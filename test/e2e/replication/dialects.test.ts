@@ -49,7 +49,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await runLines(skein, 'CONFIG SET repl-dialect redis-7', 'CONFIG SET repl-dialect auto dump-dialect skein');
   });
 
-  test.each(['redis-8', 'valkey-9'])('a field made persistent between two FAILOVERs stays so: %s', async (dialect) => {
+  test.each(['redis-8', 'valkey-9'])('HPERSIST between two FAILOVERs reaches the old master: %s', async (dialect) => {
     const peer = dialect === 'redis-8' ? redis : valkey;
     // Use the ACL rules that Redis recommends for replicas, which do not allow INFO.
     await runLines(peer, 'ACL SETUSER replica on >secret +psync +replconf +ping', TIMED_HASH);
@@ -71,7 +71,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     expect(await infoField(skein.client, 'repl_dialect')).toBe('valkey-9');
   });
 
-  test('repl-dialect replaces the dialect of the old master for a replica that cannot read it', async () => {
+  test('a promoted replica switches to repl-dialect when a replica cannot read the inherited dialect', async () => {
     await runLines(skein, 'CONFIG SET repl-dialect redis-7');
     await runLines(redis, TIMED_HASH);
     await follow(redis, skein);
@@ -117,7 +117,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await infoBecomes(skein.client, 'dialect_omissions', 1);
   });
 
-  test.each(['valkey-9', 'redis-7.4'])('%s has field expiry, and only Skein gets nacked entries', async (dialect) => {
+  test.each(['valkey-9', 'redis-7.4'])('%s peers get field expiry; only Skein gets nacked entries', async (dialect) => {
     const peer = dialect === 'valkey-9' ? valkey : redis;
     await runLines(skein, `CONFIG SET repl-dialect ${dialect}`);
     await follow(skein, second);
@@ -170,7 +170,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     expect(await infoField(skein.client, 'dialect_omissions')).toBe('2');
   });
 
-  test('Valkey follows commands with hexadecimal numbers, which it would reject', async () => {
+  test('commands with hexadecimal numbers replicate to Valkey, which does not accept that notation', async () => {
     await follow(skein, valkey);
     await runLines(
       skein,

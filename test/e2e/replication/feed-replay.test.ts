@@ -113,7 +113,7 @@ test('a reader that has seen a change which the new master lacks gets an error',
   expect(linesOf(await readFeed(client, shared))).toEqual([['INCR kept']]);
 });
 
-test('after a restart from a snapshot only its position is valid, and keys expired since appear as DEL', async () => {
+test('after a restart from a snapshot, only the saved position is valid, and expired keys appear as DEL', async () => {
   const { server, client } = await start();
   const before = await currentPosition(client);
   await client.must('DEBUG', 'SET-ACTIVE-EXPIRE', 0);

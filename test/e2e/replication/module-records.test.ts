@@ -33,7 +33,7 @@ test.each([
   ['7.4.2', '{}'],
   ['8.8.0', null],
 ])(
-  'JSON commands do what they did in Redis %s, also at a replica of the replica and after a restart',
+  'JSON commands replicated from Redis %s give its results, also on a chained replica and after a reload',
   async (version, emptied) => {
     replicas.master.version = version;
     const { replica, link, client } = await replicas.start({ appendonly: 'yes', 'repl-diskless-sync-delay': 0 });

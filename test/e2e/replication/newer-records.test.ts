@@ -75,7 +75,7 @@ describeWith(['redis-server'], 'newer records', () => {
     await expectNewerValues();
   });
 
-  test('huge arguments reach both replicas, with and without a newer form', async () => {
+  test('commands with 5 MiB values replicate to Skein and Redis, including the newer HSETEX', async () => {
     const value = randomBytes(5 * 2 ** 20);
     await master.must('SET', 'plain', value, 'EX', 1000);
     await master.must('HSETEX', 'timed', 'PXAT', FAR, 'FIELDS', 1, 'f', value);

@@ -100,7 +100,7 @@ describeWith(['redis-server'], 'Skein as a replica', () => {
     expect(await reader.call('STRLEN', 'long')).toBe(30e6);
   });
 
-  test('adds nothing of its own to the stream of its master', async () => {
+  test('keeps the replication offset of its master after a local PUBLISH, and rejects WAIT', async () => {
     const master = await start(STOCK);
     const reader = await (await start(SKEIN, following(master))).connect();
     await isUp(reader);

@@ -85,7 +85,7 @@ describe('a pipeline', () => {
     expect(await call('FT.AGGREGATE orders * LIMIT 0 0')).toEqual([COUNT]);
   });
 
-  test('reads JSON, scores, missing values and lists', async () => {
+  test('handles JSON documents, scores, missing values and lists', async () => {
     await call('FT.CREATE posts ON JSON PREFIX 1 p: SCHEMA $.text AS text TEXT $.tags AS tags TAG');
     await call('JSON.SET p:1 $ {"text":"red~red~fox","tags":"a,~b","likes":10}');
     await call('JSON.SET p:2 $ {"text":"red~hen~and~cat","tags":"b","likes":9}');
@@ -166,7 +166,7 @@ describe('a cursor', () => {
     await waitUntil('the memory is free', async () => (await indexBytes()) <= before);
   });
 
-  test('ends with DEL, with its idle time, and with its index', async () => {
+  test('is freed by FT.CURSOR DEL, after MAXIDLE, and when its index is dropped', async () => {
     const before = await indexBytes();
     const id = await open();
     expect([await call(`FT.CURSOR DEL orders ${id}`), await call(`FT.CURSOR READ orders ${id}`)]).toEqual(['OK', gone]);

@@ -38,7 +38,7 @@ test('EXEC reports an error for a maxclients that is too high', async () => {
   expect(replies).toEqual([expect.any(ReplyError)]);
 });
 
-test('a setting that fails after EXEC returns to its old value', async () => {
+test('a setting changed inside MULTI is reverted if it cannot be applied after EXEC', async () => {
   writeFileSync(join(server.directory, 'appendonlydir'), 'a file where the directory belongs');
   await client.pipeline([['MULTI'], ['CONFIG', 'SET', 'appendonly', 'yes'], ['EXEC']]);
   expect(await client.must('CONFIG', 'GET', 'appendonly')).toEqual(['appendonly', 'no']);

@@ -76,7 +76,7 @@ async function rewrite(client: RespClient, meanwhile = async () => {}): Promise<
   return /aof_last_bgrewrite_status:(\w+)/.exec(String(await client.must('INFO')))![1];
 }
 
-test('an empty server commits few buffers, none with room for a huge page, and can grow beyond 8 GiB', async () => {
+test('an empty server commits under 16 MiB, in buffers below huge page size, and can grow beyond 8 GiB', async () => {
   const server = await startInThisThread({});
   onTestFinished(() => server.close());
   const { memory, access } = server['acceptor']!;
@@ -104,7 +104,7 @@ describeWith(['prlimit'], 'under a memory limit of the operating system', () => 
     expect(await again.must('GETRANGE', 'long', -3, -1)).toBe('end');
   });
 
-  test('writes get OOM when the system refuses, all else goes on, and no acknowledged write is lost', async () => {
+  test('writes get OOM when allocations fail, other commands work, and no acknowledged write is lost', async () => {
     const server = await start({ 'repl-backlog-size': '1gb' });
     const replica = await (await start({ appendonly: 'no', replicaof: ['127.0.0.1', server.port] })).connect();
     const clients = [await server.connect(), await server.connect()];
@@ -168,7 +168,7 @@ describeWith(['prlimit'], 'under a memory limit of the operating system', () => 
     ).toEqual([1, 0, '2']);
   });
 
-  test('JSON commands and queries get OOM when their arguments multiply their data', async () => {
+  test('JSON commands and queries get OOM when their arguments would create too many copies of the data', async () => {
     const server = await start({ appendonly: 'no' });
     const client = await server.connect();
     const long = JSON.stringify('x'.repeat(MIB));

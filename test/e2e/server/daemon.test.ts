@@ -17,7 +17,7 @@ afterAll(() => {
   if (pid !== 0) process.kill(pid, 'SIGKILL');
 });
 
-test('the command returns when the server listens, or says why it does not', async () => {
+test('with daemonize yes, the command exits with 0 once the server listens, or with 1 and the reason', async () => {
   const port = await freePort();
   // Only root may assign a file to a group that it is not a member of.
   const [group, gid] = process.getuid!() === 0 ? ['daemon', 1] : [process.getgid!(), process.getgid!()];

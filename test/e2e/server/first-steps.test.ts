@@ -42,7 +42,7 @@ test('a client writes, the server is killed, and after a restart the keys are th
   expect(await connect(again).mget(KEYS)).toEqual(VALUES);
 });
 
-test('under npm start, a port that is taken gets the command for another one', async () => {
+test('under npm start, the error for a port in use suggests a command with another port', async () => {
   const { port } = await start();
   const env = { npm_lifecycle_event: 'start', npm_package_name: 'skein-server' };
   const second = servers.add(await ServerProcess.spawn({ ...AS_USER, port, env }));
@@ -61,7 +61,7 @@ test('a replica gets the keys of its master and follows its writes', async () =>
   expect(await connect(replica).mget(...KEYS, 'later')).toEqual([...VALUES, 'yes']);
 });
 
-test('a Raft group loses its leader and no acknowledged write', async () => {
+test('a Raft group loses no acknowledged write when its leader is killed', async () => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const peers = { 'raft-peers': ports.map((port) => `127.0.0.1:${port}`).join(',') };
   // Raise the election timeout: under the load of other tests, the default can trigger an election during the writes.

@@ -75,7 +75,7 @@ function threadNames(pid: number): string[] {
 }
 
 describeSkein('helper threads', () => {
-  test('write files at the same time, and end with the rewrite', async () => {
+  test('write files concurrently, and exit when the rewrite finishes', async () => {
     const { server, delay, holdRewrite, outcome, expectKept } = await start();
     await holdRewrite(2);
     // Do not count the threads that sync the AOF or libuv's pool, which closes the old files. Both may start in the
@@ -91,7 +91,7 @@ describeSkein('helper threads', () => {
     });
   });
 
-  test.each(['SIGKILL', 'SIGTERM'] as const)('%s among three writers loses nothing', async (signal) => {
+  test.each(['SIGKILL', 'SIGTERM'] as const)('%s in a rewrite with three threads loses no data', async (signal) => {
     const { server, files, holdRewrite, expectKept } = await start([ANY_SIZE]);
     await holdRewrite(3);
     await expectKept(async () => {

@@ -147,7 +147,7 @@ test('clients that reset, half-close or quit leave no descriptor, and no bytes f
   await waitUntil('the descriptors are closed', () => descriptors() <= before);
 });
 
-test('a client that blocks and is reset at once is forgotten, and takes no element', async () => {
+test('a client whose connection is reset right after BLPOP is removed, and pops no element', async () => {
   await waitUntil('earlier clients are gone', async () => (await infoNumber(admin, 'connected_clients')) === 1);
   for (let n = 0; n < 20; n++) {
     const socket = net.connect(server.port, '127.0.0.1');

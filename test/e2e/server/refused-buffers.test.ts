@@ -110,7 +110,7 @@ describeWith(['prlimit'], 'when memory allocations fail', () => {
     await waitUntil('MIGRATE', async () => (await client.call(...migrate)) === 'OK');
   });
 
-  test('an index whose path cannot copy a long string is incomplete until memory returns', async () => {
+  test('a query gets OOM while its index lacks the memory to evaluate a JSON path, and works afterwards', async () => {
     const { server, client } = await start();
     await client.must('JSON.SET', 'j', '$', JSON.stringify([{ s: 'a'.repeat(9 * MIB), n: 0 }]));
     await client.must('FT.CREATE', 'i', 'ON', 'JSON', 'SCHEMA', '$[?(@.s=~"a")].n', 'AS', 'n', 'NUMERIC');
@@ -140,7 +140,7 @@ describeWith(['prlimit'], 'when memory allocations fail', () => {
   test.each<[string, Command]>([
     ['a query for a long tag', ['FT.SEARCH', 'i', '@t:{$p}', 'PARAMS', 2, 'p', long, 'DIALECT', 2]],
     ['a move from an unjournaled key to a long key', ['SMOVE', 'cache{a}', long, 'x']],
-  ])('the server survives %s after a change', async (_, command) => {
+  ])('the server survives %s in a transaction that has already written', async (_, command) => {
     // Lowering the memory limit while a thread is starting terminates the process. `appendfsync no` starts no sync
     // threads, and WAITAOF waits until the journal thread is running.
     const { server, client } = await start({ appendonly: 'yes', appendfsync: 'no' });
@@ -159,7 +159,7 @@ describeWith(['prlimit'], 'when memory allocations fail', () => {
     expect(await client.must('HGET', 'a', 't')).toBe('x');
   });
 
-  test('a monitor is closed if it would miss a line', async () => {
+  test('a MONITOR client is disconnected if there is no memory for one of its lines', async () => {
     const { server, client } = await start();
     await (await server.connect()).must('MONITOR');
     allowMore(server, ROOM_BYTES);

@@ -18,7 +18,7 @@ const RULE_MB = 1.4 * MAXMEMORY_MB + RUNTIME_MB + SNAPSHOT_MB;
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-test('a cache stays under the sizing rule, and the parts in INFO add up to its resident size', async () => {
+test('peak memory of a cache stays within the sizing rule, and the parts in INFO add up to its RSS', async () => {
   const server = await servers.start({
     command: SKEIN,
     options: { maxmemory: MAXMEMORY_MB * MB, 'maxmemory-policy': 'allkeys-random', appendonly: 'yes' },

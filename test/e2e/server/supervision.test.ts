@@ -66,7 +66,7 @@ test.skipIf(stock)('the log says why systemd is not notified, and the server sti
   expect(await (await without.connect()).call('INFO', 'server')).toContain('process_supervised:no');
 });
 
-test.skipIf(stock)('upstart sees the process stop when it is ready', async () => {
+test.skipIf(stock)('under upstart, the process stops itself to signal that it is ready', async () => {
   const options = { supervised: 'auto' };
   const server = await servers.start({ command, options, env: { UPSTART_JOB: 'skein' }, startsOver: true });
   await waitUntil('the stop', () => /^State:\s+T/m.test(readFileSync(`/proc/${server.pid}/status`, 'utf8')));

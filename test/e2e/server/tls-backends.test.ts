@@ -231,7 +231,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
     expect([...lastRead.subarray(-24, -19)]).toEqual([CONTENT.data, 3, 3, 0, 19]);
   });
 
-  test('a record that was changed ends the connection, and does not run', async () => {
+  test('a tampered TLS record closes the connection, and its command does not run', async () => {
     const client = await tapped();
     const record = client.record(CONTENT.data, 'SET forged 1\r\n');
     record[record.length - 1] ^= 1;
@@ -251,7 +251,7 @@ describe.each(BACKENDS)('through %s', (backend) => {
 
   if (!isOpenSsl) return;
 
-  test('settings that only node:tls accepts are served by it', async () => {
+  test('the server falls back to node:tls for a setting that the OpenSSL backend refuses', async () => {
     await set('tls-ciphers', AES_128.padEnd(STAGING_BYTES));
     expect(await cipherOf(TLS_12)).toBe(AES_128);
     expect(await admin.must('INFO', 'server')).toContain('tls_backend:node\r');

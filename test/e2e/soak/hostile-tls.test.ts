@@ -175,7 +175,7 @@ function byQuarter(samples: readonly number[]): number[] {
 }
 
 test(
-  `no crash, no growth, and nobody is let in without a certificate (ATTACK_SEED=${SEED})`,
+  `hostile TLS clients cause no crash or leak, and none gets in without a certificate (ATTACK_SEED=${SEED})`,
   async () => {
     const options = { ...(await tlsOptions()), 'enable-debug-command': 'yes' };
     // Limit the young generation. Otherwise any steady stream of connections makes it grow by 60 MB in the acceptor, in

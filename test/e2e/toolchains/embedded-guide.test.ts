@@ -100,7 +100,7 @@ test.each(examples)('the example $name runs successfully', ({ name }) => {
   if (OUTPUT[name] !== undefined) expect(stdout).toContain(OUTPUT[name]);
 });
 
-test('the drop-in for ioredis-mock lets Jest end, after a blocking command and with a client that still connects', () => {
+test('with the ioredis-mock drop-in, Jest exits after a blocking command and with a connecting client', () => {
   const start = "const Redis = require('skein-server/ioredis-mock');";
   const files = {
     'blocked.test.cjs': `${start} test('served', () => Promise.all([new Redis().blpop('k', 3600), new Redis().rpush('k', 'v')]), 60_000);`,
@@ -183,7 +183,7 @@ test('the types of the package are complete', () => {
   expect(status).toBe(0);
 });
 
-test('a stack trace names the functions', () => {
+test('stack traces contain function names', () => {
   writeFileSync(
     join(home, 'failing.mjs'),
     `import { createServer } from 'skein-server';

@@ -48,7 +48,7 @@ function run(program: string, args: string[], cwd = home): Promise<{ failed: boo
 
 const prints = (output: string) => ({ failed: false, output: `${output}\n` });
 
-test('the library has the code of every command', async () => {
+test('the bundled library can load the code of every command', async () => {
   const { failed, output } = await run(NODE, ['all-commands.cjs']);
   expect(failed, output).toBe(false);
   const { count, failures } = JSON.parse(output) as { count: number; failures: string[] };
@@ -231,7 +231,7 @@ test('the permission model without threads refuses the options that need them', 
   expect(output).toMatch(/^SKEIN_UNSUPPORTED_RUNTIME: .*--allow-worker\n/);
 });
 
-test('the guide lists every code of an error', () => {
+test('the guide lists every error code', () => {
   const guide = readFileSync(join(PROJECT_DIRECTORY, 'docs/guide/toolchains.md'), 'utf8');
   expect(Array.from(guide.matchAll(/(?<=^\| (?:`\w+`, )*)`(SKEIN_\w+)`/gm), ([, code]) => code).sort()).toEqual(
     ERROR_CODES.toSorted(),

@@ -111,7 +111,7 @@ function switchFileSnapshot(rig: VersionRig, isOn: boolean): void {
   }
 }
 
-test.each([true, false])('snapshots keep their replies; compact encodings: %s', (isCompact) => {
+test.each([true, false])('later writes do not change the replies of a snapshot; compact encodings: %s', (isCompact) => {
   const rig = rigWith(isCompact);
   const roll = dice(SEED);
   const writer = rig.caller();
@@ -174,7 +174,7 @@ test('histories reproduce the replies of each point in time', () => {
   }
 });
 
-test('one version never stands for two values of a key', () => {
+test('OBJECT VERSION never returns the same version for two different values of a key', () => {
   const rig = rigWith(true);
   for (const journal of rig.journals) journal.enabled = false;
   const [writer, reader] = [rig.caller(), rig.caller()];

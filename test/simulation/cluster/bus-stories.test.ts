@@ -80,7 +80,7 @@ describe('failures', () => {
     expect(flags.reduce((x, y) => x | y) & (FLAG.suspected | FLAG.failed)).toBe(0);
   });
 
-  test('a master that becomes a replica names its new group only together with its new role', () => {
+  test('a master that becomes a replica announces its new group id and its new role in the same packet', () => {
     const { cluster, time, a, replica } = formed();
     cluster.run(replica, { name: 'reset', isHard: false, hasKeys: false });
     cluster.run(replica, { name: 'meet', address: a.state.myself.address });
@@ -133,7 +133,7 @@ describe('failures', () => {
 });
 
 describe('manual failover', () => {
-  test('it waits for the last write, and the cluster stays up', () => {
+  test('waits for the last write, and the cluster stays up', () => {
     const { cluster, time, nodes, a, replica } = formed();
     const outputs = watch(...nodes);
     replica.lags = true;
@@ -150,7 +150,7 @@ describe('manual failover', () => {
     expect(viewsIn(outputs).every((view) => view.isUp)).toBe(true);
   });
 
-  test('it can be repeated back and forth without delay', () => {
+  test('can be repeated back and forth without delay', () => {
     const { cluster, a, replica } = formed();
     for (const node of [replica, a, replica, a]) {
       cluster.run(node, { name: 'failover', mode: 'default' });
@@ -177,7 +177,7 @@ describe('manual failover', () => {
     expect(viewsIn(outputs).every((view) => view.isUp)).toBe(true);
   });
 
-  test('late packets do not undo it', () => {
+  test('is not undone by late packets', () => {
     const { cluster, a, c, replica } = formed();
     const late = [a, replica].map((node) => ({ node, header: headerOf(node.state) }));
     cluster.run(replica, { name: 'failover', mode: 'default' });
@@ -210,7 +210,7 @@ describe('epochs', () => {
     expect([cluster.invariants.votes, candidate.slots]).toEqual([2, []]);
   });
 
-  test('two replicas that know different masters can win one epoch, and the smaller id keeps the slots', () => {
+  test('if two replicas with different views of the masters win one epoch, the smaller id keeps the slots', () => {
     const { cluster, network, nodes, a, b, replica } = formed(7);
     const rivals = [nodes[4], nodes[7]];
     network.isolate(a, b, rivals[0]);
@@ -320,7 +320,7 @@ describe('members', () => {
     cluster.settle();
   });
 
-  test('a handshake with itself, a member or a dead address leaves no node', () => {
+  test('a handshake with the node itself, a known member or a dead address adds no lasting node entry', () => {
     const { cluster, time, a, b } = formed(0);
     const dead = cluster.addNode();
     dead.crash();
@@ -365,7 +365,7 @@ describe('members', () => {
     cluster.settle();
   });
 
-  test('a replica that is reset drops its data and stays alone', () => {
+  test('a replica drops its data on a hard reset, and does not rejoin the cluster', () => {
     const { cluster, time, a, replica } = formed();
     const { id } = replica;
     const outputs = watch(replica);
@@ -376,7 +376,7 @@ describe('members', () => {
     expect(a.view.nodes.find((node) => node.id === id)!.flags).toBe(FLAG.replica | FLAG.noAddress | FLAG.failed);
   });
 
-  test.each([true, false])('a message reaches the group or all other nodes; sharded: %s', (isSharded) => {
+  test.each([true, false])('a message reaches all other nodes, or only its group if sharded: %s', (isSharded) => {
     const { time, nodes, replica } = formed(4);
     const outputs = nodes.map((node) => watch(node));
     replica.take({ type: 'publish', publication: { isSharded, channel: Buffer.from('c'), message: Buffer.from('m') } });

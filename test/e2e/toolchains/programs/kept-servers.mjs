@@ -18,7 +18,7 @@ globalThis.SharedArrayBuffer = new Proxy(SharedArrayBuffer, {
   },
 });
 
-test('a server that is closed, and a mock that is not', async () => {
+test('a server and a mock run commands, and only the server is closed afterwards', async () => {
   const [server, mock] = [await createServer(), new Redis()];
   outside.kept.push(server, server.db, mock);
   server.db.sadd('set', ['a', 'b']);

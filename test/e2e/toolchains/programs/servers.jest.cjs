@@ -7,7 +7,7 @@ const useServers = require('./use-servers.cjs');
 
 test('servers work', () => useServers(createServer), 180_000);
 
-test('an error of the system is recognized, although it comes from another realm', async () => {
+test('a system error is recognized, although it comes from outside the vm context of Jest', async () => {
   const server = await createServer();
   const lines = [];
   const dir = mkdtempSync(join(tmpdir(), 'skein-removed-'));
