@@ -29,13 +29,13 @@ test('a user without access to database 0 can run only commands that access no d
   ]);
 });
 
-test('the keys of a slot are shown only in an allowed database, because cluster-ports and Raft have several', () => {
+test('CLUSTER GETKEYSINSLOT and COUNTKEYSINSLOT are denied in a database that the user may not access', () => {
   const { run } = userWith('db=1');
   expect(run('CLUSTER GETKEYSINSLOT 1 1; CLUSTER COUNTKEYSINSLOT 1')).toEqual([DENIED, DENIED]);
   expect(run('SELECT 1; CLUSTER GETKEYSINSLOT 1 1')).not.toContain(DENIED);
 });
 
-test('no command reaches into another database', () => {
+test('MOVE, COPY, SWAPDB, FLUSHALL and FEED READ are denied if they access a forbidden database', () => {
   const { server, run } = userWith('db=1,2');
   server.run('SET', 'secret', 'x');
   expect(run('MOVE secret 1; COPY secret mine DB 1')).toEqual([DENIED, DENIED]);
@@ -99,7 +99,7 @@ test('ACL checks the commands of a script against the database that the script h
   expect(script("redis.call('select', 2) return redis.acl_check_cmd('get', 'a')")).toBe('$-1\r\n');
 });
 
-test('refusals are counted and logged with the database, or with the command if it names none', () => {
+test('denials are counted, and logged with the database number, or with the command if it names no database', () => {
   const { server, run } = userWith('db=1');
   run('get a; SELECT 7');
   expect(server.run('INFO', 'stats')).toContain('acl_access_denied_db:2\r\n');

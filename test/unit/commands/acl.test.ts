@@ -81,14 +81,14 @@ test.each([
   ['PING;AUTH nobody x', 'cmd=auth '],
   ["PING;EVAL redis.call('get','b') 0", 'cmd=eval '],
   ['MULTI;ACL SETUSER u -get;GET a;EXEC', 'cmd=exec '],
-])('ACL LOG shows the client as of the refused command: %s', (lines, expected) => {
+])('ACL LOG shows the client state at the time of the denied command: %s', (lines, expected) => {
   const server = new InProcess();
   const { run } = asUser(server, '~a', '+@all', '-set', '-config');
   for (const line of lines.split(';')) run(...line.split(' '));
   expect(server.run('ACL', 'LOG')).toMatch(RegExp(expected));
 });
 
-test('a disabled default user: clients must authenticate as another one', () => {
+test('clients must authenticate as another user if the default user is disabled', () => {
   const server = new InProcess();
   server.run('ACL', 'SETUSER', 'u', 'on', '>x', '~*', '&*', '+@all');
   server.run('ACL', 'SETUSER', 'default', 'off');
@@ -110,7 +110,7 @@ test('the slow log redacts ACL rules and passwords', () => {
   expect(server.run('SLOWLOG', 'GET')).not.toContain('secret');
 });
 
-test('scripts can ask what their user may do', () => {
+test('redis.acl_check_cmd tells a script whether its user may run a command', () => {
   const { run } = asUser(new InProcess(), '~a*', '+@scripting', '+set');
   const ask = (command: string) => run('EVAL', `return redis.acl_check_cmd(${command})`, '0');
   expect([ask("'set', 'a', '1'"), ask("'set', 'b', '1'"), ask("'get', 'a'")]).toEqual([':1\r\n', '$-1\r\n', '$-1\r\n']);

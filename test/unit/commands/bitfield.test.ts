@@ -139,7 +139,7 @@ describe.each([2, 3])('BITFIELD in RESP%i', (resp) => {
     expect(server.run('EXISTS', 'k')).toBe(':0\r\n');
   });
 
-  it('BITFIELD_RO reads only', () => {
+  it('BITFIELD_RO accepts GET, and rejects SET and INCRBY', () => {
     const server = started();
     server.run('SET', 'k', 'ab');
     expect(server.run('BITFIELD_RO', 'k', 'GET', 'u8', '#1', 'GET', 'i4', 4)).toBe('*2\r\n:98\r\n:1\r\n');

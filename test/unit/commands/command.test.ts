@@ -120,7 +120,7 @@ describe('keys of commands', () => {
     expect(legacy({ ...oneKey(1, 'RO'), flags: ['incomplete'] })).toEqual([1, 1, 1, true]);
   });
 
-  it('are found by ranges, steps, limits and counts', () => {
+  it('are located by key specs with a range, step, limit or key count', () => {
     const positions = (keys: KeySpec[], ...words: string[]) => {
       const out = new Int32Array(words.length);
       const count = keyPositions(new Command(spec('x', { keys }), 0, null), argsOf(...words), out);

@@ -23,7 +23,7 @@ describe('the connection', () => {
     expect(server.session.db).toBe(15);
   });
 
-  it('unknown commands name the command and its first arguments', () => {
+  it('the error for an unknown command names the command and its first arguments', () => {
     const server = new InProcess();
     expect(server.run('NOSUCH', 'a', 'b\r\n')).toBe(
       "-ERR unknown command 'NOSUCH', with args beginning with: 'a' 'b  ' \r\n",
@@ -164,7 +164,7 @@ describe('CLIENT', () => {
     expect(server.run('CLIENT', 'REPLY', 'MAYBE')).toBe('-ERR syntax error\r\n');
   });
 
-  it('KILL in the old form closes by address', () => {
+  it('KILL <address> closes the connection with that address', () => {
     const server = new InProcess();
     expect(server.run('CLIENT', 'KILL', '1.2.3.4:5')).toBe('-ERR No such client\r\n');
     expect(server.run('CLIENT', 'KILL', '127.0.0.1:1')).toBe('+OK\r\n');

@@ -123,7 +123,7 @@ describe('corrupted payloads', () => {
     expect(server.run('RESTORE', 'k', 0, payload)).toMatch(/^-ERR DUMP payload version or checksum/);
   });
 
-  test.each(Object.entries(VALUES))('are rejected or load, and leak no memory: %s', (_, commands) => {
+  test.each(Object.entries(VALUES))('are either rejected or loaded, and leak no memory: %s', (_, commands) => {
     const payload = payloadOf(commands);
     expect(tryPayload(payload)).toBe(true);
     const before = live();

@@ -141,7 +141,7 @@ describe('TTL and its variants', () => {
   });
 });
 
-describe('an expiry time in the past counts in INFO as in Redis 8.8', () => {
+describe('an expiry time in the past updates the INFO expiry counters as in Redis 8.8', () => {
   it.each([
     ['SET k v PXAT 1', 1, 0],
     ['SET new v EXAT 1', 1, 0],

@@ -14,7 +14,7 @@ function populate(server: InProcess): string[] {
 describe.each([1, 3])('whole databases in %i shards', (shards) => {
   const everyShard = (record: string): string[] => Array.from({ length: shards }, (_, shard) => `${shard} ${record}`);
 
-  it('FLUSHALL frees a small data set before its reply, and with ASYNC leaves that for later', () => {
+  it('FLUSHALL frees a small data set before its reply, and FLUSHALL ASYNC defers the freeing', () => {
     const server = new InProcess({ shards });
     populate(server);
     server.run('FLUSHALL');
@@ -34,7 +34,7 @@ describe.each([1, 3])('whole databases in %i shards', (shards) => {
     expect(server.run('DBSIZE', 'x')).toBe("-ERR wrong number of arguments for 'dbsize' command\r\n");
   });
 
-  it('FLUSHDB empties one database, in the journal of every shard', () => {
+  it('FLUSHDB empties only the selected database, and is journalled in every shard', () => {
     const server = new InProcess({ shards });
     const keys = populate(server);
     server.run('SELECT', 1);

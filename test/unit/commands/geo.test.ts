@@ -28,7 +28,7 @@ describe('geo commands', () => {
     expect(call('ZCARD', 'sicily')).toBe(2);
   });
 
-  it('GEOPOS, GEODIST and GEOHASH', () => {
+  it('GEOPOS, GEODIST and GEOHASH return coordinates, distances and geohashes, or nil for a missing member', () => {
     expect(call('GEOPOS', 'sicily', 'Palermo', 'nobody')).toEqual([
       ['13.36138933897018433', '38.11555639549629859'],
       null,
@@ -41,7 +41,7 @@ describe('geo commands', () => {
     expect(call('GEOHASH', 'none', 'a')).toEqual([null]);
   });
 
-  it('searches circles and boxes', () => {
+  it('GEOSEARCH and GEORADIUS return the members within a radius or a box', () => {
     call('GEOADD', 'sicily', '12.758489', '38.788135', 'edge1', '17.241510', '38.788135', 'edge2');
     const from = ['FROMLONLAT', 15, 37] as const;
     expect(call('GEOSEARCH', 'sicily', ...from, 'BYRADIUS', 200, 'km', 'ASC')).toEqual(['Catania', 'Palermo']);
@@ -70,7 +70,7 @@ describe('geo commands', () => {
     expect(error('GEORADIUS', 'sicily', 15, 37, -1, 'km')).toBe('ERR radius cannot be negative');
   });
 
-  it('searches polygons', () => {
+  it('GEOSEARCH BYPOLYGON returns the members within a polygon', () => {
     call('GEOADD', 'g', 1, 1, 'a', 2, 2, 'b', 3, 1, 'c', 5, 5, 'd', -1, -1, 'e', 1.5, 1.2, 'f');
     const triangle = ['BYPOLYGON', 3, 0, 0, 4, 0, 2, 4] as const;
     expect(call('GEOSEARCH', 'g', ...triangle, 'ASC', 'WITHDIST')).toEqual([

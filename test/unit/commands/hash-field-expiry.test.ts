@@ -170,7 +170,7 @@ describe('expired fields', () => {
     return server;
   }
 
-  it('are invisible to all commands from the millisecond of their expiry, and the first one removes them', () => {
+  it('are invisible to all commands from the millisecond of their expiry, and the first access removes them', () => {
     const early = lapsed();
     early.nowMs--;
     expect(early.run('HLEN', 'h')).toBe(':3\r\n');
@@ -214,7 +214,7 @@ describe('expired fields', () => {
     expect(server.run('PTTL', 'h')).toBe(':-1\r\n');
   });
 
-  it('are journalled if the command then throws, as an expired key is, and the server goes on', () => {
+  it('are journalled as deleted even if the command that finds them throws, as expired keys are', () => {
     const server = lapsed();
     server.run('SET', 'k', 1, 'PX', 1);
     server.nowMs++;

@@ -143,7 +143,7 @@ describe('setting and reading fields', () => {
 describe('encodings', () => {
   const encoding = (server: InProcess, key: string) => server.run('OBJECT', 'ENCODING', key).split('\r\n')[1];
 
-  it('follow the settings, also after CONFIG SET', () => {
+  it('follow the hash-max-listpack limits, also after CONFIG SET', () => {
     const server = new InProcess({ settings: { 'hash-max-listpack-entries': '3', 'hash-max-listpack-value': '5' } });
     server.run('HSET', 'h', 'a', 1, 'b', 2, 'c', 'five5');
     expect(encoding(server, 'h')).toBe('listpack');
@@ -284,7 +284,7 @@ describe('HRANDFIELD and HSCAN', () => {
 });
 
 describe('what hash commands journal', () => {
-  it('the command itself if it changed anything, or its result where time or arithmetic matters', () => {
+  it('a write is journalled verbatim or as its result, and only if it changed the hash', () => {
     const server = new InProcess();
     const cases: [words: Words, effects: string[]][] = [
       [['HSET', 'h', 'a', 1, 'b', 2], ['HSET h a 1 b 2']],

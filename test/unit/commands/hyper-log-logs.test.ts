@@ -52,7 +52,7 @@ describe('PFADD and PFCOUNT', () => {
     expect(run('OBJECT', 'ENCODING', 'h')).toBe('$3\r\nraw\r\n');
   });
 
-  test('other values are rejected, and a corrupted one is left unchanged', () => {
+  test('values that are not HyperLogLogs are rejected, and a corrupted HyperLogLog is left unchanged', () => {
     run('SADD', 's', 'a');
     expect(run('PFADD', 's', 'a')).toContain('WRONGTYPE Operation against');
     run('SET', 'k', 'v');

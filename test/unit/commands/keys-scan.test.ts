@@ -46,7 +46,7 @@ describe.each([1, 3])('SCAN in %i shards', (shards) => {
     expect(scanAll(server, 'TYPE', 'list')).toEqual([]);
   });
 
-  it('walks a small database in one call', () => {
+  it('returns all keys of a small database in one call', () => {
     const server = new InProcess({ shards });
     const keys = populate(server, 20);
     const [cursor, found] = scan(server, '0', 'COUNT', 1000);
@@ -55,7 +55,7 @@ describe.each([1, 3])('SCAN in %i shards', (shards) => {
     expect(scan(new InProcess({ shards }), '0')).toEqual(['0', []]);
   });
 
-  it('returns keys that stay, whatever is added and removed meanwhile', () => {
+  it('returns every key that exists throughout the scan, while other keys are added and removed', () => {
     fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 400 }),

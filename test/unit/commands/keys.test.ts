@@ -5,7 +5,7 @@ import { keyInShard, peek, put } from './seed-keys.ts';
 const bulk = (text: string): string => `$${text.length}\r\n${text}\r\n`;
 
 describe.each([1, 4])('keys in %i shards', (shards) => {
-  it('DEL and UNLINK remove what is there and count it', () => {
+  it('DEL and UNLINK delete the keys that exist and return their number', () => {
     for (const command of ['DEL', 'unlink']) {
       const server = new InProcess({ shards });
       for (const key of ['a', 'b', 'c', 'd']) put(server, key, key);
@@ -197,7 +197,7 @@ describe.each([1, 4])('RENAME, COPY and MOVE in %i shards', (shards) => {
     expect(server.run('OBJECT', 'ENCODING', to)).toBe(bulk('raw'));
   });
 
-  it('MOVE changes the database', () => {
+  it('MOVE transfers a key and its expiry to another database, unless the key exists there', () => {
     const server = new InProcess({ shards });
     const [from] = pair(server);
     const expiry = server.nowMs + 50;

@@ -31,7 +31,7 @@ describe('commands that are not O(1)', () => {
     expect(without.map((command) => command.fullName).filter((name) => !hasReason(name))).toEqual([]);
   });
 
-  it('are named as in the command table', () => {
+  it('are listed in the cases and exemptions only by names that exist in the command table', () => {
     const names = new Set(COMMANDS.byId.map((command) => command.fullName));
     expect([...withCase, ...Object.keys(WITHOUT_CASE)].filter((name) => !names.has(name))).toEqual([]);
   });

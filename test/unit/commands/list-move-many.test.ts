@@ -25,7 +25,7 @@ function model(
 
 const LISTS = fc.array(fc.constantFrom('a', 'bb', '12', '-5', 'x'.repeat(100)), { minLength: 1, maxLength: 8 });
 
-test.each([1, 2])('matches the model, also after a replay of the journal, with %i shards', (shards) => {
+test.each([1, 2])('LMOVEM matches an array model, also after a replay of the journal, with %i shards', (shards) => {
   const end = (isTail: boolean) => (isTail ? 'RIGHT' : 'LEFT');
   fc.assert(
     fc.property(
@@ -59,7 +59,7 @@ test.each([1, 2])('matches the model, also after a replay of the journal, with %
   );
 });
 
-test('rejects bad arguments, and tells a missing list from a wrong type', () => {
+test('LMOVEM rejects invalid arguments and a non-list destination, and returns nil for a missing source', () => {
   const server = new InProcess();
   server.run('RPUSH', 'l', 1);
   server.run('SET', 's', 1);

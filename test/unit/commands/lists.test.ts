@@ -38,7 +38,7 @@ describe('pushing and popping', () => {
     ]);
   });
 
-  test('LPUSHX and RPUSHX need a list', () => {
+  test('LPUSHX and RPUSHX push only to a list that already exists', () => {
     expect(run('LPUSHX', 'l', 'a')).toBe(':0\r\n');
     expect(run('RPUSHX', 'l', 'a')).toBe(':0\r\n');
     expect(run('EXISTS', 'l')).toBe(':0\r\n');
@@ -305,7 +305,7 @@ describe('encodings', () => {
     expect(encoding('at once')).toBe('quicklist');
   });
 
-  test('LSET counts as one additional element for the limit', () => {
+  test('LSET converts a listpack that is exactly at the entry limit to a quicklist', () => {
     run('CONFIG', 'SET', 'list-max-listpack-size', 3);
     run('RPUSH', 'l', 1, 2, 3);
     expect(encoding('l')).toBe('listpack');

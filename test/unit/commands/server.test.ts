@@ -124,7 +124,7 @@ describe('CONFIG', () => {
     expect(info.has('errorstat_ERR')).toBe(false);
   });
 
-  it('REWRITE needs a file', () => {
+  it('REWRITE fails if the server runs without a config file', () => {
     const server = new InProcess();
     expect(server.run('CONFIG', 'REWRITE')).toBe('-ERR The server is running without a config file\r\n');
   });
@@ -267,7 +267,7 @@ describe('DEBUG', () => {
     expect(server.run('DEBUG', 'HELP')).toMatch(/^\*\d+\r\n\+DEBUG <subcommand>/);
   });
 
-  it('needs permission', () => {
+  it('is rejected unless enable-debug-command allows it for the address of the client', () => {
     const refused = /^-ERR DEBUG command not allowed\. If the enable-debug-command option is set to "local"/;
     expect(new InProcess().run('DEBUG', 'DIGEST')).toMatch(refused);
     expect(new InProcess().run('DEBUG', 'NOSUCH')).toMatch(refused);

@@ -111,7 +111,7 @@ describe('set operations', () => {
     expect(words(run('SUNION', 'none', 'a')).length).toBe(4);
   });
 
-  test('a stored result replaces whatever was there, an empty one removes it', () => {
+  test('a stored result replaces the destination, and an empty result deletes the destination', () => {
     run('SADD', 'a', '1', '2');
     run('SET', 'd', 'v', 'EX', 100);
     expect(run('SINTERSTORE', 'd', 'a', 'a')).toBe(':2\r\n');
@@ -152,7 +152,7 @@ describe('SMOVE', () => {
     expect(run('SMOVE', 'b', 'k', 'x')).toBe(WRONGTYPE);
   });
 
-  test('over two shards is a removal and an addition', () => {
+  test('across two shards is journalled as SREM and SADD', () => {
     server = new InProcess({ shards: 2 });
     const [a, b] = [keyInShard(server, 0, 'a'), keyInShard(server, 1, 'b')];
     run('SADD', a, 'x', 'y');

@@ -20,7 +20,7 @@ function forbidSmallEncodings(server: InProcess): void {
   for (const limit of LIMITS) expect(server.run('CONFIG', 'SET', limit, 0)).toBe('+OK\r\n');
 }
 
-test.each([2, 3])('algebra and ranges do not depend on the encoding, in RESP%i', (resp) => {
+test.each([2, 3])('set operations and ranges give the same results in every encoding, in RESP%i', (resp) => {
   const [small, large] = [new InProcess(), new InProcess()];
   forbidSmallEncodings(large);
   const both = (line: string, normalize = (reply: string): unknown => reply) => {
@@ -65,7 +65,7 @@ test.each([2, 3])('algebra and ranges do not depend on the encoding, in RESP%i',
   ]);
 });
 
-test('algebra does not search a listpack once for each member', () => {
+test('union and intersection do not search a listpack once for each member', () => {
   const server = new InProcess();
   server.run('SADD', 's', ...range(100).map((i) => `m${i}`));
   const find = vi.spyOn(CompactList.prototype, 'find');

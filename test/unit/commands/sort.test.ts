@@ -23,7 +23,7 @@ describe('SORT input', () => {
     expect(run('SORT', 'none')).toBe('*0\r\n');
   });
 
-  test('strings need ALPHA', () => {
+  test('non-numeric strings are rejected without ALPHA, and sorted lexicographically with ALPHA', () => {
     run('RPUSH', 'l', 'b', 'a', 'B', '');
     expect(run('SORT', 'l')).toBe("-ERR One or more scores can't be converted into double\r\n");
     expect(run('SORT', 'l', 'ALPHA')).toBe('*4\r\n$0\r\n\r\n$1\r\nB\r\n$1\r\na\r\n$1\r\nb\r\n');

@@ -39,7 +39,7 @@ describe.each([
     expect(call('EXISTS', 'none')).toBe(0);
   });
 
-  it('ZADD and ZINCRBY reject what Redis rejects, and change nothing then', () => {
+  it('ZADD and ZINCRBY reject the same arguments as Redis, and a rejected command changes nothing', () => {
     expect(error('ZADD', 'z', 'NX', 'XX', 1, 'a')).toBe('ERR XX and NX options at the same time are not compatible');
     expect(error('ZADD', 'z', 'GT', 'LT', 1, 'a')).toMatch(/GT, LT, and\/or NX/);
     expect(error('ZADD', 'z', 'INCR', 1, 'a', 2, 'b')).toMatch(/single increment-element pair/);
@@ -103,7 +103,7 @@ describe.each([
     expect(server.run('ZRANK', 'z', 'a', 'WITHSCORE')).toBe('_\r\n');
   });
 
-  it('combines sorted sets and sets', () => {
+  it('ZUNION, ZINTER, ZDIFF and their variants combine sorted sets and plain sets', () => {
     call('ZADD', 'a', 1, 'x', 2, 'y', 3, 'z');
     call('ZADD', 'b', 10, 'y', 20, 'z', 30, 'w');
     expect(call('ZUNION', 2, 'a', 'b', 'WITHSCORES')).toEqual(['x', '1', 'y', '12', 'z', '23', 'w', '30']);
@@ -154,7 +154,7 @@ describe.each([
     expect(call('ZRANDMEMBER', 'none', 2)).toEqual([]);
   });
 
-  it.each([2, 300])('ZSCAN NOSCORES: %i members', (count) => {
+  it.each([2, 300])('ZSCAN NOSCORES returns all %i members without their scores', (count) => {
     for (let i = 0; i < count; i++) call('ZADD', 'unscored', i, `m${i}`);
     const seen: string[] = [];
     let cursor = '0';
@@ -232,7 +232,7 @@ describe.each([
     expect(call('ZCARD', 'z')).toBe(10);
   });
 
-  it('frees all memory', () => {
+  it('deleting sorted sets frees all their memory', () => {
     const memory = () => server.access.spaces[0].arena.liveBytes();
     call('SET', 'other', 'x');
     const before = memory();

@@ -270,7 +270,7 @@ describe('XINFO', () => {
     expect(progress(server)[0]).toBe(':0');
   });
 
-  it('replays a counter that is above the entries added as it was recorded', () => {
+  it('reports a replayed ENTRIESREAD unchanged, even if it exceeds the number of entries added', () => {
     const server = new InProcess({ replays: true });
     server.run('XADD', 's', '1-0', 'f', 'v');
     server.run('XGROUP', 'CREATE', 's', 'g', '0');

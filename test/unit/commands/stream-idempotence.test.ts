@@ -14,7 +14,7 @@ function numbersOf(server: InProcess): number[] {
 }
 
 describe('IDMP', () => {
-  it('adds an entry once, and journals that for a replay', () => {
+  it('adds an entry only once per producer and id, and a journal replay restores the tracked ids', () => {
     const server = new InProcess();
     const first = add(server, 'p', 1);
     server.nowMs += 5;
@@ -61,7 +61,7 @@ describe('IDMP', () => {
     expect(numbersOf(server).slice(2, 4)).toEqual([100, 100]);
   });
 
-  it('with IDMPAUTO the same fields are the same entry, in any order', () => {
+  it('IDMPAUTO treats an entry with the same field-value pairs in any order as a duplicate', () => {
     const server = new InProcess();
     const auto = (...fields: string[]): string => server.run('XADD', 's', 'IDMPAUTO', 'p', '*', ...fields);
     const first = auto('a', '1', 'b', '2');
@@ -71,7 +71,7 @@ describe('IDMP', () => {
   });
 });
 
-it('XCFGSET makes a stream forget its ids, if it changes something', () => {
+it('XCFGSET clears the tracked ids of a stream only if it changes a setting', () => {
   const server = new InProcess();
   const first = add(server, 'p', 1);
   expect(server.run('XCFGSET', 's', 'IDMP-DURATION', 100)).toBe('+OK\r\n');

@@ -106,7 +106,7 @@ describe('XADD and XTRIM', () => {
     expect(effectsOf(server)).toEqual(['XADD s MINID = 2-0 3-0 f v', 'XACK s g 1-0', 'XACK s h 1-0']);
   });
 
-  it('stop after the node that has more entries than are left to delete, as Redis does', () => {
+  it('stop trimming after a node that has more entries than remain to be deleted, as Redis does', () => {
     const server = withGroups(9, [2, 4, 5, 6, 7, 8, 9]);
     expect(server.run('XTRIM', 's', 'MAXLEN', 7, 'ACKED')).toBe(':1\r\n');
     expect(server.run('XTRIM', 's', 'MAXLEN', 6, 'ACKED')).toBe(':2\r\n');

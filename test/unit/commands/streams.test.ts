@@ -103,7 +103,7 @@ describe('reading entries', () => {
     expect(server.run('XRANGE', 's', '-', '+', 'COUNT')).toBe('-ERR syntax error\r\n');
   });
 
-  it('integers and long values come back as they were', () => {
+  it('integers and long values are returned unchanged', () => {
     const server = new InProcess();
     const values = ['0', '-1', '127', '4096', '-32769', '8388608', '2147483648', '-9223372036854775808', '007'];
     const long = 'x'.repeat(5000);

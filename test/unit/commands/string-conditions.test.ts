@@ -36,7 +36,7 @@ test('DELEX deletes a key only if its IFEQ or IFNE condition holds, and any type
   expect(run('DBSIZE')).toBe(':1\r\n');
 });
 
-test('SET and DELEX compare digests', () => {
+test('SET and DELEX with IFDEQ or IFDNE take effect only if the condition on the digest holds', () => {
   run('SET', 'k', 'hello');
   expect(run('DIGEST', 'k')).toBe('$16\r\n9555e8555c62dcfd\r\n');
   expect(run('DIGEST', 'none')).toBe('$-1\r\n');

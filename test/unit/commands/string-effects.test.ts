@@ -10,7 +10,7 @@ function effectsOf(server: InProcess, ...words: (string | number)[]): string[] {
 }
 
 describe('what string commands journal', () => {
-  it('SET and its variants: a plain SET with the absolute expiry time', () => {
+  it('SET and its variants are journalled as a plain SET with the absolute expiry time', () => {
     const server = new InProcess();
     const now = server.nowMs;
     const cases: [words: (string | number)[], effects: string[]][] = [
@@ -38,7 +38,7 @@ describe('what string commands journal', () => {
     for (const [words, effects] of cases) expect(effectsOf(server, ...words), words.join(' ')).toEqual(effects);
   });
 
-  it('GETEX and GETDEL: only the expiry change or the deletion', () => {
+  it('GETEX and GETDEL are journalled as only the expiry change or the deletion', () => {
     const server = new InProcess();
     const now = server.nowMs;
     server.run('SET', 'k', 'v');
@@ -53,7 +53,7 @@ describe('what string commands journal', () => {
     expect(effectsOf(server, 'GETDEL', 'k')).toEqual(['DEL k']);
   });
 
-  it('deterministic commands: themselves, if they changed anything', () => {
+  it('deterministic commands are journalled verbatim, if they changed anything', () => {
     const server = new InProcess();
     for (const words of [
       ['APPEND', 'k', 'ab'],
@@ -88,13 +88,13 @@ describe('what string commands journal', () => {
     }
   });
 
-  it('INCRBYFLOAT: its result', () => {
+  it('INCRBYFLOAT is journalled as its result', () => {
     const server = new InProcess();
     expect(effectsOf(server, 'INCRBYFLOAT', 'k', '1.50')).toEqual(['SET k 1.5 KEEPTTL']);
     expect(effectsOf(server, 'INCRBYFLOAT', 'k', 'x')).toEqual([]);
   });
 
-  it('PFMERGE across shards: its result, with the expiry time of its destination', () => {
+  it('PFMERGE across shards is journalled as its result, with the expiry time of its destination', () => {
     const server = new InProcess({ shards: 2 });
     const [from, to] = [keyInShard(server, 0, 'from'), keyInShard(server, 1, 'to')];
     for (const key of [from, to]) server.run('PFADD', key, key);
@@ -103,7 +103,7 @@ describe('what string commands journal', () => {
     expect(effectsOf(server, 'PFMERGE', to, from)).toEqual([expect.stringMatching(record)]);
   });
 
-  it('BITOP: itself within one shard if Redis 7 has the operation, otherwise its result', () => {
+  it('BITOP is journalled verbatim within one shard if Redis 7 has the operation, otherwise as its result', () => {
     const server = new InProcess({ shards: 4 });
     const [a, b, to] = [keyInShard(server, 0, 'a'), keyInShard(server, 1, 'b'), keyInShard(server, 2, 'to')];
     server.run('SET', a, 'abc');

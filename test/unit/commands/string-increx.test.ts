@@ -9,13 +9,13 @@ beforeEach(() => {
 const run = (...words: (string | number)[]) => server.run('INCREX', ...words);
 const pair = (value: number | string, applied: number | string) => `*2\r\n:${value}\r\n:${applied}\r\n`;
 
-test('adds one or a given integer, and replies with the new value and the increment', () => {
+test('INCREX adds 1 or the BYINT value, and replies with the new value and the increment', () => {
   expect(run('k')).toBe(pair(1, 1));
   expect(run('k', 'BYINT', -5)).toBe(pair(-4, -5));
   expect(server.effects()).toEqual(['0 0 SET k 1 KEEPTTL', '0 0 SET k -4 KEEPTTL']);
 });
 
-test('does not exceed the bounds, or clamps to them with SATURATE', () => {
+test('INCREX does not exceed the bounds, or clamps to them with SATURATE', () => {
   server.run('SET', 'k', 10);
   server.effects();
   expect(run('k', 'BYINT', 5, 'UBOUND', 12, 'EX', 100)).toBe(pair(10, 0));
@@ -28,7 +28,7 @@ test('does not exceed the bounds, or clamps to them with SATURATE', () => {
   expect(run('k', 'UBOUND', -5, 'SATURATE')).toBe('-ERR applied increment would overflow\r\n');
 });
 
-test('BYFLOAT computes with long doubles', () => {
+test('INCREX BYFLOAT computes with long doubles', () => {
   server.run('SET', 'k', '0.1');
   expect(run('k', 'BYFLOAT', '0.2')).toBe('*2\r\n$3\r\n0.3\r\n$3\r\n0.2\r\n');
   server.run('HELLO', 3);
@@ -37,7 +37,7 @@ test('BYFLOAT computes with long doubles', () => {
   expect(run('k')).toBe('-ERR value is not an integer or out of range\r\n');
 });
 
-test('sets, keeps and removes the expiry', () => {
+test('INCREX sets, keeps or removes the expiry', () => {
   const expiry = server.nowMs + 100_000;
   run('k', 'EX', 100);
   expect(server.effects()).toEqual([`0 0 SET k 1 PXAT ${expiry}`]);
@@ -65,7 +65,7 @@ test.each([
   [['UBOUND', 'x', 'EX', 0], 'ERR UBOUND is not an integer or out of range'],
   [['BYFLOAT', 1, 'LBOUND', 'x'], 'ERR LBOUND is not a valid float'],
   [['EX', 0], "ERR invalid expire time in 'increx' command"],
-])('rejects %j', (words, error) => {
+])('INCREX rejects %j', (words, error) => {
   server.run('RPUSH', 'list', 1);
   expect(run('list', ...words)).toBe(`-${error}\r\n`);
   expect(run('list')).toMatch(/^-WRONGTYPE/);

@@ -245,7 +245,7 @@ describe.each([2, 3])('strings in RESP%i', (resp) => {
     expect(server.run('GETRANGE', 'nokey', 0, '9223372036854775808')).toBe(NOT_INTEGER);
   });
 
-  it('leave values of other types alone', () => {
+  it('string commands reject a key of another type and leave it unchanged', () => {
     const server = serverFor(resp);
     server.run('SET', 'list', 'v');
     makeForeign(server, 'list');

@@ -65,7 +65,7 @@ describe('errors while commands are queued', () => {
     ['a wrong number of arguments', ['GET'], /^-ERR wrong number of arguments for 'get' command/],
     ['what may not stand in a transaction', ['SHUTDOWN', 'NOSAVE'], /^-ERR Command not allowed inside a transaction/],
     ['an unknown subcommand', ['CLIENT', 'nosuch'], /^-ERR unknown subcommand/],
-  ])('%s aborts', (_, command, refusal) => {
+  ])('%s aborts the transaction', (_, command, refusal) => {
     const server = new InProcess();
     server.run('MULTI');
     server.run('SET', 'a', '1');

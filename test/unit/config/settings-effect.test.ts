@@ -19,7 +19,7 @@ const sources = ['src', 'workers']
   .map((path) => ({ path, text: readFileSync(new URL(path, ROOT), 'utf8') }));
 const code = sources.map(({ text }) => text).join('');
 
-test('a setting is marked `implemented` where, and only where, something reads it', () => {
+test('a setting is marked `implemented` if and only if the source code refers to it', () => {
   const isNamed = (name: string | undefined): boolean => name !== undefined && code.includes(`'${name}'`);
   const read = SETTINGS.filter(({ name, alias, fileOf }) => isNamed(name) || isNamed(alias) || isNamed(fileOf));
   const wanted = SETTINGS.filter((row) => row.implemented).map((row) => row.name);
@@ -29,7 +29,7 @@ test('a setting is marked `implemented` where, and only where, something reads i
 
 // The types allow the core to read a feature's setting, but that setting does not exist in a server without the
 // feature.
-test('the core names no setting of a feature', () => {
+test('the core source files do not refer to any setting that belongs to a feature', () => {
   const names = FEATURES.features.flatMap(({ settings = [] }) => settings.map(({ name }) => name));
   const core = sources.filter(({ path }) => !/^src\/(features|embedded|tools)\//.test(path));
   const named = core.flatMap(({ path, text }) =>
@@ -38,7 +38,7 @@ test('the core names no setting of a feature', () => {
   expect(named).toEqual([]);
 });
 
-test('a setting with `listedBefore` comes in front of that setting', () => {
+test('a setting with `listedBefore` is listed before the setting that it names', () => {
   const names: string[] = SETTINGS.map(({ name }) => name);
   const moved = SETTINGS.filter(({ listedBefore }) => listedBefore !== undefined);
   expect(moved.length).toBeGreaterThan(0);

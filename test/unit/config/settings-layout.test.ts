@@ -8,7 +8,7 @@ import { expect, test } from 'vitest';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
 import '../../../src/features/list.ts';
 
-test('a thread without the list of features reads their settings', async () => {
+test('a thread that has not loaded the feature list can read the settings of features', async () => {
   const source = `
     const { parentPort, workerData } = require('node:worker_threads');
     import(workerData.store).then(({ SettingsStore }) => {

@@ -96,7 +96,7 @@ describe('words', () => {
 });
 
 describe('loadSettings', () => {
-  test('without a file: the embedded defaults, relative to the working directory', () => {
+  test('without a config file, the built-in defaults apply and dir is relative to the working directory', () => {
     const { values, configFile, withoutEffect } = loadSettings([], world());
     expect([values.get('appendonly'), values.get('dir'), values.get('bind'), configFile, withoutEffect]).toEqual([
       1,
@@ -111,7 +111,7 @@ describe('loadSettings', () => {
     expect(shown(['--dir', 'a', '--dir', 'b'], {}, 'dir')).toBe('/work/a/b');
   });
 
-  test("with a file: Redis's defaults", () => {
+  test('with a config file, the defaults of Redis apply', () => {
     const { values, configFile } = loadSettings(['a.conf'], world({ '/work/a.conf': 'port 7\n' }));
     expect([values.get('appendonly'), values.get('dir'), values.get('bind'), values.get('port'), configFile]).toEqual([
       0,
@@ -144,7 +144,7 @@ describe('loadSettings', () => {
     expect(shown(['--port', '5', '--save'], {}, 'save')).toBe('');
   });
 
-  test('--name=value and -p are options, except where a value is due', () => {
+  test('--name=value and -p are parsed as options, except where a value is expected', () => {
     expect(shown(['--port=7000', '--timeout=5'], {}, 'port')).toBe('7000');
     expect(shown(['--save', '1', '2', '-p', '7000'], {}, 'port')).toBe('7000');
     expect(shown(['-p', '7000', '--requirepass=a= "b', '--timeout', '5'], {}, 'requirepass')).toBe('a= "b');
@@ -164,7 +164,7 @@ describe('loadSettings', () => {
     );
   });
 
-  test('save lines add up, the first replaces the default, "" empties', () => {
+  test('save lines accumulate, the first one replaces the default, and save "" clears the list', () => {
     expect(shown(['/a'], { '/a': 'save 1 1\nsave 2 2 3 3' }, 'save')).toBe('1 1 2 2 3 3');
     expect(shown(['/a'], { '/a': 'save 1 1\nsave ""\nsave 4 4' }, 'save')).toBe('4 4');
     expect(shown(['/a'], { '/a': 'port 1' }, 'save')).toBe('3600 1 300 100 60 10000');
@@ -200,7 +200,7 @@ describe('loadSettings', () => {
     expect(refusal(['-x'])).toContain('Bad directive');
   });
 
-  test('all rejected lines are reported at once, also those of included files and those that cannot be obeyed', () => {
+  test('all rejected lines are reported at once, including unsupported settings and lines of included files', () => {
     const files = { '/a': 'nonsense 1\nport 1\ninclude /b\nimport-mode yes\nhz x', '/b': 'loadmodule /x.so' };
     const locations = refusal(['/a', '--prot', '1'], files).match(/\/[ab], line \d|options/g);
     expect(locations).toEqual(['/a, line 1', '/b, line 1', '/a, line 5', 'options', '/a, line 4']);

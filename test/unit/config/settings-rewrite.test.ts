@@ -141,7 +141,7 @@ describe('CONFIG REWRITE', () => {
     );
   });
 
-  test('every text that a setting accepts is read back', () => {
+  test('every text value that a setting accepts loads unchanged from the rewritten file', () => {
     const texts = ['', 'a"b', "'a", 'a\nport', 'a\0b', '\xff\\', 'a  b', '\va'];
     const values = texts.flatMap((text) => [text, `${text} 1`, `${text} none`]);
     const defaults = load('');

@@ -35,7 +35,7 @@ function run(flags: readonly string[], program: string) {
 /** V8's optimizing compilers and young generation use more memory as any program runs, which would hide a leak. */
 const STEADY_ENGINE = ['--no-maglev', '--no-opt', '--max-semi-space-size=4', '--expose-gc'];
 
-test.runIf(process.platform === 'linux')('closed servers leave nothing behind', () => {
+test.runIf(process.platform === 'linux')('closed servers leak no threads, file descriptors or memory', () => {
   const [early, late] = run(
     STEADY_ENGINE,
     `const memories = [];
@@ -62,7 +62,7 @@ test.runIf(process.platform === 'linux')('closed servers leave nothing behind', 
   expect(late.rss - early.rss).toBeLessThan(40e6);
 });
 
-describe.runIf(process.platform === 'linux')('while the program holds all that it has got from a server', () => {
+describe.runIf(process.platform === 'linux')('while the program still references objects of a closed server', () => {
   const DIR = 'a new directory';
   const PANIC = { lastCommand: ['DEBUG', 'PANIC'] };
 

@@ -86,7 +86,7 @@ describe('createServer', () => {
     await expect(createServer(options)).rejects.toThrow(message);
   });
 
-  test('rejects if the port is taken, and leaves nothing behind', async () => {
+  test('rejects if the port is already in use', async () => {
     const { port } = await start();
     await expect(createServer({ port })).rejects.toThrow(`Failed listening on port ${port}`);
   });
@@ -135,7 +135,7 @@ describe('createServer', () => {
     expect(await connect(second.url).mget('before', 'after')).toEqual(['x', 'x']);
   });
 
-  test('writes no files otherwise', async () => {
+  test('without `dir`, rejects persistence commands and writes no files', async () => {
     const before = readdirSync('.');
     const server = await start();
     const client = connect(server.url);
@@ -276,7 +276,7 @@ describe('helpers for application tests', () => {
     }
   });
 
-  test('a snapshot restores an index of Redis that cannot be used, which no call can create', async () => {
+  test('a snapshot restores an unsupported index from a Redis AOF, although FT.CREATE rejects its schema', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'skein-embedded-'));
     directories.push(dir);
     const creation = ['FT.CREATE', 'areas', 'SCHEMA', 'a', 'GEOSHAPE'] as const;

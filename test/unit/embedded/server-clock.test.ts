@@ -57,7 +57,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     expect([await client.dbsize(), await reply, server.clock.now()]).toEqual([0, null, YEAR_2001 + 3]);
   });
 
-  test('runs on from the time that was set, until it is reset', async () => {
+  test('continues from the time that was set, and returns to the system time after reset()', async () => {
     await server.clock.freeze();
     await server.clock.set(YEAR_2001);
     await server.clock.unfreeze();
@@ -87,7 +87,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     expect([await client.get('old'), await client.pexpiretime('new')]).toEqual([null, Date.now() + 100]);
   });
 
-  test('follows fake timers that come after the start, and the system after them', async () => {
+  test('follows fake timers installed after startup, and the system time once they are removed', async () => {
     await client.set('k', 'v', 'EX', 3600);
     const { reply } = await block(3600);
     vi.useFakeTimers();

@@ -30,7 +30,7 @@ describe.runIf(process.platform !== 'win32')('the directory for compiled code', 
     expect(privateCompileCache({ HOME: '/', XDG_CACHE_HOME: HOME })).toBe(join(HOME, 'skein'));
   });
 
-  test('needs a home that exists', () => {
+  test('is not used unless HOME is an absolute path that exists', () => {
     for (const env of [{}, { HOME: '.' }, { HOME: join(HOME, 'none') }]) expect(privateCompileCache(env)).toBeNull();
     expect(existsSync(join(HOME, 'none'))).toBe(false);
   });

@@ -71,7 +71,7 @@ test('directories are created, renamed and removed', () => {
   expect(systemFiles.exists(`${directory}/z`)).toBe(false);
 });
 
-test('a directory replaces an empty directory, and no other', () => {
+test('renaming a directory replaces an empty directory, and fails for a non-empty one', () => {
   for (const name of ['new/inner', 'empty', 'full/kept']) systemFiles.makeDirectory(`${directory}/${name}`);
   expect(() => systemFiles.rename(`${directory}/new`, `${directory}/full`)).toThrow();
   systemFiles.rename(`${directory}/new`, `${directory}/empty`);

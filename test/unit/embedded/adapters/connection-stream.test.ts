@@ -47,7 +47,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     expect(await readAll(stream)).toBe('+OK\r\n$1\r\nv\r\n+PONG\r\n');
   });
 
-  test('carries values and pipelines that are longer than the window', async () => {
+  test('transfers values and pipelines that are larger than the flow-control window', async () => {
     const value = Array.from({ length: WINDOW_BYTES / 2 }, (_, i) => i).join();
     const stream = open();
     stream.end(frame('SET', 'long', value) + frame('GET', 'long').repeat(3) + frame('PING').repeat(50_000));
@@ -85,7 +85,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     expect((await readAll(stream)).length).toBeLessThan(2 * WINDOW_BYTES);
   });
 
-  test('is listed, and can be killed by its address', async () => {
+  test('has an in-process address in CLIENT INFO, and CLIENT KILL ADDR closes the stream', async () => {
     const stream = open();
     const [, address] = /addr=(in-process:\d+) /.exec(await ask(stream, 'CLIENT', 'INFO'))!;
     const closed = once(stream, 'close');
@@ -104,7 +104,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('server.connect() wit
     expect(await job).toBe('*2\r\n$4\r\njobs\r\n$1\r\na\r\n');
   });
 
-  test('must log in, and counts for maxclients', async () => {
+  test('requires AUTH under requirepass, and counts towards maxclients', async () => {
     await ask(admin, 'CONFIG', 'SET', 'requirepass', 'secret', 'maxclients', '2');
     const stream = open();
     expect(await ask(stream, 'GET', 'k')).toMatch(/^-NOAUTH/);

@@ -314,7 +314,7 @@ describe('unlike ioredis-mock', () => {
   });
 });
 
-test.each(Object.keys(DATE_MOCKS))('the server keeps its data and the time of the system under %s', async (name) => {
+test.each(Object.keys(DATE_MOCKS))('the server keeps its data and uses the system time under %s', async (name) => {
   const scenario: Scenario = async (create) => {
     const redis = create();
     await redis.set('k', 'v', 'EX', 3600);
@@ -324,7 +324,7 @@ test.each(Object.keys(DATE_MOCKS))('the server keeps its data and the time of th
   expect(await outcomeOf(SkeinMock, scenario)).toEqual(['v', true, 'PONG']);
 });
 
-test('a loop of awaited commands lets the event loop turn', async () => {
+test('a loop of awaited commands does not starve the event loop', async () => {
   const redis = new SkeinMock();
   let hasTurned = false;
   void oneIteration().then(() => (hasTurned = true));
@@ -360,7 +360,7 @@ test('every constructor and factory of the module creates a client with the same
   for (const client of [first, ...clients]) client.disconnect();
 });
 
-test('a message has arrived when its PUBLISH is answered', async () => {
+test('a subscriber receives a message before the promise of its PUBLISH resolves', async () => {
   const messages: string[] = [];
   const publisher = new SkeinMock();
   const subscriber = publisher.duplicate().on('message', (_, text) => messages.push(text));

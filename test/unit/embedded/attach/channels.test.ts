@@ -66,7 +66,7 @@ test('each channel delivers its own bytes in order, for any interleaving of send
   );
 });
 
-test('the chunks of a stream stay as they were when the ring reuses their memory', () => {
+test('the chunks of a stream are unchanged when the ring buffer reuses their memory', () => {
   const { client, server } = echoingPair();
   const link: ServerLink = Object.assign(Object.create(ServerLink.prototype), { channels: client, isListening: true });
   const stream = link.openStream();

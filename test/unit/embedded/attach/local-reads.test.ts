@@ -74,7 +74,7 @@ async function start(options: ServerOptions = {}) {
   return { server, db: server.db, read, checksums };
 }
 
-test('no local read changes a byte of the server, and each gives the reply of the server', async () => {
+test('local reads do not modify server memory, and return the same replies as the server', async () => {
   const { server, db, read, checksums } = await start({ shards: 2, 'maxmemory-policy': 'allkeys-lfu' });
   await server.clock.freeze();
   const choice = new SeededChoice(seedOf('LOCAL_READ_SEED'));
@@ -122,7 +122,7 @@ test('the memory checksums detect an LFU update by the server, and stay the same
   expect([db.pfcount('visitors'), read('PFCOUNT', 'visitors')]).toEqual([1, 1]);
 });
 
-test('what has expired is never read, and never removed', async () => {
+test('a local read of an expired key or field falls back to the server, and deletes nothing itself', async () => {
   const { server, db, read, checksums } = await start({ 'enable-debug-command': 'yes' });
   await db.async.call('DEBUG', 'SET-ACTIVE-EXPIRE', 0);
   await server.clock.freeze();
@@ -205,7 +205,7 @@ test('keys that only an attached thread reads survive eviction, also by a loop t
   expect(db.exists(hot)).toBeGreaterThan(40);
 });
 
-test('a renamed command is left to the server', async () => {
+test('a renamed command falls back to the server instead of running locally', async () => {
   const { read } = await start({ 'rename-command': ['KEYS ""'] });
   expect([read('KEYS', '*'), read('DBSIZE')]).toEqual([LEFT_TO_SERVER, 0]);
   // Command renames do not affect another server in the same process.

@@ -7,7 +7,7 @@ test('each method has its result in method-results.ts, and each result there has
   expect([...methodResults().keys()].sort()).toEqual(names.sort());
 });
 
-test('the conditions of a result are options or parameters of its method', () => {
+test('each condition of a result type names an option or a parameter of its method', () => {
   for (const { name, results, options, parameters } of allSignatures()) {
     const known = ['bigint', ...options.keys(), ...parameters.map((parameter) => parameter.name)];
     const conditions = results.map(({ condition }) => condition);

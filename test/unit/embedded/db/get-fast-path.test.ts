@@ -132,7 +132,7 @@ test('after a slow batch the server times every call, and stops doing so within 
   expect(timing['timesAll']).toBe(false);
 });
 
-test('a monitor and a subscriber of events miss no call', async () => {
+test('MONITOR and keyspace event subscribers see every synchronous write', async () => {
   const { server, db, pushAll } = await start();
   const monitor = await RespClient.connect(server.port);
   await monitor.call('MONITOR');
@@ -157,7 +157,7 @@ test('each synchronous write serves a blocked client and invalidates WATCH', asy
   }
 });
 
-test('a pause and maxmemory refuse each call', async () => {
+test('every synchronous write is rejected during CLIENT PAUSE WRITE and above maxmemory', async () => {
   const { db, pushAll } = await start();
   await db.async.call('CLIENT', 'PAUSE', 600_000, 'WRITE');
   expect(pushAll()).toEqual(all('SKEIN_MUST_WAIT'));
@@ -190,7 +190,7 @@ test('a replica that connects after startup receives the synchronous writes', as
   await waitUntil('the replica has all', () => replica.db.dbsize() === db.dbsize());
 });
 
-test('a journal that is switched on later has each call when it returns', async () => {
+test('after appendonly is enabled at runtime, each write is in the journal file when its call returns', async () => {
   const dir = mkdtempSync(join(tmpdir(), 'skein-quiet-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const { db } = await start({ dir, appendonly: false });

@@ -78,7 +78,7 @@ test('ftHybrid, ftSearch with highlight, and ftSugget return structured results'
   db.del('words');
 });
 
-test('ftAggregate takes steps, and gives rows or a cursor', async () => {
+test('ftAggregate accepts pipeline steps, and returns rows or a cursor', async () => {
   const steps = [
     ['FILTER', '@cost > $min'],
     ['GROUPBY', 1, '@city', 'REDUCE', 'TOLIST', 1, '@cost', 'AS', 'costs'],
@@ -114,7 +114,7 @@ test('a query in a transaction sees the writes before it', () => {
   expectResult(found.documents, [{ id: 'shoe:4', value: { city: 'Bern' } }]);
 });
 
-test('a hit has its JSON document as a value, and the matching write accepts a hit', () => {
+test('ftSearch returns documents as JavaScript values that jsonSet and hset accept', () => {
   const user = { name: 'Ada', id: 2n ** 60n, tags: ['a'] };
   db.ftCreate('users', [['$.name', 'AS', 'name', 'TEXT']], { on: 'JSON', prefix: 'user:' });
   db.jsonSet('user:1', '$', user);

@@ -57,7 +57,7 @@ describe('values', () => {
     expect(db.zmscore('z', 'low', 'high')).toEqual([-Infinity, Infinity]);
   });
 
-  test('a field called __proto__ is a field', async () => {
+  test('a hash field named __proto__ is returned as an own property and does not change the prototype', async () => {
     const { db } = await start({ port: false });
     db.hset('h', '__proto__', 'x');
     expect(Object.entries(db.hgetall('h'))).toEqual([['__proto__', 'x']]);
@@ -111,7 +111,7 @@ describe('values', () => {
     expect(await Array.fromAsync(db.async.scanIterator({ type: 'hash' }))).toEqual(['h']);
   });
 
-  test('a getter of an argument may use the database', async () => {
+  test('a property getter of an argument can itself call the database', async () => {
     const { db } = await start({ port: false });
     const fields = {
       get f() {
@@ -143,7 +143,7 @@ describe('limits', () => {
     expect(db.mget('n', 'long').map((value) => value!.length)).toEqual([1, 200_000]);
   });
 
-  test('a program that overflows its stack harms no data, before and after its code is optimized', async () => {
+  test('a stack overflow in the caller corrupts no data, before and after V8 optimizes the code', async () => {
     const { db } = await start({ port: false });
     let done = 0;
     const recurse = (): number => {
@@ -217,7 +217,7 @@ describe('transactions', () => {
     expect(db.publish('b', 'hello')).toBe(1);
   });
 
-  test('a failed command is thrown with all results, and a refused one runs nothing', async () => {
+  test('exec throws a runtime error with all results attached, and runs nothing if a command is rejected', async () => {
     const { db } = await start({ port: false });
     const failing = db.multi().set('k', 'v').lpush('k', 'x').get('k');
     expect(() => failing.exec()).toThrow(
@@ -327,7 +327,7 @@ describe('without a turn of the event loop', () => {
     expect(info(db, 'expired_keys')).toBe(1000);
   });
 
-  test('keys are evicted, the journal keeps up, and a subscriber misses nothing', async () => {
+  test('keys are evicted while the journal is enabled, and a subscriber receives every keyspace event', async () => {
     const options = { port: false, dir: directory(), appendonly: true, 'notify-keyspace-events': 'E$' } as const;
     const { db } = await start({ ...options, maxmemory: '8mb', 'maxmemory-policy': 'allkeys-lru' });
     const events = await db.async.subscribe('__keyevent@0__:set');

@@ -65,7 +65,7 @@ test('no method ignores a callback after its parameters', async () => {
     await expect(run(`db.async.${name}(${"'a', ".repeat(parameters.length)}fn)`), name).rejects.toThrow('no callback');
 });
 
-test('similar calls that are unambiguous still run', async () => {
+test('valid calls that resemble a usage mistake are not rejected', async () => {
   const { db } = server;
   expect(db.httl('h', ['FIELDS', 1, 'f'])).toEqual([-2, -2, -2]);
   expect([db.httl('h', 1, 2), db.zdiffstore('d', 2, 3)]).toEqual([[-2, -2], 0]);

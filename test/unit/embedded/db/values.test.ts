@@ -29,7 +29,7 @@ const OUT_OF_RANGE = withCode('SKEIN_OUT_OF_RANGE');
 const NAMES = ['30', '10', '20'];
 const BYTES = [Buffer.from([255]), Buffer.from([254, 0])];
 
-describe('the matching write accepts what a read returns', () => {
+describe('the result of a read method can be passed to the matching write method', () => {
   type Copy = (from: Db<string> | Db<Buffer>) => unknown;
   const copies: Record<string, [fill: (names: (string | Buffer)[]) => unknown, ...copies: Copy[]]> = {
     string: [([name]) => db.set('a', name), (from) => db.set('b', from.get('a')!)],
@@ -101,7 +101,7 @@ describe('the matching write accepts what a read returns', () => {
     return names.map((name) => [name, db.call('VEMB', key, name), db.call('VGETATTR', key, name)]);
   }
 
-  test.each(Object.keys(copies))('%s', (type) => {
+  test.each(Object.keys(copies))('for the type %s', (type) => {
     const [fill, ...ways] = copies[type];
     const byDump: Copy = (from) => db.restore('b', 0, from.dump('a')!);
     for (const [names, from] of [[NAMES, db] as const, [BYTES, db.buffers] as const])
@@ -113,14 +113,14 @@ describe('the matching write accepts what a read returns', () => {
       }
   });
 
-  test('also if it is empty', () => {
+  test('even if the result is empty', () => {
     db.rpush('list', 'x');
     expect([db.hset('b', db.hgetall('a')), db.sadd('b', db.smembers('a')), db.rpush('list', [])]).toEqual([0, 0, 1]);
     expect([db.zadd('b', db.zrange('a', 0, -1, { withscores: true })), db.mset({})]).toEqual([0, 'OK']);
     expect(db.keys('*')).toEqual(['list']);
   });
 
-  test('libraries of functions', () => {
+  test('for functionDump and functionRestore', () => {
     db.functionLoad("#!lua name=one\nredis.register_function('one', function() return 1 end)");
     const dump = db.functionDump();
     db.functionFlush();
@@ -238,7 +238,7 @@ test('script methods reject a numkeys argument instead of treating it as a key',
   expect(db.eval(script, [1], 2)).toEqual(['1', '2']);
 });
 
-test('integers are numbers, and none is rounded', async () => {
+test('integer replies are JavaScript numbers, and unsafe integers throw instead of being rounded', async () => {
   expect(10 - db.incr('n') - db.hincrby('h', 'f', 2) - (await db.async.decrby('m', 1))).toBe(8);
   expect(db.incrby('n', 1n) + 1n).toBe(3n);
   db.set('n', Number.MAX_SAFE_INTEGER);
@@ -298,7 +298,7 @@ test('the JSON methods accept and return JavaScript values instead of JSON text'
   expect([db.vsetattr('v', 'a', null), db.vgetattr('v', 'a')]).toEqual([true, null]);
 });
 
-test('the type of a JSON result follows the path, and is never inferred from the variable', () => {
+test('the TypeScript type of a JSON result depends on the path, and is not inferred from the assignment target', () => {
   db.jsonSet('u', '$', { admin: false });
   const all: boolean[] | null = db.jsonGet<boolean>('u', '$.admin');
   const one: boolean | null = db.jsonGet<boolean>('u', '.admin');
@@ -336,7 +336,7 @@ test('del and mget with an empty list return 0 and [], also asynchronously and i
   expect(() => db.sinter([])).toThrow('wrong number of arguments');
 });
 
-test('a result has the shape that the options had at the call', async () => {
+test('changing the options object after a call does not change the shape of the result', async () => {
   db.zadd('z', { a: 1 });
   const options = { withscores: true };
   const results = [db.async.zrange('z', 0, -1, options), db.multi().zrange('z', 0, -1, options)] as const;
@@ -383,7 +383,7 @@ test('the stack begins at the awaiting caller also if Node.js resumes the call b
   expect(stack.split('\n')[1]).toContain('values.test.ts');
 });
 
-test("an error of the program's own code is thrown as it is", async () => {
+test('an error from an abort signal or a toJSON method of the caller is rethrown unchanged', async () => {
   const own = Object.assign(new Error('own'), { code: 'OWN' });
   await expect(db.async.withSignal(AbortSignal.abort(own)).get('k')).rejects.toBe(own);
   await expect(

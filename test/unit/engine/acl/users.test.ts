@@ -74,7 +74,7 @@ describe('users', () => {
     expect(names(one)).toEqual(['alice', 'bob', 'default']);
   });
 
-  test('a thread reads a user that it first needs after another thread has written the log anew', () => {
+  test('a thread can look up a user for the first time after another thread has compacted the change log', () => {
     const { one, other } = twoThreads(4096);
     for (const name of ['gone', 'replaced', 'alice']) one.set(name, ['on', `~${name}`, '+get']);
     const { number } = one.find('replaced')!;

@@ -139,7 +139,7 @@ describe('a reply that is built outside the reply buffer', () => {
     return { server, work: () => executor.ctx.budget.work };
   }
 
-  test('stops at the limit of the client', () => {
+  test('is no longer built once it exceeds the reply size limit of the client', () => {
     const { server, work } = setUp();
     server.run('JSON.GET', 'j', `$[${Array(100).fill(0)}]`);
     expect(work()).toBeLessThan(5 * MIB);
@@ -151,7 +151,7 @@ describe('a reply that is built outside the reply buffer', () => {
     expect(server.run('JSON.GET', 'j')).toMatch('[[],[],[],[]]');
   });
 
-  test('has no such limit in a script', () => {
+  test('is not subject to the reply size limit of the client inside a script', () => {
     const { server } = setUp();
     expect(server.run('EVAL', "return #redis.call('JSON.GET', 'j', '$[*][0]')", 0)).toBe(`:${4 * MIB + 13}\r\n`);
   });

@@ -58,7 +58,7 @@ test('a refused allocation is logged as one line without a stack', () => {
   expect(log.mock.calls).toEqual([['Out of memory in echo: the system refused an allocation']]);
 });
 
-test('an exception in the gate is an error, and aborts a transaction', () => {
+test('an exception in the permission check becomes an error reply, and aborts the transaction', () => {
   const { worker, client, send } = connect();
   worker.server.users.set('default', ['-del']);
   send('MULTI');
@@ -74,7 +74,7 @@ test('an exception while EXEC finds the shards of a command is the reply of that
   expect(send('EXEC')).toBe('*2\r\n-ERR internal error in incr: a bug\r\n:1\r\n');
 });
 
-test('a client that waits for another thread is closed, because the reply may still come', () => {
+test('an exception closes a client that is waiting for another thread, because its reply may still arrive', () => {
   const { client, send, breakEcho } = connect();
   const close = vi.spyOn(client.session.peer!, 'close');
   breakEcho(() => {
@@ -110,7 +110,7 @@ test('a long argument is rejected as a name and accepted as a value', () => {
   expect(send('SET', 'a', LONG)).toBe('+OK\r\n');
 });
 
-test('long names of scripts are unknown and a long cursor is invalid, also under the latches of EXEC', () => {
+test('a very long function name, script SHA or SCAN cursor gets the normal error reply inside EXEC', () => {
   const { send } = connect();
   send('MULTI');
   for (const name of ['FCALL', 'EVALSHA']) expect(send(name, LONG, 0)).toBe('+QUEUED\r\n');

@@ -170,7 +170,7 @@ describe('memory', () => {
     expect(asked.map((bytes) => bytes > 5_000_000)).toEqual([false, true, true]);
   });
 
-  test('taken by the value of a command does not count against that command', () => {
+  test('taken by the value of a command does not cause an OOM error for the same command', () => {
     const rig = new WorkerRig();
     const [worker] = rig.workers;
     const client = worker.connect();
@@ -260,7 +260,7 @@ describe('a journal with a full backlog', () => {
     expect(worker.send(client, 'RANDOMKEY')).toBe('$5\r\nalive\r\n');
   });
 
-  test('makes writes wait, and they then delete expired keys', () => {
+  test('makes writes wait, and the writes delete expired keys when they resume', () => {
     const { rig, worker, client } = expiredKey();
     expect(worker.send(client, 'SET', 'k', 'w', 'XX')).toBe(null);
     rig.poll();

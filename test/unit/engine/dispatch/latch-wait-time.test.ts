@@ -45,7 +45,7 @@ test('time spent waiting for a full journal does not count as latch wait time', 
   expect([client.replies, waitedMs()]).toEqual([[':1\r\n'], [3, 0]]);
 });
 
-test('a command that goes to the owner of a free shard has not waited for a latch', () => {
+test('forwarding a command to the owner of an unlatched shard does not count as latch wait time', () => {
   const { rig, worker, client, pollAfter, waitedMs } = twoWorkers();
   worker.dispatcher.ringMode = true;
   expect(worker.send(client, 'INCR', rig.keyOf(1))).toBe(null);

@@ -131,7 +131,7 @@ test('volatile policies keep keys without an expiry, and reject writes when only
   expect(present(server, 's', 1000, 4000)).toBe(replies.filter((one) => one === '+OK\r\n').length);
 });
 
-test('the few keys of a rule are found among many others', () => {
+test('eviction finds the few keys of a rule among many other keys, and evicts none of the others', () => {
   const server = withRules('cache:* 50000 allkeys-lru');
   for (let i = 0; i < 50_000; i++) server.run('SET', `other:${i}`, 'x');
   server.run('CONFIG', 'SET', 'maxmemory-eviction-tenacity', 100);
@@ -152,7 +152,7 @@ test('policies that track key usage differently cannot be combined', () => {
   expect(server.run('OBJECT', 'FREQ', 'x')).toMatch(/^(\$-1|-ERR no such key)/);
 });
 
-test('settings: sizes with units, a default policy, and clear errors', () => {
+test('memory-rule accepts sizes with units, defaults to maxmemory-policy, and rejects malformed rules', () => {
   const server = withRules('a:* 1mb B:* 2k ALLKEYS-LRU db:3 0');
   expect(server.run('CONFIG', 'GET', 'memory-rule')).toContain(
     'a:* 1048576 maxmemory-policy B:* 2000 allkeys-lru db:3 0 maxmemory-policy',

@@ -146,7 +146,7 @@ describe('one latch acquisition of a pipeline batch', () => {
     expect(pipelines.server.run('DBSIZE')).toBe(':0\r\n');
   });
 
-  test('breaks watches, and serves a client that is blocked on two shards before the next command', () => {
+  test('invalidates WATCH, and serves a client that is blocked on two shards before the next command', () => {
     const pipelines = new Pipelines({ shards: 2 });
     const { server } = pipelines;
     const watcher = server.connect();

@@ -53,7 +53,7 @@ function withShardAhead() {
 }
 
 describe('a master', () => {
-  test('follows the clock back at once if nothing has expired', () => {
+  test('uses the earlier time immediately when the clock goes back and no key has expired', () => {
     const { rig, send, a } = twoShards();
     send('SET', a, 'v');
     rig.nowMs -= HOUR;
@@ -95,7 +95,7 @@ describe('a master', () => {
     expect(client.replies.at(-1)).toBe(`*2\r\n${NIL}${V}`);
   });
 
-  test('does not expire such a key when it serves a blocked client, or when a script uses another shard', () => {
+  test('after the clock goes back, serving a blocked client or running a script does not expire a new key', () => {
     const { rig, worker, client, send, a, b } = twoShards();
     const [source, reader] = [rig.keyOf(1, 1), worker.connect()];
     send('SET', rig.keyOf(0, 1), 'v', 'PX', 1000);

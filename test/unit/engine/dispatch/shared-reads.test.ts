@@ -39,14 +39,14 @@ function besideReader(server: InProcess, ...words: string[]): string | null {
   return session.parked ? null : answer;
 }
 
-describe('beside another reader', () => {
+describe('while another reader holds the shared latch', () => {
   test.each([
     [['GET', 'a'], '$1\r\n1\r\n'],
     [['MGET', 'a', 'b', 'none'], '*3\r\n$1\r\n1\r\n$1\r\n2\r\n$-1\r\n'],
     [['HLEN', 'hash'], ':2\r\n'],
     [['PTTL', 'brief'], ':10\r\n'],
     [['LLEN', 'a'], '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n'],
-  ])('%j runs', (words, reply) => {
+  ])('%j runs without waiting', (words, reply) => {
     expect(besideReader(withData(), ...words)).toBe(reply);
   });
 
@@ -60,7 +60,7 @@ describe('beside another reader', () => {
   });
 
   test.each([[['GET', 'brief']], [['MGET', 'a', 'brief']], [['HGETALL', 'hash']], [['HGET', 'hash', 'brief']]])(
-    '%j waits if it meets something that has expired, and has changed nothing',
+    '%j waits without changing anything if it finds an expired key or field',
     (words) => {
       const server = withData();
       const stats = () => server.run('INFO', 'stats').match(/(keyspace|expired)_\w+:\d+/g);

@@ -39,7 +39,7 @@ function deliver(id: string): void {
   one.send(writer, 'EXEC');
 }
 
-test('an entry that was already pending is delivered when it becomes idle', () => {
+test('a blocked XREADGROUP CLAIM gets an already pending entry when the entry reaches the idle time', () => {
   deliver('1-0');
   pass(50);
   const client = waiting(0, 500);
@@ -51,7 +51,7 @@ test('an entry that was already pending is delivered when it becomes idle', () =
   expect(client.session.blocked).toBe(null);
 });
 
-test('an entry is delivered when it becomes idle with another consumer, or is nacked', () => {
+test('a blocked XREADGROUP CLAIM gets an entry that becomes idle with another consumer, or is nacked', () => {
   const client = waiting(0, 500);
   pass(100);
   deliver('1-0');

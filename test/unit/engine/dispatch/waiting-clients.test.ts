@@ -114,7 +114,7 @@ test('a chain of blocked moves completes at once and serves the client at its en
   expect(one.send(one.connect(), 'EXISTS', a, b, c)).toBe(':0\r\n');
 });
 
-test('BLMOVEM EXACTLY waits for the length, and others are served meanwhile', () => {
+test('BLMOVEM EXACTLY blocks until the list has enough elements, and other clients are served meanwhile', () => {
   const [one, two] = start();
   const [from, to] = [rig.keyOf(0), rig.keyOf(1)];
   const many = waiting(two, 'BLMOVEM', from, to, 'LEFT', 'RIGHT', 0, 'EXACTLY', 3, 'BULK');
@@ -154,7 +154,7 @@ test('a move to another shard takes both latches', () => {
 });
 
 test.each([0, 1])(
-  'while the other latch is busy, shard %i waits for both and no other client takes the element',
+  'a BLMOVE from shard %i waits for the busy destination latch, and no other client takes the element',
   (source) => {
     const [one, two] = start();
     const [from, to] = [rig.keyOf(source), rig.keyOf(1 - source)];

@@ -20,7 +20,7 @@ function watches(worker: RigWorker): number {
   return worker.watches.tables.reduce((sum, table) => sum + table.watchCount(), 0);
 }
 
-test('waits for a busy latch and holds none meanwhile', () => {
+test('EXEC waits for a busy latch without holding any other latch', () => {
   const rig = new WorkerRig({ shards: 2 });
   const [worker] = rig.workers;
   const [client, other] = [worker.connect(), worker.connect()];
@@ -130,7 +130,7 @@ test('a running batch can take more latches if they are free and their shards ar
   }
 });
 
-test('the confirmation of an atomic batch sees its own shards, not those of the command that was routed last', () => {
+test('the confirm callback of an atomic batch sees the shards of the batch, not of the last routed command', () => {
   const rig = new WorkerRig({ shards: 3 });
   const [{ executor, reply }] = rig.workers;
   const atomicBatch = new AtomicBatch(executor);

@@ -149,7 +149,7 @@ describe('publishing over two workers', () => {
     raw(lateThree, '>', '3', '5');
   });
 
-  test('a subscription starts with the next published message, and ends immediately', () => {
+  test('a subscriber gets only messages published after it subscribed, and unsubscribing applies immediately', () => {
     const { hubs, connect, publish } = workers();
     const [early, late] = [connect(0), connect(0)];
     hubs[0].subscribe(early, TOPIC.channel, 'c');
@@ -186,7 +186,7 @@ describe('publishing over two workers', () => {
     expect(caching.take()).toEqual(['invalidate', '_']);
   });
 
-  test('changes that nobody wants are not appended', () => {
+  test('key changes that match no subscription or tracking prefix are not appended to the event log', () => {
     const { hubs, connect } = workers();
     hubs[0].subscribe(connect(0), TOPIC.channel, '__keyspace@0__:other');
     hubs[0].subscribe(connect(0), TOPIC.pattern, '__key*:del');

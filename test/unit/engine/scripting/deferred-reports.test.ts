@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { DeferredReports } from '../../../../src/engine/dispatch/atomic/deferred-reports.ts';
 import { Args } from '../../../../src/resp/args.ts';
 
-it('makes all reports in order once they exceed their memory limit', () => {
+it('deferred reports are all delivered early and in order once they exceed their memory limit', () => {
   const reports = new DeferredReports();
   const made: string[] = [];
   const add = (name: string): void =>

@@ -69,7 +69,7 @@ test.each([
   'pcall(tostring, setmetatable({}, {__tostring = fail}))',
   'pcall(setmetatable({}, {__call = fail}))',
   'pcall(fail, 3)',
-])('an error that is returned to pcall never becomes a value of the script: %s', (call) => {
+])('an error caught by pcall aborts the protected call instead of becoming a return value: %s', (call) => {
   const fail = "local function fail(n) if n == 3 then fail() went = true end error('no') went = true end";
   const source = `local went ${fail} local ok, text = ${call} return tostring(ok) .. tostring(went) .. text`;
   expect(run(source)).toContain('\r\nfalseniluser_script:1: no\r\n');

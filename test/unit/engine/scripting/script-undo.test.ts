@@ -165,7 +165,7 @@ test.each([
   );
 });
 
-test('what expires in a script that is rolled back is counted once', () => {
+test('keys and fields that expire in a script that is rolled back are counted only once', () => {
   const rig = new WorkerRig({ shards: 2 });
   const [worker] = rig.workers;
   const client = worker.connect();

@@ -8,7 +8,7 @@ function add(table: HotKeyTable, key: string, micros: number, bytes = 1): void {
   table.add(hash, name, 2, name.length - 1, micros, bytes);
 }
 
-test('sums by key, and ranks by each metric', () => {
+test('the hot key table sums each metric by key, and ranks the keys by each metric', () => {
   const memory = createHotKeyTable();
   const table = new HotKeyTable(memory);
   for (const key of ['aa', 'bb', 'c', 'aa', 'bb', 'bb', '\xff'])

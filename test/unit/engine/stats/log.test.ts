@@ -75,7 +75,7 @@ test('with hide-user-data-from-log, an internal error is logged with its stack a
   expect(log.shown(crash)).toBe(crash.replace('secret', '*redacted*'));
 });
 
-test('a script cannot stall the log with a text that is hard to search', () => {
+test('redacting a very long text that repeats a pattern does not stall the log', () => {
   const { log } = logWith({ 'hide-user-data-from-log': 'yes' });
   const text = "(key '".repeat(1_000_000);
   expect(log.shown(text) === text).toBe(true);

@@ -23,7 +23,7 @@ const STRUCTURES = [
   { name: 'heap', of: (ks: Keyspace) => ks.expiries['heap'], read: (ks: Keyspace) => ks.expiries.bytes(0) },
 ];
 
-test('the sizes of the table and the heap are those of their blocks', () => {
+test('the reported sizes of the key table and the expiry heap equal their allocated bytes', () => {
   let entryBytes = 0;
   const errors = new Set<number>();
   filled(MANY_KEYS, (ks) => {
@@ -47,7 +47,7 @@ test.each(STRUCTURES)('a $name that is freed and overwritten during the read cou
   expect(read(ks)).toBe(0);
 });
 
-test.each(STRUCTURES)('an error in the size of a $name is not hidden', ({ of, read }) => {
+test.each(STRUCTURES)('an exception while the size of a $name is computed propagates to the caller', ({ of, read }) => {
   const ks = filled(1);
   of(ks).bytes = () => {
     throw new Error('damaged');

@@ -69,7 +69,7 @@ describe('error statistics', () => {
     expect(stats.total()).toBe(502);
   });
 
-  it('agrees with a plain map', () => {
+  it('counts random errors the same as a Map model', () => {
     fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(1), fc.constantFrom('ERR', 'OOM', 'WRONGTYPE', 'MISCONF'))), (errors) => {
         const memory = createErrorStats(2);

@@ -35,7 +35,7 @@ function results(source: string, readonly = true): readonly unknown[] | string {
   }
 }
 
-describe.each([true, false])('programs, library read-only: %s', (readonly) => {
+describe.each([true, false])('a compiled program returns the expected results (library read-only: %s)', (readonly) => {
   test.each(PROGRAMS)('%s', (_, source, expected) => {
     expect(results(source, readonly)).toEqual(expected);
   });
@@ -46,7 +46,7 @@ test.each([
   'local function f() return f() end f()',
   "while true do pcall(error, 'x') end",
   'repeat local t = {} until false',
-])('can be killed: %s', (source) => {
+])('an infinite loop can be killed: %s', (source) => {
   let looks = 0;
   run.mayGoOn = () => ++looks < 10;
   try {

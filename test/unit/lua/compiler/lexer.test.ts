@@ -53,7 +53,7 @@ describe('numbers', () => {
     expect(messageOf(`x = ${source}`)).toMatch(/^test:1: malformed number near '/);
   });
 
-  test('a sign after e belongs to decimal numbers only', () => {
+  test('a sign after e is part of the exponent in a decimal number, and an operator after a hex number', () => {
     expect(expressionTree('1e+1')).toBe('10');
     expect(expressionTree('0x1e+1')).toBe('(+ 30 1)');
   });

@@ -81,7 +81,7 @@ describe('names', () => {
     });
   });
 
-  test('globals are listed', () => {
+  test('the parser lists the global variables that a chunk uses', () => {
     expect([...parse('local a = b; c = a.d; function e() f() end', 'test').globals]).toEqual(['b', 'c', 'e', 'f']);
   });
 });

@@ -23,7 +23,7 @@ function sequence(length: number): LuaTable {
   return table;
 }
 
-test('keys are the same if Lua calls them equal', () => {
+test('two keys refer to the same entry only if they are equal in Lua', () => {
   const table = new LuaTable()
     .with(0, 'zero')
     .with('1', 'text')
@@ -81,7 +81,7 @@ describe('length', () => {
     expect(new LuaTable([undefined]).length()).toBe(0);
   });
 
-  test('shrinks from the end', () => {
+  test('decreases when the last elements are set to nil', () => {
     const table = sequence(5);
     table.set(4, undefined);
     table.set(5, undefined);
@@ -162,7 +162,7 @@ test('a traversal terminates even if each iteration adds a field', () => {
   expect(turns).toBe(3);
 });
 
-test('values in the middle are inserted and removed', () => {
+test('insert and remove at any position match an array model', () => {
   const change = fc.record({ isInsert: fc.boolean(), at: fc.nat(), value: fc.nat() });
   fc.assert(
     fc.property(fc.array(change), (changes) => {
@@ -205,7 +205,7 @@ describe('a table with very many elements', () => {
     expect(removed).toBe(size);
   });
 
-  test('a script can be killed while next skips them', () => {
+  test('a script can be killed while next skips a million nil slots', () => {
     const table = new LuaTable(new Array(MILLION).fill(undefined));
     run.mayGoOn = () => false;
     let thrown: unknown;

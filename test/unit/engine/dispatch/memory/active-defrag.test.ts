@@ -56,7 +56,7 @@ class Rig {
 
 const oneIn = (step: number) => (n: number) => n % step === 0;
 
-test('sparse slabs become free, and INFO shows the work', () => {
+test('defragmentation frees sparse slabs, and INFO reports its activity', () => {
   const rig = new Rig().fill(oneIn(5));
   const digest = rig.server.digest();
   expect(rig.info('allocator_frag_bytes')).toBeGreaterThan(7 * MB);
@@ -80,7 +80,7 @@ test.each<[string, Record<string, string>, number]>([
   ['if it is off', { activedefrag: 'no' }, 2],
   ['below the bytes to ignore', { 'active-defrag-ignore-bytes': '16mb' }, 2],
   ['below the lower threshold', { 'active-defrag-threshold-lower': '200' }, 2],
-])('nothing is visited %s', (_, settings, step) => {
+])('defragmentation visits no keys %s', (_, settings, step) => {
   const rig = new Rig(settings).fill(oneIn(step), 5000);
   rig.settle();
   expect(rig.visited).toBe(0);
@@ -126,7 +126,7 @@ test('after a pass that gains nothing, only new fragmentation starts another', (
   expect(rig.info('allocator_frag_bytes')).toBeLessThan(MB);
 });
 
-test('during a snapshot it takes at most a quarter of snapshot-memory, and does the rest afterwards', () => {
+test('defragmentation uses at most a quarter of snapshot-memory during a snapshot, and finishes afterwards', () => {
   const rig = new Rig({ 'snapshot-memory': '6mb' }).fill(oneIn(3));
   const { snapshots, snapshotMemory } = rig.server.access;
   for (const snapshot of snapshots) snapshot.begin();
@@ -141,7 +141,7 @@ test('during a snapshot it takes at most a quarter of snapshot-memory, and does 
   expect(rig.info('allocator_frag_bytes')).toBeLessThan(MB);
 });
 
-test('during a snapshot the steps are shorter', () => {
+test('defragmentation steps are shorter during a snapshot', () => {
   const [plain, captured] = [0, 1].map(() => new Rig().fill(oneIn(2), 3000));
   for (const snapshot of captured.server.access.snapshots) snapshot.begin();
   for (const rig of [plain, captured]) rig.defrag.tick();

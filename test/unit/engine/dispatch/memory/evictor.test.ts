@@ -215,7 +215,7 @@ describe('evicting a lot of memory does not delay other commands', () => {
     return server;
   }
 
-  test('a latch is released after a few hundred blocks', () => {
+  test('eviction releases the latch after freeing a few hundred blocks', () => {
     const server = withTooMuch();
     let [freed, greatest, all] = [0, 0, 0];
     observe(
@@ -235,7 +235,7 @@ describe('evicting a lot of memory does not delay other commands', () => {
     expect(greatest).toBeLessThan(500);
   });
 
-  test('commands that allocate no memory do not wait for it', () => {
+  test('commands that allocate no memory do not wait for eviction', () => {
     const server = withTooMuch();
     const before = used(server);
     for (let i = 0; i < 100; i++) expect(server.run('GET', `k:${i}`)).toBe('$1\r\nv\r\n');

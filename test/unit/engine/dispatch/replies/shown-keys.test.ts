@@ -129,7 +129,7 @@ test(`no read shows a position before the last change of its key (SHOWN_SEED=${S
   expect(Math.min(seen.changes, seen.beforeHead)).toBeGreaterThan(STEPS / 10);
 });
 
-test('expiry changes only its key, whether maintenance or a read removes it', () => {
+test('expiry advances the journal position of only the expired key, whether maintenance or a read deletes it', () => {
   const world = new World();
   const [kept, read, unread] = [0, 1, 2].map((n) => world.rig.keyOf(0, n));
   const written = world.send('SET', kept, 'v');
@@ -143,7 +143,7 @@ test('expiry changes only its key, whether maintenance or a read removes it', ()
   expect([kept, read, unread].map((key) => world.send('GET', key))).toEqual([written, removed, [head, 0]]);
 });
 
-test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('reads report the position of an MSET of %i keys', (count) => {
+test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('reads report the journal position of an MSET of %i keys', (count) => {
   const world = new World();
   const keys = Array.from({ length: count }, (_, n) => `{t}${n}`);
   const written = world.send('MSET', ...keys.flatMap((key) => [key, 'v']));

@@ -141,7 +141,7 @@ class Pair {
 }
 
 test.each(Object.entries(VALUES))(
-  'a large %s is renamed in short log entries, and changes only with the last',
+  'RENAME of a large %s is journalled in small entries, and takes effect only with the last entry',
   (_, value) => {
     const pair = new Pair([...value(), ['PEXPIREAT', 'b', FAR_FUTURE_MS], ['SET', 'a', 'old']]);
     const before = contents(pair.leader);
@@ -184,14 +184,14 @@ describe.each(['building', 'journalling'] as const)('while the copy is %s', (pha
     ]);
   });
 
-  test('RENAMENX keeps a destination that has appeared', () => {
+  test('RENAMENX does not overwrite a destination that was created in the meantime', () => {
     const { pair, client, leader, before } = begun('RENAMENX');
     leader.send('SET', 'a', 'new');
     expect([pair.finish(client), leader.send('STRLEN', 'a')]).toEqual([':0\r\n', ':3\r\n']);
     expect(contents(leader)['b']).toBe(before['b']);
   });
 
-  test('a killed client changes nothing', () => {
+  test('killing the client cancels the command and leaves the data unchanged', () => {
     const { pair, client, leader, before } = begun();
     client.session.peer = null;
     pair.finish(client);
@@ -242,7 +242,7 @@ test('all parts are written again after the journal has moved to a new file', ()
   expect(contents(reader)).toEqual({ a: contents(pair.leader)['b'] });
 });
 
-test('an end record fails if a part is missing', () => {
+test('applying the end record of a copy fails if one of its parts is missing', () => {
   const pair = new Pair();
   pair.finish(pair.begin('COPY', 'b', 'a'));
   const reader = new DataRig(MODE.following, SHARDS.end);
@@ -266,7 +266,7 @@ test('the command fails and changes nothing if the journal has no memory for a p
   expect([pair.finish(client), Object.keys(contents(pair.leader))]).toEqual([`-${ERR.OOM}\r\n`, ['b']]);
 });
 
-test('a group with older members gets the value as one record', () => {
+test('a Raft group with members of an older version gets the value as one record instead of parts', () => {
   const pair = new Pair(VALUES.list(), VERSION_WITH_PARTS - 1);
   expect(pair.finish(pair.begin('RENAME', 'b', 'a'))).toBe(OK);
   expect(pair.entries.map((entry) => entry.includes('RESTORE.'))).toEqual([false]);
