@@ -83,7 +83,7 @@ describe('LastView', () => {
     );
   });
 
-  it('makes no new view while four buffers take turns', () => {
+  it('reuses its cached views when four buffers are used alternately', () => {
     const views = new LastView();
     const made = buffers.slice(0, 4).map((buffer) => views.of(buffer));
     for (const [i, view] of made.entries()) expect(views.of(buffers[i])).toBe(view);

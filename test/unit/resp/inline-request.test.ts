@@ -41,7 +41,7 @@ describe('splitInline', () => {
     expect(split(line)).toEqual(words);
   });
 
-  it('splits as the model does', () => {
+  it('splits random lines like the reference model', () => {
     const character = fc.constantFrom(...'ab01fx\\\\\\"""\'\' \t\v\r', '\xff');
     fc.assert(
       fc.property(fc.array(character, { maxLength: 24 }), (characters) => {

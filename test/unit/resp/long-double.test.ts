@@ -40,7 +40,7 @@ describe('long doubles', () => {
     ['18446744073709551619', '18446744073709551620'],
     ['inf', 'inf'],
     ['-Infinity', '-inf'],
-  ])('%s is %s', (text, expected) => {
+  ])('%s is parsed and formatted as %s', (text, expected) => {
     expect(formatted(text)).toBe(expected);
   });
 
@@ -70,7 +70,7 @@ describe('long doubles', () => {
     '1'.repeat(5120),
   ])('rejects %.40j', (text) => expect(parse(text)).toBeNull());
 
-  it('handles the limits of its range', () => {
+  it('parses the largest and smallest values, overflows to infinity, and rejects underflow', () => {
     const greatest = parse('0x1.fffffffffffffffep16383')!;
     expect(greatest.range).toBe('finite');
     expect(formatLongDouble(greatest)).toBe(((2n ** 64n - 1n) << 16320n).toString());
@@ -104,7 +104,7 @@ describe('long doubles', () => {
     expect(sum('0x1p13000', '-0x1p12900')).toBe((1n << 13000n).toString());
   });
 
-  it('rounds a sum as if it were exact', () => {
+  it('rounds the exact sum to the nearest value, with ties to even', () => {
     // At 2^64, adjacent values are 2 apart, so adding 1 is a tie and anything more rounds up.
     const high = '18446744073709551616';
     expect(sum(high, '1')).toBe(high);

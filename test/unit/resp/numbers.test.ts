@@ -73,11 +73,11 @@ describe('integers', () => {
     10n ** 19n - 1n,
     10n ** 19n,
     10n ** 20n,
-  ])('reads ±%s where it fits', (n) => {
+  ])('parses ±%s and its neighbours only if they are in range', (n) => {
     for (const value of [n, -n, n + 1n, n - 1n, -n - 1n]) checkInteger(value.toString());
   });
 
-  it('reads as the model does', () => {
+  it('parses random text like the reference model', () => {
     const digits = fc.array(fc.constantFrom(...'0123456789'), { minLength: 0, maxLength: 21 }).map((d) => d.join(''));
     const mangled = fc.array(fc.constantFrom(...'0123456789-+ .'), { maxLength: 6 }).map((d) => d.join(''));
     const text = fc.oneof(
@@ -154,7 +154,7 @@ describe('floating point numbers', () => {
     ['0x1.00000000000018p0', 1 + 2 ** -51],
     ['0x1.000000000000080000000000001p0', 1 + 2 ** -52],
     ['0x0.00000000000018p-1022', 2 ** -1073],
-  ])('%j is %d', (text, value) => {
+  ])('%j is parsed as %d', (text, value) => {
     expect(float(text)).toBe(value);
   });
 
@@ -200,7 +200,7 @@ describe('floating point numbers', () => {
     '\t1',
   ])('rejects the malformed or out-of-range text %j', (text) => expect(float(text)).toBeNaN());
 
-  it('reads back what is written', () => {
+  it('parses every formatted double back to the same value', () => {
     const finite = fc.oneof(
       fc.double({ noNaN: true }),
       fc.double({ min: -1e6, max: 1e6, noNaN: true }),
@@ -262,7 +262,7 @@ describe('formatDouble', () => {
     [Number.NaN, 'nan'],
     [Number.POSITIVE_INFINITY, 'inf'],
     [Number.NEGATIVE_INFINITY, '-inf'],
-  ])('%d is %s', (x, text) => {
+  ])('formats %d as %s', (x, text) => {
     expect(formatDouble(x)).toBe(text);
   });
 });
@@ -286,7 +286,7 @@ describe('formatG17', () => {
     [562949953421311 + 3 / 8, '562949953421311.38'],
     [Number.NEGATIVE_INFINITY, '-inf'],
     [Number.NaN, 'nan'],
-  ])('%d is %s', (x, text) => {
+  ])('formats %d as %s', (x, text) => {
     expect(formatG17(x)).toBe(text);
   });
 });

@@ -2,7 +2,7 @@ import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ReceivedBytes } from '../../../src/resp/received-bytes.ts';
 
-test('bytes come out in their order, and views of them never change', () => {
+test('received bytes are returned in order, and views of them never change', () => {
   const step = fc.tuple(fc.uint8Array({ maxLength: 30 }), fc.nat(50), fc.nat(40));
   fc.assert(
     fc.property(fc.array(step), (steps) => {

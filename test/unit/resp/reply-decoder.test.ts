@@ -115,12 +115,12 @@ test.each([
   expect(() => parse(text, [1])).toThrow(reason);
 });
 
-test('nesting has a bound', () => {
+test('replies that are nested too deeply are rejected', () => {
   expect(parse(`${'*1\r\n'.repeat(1024)}:1\r\n`, [100])).toHaveLength(1);
   expect(() => parse('*1\r\n'.repeat(1025), [100])).toThrow('more than 1024 levels');
 });
 
-test('the size of each reply has a bound, which holds before the reply has ended', () => {
+test('a reply over the size limit is rejected before it is complete', () => {
   const options = { maxBytes: 1000 };
   expect(parse(`$900\r\n${'x'.repeat(900)}\r\n`.repeat(5), [64], options)).toHaveLength(5);
   for (const text of ['$1001\r\n', `+${'x'.repeat(1001)}`, `*99\r\n${':1\r\n'.repeat(20)}`, '|0\r\n'.repeat(20)])

@@ -103,7 +103,7 @@ describe('ReplyWriter', () => {
     }
   });
 
-  it('writes short strings that end with their buffer', () => {
+  it('writes short strings that end at the last byte of their source buffer', () => {
     const source = Buffer.from(new SharedArrayBuffer(12)).fill('abcdefghijkl');
     const view = new DataView(source.buffer);
     for (let start = 0; start <= 12; start++) {

@@ -6,7 +6,7 @@ import { filtersOf } from '../../../../src/features/bloom/filters.ts';
 import { TAIL_BYTES } from '../../../support/module-payloads.ts';
 import { BloomServer, items, ones, restoreDamaged } from './bloom-server.ts';
 
-describe('the commands', () => {
+describe('the Bloom filter commands', () => {
   test('add, find and count items', () => {
     const server = new BloomServer();
     expect([server.call('BF.EXISTS f a'), server.call('BF.MEXISTS f a b'), server.call('BF.CARD f')]).toEqual([

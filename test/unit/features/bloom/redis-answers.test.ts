@@ -63,7 +63,7 @@ describe.runIf(DATA.isThere)(`RedisBloom${DATA.note}`, () => {
     expect(compared).toBeGreaterThan(200);
   });
 
-  test('each propagated command applies as a record', () => {
+  test('each command that RedisBloom propagated is replayed without an error', () => {
     const server = new BloomServer({ replays: true });
     const failed: string[] = [];
     for (const { setup, command, propagated } of linesOf('bloom.jsonl.gz')) {

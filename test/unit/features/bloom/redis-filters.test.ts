@@ -100,7 +100,7 @@ test('filters load from a file through small buffers', () => {
   expectPayloadThroughSmallBuffers(sealed(bodyOf([DOCUMENTED, GROWN[0]])));
 });
 
-test('a real payload loads with its sizes', () => {
+test('BF.INFO reports the capacity, size and item count of a filter restored from a Redis payload', () => {
   const server = new BloomServer();
   expect(server.call('RESTORE f 0', sealed(HEAD, REPORTED))).toBe('OK');
   expect(server.call('BF.INFO f')).toEqual([
@@ -143,7 +143,7 @@ test('a filter that does not scale is full at its capacity, and unknown options 
   expect(server.call('RESTORE g 0', sealed(bodyOf([small], 1)))).toMatch(/^-ERR Bad data/);
 });
 
-test('a filter cannot have more items than it can count', () => {
+test('RESTORE rejects a filter whose item count overflows 32 bits', () => {
   // If the item count overflowed, the filter would be saved with too few items for its pages, and the file could not be
   // loaded.
   const payloadWith = (count: number) => {

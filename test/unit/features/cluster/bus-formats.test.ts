@@ -132,7 +132,7 @@ vars currentEpoch 6 lastVoteEpoch 5\n\n\n`;
   });
 });
 
-test('ranges behave as sets, for all pairs of sets of six slots', () => {
+test('union, intersect and subtract of slot ranges are correct for all subsets of six slots', () => {
   const setOf = (bits: number) => rangesOf([5, 4, 3, 2, 1, 0].filter((slot) => bits & (1 << slot)));
   const sets = Array.from({ length: 64 }, (_, bits) => setOf(bits));
   for (const [x, a] of sets.entries()) {

@@ -81,7 +81,7 @@ describe('replies as JSON', () => {
     }
   });
 
-  test('base64 leaves OK as it is', () => {
+  test('base64 mode encodes all strings except the status reply OK', () => {
     const text = textOf(new JsonReplies(3, 1, true), [Buffer.from('+OK\r\n+PONG\r\n$2\r\nOK\r\n')], 1000);
     expect(JSON.parse(text)).toEqual([{ result: 'OK' }, { result: 'UE9ORw==' }, { result: 'T0s=' }]);
   });

@@ -203,7 +203,7 @@ test('JSON.MSET makes all changes or none, and each record concerns one shard', 
   expect([server.digest(), server.liveBytes(), server.effects()]).toEqual([...before, []]);
 });
 
-test('JSON.MSET changes nothing if the stack is too short for a path, as in a deep script', () => {
+test('JSON.MSET changes nothing if following a path overflows the call stack', () => {
   const server = new JsonServer();
   server.call('JSON.SET', 'k', '$', '{"a":1}');
   const before = [server.digest(), server.liveBytes()];
@@ -214,7 +214,7 @@ test('JSON.MSET changes nothing if the stack is too short for a path, as in a de
   expect([server.digest(), server.liveBytes()]).toEqual(before);
 });
 
-test('a long value is built before its command runs, and freed if that is refused', () => {
+test('a long value is stored compactly, and leaks no memory if JSON.SET refuses to store it', () => {
   const server = new JsonServer();
   const long = JSON.stringify(Array.from({ length: 20_000 }, (_, id) => ({ id })));
   expect(server.call('JSON.SET', 'k', '$', long)).toBe('OK');
@@ -260,7 +260,7 @@ test('long values are merged, compared and filtered within the limit of work', (
   expect(server.call('JSON.GET', 'k', '$[?@>=3&&@<4]')).toBe('[3]');
 });
 
-test('escapes become the characters that they stand for', () => {
+test('JSON.SET decodes Unicode escapes to their characters', () => {
   const server = new JsonServer();
   const codes = [0, 8, 0x1f, 0x22, 0x41, 0x5c, 0x7f, 0x80, 0x7ff, 0x800, 0xd7ff, 0xe000, 0xffff, 0x10000, 0x10ffff];
   const text = String.fromCodePoint(...codes);

@@ -136,7 +136,7 @@ describe('the CBOR of Redis 8.8', () => {
     ['d856 48 9a9999999999b93f', '[0.1]'],
     ['da00010000 44 803f cd3d', '[1.0,0.1]'],
     ['a2 6176 d855 40 616e 01', '{"v":[],"n":1}'],
-  ])('%s is %s', (cbor, text) => expect(restored(cbor)).toBe(text));
+  ])('%s is restored as %s', (cbor, text) => expect(restored(cbor)).toBe(text));
 
   test.each([
     ['nothing', ''],
@@ -159,7 +159,7 @@ describe('the CBOR of Redis 8.8', () => {
     ['100,000 levels', `${'81'.repeat(100_000)}00`],
   ])('%s is refused', (_, cbor) => expect(restored(cbor)).toMatch(/^-ERR Bad data/));
 
-  test('random documents come back as the library has encoded them', () => {
+  test('random CBOR-encoded documents are restored to their original values', () => {
     const property = fc.property(fc.jsonValue({ stringUnit: 'grapheme' }), (value) => {
       const plain: unknown = JSON.parse(JSON.stringify(value));
       expect(JSON.parse(String(restored(Buffer.from(encode(plain)))))).toEqual(plain);
@@ -167,7 +167,7 @@ describe('the CBOR of Redis 8.8', () => {
     fc.assert(property, { numRuns: 200 });
   });
 
-  test('long texts are read in pieces, also as names', () => {
+  test('long strings are restored intact, both as values and as member names', () => {
     const long = 'é"😀\n'.repeat(20_000);
     const value = { [long]: [long, 1], [`${long}.`]: 'last' };
     expect(restored(Buffer.from(encode(value)))).toBe(JSON.stringify(value));

@@ -47,7 +47,7 @@ test('the fast path accepts typical JSON.stringify output, and leaves other text
   expect(others.filter((text) => isTaken(text))).toEqual([]);
 });
 
-test('neither check misses a name that comes twice, in an object of any size', () => {
+test('the fast path and the full validator both detect a duplicate member name in an object of any size', () => {
   for (const count of [1, 15, 16, 17, 100, 511, 512, 513])
     for (const twice of [0, count >> 1, count - 1]) {
       const text = `{"z":0,"inner":{${members(count)},"k${twice}":"last"}}`;

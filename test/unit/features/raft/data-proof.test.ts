@@ -6,7 +6,7 @@ import { createRaftMemory, SharedRaftState } from '../../../../src/features/raft
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, JournalWords } from '../../../../src/storage/journal/journal-memory.ts';
 
-test('a snapshot needs both the commit of its writes and the answer of a majority', () => {
+test('a snapshot is confirmed only after its writes are committed and a majority has answered a ReadIndex', () => {
   const memory = createJournalMemory(2, { hasDurabilityProvider: true, blockBytes: 4096, chainBytes: 1 << 20 });
   const [region] = new SharedRaftState(createRaftMemory(2)).regions;
   const journal = new Journal(memory, 1, systemFiles);

@@ -59,7 +59,7 @@ test('low disk space ends when space is freed, even while snapshots run back to 
   expect([reserve.isLow, fileBytes()]).toEqual([false, 4 * MB]);
 });
 
-test('under a quota, which the system does not report, only a write proves that there is space', async () => {
+test('under a disk quota, low disk space ends only when the reserve file can be written again', async () => {
   await new Promise((resolve) => reserve.release(0, resolve));
   await check(true);
   await check(true);

@@ -179,7 +179,7 @@ test('a write whose data sync finds no space is undone, and may be repeated', ()
   expect(entriesOf(openStore(files))).toEqual([dataEntry(1), dataEntry(2)]);
 });
 
-test('a vote that finds no space may be repeated', () => {
+test('saving a vote can be retried after ENOSPC, and the vote is then durable', () => {
   const { files, store } = storeWith(0);
   files.sectorsLeft = 0;
   expect(() => store.saveVote({ term: 2, votedFor: 7 })).toThrow(expect.objectContaining({ code: 'ENOSPC' }));

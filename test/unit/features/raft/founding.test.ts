@@ -53,7 +53,7 @@ describe('founding', () => {
     expect(round(node(1), a, b, third)).toEqual({ kind: 'wait', reason: expect.stringContaining(reason) });
   });
 
-  test('a wiped first peer joins, unless it has data or sees two groups', () => {
+  test('a wiped first peer joins the existing group, unless the peer has data or sees two groups', () => {
     const own = waiting(9, 'a');
     expect(round(node(9), own, SILENT, member())).toMatchObject({ kind: 'join', address: at('a') });
     expect(round(node(9), own, SILENT, member({ peers: [] })).kind).toBe('join');

@@ -97,7 +97,7 @@ test('users that were saved and deleted later do not come back with a restart', 
   expect(directory.start({ default: '>one', bob: 'on >b' }).names()).toEqual(['default']);
 });
 
-test('a restart without a configured password keeps that of the group, and a new member keeps its own', () => {
+test('a member without a configured password keeps the group password, and a new member keeps its own', () => {
   const bare = usedDirectory().start({});
   expect([bare.users.isOpen, bare.accepts('one')]).toEqual([false, true]);
   const directory = new Directory();
@@ -170,7 +170,7 @@ test('the restrictions of a default user without a password survive a restart an
   expect([upgraded.users.default.isUnrestricted, upgraded.member.hasPending]).toEqual([false, true]);
 });
 
-test('a wiped member with the first configuration brings back no user and no password', () => {
+test('a wiped member that starts with the original configuration restores no deleted user or password', () => {
   const directory = new Directory();
   directory.file = { users: after(listOf(1, CONFIGURED), { default: '-@all +ping' }), configured: null };
   for (let starts = 0; starts < 2; starts++) {
@@ -179,7 +179,7 @@ test('a wiped member with the first configuration brings back no user and no pas
   }
 });
 
-test('a user that was deleted and made again in skipped revisions counts as deleted, once', () => {
+test('a user deleted and recreated in skipped revisions is reported as deleted exactly once', () => {
   const { users, skipTo } = directoryAfter(CONFIGURED).start(CONFIGURED);
   const { number } = users.find('ann')!;
   expect(skipTo(ONE, { ...ONE, ann: 'on >b +get' })).toEqual(new Set([number]));

@@ -77,7 +77,7 @@ test.each([{}, { space: 'low', failedIndex: 2 }] as const)(
   },
 );
 
-test('a message of the kind stored round-trips', () => {
+test('a `stored` message is unchanged by encoding and decoding', () => {
   const mark: Message = { ...ENVELOPE, kind: 'stored', member: 4, index: 5 };
   expect(decodeMessage(encode(mark))).toEqual(mark);
 });

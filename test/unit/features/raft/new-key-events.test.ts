@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { MODE } from '../../../../src/features/raft/raft-memory.ts';
 import { DataRig } from './data-rig.ts';
 
-test.each(['following', 'loading'] as const)('a key that arrives in a %s region queues no event', (mode) => {
+test.each(['following', 'loading'] as const)('a key replicated to a %s region queues no new-key event', (mode) => {
   const [leader, member] = [new DataRig(MODE.leading), new DataRig(MODE[mode])];
   const { ctx } = member.worker.executor;
   ctx.signalNewKeys(true);

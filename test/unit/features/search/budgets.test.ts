@@ -226,7 +226,7 @@ test('a full server still answers queries after its keys have shrunk or got an e
   expect(server.keys('word')).toEqual(['k']);
 });
 
-test('an index counts for the memory rules of its keys, until they or it are gone', () => {
+test('index memory is charged to the memory rules of its keys until the keys or the index are deleted', () => {
   const { server, ctx } = setUp();
   const charged = (): number[] => [0, 1].map((rule) => ctx.spaces[0].index!.bytesOf(rule));
   setRules(server, 'a:* 0 noeviction b:* 0 noeviction');

@@ -100,7 +100,7 @@ test('a running query does not return a document that was rewritten and no longe
   expect(server.keys('word1999')).toEqual([last]);
 });
 
-test('with two threads, changes in between and too little memory, queries equal a plain scan', () => {
+test('queries match a brute-force scan despite two indexing threads, concurrent writes and low memory', () => {
   const random = new SeededChoice(SEED);
   const { server, ks, own, other, step, part } = setUp();
   server.line(`FT.CREATE second ${SCHEMA}`);

@@ -27,14 +27,14 @@ test.each([
   ],
   ['@u:x=>[KNN 1 @v $B AS d]', `VECTOR {;  @u:x;} => {K=1 nearest vectors to ${IN_FIELD}, yields distance as \`d\`}`],
   ['@v:[VECTOR_RANGE 0.1 $B]', `VECTOR {Vectors that are within 0.1 distance radius from ${IN_FIELD}}`],
-])('explains %j', (query, expected) => {
+])('FT.EXPLAIN and FT.EXPLAINCLI return the expected plan for %j', (query, expected) => {
   // In the expected strings a semicolon stands for a line break, except after a weight.
   const lines = [...expected.split(/(?<!weight: \d);/), ''];
   expect(server.call('FT.EXPLAIN', 'i', query, ...OPTIONS)).toBe(lines.join('\n'));
   expect(server.call('FT.EXPLAINCLI', 'i', query, ...OPTIONS)).toEqual(lines);
 });
 
-test('has the errors of FT.SEARCH, and a limit for its length', () => {
+test('FT.EXPLAIN fails on invalid syntax, an unknown index and an overlong explanation', () => {
   expect(server.line('FT.EXPLAIN i (a')).toMatch(/^-Syntax error/);
   expect(server.line('FT.EXPLAIN other a')).toMatch(/no such index/);
   const name = 'f'.repeat(20_000);

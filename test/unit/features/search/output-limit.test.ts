@@ -56,7 +56,7 @@ test.each([
   'FT.AGGREGATE i * LOAD * WITHCURSOR COUNT 100',
   `FT.AGGREGATE i ${KNN} LOAD *`,
   `${HYBRID} LIMIT 0 200 ${VECTOR}`,
-])('a reply beyond the limit is cut early (%#)', (line) => {
+])('a reply over the output limit closes the connection before it is fully built (%#)', (line) => {
   const seen = limitOutput();
   expect(server.inSteps(line, () => {})).toBe('closed');
   expect(seen.peakBytes).toBeLessThan(4 * LIMIT);

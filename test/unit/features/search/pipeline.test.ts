@@ -74,7 +74,7 @@ describe('an expression', () => {
     ['matched_terms()', 'not supported'],
   ])('%s is refused', (text, error) => expect(() => evaluate(text)).toThrow(error));
 
-  test('has bounds for its depth, its length, its results and its work', () => {
+  test('fails if it exceeds the limit on nesting depth, length, result size or work', () => {
     for (const opener of ['(', '!', '2^', 'abs(']) expect(() => evaluate(opener.repeat(900))).toThrow('too deeply');
     expect(evaluate(`0${'+1'.repeat(1000)}`)).toBe(1000);
     expect(() => evaluate(`0${'+1'.repeat(20_000)}`)).toThrow('more than');

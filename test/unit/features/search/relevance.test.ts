@@ -109,7 +109,7 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
     ],
   ])('%s gives the expected text', (options, expected) => expect(marked(LONG, 'fox|dog', options)).toBe(expected));
 
-  test('a summary joins lines and repeats nothing', () => {
+  test('a summary removes line breaks, and its fragments do not overlap', () => {
     expect(marked('The quick \n fox.', 'fox', 'SUMMARIZE')).toBe('The quick fox.... ');
     const twice = `fox ${w(10, 20)} fox`;
     expect(marked(twice, 'fox', 'SUMMARIZE SEPARATOR |')).toBe(`fox ${w(10, 20)}|fox|`);
@@ -154,7 +154,7 @@ describe('HIGHLIGHT and SUMMARIZE', () => {
 });
 
 describe('settings', () => {
-  test('each takes effect, under both of its names', () => {
+  test('each search setting changed by FT.CONFIG SET takes effect and is visible in CONFIG GET', () => {
     const server = withTexts('t TEXT u TEXT', { a: ['red', 'fox'], b: ['red'], c: ['red red'] });
     const change = (option: string, setting: string, value: string): void => {
       expect(server.call('FT.CONFIG', 'SET', option.toLowerCase(), value)).toBe('OK');

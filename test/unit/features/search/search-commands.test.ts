@@ -91,7 +91,7 @@ describe('queries', () => {
     ['FT.PROFILE i SEARCH QUERY a', /does not implement this search command/],
   ])('%s is refused', (line, error) => expect(server.line(line)).toMatch(error));
 
-  test('no query ends the process', () => {
+  test('huge or deeply nested queries get an error or an empty result instead of crashing the process', () => {
     for (const query of ['('.repeat(1e6), '-'.repeat(1e6), 'word '.repeat(1e5), `@tags:{${'a|'.repeat(1e5)}a}`])
       expect(server.keys(query, 'DIALECT', 2)).toMatch(/^-Syntax error/);
     expect(server.keys(`"${'word '.repeat(1e5)}"`)).toMatch(/^-Syntax error/);
@@ -131,7 +131,7 @@ test('a value that cannot be indexed keeps its document out, and the write succe
   expect(server.keys('red|w99999')).toEqual(['p:1', 'p:5']);
 });
 
-test('a document with several vectors is found once, by its nearest', () => {
+test('a document with several vectors is returned once, with the distance of its nearest vector', () => {
   const server = new SearchServer();
   server.line('FT.CREATE i ON JSON SCHEMA $.e[*] AS v VECTOR HNSW 6 TYPE FLOAT32 DIM 2 DISTANCE_METRIC L2');
   const many = JSON.stringify(Array.from({ length: 150_000 }, (_, n) => [n + 5, 0]));
@@ -222,7 +222,7 @@ test('a query in MULTI or a script sees the writes before it', () => {
   expect(server.call('EVAL', script, 0)).toEqual([1, 'p:8', ['name', 'green']]);
 });
 
-test('an index needs the right to read all keys of its prefixes, and DD that to write them', () => {
+test('using an index needs read access to all keys of its prefixes, and DD needs write access', () => {
   const server = shop();
   server.line('FT.ALIASADD a i');
   const refused = ['~q:*', '~p:1*', '~p:', '~p?*', '%W~*', '~q:* (~p:* +get)'];
@@ -251,7 +251,7 @@ test('an index needs the right to read all keys of its prefixes, and DD that to 
   expect(server.line('FT.DROPINDEX i DD')).toBe('OK');
 });
 
-test('indexes belong to database 0, whichever the client has selected', () => {
+test('index commands need ACL access to database 0, whichever database the client has selected', () => {
   const server = shop();
   server.line('FT.ALIASADD a i');
   server.line('ACL SETUSER other on nopass ~* db=1 +@all');
@@ -367,7 +367,7 @@ test.each([
   expect(reindex.mock.calls.length).toBe(count);
 });
 
-test.each(['DEL q:1', 'SWAPDB 0 1'])('an index that is created again does not show an undone %s', (line) => {
+test.each(['DEL q:1', 'SWAPDB 0 1'])('a recreated index finds a key again after %s is rolled back', (line) => {
   for (const isBuilt of [false, true]) {
     const server = shop(1);
     if (isBuilt) server.indexBytes();
@@ -399,7 +399,7 @@ test('a query that runs across an undo finds the restored documents', () => {
   }
 });
 
-test('without memory a query fails, and it works again when there is some', () => {
+test('a query fails with OOM while the index cannot allocate memory, and succeeds once it can', () => {
   const server = shop(1);
   const { arena } = server.access.spaces[0].index!;
   expect(server.keys('red')).toHaveLength(2);

@@ -77,7 +77,7 @@ test('payloads of DUMP are those of RediSearch', () => {
   expect(Buffer.from(server.run('DUMP', 'a'), 'latin1').toString('hex')).toContain(body);
 });
 
-test('a prefix may end with a capital sigma', () => {
+test('FT.SUGGET matches a prefix that ends with a capital or final Greek sigma', () => {
   const server = new SearchServer();
   server.call('FT.SUGADD', 'a', Buffer.from('ΚΩΣΤΑΣ'), 1);
   for (const prefix of ['ΚΩΣ', 'κωστας']) expect(server.call('FT.SUGGET', 'a', Buffer.from(prefix))).toHaveLength(1);
@@ -116,7 +116,7 @@ describe('in a large dictionary', () => {
     ['FT.SUGADD other a0 1 ; RENAME other a', ['a0']],
     ['DEL a', []],
     ['SET a 1', expect.objectContaining({ message: expect.stringMatching(/^WRONGTYPE/) })],
-  ])('%s runs between the steps of FT.SUGGET', (lines, reply) => expect(withChanges(lines)).toEqual(reply));
+  ])('FT.SUGGET handles %s between its steps', (lines, reply) => expect(withChanges(lines)).toEqual(reply));
 
   test('no suggestion is lost or repeated where a step ends', () => {
     const all = Array.from({ length: 10_000 }, (_, i) => `a${20_000 + i}`);

@@ -23,7 +23,7 @@ test('a wildcard matches the same words as its regular expression, and all of th
 });
 
 // A stemmer must never throw, because it runs while the term dictionary is being modified.
-test.each(['english', ...STEMMER_MODULES.keys()])('the stemmer for %s turns any bytes into bytes', (name) => {
+test.each(['english', ...STEMMER_MODULES.keys()])('the %s stemmer always returns a byte string', (name) => {
   const language = takeLanguage(new ArgumentCursor([name]));
   const pieces = [...[..."aeinsy'-_1ßäéıґаиςαալاलाர்😀"].map(bytesOf), '\0', '\xff'];
   const stems = Array.from({ length: 300 }, () => language.queryStem(some(pieces, 9).join('')));

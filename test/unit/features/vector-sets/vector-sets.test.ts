@@ -135,7 +135,7 @@ describe('a search of a large set', () => {
     expect(micros).toBeGreaterThan(steps * 1000);
   });
 
-  test('finds the few elements that a filter leaves, and the true neighbours', () => {
+  test('finds the few elements that match a selective filter, and VLINKS returns the nearest neighbours', () => {
     expect(call(server, 'VSIM', 'filled', 'ELE', 'e0', 'FILTER', '.n % 900 == 1', 'FILTER-EF', 1)).toEqual([
       'e1',
       'e901',
@@ -151,14 +151,14 @@ describe('a search of a large set', () => {
     expect((call(server, 'VRANDMEMBER', 'filled', 2000) as string[]).sort()).toEqual(names);
   });
 
-  test('draws different elements for a positive count', () => {
+  test('VRANDMEMBER with a positive count returns distinct elements', () => {
     for (const count of [10, 1500, 5000])
       expect(new Set(call(server, 'VRANDMEMBER', 'filled', count) as string[]).size).toBe(Math.min(count, 2000));
   });
 });
 
 describe('a set', () => {
-  test('has the size that MEMORY USAGE says, uses its rows again, and gives all memory back', () => {
+  test('reports its size in MEMORY USAGE, reuses freed rows, and frees all memory when deleted', () => {
     const server = new InProcess();
     server.run('SET', 'other', 1);
     const empty = liveBytes(server);
@@ -228,7 +228,7 @@ describe('a filter', () => {
     new Filter(expression, budgetWith()).matches(attributes);
   const utf8 = (text: string): string => Buffer.from(text).toString('latin1');
 
-  test('has the literals and escapes of JSON, which Redis lacks', () => {
+  test('supports JSON literals and string escapes, unlike Redis', () => {
     expect(matches('.t == true and !!.t and .t != false and 1e-2 < 1 and null in [null]', '{"t":true}')).toBe(true);
     expect(matches(utf8('.s == "é😀\\"\\n"'), '{"s":"\\u00e9\\ud83d\\ude00\\"\\n"}')).toBe(true);
   });

@@ -78,7 +78,7 @@ describe('a vector set', () => {
     }
   });
 
-  test('shows its links, layer by layer', () => {
+  test('reports the graph links of an element per layer in VLINKS', () => {
     const { server, ks, info } = filled(1100, 'EF', 30);
     linkAll(ks.arena);
     const graph = new OpenGraph(ks.arena, ks.arena.anchor);
@@ -118,7 +118,7 @@ describe('a vector set', () => {
     expect(ks.arena.anchor).toBe(0);
   });
 
-  test('is as it was after an undo', () => {
+  test('has its previous search results, graph and memory usage after a rollback', () => {
     const { server, ks, add, hits, usedBytes } = filled(2000);
     linkAll(ks.arena);
     const state = () => [hits('EF', 16), checkGraphs(ks.arena), usedBytes(), server.call('VINFO', 'v')];

@@ -90,7 +90,7 @@ test.each(METRICS)('a graph by %s is restored link for link, also from a graph t
   checkGraphs(arena);
 });
 
-test('a stale file restores the vectors that are left, and the rest is linked and repaired', async () => {
+test('a stale graph file restores the links of unchanged vectors, and new vectors are linked afterwards', async () => {
   const first = linkedTable();
   const kept = [...first.vectors.values()].filter((_, i) => i % 3 !== 0);
   const table = shuffledTable('L2', first.next, [...kept, ...Array.from({ length: 1500 }, first.next)]);

@@ -17,7 +17,7 @@ afterEach(() => {
   expect([arena.liveBytes(), arena.anchor]).toEqual([0, 0]);
 });
 
-test('a sixteenth of the rows of each layer are in the next', () => {
+test('each graph layer contains a sixteenth of the rows of the layer below', () => {
   const levels = Array.from({ length: 65_536 }, (_, row) => defaultLevelOf(row));
   for (const layer of [1, 2, 3, 4]) {
     const expected = Array.from({ length: 65_536 / 16 ** layer }, (_, index) => rowInLayer(layer, index));

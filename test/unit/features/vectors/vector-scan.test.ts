@@ -125,7 +125,7 @@ describe.each([
     }
   });
 
-  it.each([2064, 2065, 16_400, MAX_DIMENSIONS])('does not overflow with %i equal numbers', (dimensions) => {
+  it.each([2064, 2065, 16_400, MAX_DIMENSIONS])('does not overflow with %i equal components', (dimensions) => {
     const table = fill('IP', dimensions, 0, SHAPES.even);
     for (const [row, number] of [0, -1, 0.5, 1].entries()) put(table, row, new Float64Array(dimensions).fill(number));
     expect(search(table, new Float64Array(dimensions).fill(1), 1, kernel).hits).toEqual([
@@ -143,13 +143,13 @@ describe.each([
 });
 
 describe('the kernel', () => {
-  it('is WebAssembly, unless that cannot start', () => {
+  it('uses WebAssembly, and reports the reason when it has to fall back', () => {
     expect(threadKernel().fallbackReason).toBeNull();
     expect(withoutAddressSpace.fallbackReason).toContain('could not allocate memory');
     expect(new Kernel(undefined).fallbackReason).toContain('no WebAssembly');
   });
 
-  it('has the bytes of kernel.wat', async () => {
+  it('embedded as KERNEL_BASE64 equals the compiled kernel.wat', async () => {
     const text = readFileSync(new URL('../../../../src/features/vectors/kernel.wat', import.meta.url), 'utf8');
     const { buffer } = (await loadWabt()).parseWat('kernel.wat', text).toBinary({});
     expect(KERNEL_BASE64).toBe(Buffer.from(buffer).toString('base64'));
@@ -157,7 +157,7 @@ describe('the kernel', () => {
 });
 
 describe('rows', () => {
-  it('allocate no more than they announce, and free blocks without vectors', () => {
+  it('allocate about growthBytes at most, and empty blocks are freed', () => {
     const table = fill('L2', 100, 0, SHAPES.even);
     const numbers = [0, 1, 5, 127, 128, 100_000, 700];
     for (const row of numbers) {
@@ -172,7 +172,7 @@ describe('rows', () => {
 });
 
 describe('distances', () => {
-  it('are those of their definitions, also at the ends of the range', () => {
+  it('match the definition of each metric, even for zero, huge and tiny components', () => {
     const between = (metric: Metric, a: number[], b: number[]) =>
       distance(metric, Float64Array.from(a), Float64Array.from(b));
     expect(METRICS.map((metric) => between(metric, [3, 4], [4, 3]))).toEqual([1 - 24 / 25, -23, 2]);
@@ -181,7 +181,7 @@ describe('distances', () => {
     expect(between('IP', [1e300, 1e300], [1e300, -1e300])).toBe(Number.POSITIVE_INFINITY);
   });
 
-  it('read unaligned numbers of both types, and refuse those that are not finite', () => {
+  it('readVector reads unaligned FLOAT32 and FLOAT64 values, and rejects NaN and infinity', () => {
     const vector = new Float64Array(2);
     const bytes = (numbers: Float32Array | Float64Array) =>
       Buffer.concat([Buffer.of(9), new Uint8Array(numbers.buffer)]);

@@ -48,7 +48,7 @@ describe('an arena with two threads attached', () => {
     expect(checkMemory(memory).liveBytes).toBe(arena.liveBytes());
   });
 
-  it('has the same counters in both', () => {
+  it('reports the same counters in both threads', () => {
     const memory = createArenaMemory(2 ** 20);
     const first = new Arena(memory);
     const second = new Arena(memory);

@@ -153,7 +153,7 @@ describe('Arena.reserve', () => {
     expect(arena.reserve(MIB, 65_536)).toBe(true);
   });
 
-  it('changes nothing', () => {
+  it('leaves the mutation count, live bytes and resident bytes unchanged', () => {
     const arena = new Arena(createArenaMemory(8 * MIB));
     const before = [arena.mutations, arena.liveBytes(), arena.pool.residentBytes()];
     arena.reserve(MIB);

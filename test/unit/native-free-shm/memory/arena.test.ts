@@ -106,7 +106,7 @@ describe('arena', () => {
     expect(checkMemory(memory)).toMatchObject({ liveBlocks: 0, freeRuns: 3 });
   });
 
-  it('reserves over several segments', () => {
+  it('counts the free pages of all segments for a reservation, and refuses one that does not fit', () => {
     const memory = createArenaMemory(4 * GIB);
     const arena = new Arena(memory);
     const first = [arena.allocate(700 * MIB), arena.allocate(700 * MIB)];
@@ -192,7 +192,7 @@ describe('arena', () => {
     expect(CLASS_BYTES.every((bytes) => bytes % 16 === 0)).toBe(true);
   });
 
-  it('fills blocks with zeros and counts changes', () => {
+  it('allocateZeroed clears a reused block, and each mutation is counted', () => {
     const arena = new Arena(createArenaMemory(MIB));
     const first = arena.allocate(5000);
     fill(arena, first, arena.blockBytes(first), 7);

@@ -80,7 +80,7 @@ it('threads that run out of pages at the same time lose no byte, and open no seg
   expect(checkMemory(createArenaIn(pool)).freePages).toBe((512 * MIB) / 4096);
 });
 
-it('a reservation fails while the system refuses, and succeeds when it grants again', async () => {
+it('a reservation fails while the OS denies memory, and succeeds once memory is available again', async () => {
   const { arena, allow } = refusedPool();
   expect(arena.reserve(1000)).toBe(false);
   allow();

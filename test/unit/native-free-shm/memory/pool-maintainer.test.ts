@@ -51,7 +51,7 @@ it('returns pages to the OS after two seconds without use, and keeps those that 
   expect(work(6000)).toBe(2);
 });
 
-it('keeps all pages where the process cannot return them', () => {
+it('keeps all pages if the process cannot return memory to the OS', () => {
   const { arena, work } = setUp(false);
   arena.release(arena.allocate(100 * MIB));
   expect([work(2000), work(4000), work(6000)]).toEqual([100, 100, 100]);

@@ -60,7 +60,7 @@ class Blocks {
 
 const step = fc.tuple(fc.nat(9), fc.nat(1000), fc.nat(255));
 
-test('undo restores the old state, keep leaves the new one, repeatedly', () => {
+test('undo() restores the previous arena state and keep() retains the changes, over several rounds', () => {
   fc.assert(
     fc.property(
       fc.array(step, { maxLength: 100 }),

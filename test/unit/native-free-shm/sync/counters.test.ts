@@ -40,7 +40,7 @@ test('rows of threads are on different cache lines', () => {
   expect(new Set([0, 1, 2, 3].map((thread) => counters.own(thread).byteOffset)).size).toBe(4);
 });
 
-test('wrong arguments throw', () => {
+test('invalid arguments to the counters throw an error', () => {
   const names: ('a' | 'b')[] = ['a', 'b'];
   const memory = Counters.createMemory(names, 2);
   const counters = new Counters(memory, names, 2);
@@ -51,7 +51,7 @@ test('wrong arguments throw', () => {
   expect(() => new Counters(memory, ['a', 'a'], 2)).toThrow(/same name/);
 });
 
-test('threads that count at the same time lose nothing', async () => {
+test('concurrent increments from several threads are all counted', async () => {
   const names = ['first', 'second', 'third'];
   const threads = 3;
   const increments = 3_000_000;

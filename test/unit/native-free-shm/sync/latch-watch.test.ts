@@ -71,7 +71,7 @@ test('a thread that holds a latch for long without an event loop iteration is re
   expect(reportsIn(30)).toEqual([]);
 });
 
-test('time in which the process was stopped does not count', () => {
+test('time during which the process was stopped does not count as latch hold time', () => {
   const { held, watch } = setUp();
   expect(held[0].tryAcquire()).toBe(true);
   expect(watch.check(1000)).toBeNull();
@@ -82,7 +82,7 @@ test('time in which the process was stopped does not count', () => {
   expect(watch.check(510)?.ms).toBe(1100);
 });
 
-test('a thread finds only the latch that it holds itself', () => {
+test('heldByMe returns only a latch that the calling thread holds', () => {
   const { held, watched } = setUp();
   expect(heldByMe(held)).toBe(-1);
   expect(held[1].tryAcquire()).toBe(true);

@@ -167,7 +167,7 @@ describe('ordered tree', () => {
     ['few equal keys', 1e9, 15_000],
     ['many equal keys', 3, 15_000],
     ['only equal keys', 1, 12_000],
-  ])('holds many elements: %s', (_name, keys, count) => {
+  ])('stays ordered and compact through thousands of inserts and removals: %s', (_name, keys, count) => {
     const f = fixture();
     const random = seeded(count + keys);
     const model: [number, number][] = [];

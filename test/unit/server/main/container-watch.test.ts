@@ -114,7 +114,7 @@ test('above the hard threshold, writes may reuse the memory of deleted keys unti
   expect(server.server.samples.container.refuseAbove).toBeLessThan(server.parts().executor.memory.dataBytes());
 });
 
-test('the log and INFO show the limit, and a lifted limit refuses nothing', () => {
+test('the log and INFO show the container limit, and writes succeed again once it is removed', () => {
   const { server, system, lines, measure, write } = contained('noeviction');
   expect(server.run('INFO', 'memory')).toContain(`container_memory_limit:${LIMIT}\r\n`);
   for (const maxmemory of [MIB, 10 * MIB]) {

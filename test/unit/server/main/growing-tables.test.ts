@@ -107,7 +107,7 @@ test('if memory is denied, new scripts and libraries are refused, and libraries 
   expect([early.libraryPayloads(), early.libraryBytes]).toEqual([[], 0]);
 });
 
-test('the event log tells its readers of a record that it could not store, and goes on', () => {
+test('the event log reports a record that it could not store as lost, and delivers later records', () => {
   const memory = createEventLog(2, 64 * MIB);
   const [early, other] = [0, 1].map((worker) => new EventLog(memory, worker, () => {}));
   early.want(WANT.subscriptions, true);

@@ -132,7 +132,7 @@ test('a connection that has moved keeps its home shard until it uses other shard
   expect(estimates).toEqual([2, NO_HOME]);
 });
 
-test('a worker that joins gets the connections that use its shards', () => {
+test('a newly added worker gets the connections that use its shards', () => {
   const movable = [0, 1, 2, 3].map((id) => ({ id, load: 0.25, home: id }));
   const idle = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
   const moves = planMoves([{ ...idle, busy: 1, active: 4, movable }, idle], 2, [0, 1, 0, 1]);

@@ -14,7 +14,7 @@ function summary(options: string, open: Record<string, [string, number][]> = {})
   return startSummary(settings, addressesOf, undefined);
 }
 
-test('names every socket, and an address of the dashboard that a browser can open', () => {
+test('the startup summary lists every socket and a dashboard URL that a browser can open', () => {
   expect(summary('--unixsocket /s', { tcp: [['::1', 1]], tls: [['10.0.0.1', 2]], http: [['0.0.0.0', 3]] })).toEqual([
     'Listening on [::1]:1, 10.0.0.1:2 (TLS), /s',
     `Data directory: ${resolve('/work/data')}`,

@@ -376,7 +376,7 @@ describe('pushes shared with other connections', () => {
 });
 
 describe('client-output-buffer-limit', () => {
-  test('hard: the connection is closed at once, without the output', () => {
+  test('exceeding the hard limit closes the connection at once, without sending the output', () => {
     const world = new World();
     world.limits.output[0].hardBytes = 100_000;
     world.send(...Array(20).fill(['BIG', 9_000]));
@@ -387,7 +387,7 @@ describe('client-output-buffer-limit', () => {
     expect(world.log).toEqual(['Client  closed for overcoming of output buffer limits.']);
   });
 
-  test('hard: pending output counts', () => {
+  test('unsent output of earlier commands counts toward the hard limit', () => {
     const world = new World();
     world.limits.output[0].hardBytes = 100_000;
     world.socket.taking = false;
@@ -397,7 +397,7 @@ describe('client-output-buffer-limit', () => {
     expect(world.socket.destroyed).toBe(true);
   });
 
-  test('soft: closes after the configured time above the limit, unless the client caught up meanwhile', () => {
+  test('the soft limit closes the connection after the configured time, unless the client catches up', () => {
     const world = new World();
     Object.assign(world.limits.output[0], { softBytes: 50_000, softMs: 2000 });
     world.socket.taking = false;

@@ -19,7 +19,7 @@ test('frames of similar sizes that arrive in pieces use the same memory again', 
   expect(used.size).toBe(4);
 });
 
-test('a buffer has the length that was asked for, at most a quarter more memory, and one user at a time', () => {
+test('a buffer has the requested length, wastes at most 25%, and is never handed out twice at once', () => {
   const buffers = new InputBuffers();
   for (const bytes of [513, 640, 641, 1024, 1025, 70_000, 4 * MIB]) {
     buffers.give(buffers.take(bytes, false));
@@ -30,7 +30,7 @@ test('a buffer has the length that was asked for, at most a quarter more memory,
   }
 });
 
-test('at most 8 MiB are kept, and only while some are needed', () => {
+test('at most 8 MiB of buffers are cached, and unused ones are dropped', () => {
   const buffers = new InputBuffers();
   const takeMany = () => Array.from({ length: 16 }, () => buffers.take(MIB, false));
   const first = takeMany();

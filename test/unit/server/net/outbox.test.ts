@@ -459,7 +459,7 @@ test.each([
   [50, true, 8],
   [50, false, 2],
 ])(
-  '%i connections, syncs alone: %s: a sync waits for %i turns that each add an output',
+  'with %i connections and syncsAlone %s, a sync is deferred for %i turns that each add an output',
   (connections, alone, turns) => {
     const pacing = new SyncPacing({ connections: () => connections, syncsAlone: () => alone, uptimeMs: () => 0 });
     let waited = 0;

@@ -25,7 +25,7 @@ test('a push whose allocation fails marks the output as truncated, even if later
   expect(reply.isTruncated).toBe(true);
 });
 
-test('a refused packet ends the link of the cluster bus', async () => {
+test('a failed allocation for a packet closes the cluster bus link', async () => {
   const { promise, resolve: onEnd } = Promise.withResolvers<string>();
   const { socket } = new PacketSocket(new Socket(), { onPacket() {}, onEnd, knows: () => true });
   socket.emit('data', Buffer.from('RC'));
@@ -34,7 +34,7 @@ test('a refused packet ends the link of the cluster bus', async () => {
   expect(await promise).toMatch(/out of memory/);
 });
 
-test('a refused record fails the slot migration', () => {
+test('a failed allocation for a record fails the slot migration', () => {
   const frames = new ImportFrames();
   refuseNext('allocUnsafeSlow');
   expect(() => frames.add(BYTES)).toThrow(MigrationError);

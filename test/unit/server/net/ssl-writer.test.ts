@@ -41,7 +41,7 @@ function setUp() {
   return { writer, sent, events, drain };
 }
 
-test('output is encrypted only as the kernel takes it, and records that wait are not overwritten', () => {
+test('output is encrypted only as fast as the kernel accepts it, and pending TLS records stay intact', () => {
   const { writer, sent, events, drain } = setUp();
   const pieces = [Buffer.alloc(300_000, 'abcdefg'), Buffer.from('last')];
   expect(pieces.map((piece) => writer.write(piece, 0, piece.length))).toEqual([false, true]);
@@ -51,7 +51,7 @@ test('output is encrypted only as the kernel takes it, and records that wait are
   expect(events).toEqual(['drained']);
 });
 
-test('a client cannot pile up alerts', () => {
+test('sendOwnRecords fails once a client has left 16 TLS alerts unread', () => {
   const { writer } = setUp();
   expect(Array.from({ length: 20 }, () => writer.sendOwnRecords()).indexOf(false)).toBe(16);
 });

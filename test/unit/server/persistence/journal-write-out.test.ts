@@ -33,7 +33,7 @@ function setUp() {
   return { memory, words: new JournalWords(memory, 0) };
 }
 
-test('all journals are written', () => {
+test('writeOutJournals writes the pending records of every shard', () => {
   const { memory } = setUp();
   expect(writeOutJournals(memory)).toBe(true);
   for (let shard = 0; shard < 2; shard++) expect(new Journal(memory, shard, systemFiles).undrained()).toBe(false);

@@ -33,7 +33,7 @@ function ends(inProcess: InProcess): boolean {
   return hasEnded;
 }
 
-test('a worker does not end before the pages of its copies of old values are back in the pool', () => {
+test('a worker does not exit until the pages of its snapshot copies are returned to the pool', () => {
   const server = new InProcess({ journalled: false });
   const { cleanup, readViews } = server.server;
   const [{ arena }] = server.access.spaces;

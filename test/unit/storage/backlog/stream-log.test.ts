@@ -22,7 +22,7 @@ function append(log: StreamLog, bytes: number): void {
   log.commit();
 }
 
-test('a replica can continue within the backlog, no matter which thread has appended', () => {
+test('a replica can resume from an offset within the backlog, whichever thread appended the data', () => {
   const [log, other] = openLog();
   for (let i = 0; i < 30; i++) append(other, 100_000);
   const index = log.addReplica(1, '', 0, 0, false);

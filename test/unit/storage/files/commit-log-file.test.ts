@@ -146,7 +146,7 @@ test('records that have been unsynced for long are synced in their file', () => 
   expect(syncedBy(world, () => world.sync())).toEqual([incrementPath(1)]);
 });
 
-test('a torn entry is ignored, and so is the rest of its lost sector in the file, wherever that ends', () => {
+test('recovery ignores a torn log entry and the zeroed rest of its sector in the AOF, at any offset', () => {
   for (let bytes = 1; bytes < 520; bytes += 37) {
     const world = withLog();
     commit(world, [0], 'a', 'x'.repeat(bytes));

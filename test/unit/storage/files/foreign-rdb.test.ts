@@ -128,7 +128,7 @@ describe('hash fields with expiry', () => {
     expect(server.run('GET', 'after')).toBe('$5\r\nvalue\r\n');
   });
 
-  test.each(FORMS)('%s, as a payload of RESTORE, which is journalled for Redis 7.0', (_, signature, code, write) => {
+  test.each(FORMS)('%s are restored, and journalled in the Redis 7.0 format', (_, signature, code, write) => {
     const out = new RdbWriter();
     out.byte(code);
     write(out);

@@ -35,7 +35,7 @@ test('a transaction that is torn in one file is dropped from both', () => {
   expect(recover([FILES[0], FILES[1].slice(0, -1)]).replayed).toEqual([[SET], []]);
 });
 
-test('new batches follow the old ones, under a first line that older versions refuse', () => {
+test('new batches are appended to a format 1 file, and its header is upgraded to format 2', () => {
   const world = recover(FILES);
   world.unit([0, 1], 'new', 'v');
   world.tick();

@@ -32,7 +32,7 @@ function writeSnapshot(server: InProcess, sink: RdbSink, afterSlice: () => void)
   output.end();
 }
 
-test('a snapshot in memory is loaded as it was at the cut, whatever changes meanwhile', () => {
+test('an in-memory snapshot contains the data as of its start, despite concurrent writes', () => {
   const server = new InProcess({ shards: 3, settings: SETTINGS });
   for (let n = 0; n < 60; n++)
     must(server, 'SET', `k:${n}`, 'v'.repeat(n), ...(n % 3 === 0 ? ['PX', 100_000 + n] : []));

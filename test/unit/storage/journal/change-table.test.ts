@@ -13,7 +13,7 @@ const operation = fc.record({
   keys: fc.subarray(HASHES),
 });
 
-test('a position is never too early, and is exact for a key without collisions, even beyond 32 bits', () => {
+test('the last-change position of a key is never too early, and exact without collisions, even beyond 2^32', () => {
   fc.assert(
     fc.property(
       fc.constantFrom(0, 2 ** 32 - 1, 2 ** 52),

@@ -88,7 +88,7 @@ describe('a long record', () => {
     expect([journals[0].reserve(6 * MIB), pool.takenBytes()]).toEqual([false, 0]);
   });
 
-  test('prefers pages that were freed after `reserve`, and gives the held ones back untouched', () => {
+  test('uses pages that were freed after `reserve`, and releases the reserved pages untouched', () => {
     const { journals, pool } = inSmallPool();
     const pages = (4 * MIB) / 4096;
     const oldValue = pool.take(pages, false);

@@ -8,7 +8,7 @@ import { createJournalMemory } from '../../../../src/storage/journal/journal-mem
 import { SyncLanes, takeLaneRequest } from '../../../../src/storage/journal/sync-lanes.ts';
 import { MemoryFiles } from './memory-files.ts';
 
-test('lanes are requested once, when several files are synced together', () => {
+test('parallel sync lanes are requested only once, and only when several files are synced together', () => {
   const files = new MemoryFiles();
   files.makeDirectory('/');
   const fds = ['/a', '/b', '/c'].map((path) => files.open(path, OPEN.create));

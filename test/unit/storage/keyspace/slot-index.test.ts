@@ -36,7 +36,7 @@ function change(ks: Keyspace, choice: SeededChoice): void {
   else ks.resizeString(db, key[0], h, choice.between(0, 5000));
 }
 
-it(`follows every change and every undo, and frees all its memory (replay: INDEX_SEED=${seed})`, () => {
+it(`the slot index tracks every change and undo, and frees its memory (replay: INDEX_SEED=${seed})`, () => {
   const ks = newKeyspace();
   const choice = new SeededChoice(seed);
   const undoLog = new UndoLog(ks.arena);

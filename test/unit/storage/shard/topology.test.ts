@@ -50,7 +50,7 @@ test('the largest topology fits, and a reader sees each change', () => {
   }
 });
 
-test('the replies show replicas and failed nodes', () => {
+test('CLUSTER NODES, INFO and SLOTS replies reflect replicas and failed nodes', () => {
   const topology = workerNodes(new Uint8Array(createSlotMap(1)), [0]).update([0], addresses(3), 3);
   const [master, replica, failed] = topology.nodes;
   replica.master = failed.master = master.id;

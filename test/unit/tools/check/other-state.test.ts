@@ -22,7 +22,7 @@ const ELSEWHERE = {
     'save bgsave bgrewriteaof shutdown pfselftest acl|dryrun acl|getuser acl|list acl|save acl|users module',
 };
 
-test('each command that may change something without naming a key has its place in OTHER_STATE, or a reason', () => {
+test('each keyless write or admin command is listed in OTHER_STATE or has a stated exemption', () => {
   const listed = OTHER_STATE.flatMap(({ changedBy }) => changedBy);
   const excused = Object.values(ELSEWHERE).flatMap((names) => names.split(' '));
   const unplaced = COMMANDS.byId.filter(
@@ -67,7 +67,7 @@ test.each<[string, Reply, string | undefined, string[] | null]>([
   expect(items && [...items.commands.keys()]).toEqual(names);
 });
 
-test('users differ by the order of their rules for commands, and by their selectors', async () => {
+test('the comparison of ACL users detects a different order of command rules and different selectors', async () => {
   const read = async (line: string) => {
     const reply = { kind: 'array', text: '', items: [{ kind: 'bulk', text: line, items: [] }] } as unknown as Reply;
     const server = { tryAsk: async () => reply } as unknown as AskedServer;

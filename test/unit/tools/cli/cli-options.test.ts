@@ -38,7 +38,7 @@ describe('options', () => {
     });
   });
 
-  test('JSON asks for RESP3, unless -2 forbids it', () => {
+  test('--json requests RESP3 unless -2 is given', () => {
     expect(parse('--json ping').resp3).toBe('if possible');
     expect(parse('-3 --json ping').resp3).toBe('yes');
     expect(parse('-2 --json ping').resp3).toBe('no');

@@ -27,7 +27,7 @@ test('a reply is counted when its last byte arrives, however the stream is split
   }
 });
 
-test('percentiles of several threads are exact to 1 %', () => {
+test('percentiles merged from several threads are accurate to 1 %', () => {
   const threads = [newBuckets(), newBuckets()];
   for (let n = 1; n <= 1000; n++) addTime(threads[n < 300 ? 0 : 1], n / 10, 3);
   expect(timeAt(threads, 0.5) / 50).toBeCloseTo(1, 2);

@@ -42,7 +42,7 @@ test.each([
   expect(() => workloadBetween(first, last, 1)).toThrow(reason);
 });
 
-test('idle clients, replicas, subscribers and the recorder do not count', () => {
+test('idle clients, replicas, subscribers and the recorder do not count as active clients', () => {
   const list = ['0 flags=N', '3 flags=N', '2 flags=b', '99 flags=N', '0 flags=S', '0 flags=P'];
   expect(activeClients(list.map((rest) => `id=1 idle=${rest} db=0`).join('\n'), 10)).toBe(2);
 });
@@ -52,7 +52,7 @@ test.each([
   [[0.2, 0.2, 0.2, 0.001], 3, 60],
   [[0.8, 0.02, 0.02], 1, 84],
   [[0.002, 0.002], 1, 0],
-])('traffic shares of %j are %i hot keys with %i percent', (shares, hotKeys, hotPercent) => {
+])('traffic shares of %j are modelled as %i hot keys with %i percent of the traffic', (shares, hotKeys, hotPercent) => {
   expect(hotKeysOf(shares.map((net) => ({ key: '', cpu: 0, net })))).toEqual({ hotKeys, hotPercent });
 });
 

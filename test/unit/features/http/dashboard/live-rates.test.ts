@@ -35,7 +35,7 @@ function snapshot(seconds: number, info: string[], stats: Partial<Stats> = {}): 
 }
 
 describe('rates between two snapshots', () => {
-  test('rates are per second, also if more time has passed', () => {
+  test('rates are per second even if the snapshots are several seconds apart', () => {
     const before = snapshot(10, [], { commands: 100, hits: 10, misses: 10 });
     const now = snapshot(14, [], { commands: 500, hits: 19, misses: 11 });
     expect(sampleBetween(before, now)).toMatchObject({ commands: 100, hitRatio: 0.9, median: null });
@@ -137,7 +137,7 @@ describe('the history', () => {
     ).toEqual([7, null, 3]);
   });
 
-  test("begins with the server's samples, as far as each range reaches", () => {
+  test('starts with the server samples that fall within each time range', () => {
     const history = new SampleHistory();
     history.begin([100, 900, 1000].map((second) => emptySample(second * 1000)));
     history.interrupt();

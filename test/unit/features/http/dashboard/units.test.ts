@@ -8,7 +8,7 @@ import {
   wholeNumber,
 } from '../../../../../src/features/http/dashboard/page/units.ts';
 
-test('numbers have three digits and a unit', () => {
+test('numbers are formatted with about three significant digits and a unit', () => {
   expect([0, 7, 1.234, 12.34, 999, 999.7, 1000, 152_340, 1e6].map(shortNumber)).toEqual([
     '0',
     '7',
@@ -32,6 +32,6 @@ test('numbers have three digits and a unit', () => {
   expect(wholeNumber(1_234_567)).toBe('1\u202f234\u202f567');
 });
 
-test('durations have their two largest units', () => {
+test('durations are formatted with their two largest units', () => {
   expect([0, 59.6, 3600, 3700, 90_000].map(shortDuration)).toEqual(['0 s', '1 min', '1 h', '1 h 1 min', '1 d 1 h']);
 });

@@ -108,7 +108,7 @@ describe('globMatch', () => {
     expect(matches('\xc4', '\xe4', true)).toBe(false);
   });
 
-  test('equals the model', () => {
+  test('matches random patterns like the reference model', () => {
     const pattern = fc.array(fc.constantFrom('*', '?', '[', ']', '^', '-', '\\', 'a', 'b', 'B', 'c'), {
       maxLength: 10,
     });

@@ -73,7 +73,7 @@ describe('a set of integers', () => {
     expect(bytesOf('-1', '9223372036854775807')).toBe('0800000002000000ffffffffffffffffffffffffffffff7f');
   });
 
-  test('knows which texts are integers', () => {
+  test('accepts only canonical decimal text of 64-bit integers', () => {
     const set = new IntSet(new Arena(createArenaMemory(1 << 22)));
     const texts = ['0', '-1', '9223372036854775807', '-9223372036854775808'];
     expect(texts.map((text) => probe(set, text))).toEqual([true, true, true, true]);

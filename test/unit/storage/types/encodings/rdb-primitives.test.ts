@@ -88,7 +88,7 @@ describe('LZF', () => {
     fc.tuple(fc.nat(20000), fc.nat(255)).map(([n, byte]) => new Uint8Array(n).fill(byte)),
   );
 
-  test('round-trips', () => {
+  test('decompresses its compressed output to the original bytes', () => {
     let shorter = 0;
     fc.assert(
       fc.property(texts, (array) => {

@@ -19,7 +19,7 @@ const longitude = fc.double({ min: -MAX_LONGITUDE, max: MAX_LONGITUDE, noNaN: tr
 const latitude = fc.double({ min: -MAX_LATITUDE, max: MAX_LATITUDE, noNaN: true });
 
 describe('geo hash', () => {
-  it('interleaves as 64-bit integers would', () => {
+  it('interleaves latitude and longitude bits like a BigInt reference implementation', () => {
     const slow = (lat: number, lon: number): bigint => {
       let bits = 0n;
       for (let i = 0n; i < 27n; i++) {
@@ -78,7 +78,7 @@ describe('geo hash', () => {
     );
   });
 
-  it('cells tile the range', () => {
+  it('every longitude lies within the bounds of its cell, at every precision', () => {
     fc.assert(
       fc.property(longitude, fc.integer({ min: 1, max: 26 }), (lon, step) => {
         const index = cellIndex(lon, MAX_LONGITUDE, step);

@@ -170,8 +170,8 @@ class Pair {
   }
 }
 
-describe('hashes against a map', () => {
-  test('match after a random sequence of steps', () => {
+describe('a hash and a Map model', () => {
+  test('have the same contents after a random sequence of operations', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const pair = new Pair();
@@ -183,7 +183,7 @@ describe('hashes against a map', () => {
     );
   });
 
-  test('match after every step', () => {
+  test('have the same contents after every single operation', () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 25, size: 'max' }), (steps) => {
         const pair = new Pair();

@@ -185,7 +185,7 @@ describe('registers', () => {
     }
   });
 
-  test('equal neighbours become one run of up to four', () => {
+  test('adjacent registers with equal values are merged into runs of up to four', () => {
     const scratch = new HyperLogLogScratch();
     scratch.clear();
     for (const at of [5, 6, 7, 8, 9]) scratch.raise(at, 2, 3000);

@@ -260,7 +260,7 @@ describe('sorted set', () => {
   });
 });
 
-it('compares bytes through views as buffers do', () => {
+it('compareViews orders bytes like Buffer.compare', () => {
   const bytes = fc.array(fc.constantFrom(0, 1, 127, 128, 255), { maxLength: 14 });
   const sign = (n: number): number => Math.sign(n);
   fc.assert(

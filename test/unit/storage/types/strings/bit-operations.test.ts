@@ -66,7 +66,7 @@ describe('bit operations over byte ranges', () => {
     );
   });
 
-  it('agree for long sources of different lengths', () => {
+  it('agree with a loop over bytes for long sources of different lengths', () => {
     const made = (bytes: number, factor: number) => Uint8Array.from({ length: bytes }, (_, i) => (i * factor) >> 3);
     const values = [made(8192 * 2 + 5, 7), made(8191, 31), made(20_001, 3), made(0, 1)];
     for (const name of NAMES) check(name, name === 'not' ? values.slice(0, 1) : values, 3);
