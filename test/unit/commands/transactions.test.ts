@@ -63,7 +63,7 @@ describe('errors while commands are queued', () => {
   test.each([
     ['an unknown command', ['NOSUCH'], /^-ERR unknown command/],
     ['a wrong number of arguments', ['GET'], /^-ERR wrong number of arguments for 'get' command/],
-    ['what may not stand in a transaction', ['SHUTDOWN', 'NOSAVE'], /^-ERR Command not allowed inside a transaction/],
+    ['a forbidden command', ['SHUTDOWN', 'NOSAVE'], /^-ERR Command not allowed inside a transaction/],
     ['an unknown subcommand', ['CLIENT', 'nosuch'], /^-ERR unknown subcommand/],
   ])('%s aborts the transaction', (_, command, refusal) => {
     const server = new InProcess();

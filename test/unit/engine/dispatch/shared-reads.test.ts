@@ -53,7 +53,7 @@ describe('while another reader holds the shared latch', () => {
   test.each([
     ['a write', ['SET', 'a', '2']],
     ['a read that stores its result', ['PFCOUNT', 'visitors']],
-    ['a read that begins an era of versions', ['OBJECT', 'VERSION', 'a']],
+    ['the first read of a key version', ['OBJECT', 'VERSION', 'a']],
     ['a read of all keys', ['KEYS', '*']],
   ])('%s waits', (_, words) => {
     expect(besideReader(withData(), ...words)).toBe(null);
