@@ -169,7 +169,7 @@ async function passTurns(): Promise<void> {
   for (let turn = 0; turn < 5; turn++) await Promise.all([admin.must('PING'), observer.must('PING')]);
 }
 
-function testTable(scopes: readonly Scope[], start: () => Promise<Target>): void {
+function testTable(scopes: readonly Scope[], start: () => Promise<Target>, isHttp = false): void {
   const rowsOf = (rows: readonly Row[]) => rows.filter(([, scope]) => scopes.includes(scope));
   const isSkein = scopes.includes('skein');
   beforeAll(async () => {
@@ -230,16 +230,16 @@ function testTable(scopes: readonly Scope[], start: () => Promise<Target>): void
       if (ending === 'half-close' && target.protocol !== 'http') expect(replies.slice(-6)).toBe(':400\r\n');
     });
 
-    test('cancels a blocked command that is followed by a protocol error', async ({ skip }) => {
-      skip(target.protocol === 'http');
-      const client = await connect();
-      const refill = await emptyQueue();
-      await client.write('BRPOP {t}jobs 0\r\n*1\r\nx\r\n');
-      await untilInfo('blocked_clients', (count) => count === 1);
-      await client.leave(ending);
-      await client.untilRemoved().finally(refill);
-      expect(await outcome()).toEqual([1, 0]);
-    });
+    if (!isHttp)
+      test('cancels a blocked command that is followed by a protocol error', async () => {
+        const client = await connect();
+        const refill = await emptyQueue();
+        await client.write('BRPOP {t}jobs 0\r\n*1\r\nx\r\n');
+        await untilInfo('blocked_clients', (count) => count === 1);
+        await client.leave(ending);
+        await client.untilRemoved().finally(refill);
+        expect(await outcome()).toEqual([1, 0]);
+      });
 
     if (!scopes.includes('standalone')) return;
 
@@ -309,7 +309,7 @@ describe.each<[Target['protocol'], Options]>([
   ['tls', { 'io-backend': 'auto' }],
   ['http', {}],
 ])('%s with %j', (protocol, settings) => {
-  testTable(['all', 'skein', 'standalone'], () => startSkein(protocol, settings));
+  testTable(['all', 'skein', 'standalone'], () => startSkein(protocol, settings), protocol === 'http');
 });
 
 describe('a Raft follower', () => {
