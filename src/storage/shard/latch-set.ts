@@ -67,9 +67,12 @@ export class LatchSet {
   /** Runs `operation` with all shards in this set. The caller holds all latches, and releases them itself. */
   borrowAll(operation: () => void): void {
     for (let shard = 0; shard < this.latches.length; shard++) this.add(shard);
-    operation();
-    this.list.count = 0;
-    this.flags.fill(0);
+    try {
+      operation();
+    } finally {
+      this.list.count = 0;
+      this.flags.fill(0);
+    }
   }
 
   /** Asserts that this thread holds no latch. `moment` is appended to the error message, as in "after a command". */
