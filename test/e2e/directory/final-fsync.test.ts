@@ -22,9 +22,10 @@ async function errorOutput(dir: string, ownThread: boolean, beforeExit: string):
 describe.runIf(process.platform === 'linux').each([false, true])('with ownThread: %s', (ownThread) => {
   test('a failed final fsync is reported on standard error, and the sockets are still removed', async () => {
     const dir = newDirectory();
-    // If the directory watch meets a closed descriptor before the fsync does, it reports the file as removed.
+    // On its own thread, the directory watch can find the closed descriptor first, and reports the file as removed.
+    const cause = ownThread ? '(bad file descriptor|no such file or directory)' : 'bad file descriptor';
     expect(await errorOutput(dir, ownThread, BREAK_FILES)).toMatch(
-      /^Skein: The AOF could not be written completely before exiting \(.+\): (bad file descriptor|no such file or directory)\n$/i,
+      new RegExp(`^Skein: The AOF could not be written completely before exiting \\(.+\\): ${cause}\\n$`, 'i'),
     );
     expect(readdirSync(dir, { withFileTypes: true }).filter((entry) => entry.isSocket())).toEqual([]);
   });
