@@ -22,7 +22,6 @@ interface Report {
   sleeps: number;
 }
 
-const SPIN_MICROS = 20;
 const THREADS = [2, 4];
 const LATCH_COUNTS = [1, 2, 16];
 const PRIVATE_WORK = 60;
@@ -66,7 +65,7 @@ function contend(job: Job): void {
     work(PRIVATE_WORK);
     random = (Math.imul(random, 1664525) + 1013904223) | 0;
     const latch = latches[(random >>> 8) % latches.length];
-    if (!latch.acquireSpin(SPIN_MICROS)) {
+    if (!latch.acquireSpin()) {
       while (!latch.enqueue()) {
         report.sleeps++;
         bell.waitSync(60_000);

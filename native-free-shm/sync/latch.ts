@@ -8,11 +8,16 @@
  * Each sharer sets a flag in its own cache line, so sharers do not contend with each other:
  *
  *   sharer   set the flag ──► is the word free? ── yes ──► read ──► clear the flag ──► wake the waiting set
- *   holder   take the word ──► all flags cleared within SHARERS_LEAVE_MS? ── no ──► release the word: latch is busy
+ *   holder   take the word ──► all flags cleared in time? ── no ──► release the word: the latch is busy
+ *
+ * Short operations can instead queue for the latch with *tickets*, which are served in FIFO order (latch-queue.ts). The
+ * thread whose ticket is served has the rights of a holder. A thread without a ticket can follow the queue: it enters
+ * its number as the holder, which stops further tickets, and holds the latch once the last ticket has ended.
  *
  * Layout (Int32Array words, LATCH_WORDS per latch; `index` is the first word, a multiple of 16):
  *
- *   word 0  bits 0..5 holder's thread number (1..63), 0 = free | bit 8 WAITERS     all threads, by compare-exchange
+ *   word 0  0 = free. Bits 0..5 holder's thread number (1..63) | bit 8 WAITERS |   all threads, by compare-exchange
+ *           bit 9 STALLED | bits 16..21 number of tickets | 24..29 served ticket
  *   word 1  waiting set, threads 0..31                                             waiters: or; releaser: exchange 0
  *   word 2  waiting set, threads 32..63
  *   word 3  wanted: the thread with latch priority, if it wants this latch         that thread (latch-priority.ts)
@@ -23,9 +28,10 @@
  *   word 8  1 = closed: would-be sharers acquire the latch exclusively instead     holders
  *   9..15   unused, to fill the cache line
  *   16 * t  the flag of thread t: 0, or a new number for each shared acquisition   that thread
+ *   + 1     1 + the ticket of thread t, or 0; only `holder` reads it               that thread
  *
- * Invariant 1: only the holder's release resets a held word to 0, by exchange, so it sees every WAITERS bit set before
- *              the release.
+ * Invariant 1: only the release of the holder or of the last ticket resets the word to 0, atomically, so it sees every
+ *              WAITERS bit set before the release.
  * Invariant 2: a waiter joins the waiting set *before* it ensures that WAITERS is set in the held word. The release
  *              exchanges the word before it reads the set. So after enqueue() returns false, a later release (or the
  *              end of the priority) wakes the thread.
@@ -43,6 +49,11 @@
  * Invariant 9: overlapping slow sharers cannot starve exclusive acquirers. No sharer enters while the latch is wanted,
  *              which suffices for acquirers that can request priority. Any other acquirer that fails because of sharers
  *              *closes* the latch to sharing, until such an acquirer succeeds.
+ * Invariant 10: tickets are issued only while the queue is *open*: there is no holder, the latch is not wanted, and
+ *              neither WAITERS nor STALLED is set. So a stream of tickets cannot starve other acquirers. A thread that
+ *              gives up on the queue sets STALLED, and the end of the last ticket clears it.
+ * Invariant 11: the thread that takes the first ticket waits for the sharers before another ticket is issued. So while
+ *              there are tickets, only their threads use the memory.
  *
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next
  * acquirer's compare-exchange that reads it.
@@ -52,6 +63,7 @@ import { performance } from 'node:perf_hooks';
 import type { Doorbell } from './doorbell.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import { loadAfterWrite } from './memory-order.ts';
+import { Patience } from './patience.ts';
 import { spinPause } from './spin-pause.ts';
 
 export const MAX_THREAD = 63;
@@ -60,19 +72,25 @@ export const LATCH_WORDS = LINE_WORDS * (MAX_THREAD + 1);
 
 const HOLDER_MASK = 0x3f;
 const WAITERS = 0x100;
+const STALLED = 0x200;
+/** The bits that close the queue. */
+const CLOSING_BITS = 0x33f;
+/** Tickets count modulo 64, which suffices because a thread has at most one. */
+const TICKET_MASK = 0x3f;
+const COUNT_SHIFT = 16;
+const ONE_TICKET = 1 << 16;
+const TICKETS = 0x3f << 16;
+const SERVED_SHIFT = 24;
+const SERVED = 0x3f << 24;
+const NO_TICKET = -1;
 const WAITING = 1;
 const WANTED = 3;
 const WAITS = 4;
 const HAS_READERS = 5;
 const SHARERS = 6;
 const CLOSED = 8;
-/**
- * How long an exclusive acquirer waits for the current sharers to finish. Without this wait, overlapping sharers might
- * never leave the latch free.
- */
-const SHARERS_LEAVE_MS = 0.02;
-/** The number of spin iterations between two clock reads: about 1 µs. */
-const SPINS_PER_STEP = 16;
+/** The number of spin iterations between two clock reads. */
+export const SPINS_PER_STEP = 16;
 /** The number of attempts after which enqueueAll rings its own doorbell and returns, so that the event loop can run. */
 const ENQUEUE_ATTEMPTS = 8;
 
@@ -84,8 +102,6 @@ export class Latch {
    * The time that this thread has spent spinning on a holder or on sharers, for statistics. The consumer may reset it.
    */
   spunMs = 0;
-  /** How often the latch passed between two other threads while this thread was spinning. The consumer may reset it. */
-  lostRaces = 0;
   readonly me: number;
   private readonly words: Int32Array;
   private readonly index: number;
@@ -93,7 +109,13 @@ export class Latch {
   private readonly heartbeats: Heartbeats | null;
   private readonly awaitReaders: () => void;
   private readonly memory: { follow(): void } | null;
+  private readonly patience: Patience;
   private isSharing = false;
+  private ticket = NO_TICKET;
+  /** True from `useTicket` until `release`. */
+  private isUsingTicket = false;
+  /** The last known number of tickets before this thread's ticket. */
+  private ahead = 0;
   /** The value that this thread stored in its flag for its latest shared acquisition. */
   private shares = 0;
   /** The sharer for which this thread's last wait timed out, and the value of that sharer's flag at the time. */
@@ -114,6 +136,7 @@ export class Latch {
     heartbeats: Heartbeats | null = null,
     awaitReaders: () => void = () => {},
     memory: { follow(): void } | null = null,
+    patience = new Patience(),
   ) {
     if (!(me >= 1 && me <= MAX_THREAD)) throw new RangeError(`thread number ${me} is not in 1..${MAX_THREAD}`);
     if (index < 0 || index + LATCH_WORDS > words.length) throw new RangeError(`no latch at word ${index}`);
@@ -124,12 +147,14 @@ export class Latch {
     this.heartbeats = heartbeats;
     this.awaitReaders = awaitReaders;
     this.memory = memory;
+    this.patience = patience;
   }
 
   /**
    * Tries once to acquire the latch exclusively. Returns false if it is held, if the thread with priority wants it, or
-   * if its sharers do not finish within SHARERS_LEAVE_MS. In the last case, `closes` closes the latch to new sharers
-   * (invariant 9). A caller that requests priority after repeated failures passes false, here and in the other methods.
+   * if its sharers do not finish in time. With `closes`, the thread follows a queue of tickets, and after a failure
+   * closes the latch to new sharers (invariant 9). A caller that requests priority after repeated failures passes
+   * false, here and in the other methods.
    */
   tryAcquire(closes = true): boolean {
     const { words, index, me } = this;
@@ -137,15 +162,15 @@ export class Latch {
     if ((wanted === 0 || wanted === me) && Atomics.compareExchange(words, index, 0, me) === 0)
       return this.taken(closes);
     this.collisions++;
-    return false;
+    return closes && this.followQueue() && this.taken(closes);
   }
 
   /**
-   * Calls tryAcquire, then spins for up to about `maxMicros` µs. Gives up early if the holder's event loop does not
-   * run.
+   * Calls tryAcquire, then follows a queue of tickets, or spins for a holder for as long as Patience allows. Gives up
+   * early if the holder's event loop does not run.
    */
-  acquireSpin(maxMicros: number, closes = true): boolean {
-    return this.tryAcquire(closes) || (maxMicros > 0 && this.spin(maxMicros, false, closes));
+  acquireSpin(closes = true): boolean {
+    return this.tryAcquire(closes) || this.spin(false, closes);
   }
 
   /**
@@ -158,8 +183,7 @@ export class Latch {
     if (this.isClosed) return this.tryAcquire(false);
     const sharers = index + SHARERS + (me >>> 5);
     const bit = 1 << (me & 31);
-    Atomics.store(words, index + me * LINE_WORDS, (this.shares = (this.shares & 0xfffffff) + 1));
-    this.isSharing = true;
+    this.raiseFlag();
     while (Atomics.load(words, index) === 0) {
       if ((loadAfterWrite(words, sharers) & bit) !== 0) {
         this.memory?.follow();
@@ -171,9 +195,24 @@ export class Latch {
     return false;
   }
 
-  /** Calls tryShare, then spins for up to about `maxMicros` µs, like `acquireSpin`. */
-  shareSpin(maxMicros: number): boolean {
-    return this.tryShare() || this.spin(maxMicros, true, false);
+  private raiseFlag(): void {
+    Atomics.store(this.words, this.index + this.me * LINE_WORDS, (this.shares = (this.shares & 0xfffffff) + 1));
+    this.isSharing = true;
+  }
+
+  /** Calls tryShare, then waits like `acquireSpin`. */
+  shareSpin(): boolean {
+    return this.tryShare() || this.spin(true, false);
+  }
+
+  /** Turns this thread from the holder into a sharer, unless the latch is closed to sharers. */
+  private downgrade(): void {
+    const { words, index, me } = this;
+    if (this.isClosed) return;
+    this.raiseFlag();
+    Atomics.or(words, index + SHARERS + (me >>> 5), 1 << (me & 31));
+    // Waiting threads are woken when the flag is cleared.
+    Atomics.store(words, index, 0);
   }
 
   /**
@@ -205,11 +244,12 @@ export class Latch {
   }
 
   /**
-   * Releases the latch in either mode, and wakes any waiting threads. Throws if this thread is neither the holder nor a
+   * Releases the latch in any mode, and wakes any waiting threads. Throws if this thread is neither the holder nor a
    * sharer, which is fatal: the process must exit.
    */
   release(): void {
     if (this.isSharing) return this.stopSharing();
+    if (this.isUsingTicket) return this.endTicket();
     const word = Atomics.exchange(this.words, this.index, 0);
     if (word !== this.me) this.releaseSlow(word);
   }
@@ -220,9 +260,17 @@ export class Latch {
     this.wakeWaiting();
   }
 
-  /** Returns the thread number of the holder or of a sharer, or 0 if the latch is free. It may change at any time. */
+  /**
+   * Returns the thread number of the holder, of the served ticket or of a sharer, or 0 if the latch is free. It may
+   * change at any time.
+   */
   holder(): number {
-    return Atomics.load(this.words, this.index) & HOLDER_MASK || this.findSharer();
+    const { words, index } = this;
+    const word = Atomics.load(words, index);
+    if ((word & TICKETS) === 0) return word & HOLDER_MASK || this.findSharer();
+    for (let thread = 1; thread <= MAX_THREAD; thread++)
+      if (words[index + thread * LINE_WORDS + 1] === (word >> SERVED_SHIFT) + 1) return thread;
+    return 0;
   }
 
   /** Returns the thread number of any current sharer, or 0 if there is none. */
@@ -255,9 +303,9 @@ export class Latch {
     return this.words[this.index + WAITS] >>> 0;
   }
 
-  /** Returns true if this thread holds or shares the latch. */
+  /** Returns true if this thread holds or shares the latch, or has a ticket. */
   held(): boolean {
-    return this.isSharing || (Atomics.load(this.words, this.index) & HOLDER_MASK) === this.me;
+    return this.isSharing || this.hasTicket || (Atomics.load(this.words, this.index) & HOLDER_MASK) === this.me;
   }
 
   /** True while this thread holds the latch in shared mode. */
@@ -274,10 +322,12 @@ export class Latch {
   /**
    * Returns true if another thread is waiting for the latch or wants it with priority. The caller must hold or share
    * the latch. Costs two plain reads. Threads that are only spinning are visible to a sharer, but not to an exclusive
-   * holder.
+   * holder. Later tickets do not count.
    */
   isContended(): boolean {
-    return this.words[this.index] !== (this.isSharing ? 0 : this.me) || this.wantedByOther();
+    const word = this.words[this.index];
+    if (this.isUsingTicket) return (word & (WAITERS | STALLED)) !== 0 || this.wantedByOther();
+    return word !== (this.isSharing ? 0 : this.me) || this.wantedByOther();
   }
 
   /**
@@ -313,8 +363,7 @@ export class Latch {
    */
   private taken(closes: boolean): boolean {
     const { words, index } = this;
-    const wasShared = (loadAfterWrite(words, index + SHARERS) | loadAfterWrite(words, index + SHARERS + 1)) !== 0;
-    if (wasShared && !this.waitForSharers()) {
+    if (this.wasShared && !this.waitForSharers()) {
       if (closes) words[index + CLOSED] = 1;
       // Wake threads that began waiting meanwhile, unless a sharer remains, which will wake them when it finishes.
       if (Atomics.exchange(words, index, 0) !== this.me && this.findSharer() === 0) this.wakeWaiting();
@@ -326,64 +375,217 @@ export class Latch {
     return true;
   }
 
+  /** True if there may be sharers. Valid only directly after this thread has taken the latch word. */
+  private get wasShared(): boolean {
+    const { words, index } = this;
+    return (loadAfterWrite(words, index + SHARERS) | loadAfterWrite(words, index + SHARERS + 1)) !== 0;
+  }
+
   /**
-   * Spins until all sharers have finished. Returns false if that takes longer than SHARERS_LEAVE_MS. Fails immediately
-   * for a read that has already caused a timeout, so that many waiting commands do not each spin for it.
+   * Spins until all sharers have finished, because overlapping sharers might never leave the latch free. Returns false
+   * if that takes too long. Fails immediately for a read that has already caused a timeout, so that many waiting
+   * commands do not each spin for it.
    */
   private waitForSharers(): boolean {
     const { words, index } = this;
-    let endMs = 0;
+    let beganMs = 0;
     let sharer = this.findSharer();
     for (let spins = 1; sharer !== 0; spins++, sharer = this.findSharer()) {
       const flag = words[index + sharer * LINE_WORDS];
       if (sharer === this.me || (sharer === this.slowSharer && flag === this.slowFlag)) break;
       spinPause();
       if (spins % SPINS_PER_STEP !== 0) continue;
-      endMs ||= performance.now() + SHARERS_LEAVE_MS;
-      if (performance.now() < endMs) continue;
+      beganMs ||= performance.now();
+      if (performance.now() < beganMs + this.patience.holderMs) continue;
       this.slowSharer = sharer;
       this.slowFlag = flag;
     }
     // A wait of fewer than SPINS_PER_STEP iterations never read the clock, and is not counted.
-    if (endMs !== 0) this.countSpin(endMs - SHARERS_LEAVE_MS);
+    if (beganMs !== 0) this.countSpin(beganMs);
     if (sharer !== 0) return false;
     Atomics.store(words, index + SHARERS, 0);
     Atomics.store(words, index + SHARERS + 1, 0);
     return true;
   }
 
-  private spin(maxMicros: number, shares: boolean, closes: boolean): boolean {
+  /** Waits for the holder or the queue, and acquires the latch. Returns false if the latch stays busy. */
+  private spin(shares: boolean, closes: boolean): boolean {
+    const { words, index, me } = this;
+    const endMs = performance.now() + this.patience.holderMs;
+    while (this.spinUntilOpen(endMs)) {
+      if (this.followQueue()) {
+        if (!this.taken(closes)) return false;
+        if (shares) this.downgrade();
+        return true;
+      }
+      if (shares ? this.tryShare() : Atomics.compareExchange(words, index, 0, me) === 0)
+        return shares || this.taken(closes);
+      if (performance.now() >= endMs) break;
+    }
+    return false;
+  }
+
+  /**
+   * Spins until the latch is free or its queue is open. Returns false if the latch is wanted, its queue is stalled, or
+   * a holder keeps it until `endMs`.
+   */
+  private spinUntilOpen(endMs: number): boolean {
+    const { words, index, me, heartbeats } = this;
     const beganMs = performance.now();
-    const hasEntered = this.spinUntil(beganMs + maxMicros / 1000, shares);
+    let holderEndMs = endMs;
+    let word = Atomics.load(words, index);
+    for (let spins = 1; (word & CLOSING_BITS) !== 0; spins++, word = Atomics.load(words, index)) {
+      spinPause();
+      if (spins % SPINS_PER_STEP !== 0) continue;
+      const holder = word & HOLDER_MASK;
+      if (holder === me) throw new Error(`latch at word ${index}: thread ${me} already holds it`);
+      if (this.wantedByOther()) break;
+      if ((word & TICKETS) !== 0 && holderEndMs === endMs) {
+        const hasDrained = this.awaitLastTicket();
+        holderEndMs = performance.now() + this.patience.holderMs;
+        if (!hasDrained) break;
+      } else if (performance.now() >= holderEndMs || (holder !== 0 && heartbeats?.fresh(holder, me) === false)) break;
+    }
     this.countSpin(beganMs);
-    return hasEntered && (shares || this.taken(closes));
+    return (word & CLOSING_BITS) === 0 && !this.wantedByOther();
   }
 
   private countSpin(beganMs: number): void {
     this.spunMs += performance.now() - beganMs;
   }
 
+  // ---- following the queue
+
   /**
-   * Spins until `endMs` at most. Returns true once this thread shares the latch (if `shares`), or has taken the latch
-   * word, after which the caller must call `taken`.
+   * Takes the latch word behind the tickets of an open queue, and waits for them. After a result of true, the caller
+   * must call `taken`. Returns false if there is no open queue, or if it does not advance.
    */
-  private spinUntil(endMs: number, shares: boolean): boolean {
-    const { words, index, me, heartbeats } = this;
-    let lastHolder = words[index] & HOLDER_MASK;
+  private followQueue(): boolean {
+    const { words, index, me } = this;
+    if (this.hasTicket) throw new Error(`latch at word ${index}: thread ${me} already has a ticket`);
+    let word: number;
+    do {
+      word = Atomics.load(words, index);
+      if ((word & TICKETS) === 0 || (word & (HOLDER_MASK | STALLED)) !== 0 || this.wantedByOther()) return false;
+    } while (Atomics.compareExchange(words, index, word, word | me) !== word);
+    const beganMs = performance.now();
+    this.awaitLastTicket();
+    this.countSpin(beganMs);
+    do {
+      word = Atomics.load(words, index);
+      if ((word & TICKETS) === 0) return true;
+    } while (Atomics.compareExchange(words, index, word, word & ~HOLDER_MASK) !== word);
+    return false;
+  }
+
+  /**
+   * Spins while a closed queue has tickets and advances. Returns false if the queue is stalled, which includes that it
+   * has not advanced for as long as Patience allows.
+   */
+  private awaitLastTicket(): boolean {
+    const { words, index } = this;
+    let fewest = Number.POSITIVE_INFINITY;
+    let endMs = 0;
+    for (let spins = 0; ; spins++) {
+      const word = Atomics.load(words, index);
+      if ((word & STALLED) !== 0) return false;
+      if ((word & TICKETS) === 0 || (word & CLOSING_BITS) === 0) return true;
+      spinPause();
+      if (spins % SPINS_PER_STEP !== 0) continue;
+      if ((word & TICKETS) < fewest) endMs = performance.now() + this.patience.queueMs;
+      else if (performance.now() >= endMs) this.stallQueue();
+      fewest = Math.min(fewest, word & TICKETS);
+    }
+  }
+
+  // ---- tickets. Only LatchQueue takes and uses them
+
+  get hasTicket(): boolean {
+    return this.ticket !== NO_TICKET;
+  }
+
+  /** True if some thread has a ticket. The read is not atomic, so the result is only a hint. */
+  get isQueued(): boolean {
+    return (this.words[this.index] & TICKETS) !== 0;
+  }
+
+  /** Waits like `acquireSpin` until a ticket could be taken. Returns false if the latch stays unavailable. */
+  awaitOpenQueue(): boolean {
+    if ((this.words[this.index] & CLOSING_BITS) === 0) return !this.wantedByOther();
+    this.collisions++;
+    return this.spinUntilOpen(performance.now() + this.patience.holderMs);
+  }
+
+  /** Takes the next ticket, under the lock of LatchQueue. Returns false if the latch stays unavailable or shared. */
+  takeTicket(): boolean {
+    const { words, index } = this;
+    let word: number;
+    do {
+      if (!this.awaitOpenQueue()) return false;
+      word = words[index] & ~CLOSING_BITS;
+    } while (Atomics.compareExchange(words, index, word, word + ONE_TICKET) !== word);
+    this.ahead = (word & TICKETS) >> COUNT_SHIFT;
+    this.setTicket(((word >> SERVED_SHIFT) + this.ahead) & TICKET_MASK);
+    if (word !== 0) return true;
+    if (this.wasShared && !this.waitForSharers()) {
+      this.endTicket();
+      return false;
+    }
+    if (words[index + HAS_READERS] !== 0) this.awaitReaders();
+    return true;
+  }
+
+  private setTicket(ticket: number): void {
+    this.ticket = ticket;
+    this.words[this.index + this.me * LINE_WORDS + 1] = ticket + 1;
+  }
+
+  /** Returns the number of tickets before this thread's ticket: 0 if it is served. */
+  ticketsAhead(): number {
+    if (this.ahead === 0) return 0;
+    return (this.ahead = (this.ticket - (Atomics.load(this.words, this.index) >> SERVED_SHIFT)) & TICKET_MASK);
+  }
+
+  /** Begins to use the latch once the ticket is served. `release` ends the ticket. */
+  useTicket(): void {
+    this.isUsingTicket = true;
+    this.memory?.follow();
+  }
+
+  /** Ends the served ticket. The next ticket is served, or else the thread that follows the queue holds the latch. */
+  private endTicket(): void {
+    const { words, index } = this;
+    const served = ((this.ticket + 1) & TICKET_MASK) << SERVED_SHIFT;
+    this.isUsingTicket = false;
+    this.setTicket(NO_TICKET);
+    for (let word = words[index]; ; ) {
+      let next = ((word & ~SERVED) - ONE_TICKET) | served;
+      if ((next & TICKETS) === 0) next = (word & HOLDER_MASK) === 0 ? 0 : word & (HOLDER_MASK | WAITERS);
+      const seen = Atomics.compareExchange(words, index, word, next);
+      if (seen === word) return next === 0 && (word & WAITERS) !== 0 ? this.wakeWaiting() : undefined;
+      word = seen;
+    }
+  }
+
+  /** Gives up an unused ticket. Returns false if that is not possible, because there are tickets before and after it. */
+  cancelTicket(): boolean {
+    const { words, index } = this;
     for (;;) {
-      for (let n = 0; n < SPINS_PER_STEP; n++) {
-        spinPause();
-        if (Atomics.load(words, index) === 0) {
-          if (this.wantedByOther()) return false;
-          if (shares ? this.tryShare() : Atomics.compareExchange(words, index, 0, me) === 0) return true;
-        }
-      }
-      const holder = Atomics.load(words, index) & HOLDER_MASK;
-      if (holder === me) throw new Error(`latch at word ${index}: thread ${me} already holds it`);
-      if (holder !== 0 && lastHolder !== 0 && holder !== lastHolder) this.lostRaces++;
-      lastHolder = holder || lastHolder;
-      if (heartbeats !== null && holder !== 0 && !heartbeats.fresh(holder, me)) return false;
-      if (performance.now() >= endMs) return false;
+      const word = Atomics.load(words, index);
+      const ahead = (this.ticket - (word >> SERVED_SHIFT)) & TICKET_MASK;
+      if (ahead === 0) this.endTicket();
+      else if (ahead + 1 !== (word & TICKETS) >> COUNT_SHIFT) return false;
+      else if (Atomics.compareExchange(words, index, word, word - ONE_TICKET) === word) this.setTicket(NO_TICKET);
+      if (!this.hasTicket) return true;
+    }
+  }
+
+  /** Closes the queue, if there is one, until its last ticket has ended. No thread spins for a stalled queue. */
+  stallQueue(): void {
+    const { words, index } = this;
+    for (let word = Atomics.load(words, index); (word & TICKETS) !== 0 && (word & STALLED) === 0; ) {
+      Atomics.compareExchange(words, index, word, word | STALLED);
+      word = Atomics.load(words, index);
     }
   }
 
@@ -422,12 +624,12 @@ export function isLatchFree(words: Int32Array, index: number): boolean {
 
 /**
  * Acquires the first `count` of `latches`, all or none. They must be distinct and in ascending shard order, so that two
- * spinning operations never wait for each other. Returns -1 on success, or the index of the latch that stayed busy for
- * `spinMicros`. After repeated failures the caller must request priority.
+ * spinning operations never wait for each other. Returns -1 on success, or the index of a latch that was busy, even
+ * after spinning if `spins` is set. After repeated failures the caller must request priority.
  */
-export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinMicros: number): number {
+export function acquireAllOrBusy(latches: readonly Latch[], count: number, spins: boolean): number {
   for (let i = 0; i < count; i++) {
-    if (latches[i].acquireSpin(spinMicros, false)) continue;
+    if (spins ? latches[i].acquireSpin(false) : latches[i].tryAcquire(false)) continue;
     for (let j = i - 1; j >= 0; j--) latches[j].release();
     return i;
   }
@@ -441,7 +643,7 @@ export function acquireAllOrBusy(latches: readonly Latch[], count: number, spinM
  */
 export function enqueueAll(latches: readonly Latch[], count: number, ownDoorbell: Doorbell): boolean {
   for (let attempt = 0; attempt < ENQUEUE_ATTEMPTS; attempt++) {
-    const busy = acquireAllOrBusy(latches, count, 0);
+    const busy = acquireAllOrBusy(latches, count, false);
     if (busy === -1) return true;
     if (!latches[busy].enqueue(false)) return false;
     // The latch was acquired out of order. Release it and restart from the first latch, in ascending order.

@@ -27,10 +27,12 @@ export class Command extends CommandInfo {
   /** True if request validation only needs to check the number of arguments. */
   readonly isPlain: boolean;
   /**
-   * True if the command may run in a pipeline batch, which holds one latch across several commands
+   * True if the command has one key and may run in a pipeline batch, which holds its latches across several commands
    * (src/engine/dispatch/pipeline-batch.ts).
    */
   readonly fitsPipelineBatch: boolean;
+  /** The same for a command with any number of keys. It must do little work for each key, like MSET, MGET and DEL. */
+  readonly joinsPipelineBatch: boolean;
   readonly hasSteps: boolean;
   readonly copiesValue: boolean;
   /**
@@ -48,12 +50,14 @@ export class Command extends CommandInfo {
     this.usesData = this.hasDataHandler || this.isScript || this.runsTransaction;
     this.isContainer = spec.subcommands !== undefined && this.run === null && this.session === null;
     this.isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
-    this.fitsPipelineBatch =
-      this.isPlain && this.oneKey && this.run !== null && this.session === null && !this.isScript;
     this.hasSteps = spec.steps !== undefined;
     this.copiesValue = spec.copiesValue !== undefined;
     const isRead = (this.flagBits & (FLAG.readonly | FLAG.may_replicate)) === FLAG.readonly;
     const hasKeys = this.reach === REACH.keys && spec.keys.length > 0;
+    const isBatched = this.isPlain && this.run !== null && this.session === null && !this.isScript;
+    const isBrief = (this.flagBits & FLAG.fast) !== 0 || spec.argumentsPerKey !== undefined;
+    this.fitsPipelineBatch = isBatched && this.oneKey;
+    this.joinsPipelineBatch = isBatched && hasKeys && !this.oneKey && isBrief && !this.hasSteps && !this.copiesValue;
     this.readsOnlyKeys = isRead && hasKeys && this.isPlain && this.run !== null && !this.hasSteps;
   }
 }

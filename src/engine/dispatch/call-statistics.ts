@@ -30,13 +30,13 @@ const CLIENT = CALLER.client;
 const SCRIPT = CALLER.script;
 const HIDDEN_FROM_MONITOR = FLAG.skip_monitor | FLAG.admin;
 /** Returned by `beginCall` instead of a start time when the call is not timed. */
-const UNTIMED = 0;
+export const UNTIMED = 0;
 
 /** Records one worker's command statistics. In all methods, `start` is the offset of the command's reply in `reply`. */
 export class CallStatistics {
   readonly timing: CommandTiming;
   readonly reports: DeferredReports;
-  private readonly server: ServerContext;
+  readonly server: ServerContext;
   private readonly commandStats: CommandStats;
   private readonly counters: Float64Array;
   private readonly eventLog: EventLog;
@@ -190,7 +190,8 @@ export class CallStatistics {
   }
 }
 
-function isErrorReply(reply: ReplyWriter, start: number): boolean {
+/** Returns true if the reply at offset `start` is an error. */
+export function isErrorReply(reply: ReplyWriter, start: number): boolean {
   return reply.pos > start && reply.buf[start] === MINUS;
 }
 
@@ -246,78 +247,5 @@ export class ScriptCalls {
     }
     this.idCount = this.total = 0;
     this.calls.reports.end(isKept);
-  }
-}
-
-/** A call that was timed under the latches of a pipeline batch, and is recorded after their release. */
-interface TimedCall {
-  command: CommandInfo;
-  args: Args;
-  ms: number;
-  isExact: boolean;
-  replyBytes: number;
-}
-
-/**
- * `beginCall` and `endCall` for pipeline batches. Under the latches, this class only increments counters and reads the
- * clock. `flush` records the durations after the latches are released, so that other workers wait less.
- */
-export class BatchedCalls {
-  /** The total duration of the timed calls in the current pipeline batch. */
-  timedMs = 0;
-  private readonly timing: CommandTiming;
-  private readonly commandStats: CommandStats;
-  private readonly countdown: Int32Array;
-  private readonly timed: TimedCall[] = [];
-  private timedCount = 0;
-  /** The index of the command after the last timed command. It can reuse the last clock reading as its start time. */
-  private indexAfterTimed = -1;
-
-  constructor(timing: CommandTiming, commandStats: CommandStats) {
-    this.timing = timing;
-    this.commandStats = commandStats;
-    this.countdown = timing.countdown;
-  }
-
-  /**
-   * Starts timing the command at `index` in the pipeline, if it is due. Returns `began` for this class's `endCall` or
-   * for `CallStatistics.endCall`.
-   */
-  beginCall(command: CommandInfo, index: number): number {
-    return --this.countdown[command.id] < 0 ? this.timing.begin(command.id, index === this.indexAfterTimed) : UNTIMED;
-  }
-
-  /**
-   * Counts a completed command. Returns false and counts nothing if the reply is an error or large. The caller must
-   * then end the pipeline batch, call `flush`, and pass the command to `CallStatistics.endCall`.
-   */
-  endCall(command: CommandInfo, args: Args, reply: ReplyWriter, start: number, began: number, index: number): boolean {
-    const replyBytes = reply.pos - start;
-    if (replyBytes >= LARGE_CALL_BYTES || isErrorReply(reply, start)) return false;
-    this.commandStats.called(command.id, false);
-    if (began !== UNTIMED) this.keepTimed(command, args, replyBytes, began, index);
-    return true;
-  }
-
-  private keepTimed(command: CommandInfo, args: Args, replyBytes: number, began: number, index: number): void {
-    const call = (this.timed[this.timedCount++] ??= { command, args, ms: Number.NaN, isExact: false, replyBytes });
-    call.command = command;
-    call.args = args;
-    call.ms = this.timing.stop(began);
-    call.isExact = this.timing.isExact(command.id);
-    call.replyBytes = replyBytes;
-    this.timedMs += call.ms;
-    this.indexAfterTimed = index + 1;
-  }
-
-  /** Records the timed calls of the batch. Their arguments must still be valid. */
-  flush(session: Session): void {
-    if (this.timedCount === 0) return;
-    for (let i = 0; i < this.timedCount; i++) {
-      const { command, args, ms, isExact, replyBytes } = this.timed[i];
-      this.timing.record(command, args, ms, isExact, session, replyBytes, CLIENT, args.keyShard);
-    }
-    this.timedCount = this.timedMs = 0;
-    this.indexAfterTimed = -1;
   }
 }

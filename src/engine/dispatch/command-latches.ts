@@ -6,6 +6,8 @@
 import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
+import type { LatchQueue } from '../../../native-free-shm/sync/latch-queue.ts';
+import type { Patience } from '../../../native-free-shm/sync/patience.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { LatchSet } from '../../storage/shard/latch-set.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
@@ -14,10 +16,7 @@ import type { OperationContext } from '../api/operation-context.ts';
 import { BUSY, DONE, type ExecutionResult, GATE, NEEDS_LATCHES } from '../api/session/verdict.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { Attempt } from './attempt.ts';
-import { BatchWidth } from './batch-width.ts';
 
-/** Microseconds that a thread spins for a busy latch (rule "latch protocol"). */
-export const SPIN_MICROS = 20;
 const STATE_WORD = PROCESS.state;
 const STORED_STATE_BITS = PROCESS_BITS;
 const LATCH_HOLDS = COUNTER.latchHolds;
@@ -28,6 +27,8 @@ export interface CommandLatchDeps {
   ctx: OperationContext;
   latched: LatchSet;
   latchPriority: LatchPriority;
+  latchQueue: LatchQueue;
+  patience: Patience;
   /** This thread's doorbell. */
   doorbell: Doorbell;
   uptimeMs: () => number;
@@ -40,7 +41,8 @@ export class CommandLatches {
   readonly latched: LatchSet;
   private readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
-  readonly batchWidth: BatchWidth;
+  readonly queue: LatchQueue;
+  readonly patience: Patience;
   readonly awaitJournal: CommandLatchDeps['awaitJournal'];
   /**
    * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
@@ -58,10 +60,11 @@ export class CommandLatches {
     this.latched = deps.latched;
     this.latches = deps.latched.latches;
     this.latchPriority = deps.latchPriority;
+    this.queue = deps.latchQueue;
+    this.patience = deps.patience;
     this.awaitJournal = deps.awaitJournal;
     this.doorbell = deps.doorbell;
     this.uptimeMs = deps.uptimeMs;
-    this.batchWidth = new BatchWidth(this.latches.length);
     this.queued = this.latches.slice();
   }
 
@@ -134,10 +137,7 @@ export class CommandLatches {
   private spin(latch: Latch, shares: boolean): boolean {
     const { counters } = this.ctx;
     counters[COUNTER.latchCollisions]++;
-    latch.lostRaces = 0;
-    const isAcquired = shares ? latch.shareSpin(SPIN_MICROS) : latch.acquireSpin(SPIN_MICROS, false);
-    if (latch.lostRaces > 0) this.batchWidth.decrease();
-    if (isAcquired) return true;
+    if (shares ? latch.shareSpin() : latch.acquireSpin(false)) return true;
     this.wasBusy = true;
     counters[COUNTER.latchWaits]++;
     latch.countWait();
@@ -166,12 +166,32 @@ export class CommandLatches {
   }
 
   /**
-   * Latches one shard for background work, and makes it the shard of the context. Returns false if the latch stays busy
-   * for `spinMicros`. It is not counted as a command's acquisition.
+   * Takes a ticket of each wanted latch; see `LatchQueue.take` for `admit`. Returns false, without any ticket, if that
+   * is not possible now, or if `writes` is true and a journal lags. Otherwise the caller must call `awaitTickets`.
    */
-  tryShard(shard: number, spinMicros = 0): boolean {
+  takeTickets(wanted: ReadonlyShardList, writes: boolean, admit: () => boolean): boolean {
+    if (ASSERTS_LATCHES) this.latched.assertMayAcquire(wanted);
+    return !(writes && this.journalLags(wanted)) && this.queue.take(wanted.ids, wanted.count, admit);
+  }
+
+  /**
+   * Waits until one ticket is served, or with `needsAll` until the wanted latches are held. Returns false, without any
+   * ticket, if the queues do not advance.
+   */
+  awaitTickets(wanted: ReadonlyShardList, needsAll: boolean): boolean {
+    if (!(needsAll ? this.queue.awaitAll() : this.queue.awaitFirst())) return false;
+    for (let i = 0; needsAll && i < wanted.count; i++) this.latched.add(wanted.ids[i]);
+    this.ctx.counters[LATCH_HOLDS]++;
+    return true;
+  }
+
+  /**
+   * Latches one shard for background work, and makes it the shard of the context. Returns false if the latch is busy,
+   * even after spinning if `spins` is set. It is not counted as a command's acquisition.
+   */
+  tryShard(shard: number, spins = false): boolean {
     if (ASSERTS_LATCHES) this.latched.assertNone('when background work begins');
-    if (!this.latched.tryAcquire(shard, spinMicros)) return false;
+    if (!this.latched.tryAcquire(shard, spins)) return false;
     this.ctx.commandShards.setOne(shard);
     return true;
   }

@@ -24,6 +24,7 @@
  *              timed more often, would bias the mean.
  */
 
+import type { Patience } from '../../../native-free-shm/sync/patience.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
@@ -44,6 +45,8 @@ import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 export const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
 const ALERT_MS = 2_000;
+/** After a slow call, a command counts as slow until this many of its calls were not. */
+export const CALLS_AFTER_SLOW = 64;
 /**
  * A call is *large* if its request and reply total at least this many bytes. A large call justifies reading the clock.
  */
@@ -73,7 +76,7 @@ export interface TimingDeps extends LoadSamplesDeps {
   readonly latencyEvents: LatencyEvents;
   readonly slowLog: SlowLog;
   readonly sizeLogs: SizeLogs;
-  readonly shardLoads: Pick<ShardLoads, 'add'>;
+  readonly shardLoads: Pick<ShardLoads, 'add' | 'addHeld'>;
   nowMs(): number;
 }
 
@@ -90,12 +93,18 @@ function eventOf(command: CommandInfo, caller: Caller): LatencyEvent {
 /** Times the commands of one thread, exactly or by samples, and reports to the statistics, SLOWLOG and LATENCY. */
 export class CommandTiming {
   readonly countdown: Int32Array;
+  /**
+   * For each command id: not 0 if the command is known to be slow, because a recent call took longer than threads spin
+   * for a latch queue. Quick commands are never slow: their long calls come from preemption.
+   */
+  readonly slowCalls: Uint8Array;
   /** A flag for each command id: 1 if only samples of its calls are timed. */
   private readonly isSampled: Uint8Array;
   private readonly warm: Uint8Array;
   private readonly quick: Uint8Array;
   private readonly commands: readonly CommandInfo[];
   private readonly deps: TimingDeps;
+  private readonly patience: Patience;
   private readonly uptimeMs: () => number;
   /** The shards of the most recent command, to which its duration is attributed. */
   private readonly commandShards: ReadonlyShardList;
@@ -128,10 +137,13 @@ export class CommandTiming {
     uptimeMs: () => number,
     commandShards: ReadonlyShardList,
     reports: DeferredReports,
+    patience: Patience,
     running: Int32Array = new Int32Array(1),
   ) {
     this.commandShards = commandShards;
     this.reports = reports;
+    this.patience = patience;
+    this.slowCalls = new Uint8Array(commands.length);
     this.samples = new LoadSamples(deps);
     this.running = running;
     this.commands = commands;
@@ -241,7 +253,8 @@ export class CommandTiming {
 
   /**
    * Records a call that took `ms`. Unless it is `exact`, it represents SAMPLE_EVERY calls. `shard` is the call's only
-   * shard, and must be given if other commands have run since.
+   * shard, and must be given if other commands have run since. A call that `isBatched` does not count towards the
+   * utilization of latches, because its pipeline batch does.
    */
   record(
     command: CommandInfo,
@@ -252,10 +265,12 @@ export class CommandTiming {
     replyBytes: number,
     caller: Caller,
     shard = -1,
+    isBatched = false,
   ): void {
     const { deps } = this;
     const micros = ms * 1000;
     deps.commandStats.timed(command.id, micros, exact);
+    this.learn(command.id, ms, exact);
     // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
     const busyMicros = exact ? micros : micros * SAMPLE_EVERY;
@@ -263,6 +278,8 @@ export class CommandTiming {
     if (shard >= 0) deps.shardLoads.add(shard, busyMicros);
     else if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
       for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.add(this.commandShards.ids[i], busyMicros);
+    if (!isBatched && caller === CALLER.client && command.usesData && !command.readsOnlyKeys)
+      for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.addHeld(this.commandShards.ids[i], busyMicros);
     // As in Redis, a script is charged as a whole to the keys that it declares.
     if (this.samples.isOn && caller !== CALLER.script) this.samples.record(command, args, micros, replyBytes, exact);
     // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.
@@ -270,6 +287,14 @@ export class CommandTiming {
     this.checkForReset();
     if (this.isTracking) deps.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
+  }
+
+  /** Updates the spin limits from the samples of quick commands, and `slowCalls` from all other calls. */
+  private learn(id: number, ms: number, exact: boolean): void {
+    const { patience, slowCalls } = this;
+    if (!exact) patience.addSample(ms);
+    else if (this.quick[id] === 0 && ms > patience.queueMs) slowCalls[id] = CALLS_AFTER_SLOW;
+    else if (slowCalls[id] > 0) slowCalls[id]--;
   }
 
   /** Adds the call to SLOWLOG, LATENCY and COMMANDLOG, in each case only if it reaches the respective threshold. */

@@ -121,6 +121,8 @@ export function executorDeps(deps: WorkerDeps): Omit<ExecutorDeps, 'ctx'> {
     snapshots: access.snapshots,
     pageDiscarder,
     latchPriority: access.latchPriority,
+    latchQueue: access.latchQueue,
+    patience: access.patience,
     doorbell: access.doorbells[FIRST_WORKER + rings.worker],
     hasher: new HalfSipHash(shared.hashKey[0], shared.hashKey[1]),
     memory: new MemoryBudget(
@@ -201,7 +203,15 @@ export function createWorker(deps: WorkerDeps): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
-  const timing = new CommandTiming(deps.commands.byId, server, deps.uptimeMs, ctx.commandShards, reports, deps.running);
+  const timing = new CommandTiming(
+    deps.commands.byId,
+    server,
+    deps.uptimeMs,
+    ctx.commandShards,
+    reports,
+    access.patience,
+    deps.running,
+  );
   const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));
   ctx.shardLimits = serving.shardLimits = evictor;
   const facts = {

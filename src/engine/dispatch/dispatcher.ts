@@ -81,7 +81,7 @@ const CLIENT = CALLER.client;
 const QUEUE_FULL = 'OOM not enough memory to queue another command in this transaction';
 const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
-/** With maxmemory, a pipeline batch starts only if at least this many bytes are still available. */
+/** With maxmemory, a pipeline batch starts only if this many bytes are available beyond the size of its input. */
 const BATCH_HEADROOM_BYTES = 64 * 1024;
 
 export interface DispatcherDeps {
@@ -168,7 +168,7 @@ export class Dispatcher {
     const runAgain = (session: Session, command: Command, args: Args): void =>
       this.waiting.add(session, command, args, session.tracks);
     this.blocked.attach({ ...deps, replies, runAgain });
-    this.pipelineBatch = new PipelineBatch({ ...deps, commandStats: server.commandStats, host: this });
+    this.pipelineBatch = new PipelineBatch({ ...deps, changes: server.pushes.changes, host: this });
     const transport = (this.transport = new RingTransport(deps.rings));
     this.paused = new PausedCommands(counters);
     const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies }));
@@ -338,8 +338,8 @@ export class Dispatcher {
   }
 
   /** See PipelineHost. */
-  admitsPipelineBatch(): boolean {
-    return this.calls.allowsBatches && this.evictor.hasCapacity(BATCH_HEADROOM_BYTES);
+  admitsPipelineBatch(bytes: number): boolean {
+    return this.calls.allowsBatches && this.evictor.hasCapacity(BATCH_HEADROOM_BYTES + bytes);
   }
 
   /** Counts `commands` single-shard commands on `shard`, for INFO and for assigning connections to workers. */

@@ -212,9 +212,9 @@ export class Executor {
   /**
    * Runs a command whose shards are latched, after `ctx.begin`: reserves memory, runs the handler, signals the keys
    * that it has changed and read, and stages its effects. If the handler throws before its first change, the reply is
-   * an error.
+   * an error. `isAdmitted` is true if the memory limits were checked for the command's whole batch.
    */
-  runCommand(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared): void {
+  runCommand(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared, isAdmitted = false): void {
     const { ctx, large } = this;
     if (ASSERTS_LATCHES) this.latched.assertMayRun(ctx.commandShards, true);
     const start = reply.pos;
@@ -228,7 +228,9 @@ export class Executor {
     ctx.writes = command.isWrite;
     if (this.time.isOperationAhead && command.isWrite && this.time.appliesRecords) this.time.markRecord(command, args);
     try {
-      const refusal = command.isWrite ? this.reservation.reserve(command, args, prepared.build !== null) : null;
+      const refusal = command.isWrite
+        ? this.reservation.reserve(command, args, prepared.build !== null, isAdmitted)
+        : null;
       if (refusal !== null) reply.error(refusal);
       else if (ctx.process[VERSIONING] !== 0) this.versioned.run(command, args, reply, prepared);
       else command.run!(ctx, args, reply, prepared);

@@ -267,6 +267,15 @@ export function fitsBatch(command: Command | null, args: Args, maxBytes: number)
   );
 }
 
+/** Works like `fitsBatch` for a command with any number of keys, whose shards are not computed yet. */
+export function fitsBatchWithKeys(command: Command | null, args: Args, maxBytes: number): boolean {
+  return (
+    command?.joinsPipelineBatch === true &&
+    args.ends[args.count - 1] - args.starts[0] <= maxBytes &&
+    command.arityFits(args.count)
+  );
+}
+
 /** Returns true if the client's commands may run in pipeline batches. No command of a batch can change the result. */
 export function sessionAllowsBatch(session: Session): boolean {
   return (

@@ -1,55 +1,54 @@
 /**
- * Executes pipeline batches. In a *pipeline batch*, consecutive single-key commands run under one acquisition of the
- * latches of all their shards. For clients, PipelineBatch selects the commands of each batch.
+ * Executes pipeline batches. In a *pipeline batch*, consecutive commands of one client run under one acquisition of the
+ * latches of all their shards. The batch is described by `plan`.
  *
- *   collect ──► begin ──► run ──► end
+ *   begin ──► run ──► release ──► end
  *
  * The latches are acquired and the operation is set up only once, because the values that `begin` reads cannot change
  * while a latch is held (rule "decide under the latch"). The state word is the exception, since a command can exhaust
  * the snapshot memory, so it is checked after each command.
  *
- * Invariant 1: each command uses one shard, and reserves memory, writes records and publishes as if it ran alone. All
- *              commands of a batch see the same time.
- * Invariant 2: a batch ends after a command whose latch another thread is waiting for, or whose reply is an error or
- *              large. It also ends once its timed commands, which include all slow commands, exceed MAX_MS.
- * Invariant 3: writes to a shard with blocked clients get a separate batch, because serving those clients can require
- *              more latches.
+ * Invariant 1: each command reserves memory and writes records as if it ran alone. All commands of a batch see the same
+ *              time.
+ * Invariant 2: the records are published before a latch is released. If nothing observes the single commands, that
+ *              happens once for all commands under the latch.
+ * Invariant 3: `run` stops after a command whose latch another thread is waiting for, or whose reply is an error or
+ *              large. It also stops once its timed commands, which include all slow commands, have taken as long as
+ *              other threads spin.
  */
 
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import { NOTHING_PREPARED } from '../api/command-steps.ts';
 import type { OperationContext } from '../api/operation-context.ts';
 import type { Session } from '../api/session/session.ts';
 import { DONE } from '../api/session/verdict.ts';
-import type { CommandStats } from '../stats/command-stats.ts';
 import { FIRST_ATTEMPT } from './attempt.ts';
-import { BatchedCalls, type CallStatistics } from './call-statistics.ts';
-import { SPIN_MICROS } from './command-latches.ts';
+import { BatchKeys } from './batch-keys.ts';
+import { BatchPlan } from './batch-plan.ts';
+import { BatchedCalls } from './batched-calls.ts';
+import type { CallStatistics } from './call-statistics.ts';
 import type { Executor } from './executor.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
-/** The maximum time that timed commands may hold the latches, in ms. It equals the time that other threads spin. */
-const MAX_MS = SPIN_MICROS / 1000;
 const WAITERS = INTEREST.waiters;
 const NO_OPEN_CALL = -1;
 
 export interface PipelineBatchRunnerDeps {
   executor: Executor;
   reply: ReplyWriter;
-  commandStats: CommandStats;
   calls: CallStatistics;
 }
 
-/** Runs one worker's pipeline batches, one at a time. If `begin` returns true, the caller must call `end`. */
+/** Runs one worker's pipeline batches, one at a time. If `begin` returns true, the caller must call `release` and `end`. */
 export class PipelineBatchRunner {
-  /** False if the last batch stopped for a reason that the dispatcher must handle before the next command. */
-  continues = false;
+  readonly keys: BatchKeys;
+  readonly plan: BatchPlan;
+  readonly batchedCalls: BatchedCalls;
   /** True if the last batch held shared latches and stopped at a read that needs an exclusive latch. */
   needsExclusive = false;
   /** The offset of the last command's reply in the reply buffer. */
@@ -59,69 +58,46 @@ export class PipelineBatchRunner {
   private readonly reply: ReplyWriter;
   private readonly latches: readonly Latch[];
   private readonly calls: CallStatistics;
-  private readonly batchedCalls: BatchedCalls;
-  private readonly collected = new ShardSet();
   private isShared = false;
+  /** True if the records of the commands stay staged until `release`. */
+  private publishesOnce = false;
   private gateBits = 0;
+  /** The time that timed commands may take before `run` stops, in ms. */
+  private maxTimedMs = 0;
   /**
    * The result of `beginCall` if the last command's accounting is deferred until the latches are released, otherwise
    * NO_OPEN_CALL.
    */
   private openCallBegan = NO_OPEN_CALL;
 
-  constructor({ executor, reply, commandStats, calls }: PipelineBatchRunnerDeps) {
+  constructor({ executor, reply, calls }: PipelineBatchRunnerDeps) {
     this.executor = executor;
     this.ctx = executor.ctx;
     this.reply = reply;
     this.latches = executor.latched.latches;
     this.calls = calls;
-    this.batchedCalls = new BatchedCalls(calls.timing, commandStats);
+    this.batchedCalls = new BatchedCalls(calls, executor.latched.shards);
+    this.keys = new BatchKeys(executor.ctx, executor.router);
+    this.plan = new BatchPlan(executor, this.keys, calls.timing.slowCalls);
   }
 
   /**
-   * Selects the commands of the next batch from the range [from, end), and collects their shards. An exclusive batch
-   * covers at most `maxShards` shards. Returns the index after its last command.
-   */
-  collect({ args }: PipelineReader, from: number, end: number, isShared: boolean, maxShards = this.ctx.shards): number {
-    const { collected } = this;
-    const first = args[from].keyShard;
-    let shardsLeft = !isShared && this.hasWaiters(first) ? 0 : maxShards - 1;
-    collected.clear();
-    collected.add(first);
-    let next = from + 1;
-    for (; next < end; next++) {
-      const shard = args[next].keyShard;
-      if (!isShared && !collected.has(shard) && (shardsLeft-- === 0 || this.hasWaiters(shard))) break;
-      collected.add(shard);
-    }
-    this.ctx.commandShards.copySet(collected);
-    return next;
-  }
-
-  /** Returns true if clients are blocked on keys of the shard. Without the shard's latch this is only a hint. */
-  private hasWaiters(shard: number): boolean {
-    return (this.ctx.headerWords[shard][SHARD.interest] & WAITERS) !== 0;
-  }
-
-  /**
-   * Acquires the collected latches. `args` is the first command; see `CommandLatches.acquire` for `writes` and
+   * Acquires the latches of the plan, without tickets. `args` is the first command; see `CommandLatches.acquire` for
    * `gateBits`. Returns false, with no latch held, if the commands may have to wait or the state has changed.
    */
-  begin(session: Session, args: Args, isShared: boolean, writes: boolean, gateBits: number): boolean {
-    const { executor, ctx } = this;
-    const wanted = ctx.commandShards;
+  begin(session: Session, args: Args, isShared: boolean, gateBits: number): boolean {
+    const { executor, plan } = this;
     const result = isShared
-      ? executor.latching.acquireShared(wanted, gateBits, FIRST_ATTEMPT)
-      : executor.latching.acquire(wanted, writes, gateBits, FIRST_ATTEMPT);
+      ? executor.latching.acquireShared(plan.shards, gateBits, FIRST_ATTEMPT)
+      : executor.latching.acquire(plan.shards, plan.writes, gateBits, FIRST_ATTEMPT);
     if (result !== DONE) return false;
+    this.ctx.commandShards.copy(plan.shards);
     if (!this.beginOperation(session, args, isShared)) {
       executor.latched.release();
       return false;
     }
-    if (ctx.rules === null) for (let i = 0; i < wanted.count; i++) executor.shown.touch(wanted.ids[i]);
-    this.isShared = isShared;
-    this.gateBits = gateBits;
-    this.needsExclusive = false;
+    this.setUp(isShared, false, gateBits, executor.latching.patience.holderMs);
+    this.beginHold();
     return true;
   }
 
@@ -136,50 +112,94 @@ export class PipelineBatchRunner {
     );
   }
 
+  /** Prepares for the commands of a batch, after `ctx.begin`. `isSorted` is true if it holds one latch at a time. */
+  setUp(isShared: boolean, isSorted: boolean, gateBits: number, maxTimedMs: number): void {
+    const { ctx, plan } = this;
+    const isObserved =
+      ctx.listening !== 0 || ctx.records.isStreaming || ctx.rules !== null || this.executor.batch.replies !== null;
+    // Records in several journals are published as one transaction, which only cross-shard commands are worth.
+    this.publishesOnce = !isShared && !isObserved && (isSorted || plan.isCrossShard || plan.shards.count === 1);
+    this.isShared = isShared;
+    this.gateBits = gateBits;
+    this.maxTimedMs = maxTimedMs;
+    this.needsExclusive = false;
+    this.batchedCalls.beginBatch(isShared);
+  }
+
+  /** Must be called once the latches for the next commands are in the LatchSet. */
+  beginHold(): void {
+    const { executor } = this;
+    const { ids, count } = executor.latched.shards;
+    if (this.ctx.rules === null) for (let i = 0; i < count; i++) executor.shown.touch(ids[i]);
+    this.batchedCalls.beginHold();
+  }
+
   /**
-   * Runs the commands in the range [from, end). May stop early, for example once the reply buffer position exceeds
+   * Runs the commands of the plan in program order. May stop early, for example once the reply buffer position exceeds
    * `stopAt`. Returns the index of the first command that did not run.
    */
-  run(session: Session, { commands, args: all }: PipelineReader, from: number, end: number, stopAt: number): number {
+  run(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
     const { executor, ctx, reply, batchedCalls, gateBits } = this;
-    let i = from;
-    let continues = true;
-    for (; continues && i < end; i++) {
+    const { end } = this.plan;
+    let i = this.plan.from;
+    for (let continues = true; continues && i < end; i++) {
       const command = commands[i]!;
       const args = all[i];
       const start = reply.pos;
-      const began = batchedCalls.beginCall(command, i);
-      if (!this.step(command, args)) {
+      const began = batchedCalls.beginCall(command);
+      this.enter(command, args, i);
+      if (!this.isShared) {
+        if (this.runExclusive(command, args, false)) executor.batch.markWrite(command, start);
+      } else if (!executor.sharedReads.run(command, args, reply, NOTHING_PREPARED)) {
         this.needsExclusive = true;
         break;
       }
       this.lastReplyAt = start;
-      if (ctx.large.active || !batchedCalls.endCall(command, args, reply, start, began, i)) {
+      if (ctx.large.active || !batchedCalls.endCall(command, args, reply, start, began)) {
         this.openCallBegan = began;
-        continues = false;
-        continue;
+        return i + 1;
       }
       executor.batch.replies?.add(session, start, reply.pos);
+      const shard = ctx.commandShards.ids[0];
       continues =
-        !this.latches[args.keyShard].isContended() &&
+        !this.latches[shard].isContended() &&
         executor.latching.isStateUnchanged(gateBits) &&
-        ((ctx.listening & WAITERS) === 0 || this.isShared || this.isShardUnchanged(args.keyShard)) &&
-        batchedCalls.timedMs <= MAX_MS &&
+        ((ctx.listening & WAITERS) === 0 || this.isShared || this.isShardUnchanged(shard)) &&
+        !this.isOverTime &&
         reply.pos <= stopAt;
     }
-    this.continues = continues;
     return i;
   }
 
-  /** Runs one command. Returns false if it is a read that needs an exclusive latch. */
-  private step(command: Command, args: Args): boolean {
-    const { executor, ctx } = this;
-    ctx.commandShards.setOne(args.keyShard);
-    ctx.shardOfArg[command.firstKey] = args.keyShard;
-    ctx.hashes[command.firstKey] = args.keyHash;
+  /** True once the timed commands of the batch have taken as long as other threads spin. */
+  get isOverTime(): boolean {
+    return this.batchedCalls.timedMs > this.maxTimedMs;
+  }
+
+  /** Makes the command at `index` of the pipeline the running command of the context. */
+  enter(command: Command, args: Args, index: number): void {
+    const { ctx } = this;
+    if (command.oneKey) {
+      ctx.commandShards.setOne(args.keyShard);
+      ctx.shardOfArg[command.firstKey] = args.keyShard;
+      ctx.hashes[command.firstKey] = args.keyHash;
+    } else this.keys.restore(index, args);
     ctx.beginNext(args);
-    if (ctx.rules !== null) executor.shown.touchByDurabilityRule(command, args);
-    return executor.runAndPublish(command, args, this.reply, this.isShared, NOTHING_PREPARED);
+    if (ctx.rules !== null) this.executor.shown.touchByDurabilityRule(command, args);
+  }
+
+  /**
+   * Runs the command after `enter`, under exclusive latches. Returns true if it has written records to a journal. See
+   * `Executor.runCommand` for `isAdmitted`.
+   */
+  runExclusive(command: Command, args: Args, isAdmitted: boolean): boolean {
+    const { executor, ctx } = this;
+    executor.runCommand(command, args, this.reply, NOTHING_PREPARED, isAdmitted);
+    if (!this.publishesOnce) return executor.publish();
+    if (ctx.dirty === 0 && !ctx.hasExplicitEffects) return false;
+    const { ids, count } = ctx.commandShards;
+    for (let i = 0; i < count; i++) if (ctx.records.isWanted(ids[i])) return true;
+    return false;
   }
 
   /**
@@ -191,14 +211,23 @@ export class PipelineBatchRunner {
     return headerTimes[shard][SHARD_F64.newestMs] === nowMs && (headerWords[shard][SHARD.interest] & ~listening) === 0;
   }
 
-  /** Releases the latches, and completes the accounting of the commands from index `from` to `to` - 1. */
-  end(session: Session, { commands, args }: PipelineReader, from: number, to: number): void {
+  /** Publishes the staged records, and releases the latches that are held. */
+  release(): void {
+    if (this.publishesOnce) this.executor.publish();
+    this.batchedCalls.endHold();
     this.executor.latched.release();
+  }
+
+  /** Completes the accounting of the plan's commands before index `to`. The latches must have been released. */
+  end(session: Session, { commands, args }: PipelineReader, to: number): void {
+    const { from, shards } = this.plan;
     if (ASSERTS_LATCHES) this.executor.latched.assertNone('after a pipeline batch');
     if (to === from) return;
-    this.calls.countProcessed(session, to - from, commands[to - 1]!);
-    this.batchedCalls.flush(session);
     if (this.openCallBegan !== NO_OPEN_CALL) this.endOpenCall(session, commands[to - 1]!, args[to - 1]);
+    this.calls.countProcessed(session, to - from, commands[to - 1]!);
+    // The time of a cross-shard command counts for all shards of its batch.
+    if (this.plan.isCrossShard) this.ctx.commandShards.copy(shards);
+    this.batchedCalls.flush(session);
   }
 
   /** Completes the last command after the latches are released. Its duration includes copying large values. */
@@ -207,6 +236,6 @@ export class PipelineBatchRunner {
     this.openCallBegan = NO_OPEN_CALL;
     if (executor.large.active) executor.finishLarge(reply, lastReplyAt, command);
     executor.batch.replies?.add(session, lastReplyAt, reply.pos);
-    this.calls.endCall(session, command, args, reply, lastReplyAt, openCallBegan);
+    this.batchedCalls.endAnyCall(command, args, reply, lastReplyAt, reply.pos - lastReplyAt, openCallBegan);
   }
 }

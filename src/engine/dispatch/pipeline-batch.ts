@@ -1,32 +1,37 @@
 /**
- * Groups consecutive commands of a pipeline into pipeline batches, each of which runs under one latch acquisition
- * (pipeline-batch-runner.ts). When a latch moves to another core, the shard's cache lines move as well, so a batch
- * should contain many commands without keeping other workers waiting.
+ * Runs consecutive commands of a pipeline as pipeline batches, each under one acquisition of its latches. When a latch
+ * moves to another core, the shard's cache lines move as well, so a batch should contain many commands without keeping
+ * other workers waiting.
  *
- *   GET →0   GET →1   GET →0   GET →1  |  SET →1   GET →0   SET →0  |  PING
- *   batch with shared latches 0 and 1  |  batch with both exclusive |  left to the dispatcher
+ *   qualify ──► BatchPlan.select ──┬─► PipelineBatchRunner   shared or exclusive latches, in program order
+ *                                  └─► QueuedBatch           tickets, and sorted by shard if nobody can tell
  *
- * Only commands that will neither wait nor be rejected qualify: plain single-key commands with short arguments, from a
- * client without a transaction, subscriptions or tracking. Their gate checks run once, against one server state. All
- * other commands go through `Dispatcher.dispatchCommand` individually.
+ * Only commands that will neither wait nor be rejected qualify: plain commands with short arguments, from a client
+ * without a transaction, subscriptions or tracking. Their gate checks run once, against one server state. All other
+ * commands go through `Dispatcher.dispatchCommand` individually.
  *
- * Invariant: the commands run in their original order, each after the previous command has been published. They are
- *            never sorted by shard, because other clients could observe the reordering.
+ * Invariant: no client can observe a command of a pipeline without the commands before it.
  */
 
+import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
 import type { OperationContext } from '../api/operation-context.ts';
 import type { Placement } from '../api/session/placement.ts';
 import type { Session } from '../api/session/session.ts';
-import type { BatchWidth } from './batch-width.ts';
-import { admitsToBatch, fitsBatch, type GateFacts, sessionAllowsBatch } from './gate.ts';
+import { COUNTER } from '../stats/server-counters.ts';
+import { EXCLUSIVE, type LatchMode, QUEUED, SHARED } from './batch-plan.ts';
+import { admitsToBatch, fitsBatch, fitsBatchWithKeys, type GateFacts, sessionAllowsBatch } from './gate.ts';
 import { PipelineBatchRunner, type PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
+import { QueuedBatch, type QueuedBatchDeps } from './queued-batch.ts';
+import type { ShardRouter } from './shard-router.ts';
 
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
 const MAX_BYTES = 1024;
-/** A run of at least this many reads before a write gets its own batch with shared latches. */
-const MIN_SHARED_READS = 8;
+/** After a batch has failed to start, this many commands run individually. */
+const COMMANDS_AFTER_FAILURE = 32;
+/** Once the timed commands have taken this long, `run` returns, so that the connection reads the clock. */
+const MAX_TIMED_MS = 0.5;
 
 /** The state and methods of the Dispatcher that pipeline batches need. */
 export interface PipelineHost {
@@ -38,11 +43,14 @@ export interface PipelineHost {
   countUse(session: Session, shard: number, commands: number): void;
   /** Returns true if another worker runs the commands of this shard. */
   isForwarded(shard: number): boolean;
-  /** Returns true if a pipeline batch may start: no client uses MONITOR and no memory limit is near. May evict keys. */
-  admitsPipelineBatch(): boolean;
+  /**
+   * Returns true if a pipeline batch with this many bytes of input may start: no client uses MONITOR and no memory
+   * limit is near. May evict keys.
+   */
+  admitsPipelineBatch(bytes: number): boolean;
 }
 
-export interface PipelineBatchDeps extends PipelineBatchRunnerDeps {
+export interface PipelineBatchDeps extends PipelineBatchRunnerDeps, QueuedBatchDeps {
   facts: GateFacts;
   host: PipelineHost;
 }
@@ -50,41 +58,58 @@ export interface PipelineBatchDeps extends PipelineBatchRunnerDeps {
 /** Splits the pipelines of one worker into batches and runs them. `run` acquires and releases the latches itself. */
 export class PipelineBatch {
   readonly runner: PipelineBatchRunner;
+  private readonly queued: QueuedBatch;
+  private readonly deps: PipelineBatchDeps;
   private readonly ctx: OperationContext;
-  private readonly facts: GateFacts;
-  private readonly width: BatchWidth;
+  private readonly router: ShardRouter;
+  private readonly latches: readonly Latch[];
   private readonly host: PipelineHost;
   /** The number of commands that use each shard. All are 0 between calls. */
   private readonly uses: Int32Array;
 
   constructor(deps: PipelineBatchDeps) {
     this.runner = new PipelineBatchRunner(deps);
+    this.queued = new QueuedBatch(deps, this.runner);
+    this.deps = deps;
     this.ctx = deps.executor.ctx;
-    this.facts = deps.facts;
-    this.width = deps.executor.latching.batchWidth;
+    this.router = deps.executor.router;
+    this.latches = deps.executor.latched.latches;
     this.host = deps.host;
     this.uses = new Int32Array(this.ctx.shards);
   }
 
   /**
    * Runs the command at index `from` and as many following commands as possible, until the reply buffer position
-   * exceeds `stopAt`. At least one command must follow `from`. Returns the number of commands executed. If that is 0,
-   * the caller must dispatch the command itself.
+   * exceeds `stopAt`. Returns the number of commands executed. If that is 0, the caller must dispatch the command
+   * itself.
    */
   run(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
-    const { host } = this;
-    const { commands, args } = pipeline;
-    if (pipeline.hasBatchFailed || !fitsBatch(commands[from + 1], args[from + 1], MAX_BYTES)) return 0;
-    const bits = this.facts.stateBits();
+    if (from < pipeline.nextBatchAt || !this.isWorthBatch(pipeline, from)) return 0;
+    const bits = this.deps.facts.stateBits();
     if (!this.admits(session, bits)) return 0;
-    let end = this.qualifiedEnd(session, pipeline, from, bits);
-    for (let i = from; host.ringMode && i < end; i++) if (host.isForwarded(args[i].keyShard)) end = i;
+    const end = this.qualifiedEnd(session, pipeline, from, bits);
+    if (end === from) return 0;
     this.ctx.enter(session);
     const next = this.runBatches(session, pipeline, from, end, stopAt, bits);
     this.ctx.exit();
-    pipeline.hasBatchFailed = next === from && end > from;
+    if (next === from) pipeline.nextBatchAt = from + COMMANDS_AFTER_FAILURE;
     this.countUses(session, pipeline, from, next);
     return next - from;
+  }
+
+  /**
+   * Returns true if the next command may join a batch as well. A single command is worth a batch only if its latch has
+   * a queue: as an ordinary holder it would stop all batches on that shard until the queue is empty.
+   */
+  private isWorthBatch({ commands, args, count }: PipelineReader, from: number): boolean {
+    const command = commands[from];
+    if (command === null || !(command.fitsPipelineBatch || command.joinsPipelineBatch)) return false;
+    const next = from + 1 < count ? commands[from + 1] : null;
+    if (next !== null && (next.fitsPipelineBatch || next.joinsPipelineBatch)) return true;
+    if (!command.oneKey) return this.latches.some(isQueued);
+    const shard =
+      args[from].located === 0 ? this.router.locateAhead(args[from], command.firstKey) : args[from].keyShard;
+    return shard >= 0 && this.latches[shard].isQueued;
   }
 
   /** Returns true if this client's commands may run in pipeline batches in the server state `bits`. */
@@ -93,37 +118,6 @@ export class PipelineBatch {
     if (!sessionAllowsBatch(session)) return false;
     if ((bits & GENERATION_BITS) !== host.generation) host.renew(bits);
     return host.placement?.beginBatch(session, bits) !== false;
-  }
-
-  /**
-   * Runs the commands in the range [from, qualified), which qualify in the server state `bits`, as one or more batches.
-   * Returns the index of the first command that did not run. See PipelineBatchRunner.run.
-   */
-  private runBatches(
-    session: Session,
-    pipeline: PipelineReader,
-    from: number,
-    qualified: number,
-    stopAt: number,
-    bits: number,
-  ): number {
-    const { runner, host } = this;
-    const { commands, args } = pipeline;
-    let mayShare = !this.ctx.settings.signalsMisses;
-    let next = from;
-    while (next < qualified && host.admitsPipelineBatch()) {
-      const first = next;
-      let reads = first;
-      while (reads < qualified && commands[reads]!.readsOnlyKeys) reads++;
-      const isShared = mayShare && (reads === qualified || reads - first >= MIN_SHARED_READS);
-      const end = runner.collect(pipeline, first, isShared ? reads : qualified, isShared, this.width.next());
-      if (!runner.begin(session, args[first], isShared, reads < end, bits)) break;
-      next = runner.run(session, pipeline, first, end, stopAt);
-      runner.end(session, pipeline, first, next);
-      if (runner.needsExclusive) mayShare = false;
-      else if (!runner.continues) break;
-    }
-    return next;
   }
 
   /**
@@ -136,23 +130,85 @@ export class PipelineBatch {
     from: number,
     bits: number,
   ): number {
-    const { placement } = this.host;
-    for (let i = from; i < count; i++)
-      if (!fitsBatch(commands[i], all[i], MAX_BYTES) || !admitsToBatch(session, commands[i]!, all[i], bits, placement))
-        return i;
+    const { host } = this;
+    const { placement } = host;
+    const { keys } = this.runner;
+    keys.clear();
+    for (let i = from; i < count; i++) {
+      const command = commands[i];
+      const args = all[i];
+      // A placement decides about several keys together, so such commands go through the dispatcher.
+      const fits =
+        fitsBatch(command, args, MAX_BYTES) ||
+        (placement === null && fitsBatchWithKeys(command, args, MAX_BYTES) && keys.add(i, command!, args, session.db));
+      if (!fits || !admitsToBatch(session, command!, args, bits, placement)) return i;
+      if (host.ringMode && args.keyShard >= 0 && host.isForwarded(args.keyShard)) return i;
+    }
     return count;
   }
 
-  /** Counts the commands from index `from` to `end` - 1 by shard. */
+  /**
+   * Runs the commands in the range [from, qualified), which qualify in the server state `bits`, as one or more batches.
+   * Returns the index of the first command that did not run.
+   */
+  private runBatches(
+    session: Session,
+    pipeline: PipelineReader,
+    from: number,
+    qualified: number,
+    stopAt: number,
+    bits: number,
+  ): number {
+    const { runner, host } = this;
+    const { plan } = runner;
+    let mayShare = !this.ctx.settings.signalsMisses;
+    let next = from;
+    for (let timedMs = 0; next < qualified && timedMs < MAX_TIMED_MS; timedMs += runner.batchedCalls.timedMs) {
+      const first = next;
+      const mode = plan.select(pipeline, first, qualified, mayShare);
+      if (!host.admitsPipelineBatch(plan.writes ? pipeline.bytesOf(first, plan.end) : 0)) break;
+      runner.needsExclusive = false;
+      next =
+        mode === QUEUED
+          ? this.queued.run(session, pipeline, stopAt, bits)
+          : this.runLatched(session, pipeline, mode, stopAt, bits);
+      if (runner.needsExclusive) mayShare = false;
+      else if (next === first || this.deps.reply.pos > stopAt) break;
+    }
+    return next;
+  }
+
+  /** Runs the plan without tickets. Returns the index of the first command that did not run. */
+  private runLatched(
+    session: Session,
+    pipeline: PipelineReader,
+    mode: LatchMode,
+    stopAt: number,
+    bits: number,
+  ): number {
+    const { runner } = this;
+    const { from, isSlow } = runner.plan;
+    if (!runner.begin(session, pipeline.args[from], mode === SHARED, bits)) return from;
+    if (mode === EXCLUSIVE) this.ctx.counters[isSlow ? COUNTER.orderedForLongCommands : COUNTER.orderedForWaiters]++;
+    const next = runner.run(session, pipeline, stopAt);
+    runner.release();
+    runner.end(session, pipeline, next);
+    return next;
+  }
+
+  /** Counts the single-shard commands from index `from` to `end` - 1 by shard. */
   private countUses(session: Session, { args }: PipelineReader, from: number, end: number): void {
     const { uses } = this;
-    for (let i = from; i < end; i++) uses[args[i].keyShard]++;
-    for (let i = from, left = end - from; left > 0; i++) {
+    let left = 0;
+    for (let i = from; i < end; i++) if (args[i].keyShard >= 0 && uses[args[i].keyShard]++ === 0) left++;
+    for (let i = from; left > 0; i++) {
       const shard = args[i].keyShard;
-      if (uses[shard] === 0) continue;
+      if (shard < 0 || uses[shard] === 0) continue;
       this.host.countUse(session, shard, uses[shard]);
-      left -= uses[shard];
       uses[shard] = 0;
+      left--;
     }
   }
 }
+
+const isQueued = (latch: Latch): boolean => latch.isQueued;

@@ -13,11 +13,15 @@ import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import type { Command, CommandTable } from '../api/command.ts';
 import type { Executor } from './executor.ts';
 
+/** The maximum number of commands parsed ahead, and thus of a pipeline batch. */
+export const MAX_PIPELINE_COMMANDS = 128;
 /**
- * The maximum number of commands parsed ahead. It exceeds the number of memory loads that a core can have in flight,
- * yet running that many commands takes less time than another thread spins for a latch.
+ * Beyond this many commands, parsing stops at a command that cannot join a pipeline batch. Such a command may park the
+ * client, and the commands after it are then parsed again.
  */
-const MAX_COMMANDS = 32;
+const MAX_UNBATCHED_COMMANDS = 32;
+/** The initial capacity of each Args. Arrays of up to 64 bytes are stored inside their objects. */
+const FEW_ARGUMENTS = 16;
 /** Longer keys are not compared with the previous key, because hashing them costs no more than comparing them. */
 const MAX_COMPARED_BYTES = 64;
 /**
@@ -44,8 +48,10 @@ export class PipelineReader {
   readonly commands: (Command | null)[];
   readonly ends: Int32Array;
   count = 0;
-  /** True once a pipeline batch of these commands has failed to start. The remaining commands then run individually. */
-  hasBatchFailed = false;
+  /** The offset of the first command. */
+  private start = 0;
+  /** After a pipeline batch has failed to start, the commands before this index run individually. */
+  nextBatchAt = 0;
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
@@ -53,9 +59,14 @@ export class PipelineReader {
   private readonly expected: Expected[] = [];
   private expectedCount = 0;
   private inUse = false;
+  private spare: PipelineReader | null = null;
 
-  constructor(executor: Executor, table: Pick<CommandTable, 'lookup'> = executor.commands, max = MAX_COMMANDS) {
-    this.args = Array.from({ length: max }, () => new Args());
+  constructor(
+    executor: Executor,
+    table: Pick<CommandTable, 'lookup'> = executor.commands,
+    max = MAX_PIPELINE_COMMANDS,
+  ) {
+    this.args = Array.from({ length: max }, () => new Args(FEW_ARGUMENTS));
     this.commands = new Array(max).fill(null);
     this.ends = new Int32Array(max);
     this.prefetcher = new Prefetcher(max);
@@ -64,11 +75,11 @@ export class PipelineReader {
   }
 
   /**
-   * Returns a reader for one batch: this reader, or a new one if this reader is in use. That happens when a command of
+   * Returns a reader for one batch: this reader, or a spare one if this reader is in use. That happens when a command of
    * the current batch resumes another client.
    */
   take(): PipelineReader {
-    if (this.inUse) return new PipelineReader(this.executor, this.table).take();
+    if (this.inUse) return (this.spare ??= new PipelineReader(this.executor, this.table)).take();
     this.inUse = true;
     return this;
   }
@@ -81,6 +92,12 @@ export class PipelineReader {
   dropLongBuffers(): void {
     for (const args of this.args) args.dropLongBuffer();
     for (const { args } of this.expected) args.dropLongBuffer();
+    this.spare?.dropLongBuffers();
+  }
+
+  /** Returns the size of the input of the commands from index `from` to `end` - 1, in bytes. */
+  bytesOf(from: number, end: number): number {
+    return this.ends[end - 1] - (from === 0 ? this.start : this.ends[from - 1]);
   }
 
   /**
@@ -91,7 +108,8 @@ export class PipelineReader {
   read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number, expected = NOT_EXPECTED): number {
     const { args, commands, ends, table } = this;
     this.count = 1;
-    this.hasBatchFailed = false;
+    this.start = pos;
+    this.nextBatchAt = 0;
     if (expected >= this.expectedCount || !reader.authenticated || !this.takeExpected(expected, buf, pos)) {
       args[0].located = 0;
       ends[0] = reader.read(buf, pos, end, args[0]);
@@ -163,9 +181,10 @@ export class PipelineReader {
         reader.forget();
         break;
       }
-      commands[count] = own.count === 0 ? null : table.lookup(own);
+      const command = (commands[count] = own.count === 0 ? null : table.lookup(own));
       ends[count] = pos;
       this.locate(count++, db);
+      if (count >= MAX_UNBATCHED_COMMANDS && command?.fitsPipelineBatch !== true) break;
     }
     this.count = count;
     this.prefetcher.run();

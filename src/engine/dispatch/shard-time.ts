@@ -89,6 +89,28 @@ export class ShardTime {
     return now;
   }
 
+  /**
+   * Works like `enter` while the operation takes its tickets. Older operations may still be running on the shards, each
+   * at the time that it got here. So this reads no data, and leaves a shard that is ahead of the clock unchanged.
+   */
+  enterQueued(): number {
+    const { f64s } = this;
+    const { ids, count } = this.ctx.commandShards;
+    let isFar = false;
+    let now = 0;
+    for (let i = 0; i < count; i++) {
+      const newestMs = f64s[ids[i]][NEWEST_MS];
+      isFar ||= Math.abs(newestMs - this.batchClockMs) > this.toleranceMs;
+      now = Math.max(now, newestMs);
+    }
+    if (isFar) this.batchClockMs = this.deps.nowMs();
+    now = Math.max(now, this.batchClockMs);
+    this.isOperationAhead = false;
+    for (let i = 0; isFar && i < count; i++) this.isOperationAhead ||= this.isAhead(ids[i], this.batchClockMs);
+    if (!this.isOperationAhead) this.enterAt(now);
+    return now;
+  }
+
   /** Changes the time of an operation that replays a script, for a command with a relative expiry time. */
   replayAt(nowMs: number): void {
     this.ctx.nowMs = nowMs;

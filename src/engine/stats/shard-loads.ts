@@ -1,7 +1,7 @@
 /**
  * The time that each shard has spent executing commands, in shared memory.
  *
- *   Float64:  [ thread 0: microseconds of shard 0, 1, … | a free cache line ] [ thread 1 … ] …
+ *   Float64:  [ thread 0: busy µs of shard 0, 1, … | held µs of shard 0, 1, … | a free cache line ] [ thread 1 … ] …
  *
  * The times are extrapolated from the sampled commands (src/engine/dispatch/command-timing.ts), so they are estimates,
  * and untimed commands have no overhead. Each thread writes only its own section.
@@ -18,7 +18,7 @@ export interface ShardLoadsMemory {
  * is needed because the buffer may not be aligned to a cache line.
  */
 function partDoubles(shards: number): number {
-  return shards + LINE_DOUBLES;
+  return 2 * shards + LINE_DOUBLES;
 }
 
 /** Allocates the shared busy times for this many shards and writing threads. */
@@ -31,17 +31,29 @@ export class ShardLoads {
   private readonly all: Float64Array;
   private readonly own: Float64Array;
   private readonly stride: number;
+  private readonly shards: number;
 
   /** `thread` selects the part that this object writes to. */
   constructor(memory: ShardLoadsMemory, thread: number) {
     this.stride = partDoubles(memory.shards);
     this.all = new Float64Array(memory.words);
-    this.own = this.all.subarray(thread * this.stride, thread * this.stride + memory.shards);
+    this.own = this.all.subarray(thread * this.stride, thread * this.stride + 2 * memory.shards);
+    this.shards = memory.shards;
   }
 
   /** Records that a command held a shard for `micros`. */
   add(shard: number, micros: number): void {
     this.own[shard] += micros;
+  }
+
+  /** Records that this thread held a shard's latch exclusively for `micros`. */
+  addHeld(shard: number, micros: number): void {
+    this.own[this.shards + shard] += micros;
+  }
+
+  /** Returns the estimated time since the start for which commands have held a shard's latch exclusively. */
+  heldMicros(shard: number): number {
+    return this.busyMicros(this.shards + shard);
   }
 
   /** Returns the estimated busy time of a shard since the start. */

@@ -1,6 +1,5 @@
 /** Schedules a worker's HNSW insertion and repair work for all shards, between the commands of its clients. */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
@@ -104,7 +103,7 @@ class GraphMaintenance {
   private step(shard: number, endMs: number): 'more' | 'done' | 'refused' {
     const { access, executor, host, start } = this.worker;
     const latch = access.latches[shard];
-    if (latch.isClosed || !latch.shareSpin(SPIN_MICROS)) return 'refused';
+    if (latch.isClosed || !latch.shareSpin()) return 'refused';
     const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
     let builder = this.builders.get(shard);
     if (builder === undefined)

@@ -297,7 +297,7 @@ export class Connection implements Peer, OutputOwner {
           if (this.timer.nextSegment()) endsAt = -1;
           untilClock = COMMANDS_PER_CLOCK;
         }
-        const ran = i + 1 < pipeline.count ? pipelineBatch.run(session, pipeline, i, endsAt) : 0;
+        const ran = pipelineBatch.run(session, pipeline, i, endsAt);
         if (ran > 1) i += ran - 1;
         const args = pipeline.args[i];
         pos = pipeline.ends[i];

@@ -11,8 +11,7 @@ import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/sync/latc
 import { pause, sleep } from '../../env/pauses.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
-/** How long this thread spins for a latch, and how long it sleeps between two rounds. */
-const SPIN_MICROS = 50;
+/** How long this thread sleeps between two rounds. */
 const NAP_MS = 0.1;
 const PAUSE_MS = 1;
 const ROUNDS_BEFORE_PRIORITY = 8;
@@ -46,7 +45,7 @@ function takeAll({ latches, latchPriority }: LatchAccess, round: number): boolea
     if (!latchPriority.request()) return false;
     latchPriority.want(latches, latches.length);
   }
-  if (acquireAllOrBusy(latches, latches.length, SPIN_MICROS) !== -1) return false;
+  if (acquireAllOrBusy(latches, latches.length, true) !== -1) return false;
   if (withPriority) latchPriority.end();
   return true;
 }

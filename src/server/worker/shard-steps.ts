@@ -1,7 +1,6 @@
 /** Lets a worker's asynchronous tasks access a shard in short steps, between which the event loop runs. */
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { latchFor } from '../../../native-free-shm/sync/deferred-cleanup.ts';
-import { SPIN_MICROS } from '../../engine/dispatch/command-latches.ts';
 import type { KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
@@ -58,7 +57,7 @@ export class ShardSteps {
       this.sliceEndMs = host.clock.uptimeMs() + SLICE_MS;
     }
     const latch = access.latches[shard];
-    while (!latch.acquireSpin(SPIN_MICROS) && !latchFor(latch)) await this.nextWake();
+    while (!latch.acquireSpin() && !latchFor(latch)) await this.nextWake();
     access.latched.add(shard);
     try {
       return step(access.spaces[shard]);

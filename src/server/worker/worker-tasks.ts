@@ -68,6 +68,8 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
           counters[COUNTER.latchSpinMs] += latch.spunMs;
           latch.spunMs = 0;
         }
+        counters[COUNTER.latchSpinMs] += worker.access.latchQueue.waitedMs;
+        worker.access.latchQueue.waitedMs = 0;
         const report = loadMeter.report();
         if (report !== null) control.send({ kind: 'load-report', worker: start.worker, report });
         const hasChoice = wantedWorkers(settings.number('workers'), start.shared.maxWorkers) > 1;

@@ -19,7 +19,6 @@ import { RdbValueWriter } from '../keyspace/rdb/rdb-value-writer.ts';
 import type { RdbOutput } from './rdb/rdb-output.ts';
 
 const SLICE_MS = 0.05;
-const SPIN_MICROS = 20;
 const ELEMENTS_PER_CLOCK_READ = 16;
 /** How many buckets of the copy-on-write store are freed per latch acquisition. */
 const BUCKETS_PER_RELEASE = 32;
@@ -224,7 +223,7 @@ export class SnapshotWriter {
 }
 
 function take(latch: Latch, pace: SnapshotPace): void {
-  while (!latch.acquireSpin(SPIN_MICROS)) pace.nap();
+  while (!latch.acquireSpin()) pace.nap();
 }
 
 /** Ends the snapshot of a shard and frees its copy-on-write data, in short latch acquisitions. */

@@ -11,9 +11,11 @@
  * The methods named `assert…` check invariant 1 of ARCHITECTURE.md. They read every latch, so callers run them only if
  * ASSERTS_LATCHES is set, as it is in the tests.
  */
+
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { type ReadonlyShardList, ShardList } from './shard-list.ts';
 
 /** Records the latches of the running operation, and releases them. All executors of a thread share one instance. */
@@ -46,9 +48,12 @@ export class LatchSet {
     this.flags[shard] = 1;
   }
 
-  /** Acquires one more latch exclusively. Returns false if the latch stays busy for `spinMicros`. */
-  tryAcquire(shard: number, spinMicros = 0): boolean {
-    if (!this.latches[shard].acquireSpin(spinMicros)) return false;
+  /** Acquires one more latch exclusively. Returns false if the latch is busy, even after spinning if `spins` is set. */
+  tryAcquire(shard: number, spins = false): boolean {
+    const latch = this.latches[shard];
+    if (ASSERTS_LATCHES && this.latches.some((one) => one.hasTicket))
+      this.violate(`shard ${shard} is latched by a thread that has tickets`);
+    if (!(spins ? latch.acquireSpin() : latch.tryAcquire())) return false;
     this.add(shard);
     return true;
   }

@@ -9,7 +9,9 @@ import { DOORBELL_WORDS, Doorbell } from '../../../native-free-shm/sync/doorbell
 import { Heartbeats } from '../../../native-free-shm/sync/heartbeats.ts';
 import { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
+import { LatchQueue } from '../../../native-free-shm/sync/latch-queue.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
+import { Patience } from '../../../native-free-shm/sync/patience.ts';
 import { ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
 import { TicketLock } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -56,6 +58,8 @@ export class ShardAccess {
   readonly headers: readonly ShardHeader[];
   readonly latches: readonly Latch[];
   readonly latched: LatchSet;
+  readonly latchQueue: LatchQueue;
+  readonly patience: Patience;
   readonly readers: ReaderFlags;
   readonly spaces: readonly Keyspace[];
   /** The distinct page pools that the shards allocate from. */
@@ -92,6 +96,7 @@ export class ShardAccess {
     );
     this.heartbeats = new Heartbeats(this.process, PROCESS.heartbeats);
     const readers = (this.readers = new ReaderFlags(shared.readers));
+    const patience = (this.patience = new Patience(this.process, PROCESS.patience));
     this.latches = this.headers.map(({ i32 }, shard) => {
       const pool = PagePool.of(shared.shards[shard].arena.pool);
       return new Latch(
@@ -102,8 +107,10 @@ export class ShardAccess {
         this.heartbeats,
         () => readers.awaitReaders(shard),
         pool,
+        patience,
       );
     });
+    this.latchQueue = new LatchQueue(this.process, PROCESS.latchQueue, this.latches, patience);
     const latched = (this.latched = new LatchSet(this.latches));
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     this.spaces = shared.shards.map(

@@ -29,6 +29,8 @@ import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import { HEARTBEAT_WORDS } from '../../../native-free-shm/sync/heartbeats.ts';
 import { LATCH_WORDS } from '../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/sync/latch-priority.ts';
+import { LATCH_QUEUE_WORDS } from '../../../native-free-shm/sync/latch-queue.ts';
+import { PATIENCE_WORDS } from '../../../native-free-shm/sync/patience.ts';
 import { READER_FLAGS_WORDS } from '../../../native-free-shm/sync/reader-flags.ts';
 import { TICKET_LOCK_WORDS } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
@@ -111,8 +113,12 @@ export const PROCESS = {
   historyRulesText: RULES_AT + 2 * RULES_WORDS,
   /** The ticket lock that allows one stepped copy at a time (src/engine/dispatch/waiting/stepped-copies.ts). */
   copyLock: RULES_AT + 3 * RULES_WORDS,
+  /** The lock for taking tickets, and the threads that sleep for them (native-free-shm/sync/latch-queue.ts). */
+  latchQueue: RULES_AT + 3 * RULES_WORDS + TICKET_LOCK_WORDS,
+  /** The unit of all spin limits (native-free-shm/sync/patience.ts). */
+  patience: RULES_AT + 3 * RULES_WORDS + TICKET_LOCK_WORDS + LATCH_QUEUE_WORDS,
 } as const;
-const PROCESS_WORDS = PROCESS.copyLock + TICKET_LOCK_WORDS;
+const PROCESS_WORDS = PROCESS.patience + PATIENCE_WORDS;
 
 /**
  * The thread number of the acceptor. Worker i has the number FIRST_WORKER + i, and the journal thread has the first

@@ -78,6 +78,8 @@ export class OfflineData implements StoredState {
       interests: [],
       latched: access.latched,
       latchPriority: access.latchPriority,
+      latchQueue: access.latchQueue,
+      patience: access.patience,
       doorbell: access.doorbells[FIRST_WORKER],
       hasher: new HalfSipHash(...hashKey),
       memory: new MemoryBudget(

@@ -33,7 +33,7 @@ const SERVED_AFTER_RELEASE: Plant[] = [
       const mine = Array.from(this.readyKeys.latched.shards);
       for (const shard of mine) latches[shard].release();
       ${busy(100)}
-      for (const shard of mine) while (!latches[shard].acquireSpin(1000));
+      for (const shard of mine) while (!latches[shard].acquireSpin());
       ${SERVE}`,
   },
 ];

@@ -27,7 +27,7 @@ const RELEASED_BETWEEN_CALLS: Plant[] = [
     replacement: `const mine = Array.from(this.atomicBatch.latched.shards).sort((a, b) => a - b);
       for (const shard of mine) this.executor.latched.latches[shard].release();
       ${busy(60)}
-      for (const shard of mine) while (!this.executor.latched.latches[shard].acquireSpin(1000));
+      for (const shard of mine) while (!this.executor.latched.latches[shard].acquireSpin());
       ${BEFORE_A_CALL}`,
   },
 ];

@@ -30,7 +30,7 @@ const RELEASED_BETWEEN_COMMANDS: Plant[] = [
       const mine = Array.from(this.atomicBatch.latched.shards);
       for (const shard of mine) executor.latched.latches[shard].release();
       ${busy(60)}
-      for (const shard of mine) while (!executor.latched.latches[shard].acquireSpin(1000));`,
+      for (const shard of mine) while (!executor.latched.latches[shard].acquireSpin());`,
   },
 ];
 const WATCHES_NOT_MARKED: Plant[] = [

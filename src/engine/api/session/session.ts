@@ -161,6 +161,8 @@ export class Session implements Listener {
   replyMode: number = REPLY_MODE.on;
   noEvict = false;
   noTouch = false;
+  /** True if the last pipeline batch had long replies. The next one then keeps program order, so it can stop early. */
+  hasLongReplies = false;
   closeAfterReply = false;
   /**
    * A user whose permissions the commands called by this client's scripts must satisfy in addition to those of `user`.

@@ -34,6 +34,8 @@ export abstract class CommandInfo {
   readonly isWrite: boolean;
   /** True if the command reads or modifies keys, directly or through the commands that it runs. */
   abstract readonly usesData: boolean;
+  /** True if the command only reads its key arguments, so it may run under shared latches. */
+  abstract readonly readsOnlyKeys: boolean;
   /** True if the command has a data handler, which runs under latches. */
   abstract readonly hasDataHandler: boolean;
   /** True if the command has a session handler, which runs without latches. */

@@ -14,7 +14,6 @@ import { DefragPass } from '../../../storage/keyspace/defrag-pass.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { INTEREST, LOADING_BITS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import { SPIN_MICROS } from '../command-latches.ts';
 
 /** The time budget of a tick. No new step starts after it has elapsed. */
 const TICK_MS = 1;
@@ -186,7 +185,7 @@ export class ActiveDefrag {
   private tryStep(run: Run): boolean {
     const { latches, headers } = this.deps.access;
     const { shard } = run;
-    if (!latches[shard].acquireSpin(SPIN_MICROS)) return false;
+    if (!latches[shard].acquireSpin()) return false;
     const mayMove = (headers[shard].i32[SHARD.interest] & INTEREST.settling) === 0 && this.mayMove(shard);
     if (mayMove) this.step(run);
     latches[shard].release();

@@ -38,13 +38,14 @@ export class WriteReservation {
   /**
    * Reserves memory for all arguments in each of its shards, and space in the journal. `denyoom` commands must also
    * leave EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. Returns null, or the
-   * error reply. `isBuilt` is true if the command's value was built in steps.
+   * error reply. `isBuilt` is true if the command's value was built in steps. With `isAdmitted`, only a full
+   * container rejects the command (rule "admitted as a whole").
    */
-  reserve(command: Command, args: Args, isBuilt: boolean): string | null {
+  reserve(command: Command, args: Args, isBuilt: boolean, isAdmitted: boolean): string | null {
     const ctx = this.ctx;
     const frame = args.ends[args.count - 1] - args.starts[0];
     const deniable = (command.flagBits & DENY_OOM) !== 0;
-    const refusal = deniable ? this.refuseByLimits(command, args, frame, isBuilt) : null;
+    const refusal = deniable ? this.refuseByLimits(command, args, frame, isBuilt, isAdmitted) : null;
     if (refusal !== null) return refusal;
     // The RDB reader reserves memory element by element, because a DUMP payload can be larger than the largest block.
     const isDecoded = isBuilt || (command.payloadArg !== 0 && command.spec.payloadSource === undefined);
@@ -62,19 +63,21 @@ export class WriteReservation {
   }
 
   /** Returns the error if maxmemory, the container's limit or a memory rule rejects a `denyoom` command, or null. */
-  private refuseByLimits(command: Command, args: Args, frameBytes: number, isBuilt: boolean): string | null {
+  private refuseByLimits(
+    command: Command,
+    args: Args,
+    frameBytes: number,
+    isBuilt: boolean,
+    isAdmitted: boolean,
+  ): string | null {
     const { ctx, memory } = this;
     if ((memory.maxBytes !== 0 || ctx.memoryRules !== null) && !ctx.inScript && !ctx.origin.obeysUpstream) {
-      const { isInQueuedExec } = this;
+      const wasChecked = isAdmitted || this.isInQueuedExec;
       // This command's large values that are already copied or built count as used memory, so exclude them here.
       const bytes = -ctx.large.privateBytes;
-      if (
-        memory.maxBytes !== 0 &&
-        !isBuilt &&
-        (isInQueuedExec ? memory.isContainerFull(bytes) : memory.isRefusing(bytes))
-      )
+      if (memory.maxBytes !== 0 && !isBuilt && (wasChecked ? memory.isContainerFull(bytes) : memory.isRefusing(bytes)))
         return ERR.OVER_MAXMEMORY;
-      const refusal = ctx.memoryRules === null || isInQueuedExec ? null : memory.rules.refusal(command, args, ctx.db);
+      const refusal = ctx.memoryRules === null || wasChecked ? null : memory.rules.refusal(command, args, ctx.db);
       if (refusal !== null) return refusal;
     }
     return frameBytes >= MIN_REFUSED_VALUE_BYTES && this.isLargerThanMemoryLimit(command, args, frameBytes)

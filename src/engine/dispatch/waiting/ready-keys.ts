@@ -46,8 +46,6 @@ import { refuseRemotely } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
 import { ROLE_CHANGED, WAITERS_PER_STEP } from './blocked-clients.ts';
 
-/** Microseconds for which a thread tries to get the latch of another shard while it holds latches. */
-const TRY_MICROS = 20;
 const FIRST_REPLY_BYTES = 4096;
 
 /** The type of key that a client waits for, by WAITER_KIND. */
@@ -314,7 +312,7 @@ export class ReadyKeys {
       const shard = commandShards.ids[i];
       if (!latched.has(shard)) {
         if (command.spec.needsAllKeys !== true) continue;
-        if (!latched.tryAcquire(shard, TRY_MICROS) || this.isSettling(shard)) {
+        if (!latched.tryAcquire(shard, true) || this.isSettling(shard)) {
           latched.release(before);
           for (const one of commandShards) this.needed[one] = 1;
           return false;

@@ -9,7 +9,6 @@ import { type AdmissionResult, BUSY, CONFIRM, type Redirect, RUN } from '../../.
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { flagsWithScript } from '../../../engine/dispatch/atomic/script-flags.ts';
-import { SPIN_MICROS } from '../../../engine/dispatch/command-latches.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { ClientSnapshot } from '../../../engine/dispatch/modes/client-snapshot.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -152,7 +151,7 @@ export class SlotGate {
    * queued, and sends most ASK replies without waiting.
    */
   private peek(session: Session, command: CommandInfo, args: Args): AdmissionResult {
-    if (!this.executor.latching.tryShard(this.keys.shard, SPIN_MICROS)) return CONFIRM;
+    if (!this.executor.latching.tryShard(this.keys.shard, true)) return CONFIRM;
     const verdict = this.admitKeys(session, command, args, this.executor.time.enter());
     this.executor.latched.release();
     return typeof verdict === 'string' ? verdict : CONFIRM;

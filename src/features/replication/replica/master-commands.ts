@@ -61,8 +61,8 @@ export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } a
 
 const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
 /**
- * Larger than the batch size for clients, because one thread must apply the writes that all workers of the master have
- * accepted.
+ * Larger than a client's batch under exclusive latches, because one thread must apply the writes that all workers of
+ * the master have accepted.
  */
 const BATCH_COMMANDS = 64;
 /** Commands with longer arguments are not batched, because they hold the latches longer. */
@@ -250,20 +250,21 @@ export class MasterCommands implements MasterClientState {
     let end = from;
     while (end < count && fitsBatch(commands[end], args[end], MAX_BATCHED_BYTES)) end++;
     if (end === from) return from;
-    end = hold.collect(pipeline, from, end, false);
-    if (!hold.begin(session, args[from], false, true, bits)) return from;
+    hold.plan.selectExclusive(pipeline, from, end);
+    if (!hold.begin(session, args[from], false, bits)) return from;
     let next = from;
     // Do not batch if clients are blocked on these shards: a blocked client must not be served before the command that
     // unblocks it is in the replication stream.
     if ((executor.ctx.listening & INTEREST.waiters) === 0) {
       // Do not append effect records to the replication stream; the master's original bytes are appended below.
       executor.ctx.records.follow(false);
-      next = hold.run(session, pipeline, from, end, Number.POSITIVE_INFINITY);
+      next = hold.run(session, pipeline, Number.POSITIVE_INFINITY);
       errors.checkReply(commands[next - 1]!, hold.lastReplyAt);
       const applied = errors.hasStopped ? next - 1 : next;
       if (applied > from) log.appendFromMaster(input, this.pos, ends[applied - 1], session.db);
     }
-    hold.end(session, pipeline, from, next);
+    hold.release();
+    hold.end(session, pipeline, next);
     return next;
   }
 

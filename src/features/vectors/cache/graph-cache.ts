@@ -12,7 +12,6 @@
 import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { SPIN_MICROS } from '../../../engine/dispatch/command-latches.ts';
 import { nextIteration, pause } from '../../../env/pauses.ts';
 import { isAllocationFailure, isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
@@ -417,7 +416,7 @@ export class GraphCache {
   private async whileShared(ks: Keyspace, step: () => void): Promise<void> {
     const latch = this.acceptor.access.latches[ks.shard];
     for (await nextIteration(); this.phase !== 'ended'; await pause(1)) {
-      if (!latch.shareSpin(SPIN_MICROS)) continue;
+      if (!latch.shareSpin()) continue;
       try {
         return step();
       } finally {

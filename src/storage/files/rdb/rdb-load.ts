@@ -44,7 +44,6 @@ const INT_32 = 0xc2;
  */
 const MAX_HEAD_BYTES = 14;
 const TWO_32 = 4294967296;
-const SPIN_MICROS = 20;
 /** The maximum number of empty keys that are logged by name. */
 const EMPTY_KEYS_NAMED = 20;
 /** The memory reserved for an entry, its string value, and hash table growth. */
@@ -166,7 +165,7 @@ export function* loadSteps(reader: RdbInput, deps: RdbLoadDeps): LoadSteps<RdbLo
 
 /** Runs one step if the latches are free. Returns true at the end of the file. */
 function stepLatched(load: RdbLoad, latches: readonly Latch[]): boolean {
-  if (acquireAllOrBusy(latches, latches.length, SPIN_MICROS) !== -1) return false;
+  if (acquireAllOrBusy(latches, latches.length, true) !== -1) return false;
   try {
     return load.step();
   } finally {

@@ -108,7 +108,7 @@ function acquire(): boolean {
 }
 
 function shareAll(): boolean {
-  const busy = chosen.findIndex((latch) => !latch.shareSpin(job.spinMicros));
+  const busy = chosen.findIndex((latch) => !latch.shareSpin());
   releaseAll(chosen, Math.max(busy, 0));
   return busy < 0;
 }

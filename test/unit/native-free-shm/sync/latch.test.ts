@@ -43,7 +43,7 @@ describe('one latch', () => {
     expect(a.tryAcquire()).toBe(true);
     expect([a.held(), b.held(), b.holder()]).toEqual([true, false, 1]);
     expect(b.tryAcquire()).toBe(false);
-    expect(b.acquireSpin(50)).toBe(false);
+    expect(b.acquireSpin()).toBe(false);
     expect(b.collisions).toBe(2);
     expect(() => b.release()).toThrow(/held by 1/);
   });
@@ -62,7 +62,7 @@ describe('one latch', () => {
   test('a thread that takes a latch twice gets an error', () => {
     const [a] = new Fleet([5], 1).latches[0];
     expect(a.tryAcquire()).toBe(true);
-    expect(() => a.acquireSpin(10)).toThrow(/already holds/);
+    expect(() => a.acquireSpin()).toThrow(/already holds/);
     expect(() => a.enqueue()).toThrow(/already holds/);
     expect(() => new Fleet([5], 1).latches[0][0].release()).toThrow(/held by 0/);
   });
@@ -98,11 +98,11 @@ describe('readers in shared mode', () => {
 
   test('cannot acquire a latch that a writer holds or wants, and see it as contended', () => {
     const [holder, early, late] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
-    expect([holder.tryAcquire(), early.shareSpin(10), early.held()]).toEqual([true, false, false]);
+    expect([holder.tryAcquire(), early.shareSpin(), early.held()]).toEqual([true, false, false]);
     holder.release();
     expect([early.tryShare(), early.isContended()]).toEqual([true, false]);
     holder.want();
-    expect([early.isContended(), late.shareSpin(10)]).toEqual([true, false]);
+    expect([early.isContended(), late.shareSpin()]).toEqual([true, false]);
     early.release();
     expect(holder.tryAcquire()).toBe(true);
   });
@@ -139,8 +139,8 @@ describe('readers in shared mode', () => {
 
   test('time spent spinning for readers or a writer is counted, and none for a free latch', () => {
     const [writer, reader] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
-    expect([writer.acquireSpin(1000), writer.spunMs]).toEqual([true, 0]);
-    expect(reader.shareSpin(1000)).toBe(false);
+    expect([writer.acquireSpin(), writer.spunMs]).toEqual([true, 0]);
+    expect(reader.shareSpin()).toBe(false);
     expect(reader.spunMs).toBeGreaterThan(0.99);
     writer.release();
     expect([reader.tryShare(), writer.tryAcquire()]).toEqual([true, false]);
@@ -267,16 +267,16 @@ describe('several latches', () => {
     const fleet = new Fleet([1, 2], 4);
     const [mine, others] = fleet.latches;
     expect(others[2].tryAcquire()).toBe(true);
-    expect(acquireAllOrBusy(mine, 4, 0)).toBe(2);
-    expect(acquireAllOrBusy(mine, 3, 0)).toBe(2);
+    expect(acquireAllOrBusy(mine, 4, false)).toBe(2);
+    expect(acquireAllOrBusy(mine, 3, false)).toBe(2);
     expect(mine.map((latch) => latch.holder())).toEqual([0, 0, 2, 0]);
-    expect(acquireAllOrBusy(mine, 2, 0)).toBe(-1);
+    expect(acquireAllOrBusy(mine, 2, false)).toBe(-1);
     releaseAll(mine, 2);
     others[2].release();
-    expect(acquireAllOrBusy(mine, 4, 0)).toBe(-1);
+    expect(acquireAllOrBusy(mine, 4, false)).toBe(-1);
     releaseAll(mine, 4);
     expect(mine.map((latch) => latch.holder())).toEqual([0, 0, 0, 0]);
-    expect(acquireAllOrBusy(mine, 0, 0)).toBe(-1);
+    expect(acquireAllOrBusy(mine, 0, false)).toBe(-1);
   });
 
   test('enqueueAll holds no latch while it waits, and is woken when the busy one is released', () => {
@@ -317,7 +317,7 @@ describe('latch priority', () => {
     expect(c[0].wantedByOther()).toBe(true);
     expect(a[0].wantedByOther()).toBe(false);
     expect(c[0].tryAcquire()).toBe(false);
-    expect(c[0].acquireSpin(20)).toBe(false);
+    expect(c[0].acquireSpin()).toBe(false);
     expect(c[0].enqueue()).toBe(false);
     expect(enqueueAll(a, 2, fleet.doorbells[1])).toBe(false);
     b[1].release();

@@ -39,7 +39,7 @@ function random(below: number): number {
 
 function acquire(shard: number): void {
   const latch = shardLatches[shard];
-  while (!latch.acquireSpin(20)) {
+  while (!latch.acquireSpin()) {
     if (latch.enqueue()) return;
     bells[thread].waitSync(1000);
   }

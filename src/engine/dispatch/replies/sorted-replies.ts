@@ -1,0 +1,80 @@
+/**
+ * Puts the replies of a sorted batch into the order of the pipeline. The commands write their replies to the reply
+ * buffer in the order in which they run, and `restoreOrder` permutes them once no latch is held.
+ */
+
+import { newBuffer, tryAllocate } from '../../../../native-free-shm/available-memory.ts';
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { LargeValues } from '../../api/large-values.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
+import { MAX_PIPELINE_COMMANDS } from '../pipeline-reader.ts';
+import type { BatchEffects } from './batch-effects.ts';
+
+/** The size of the buffer that is kept for copies of the replies. */
+const KEPT_BYTES = 64 * 1024;
+
+/** The replies of one sorted batch at a time. A command is identified by its index in the pipeline. */
+export class SortedReplies {
+  /** The total size of the replies, including large values that have yet to be inserted. */
+  bytes = 0;
+  private readonly reply: ReplyWriter;
+  private readonly large: LargeValues;
+  private readonly batch: BatchEffects;
+  /** The offset of the first reply in the reply buffer. */
+  private start = 0;
+  /** The offset of each reply from `start`, and its length. They are doubles, because a truncated reply has no limit. */
+  private readonly offsets = new Float64Array(MAX_PIPELINE_COMMANDS);
+  private readonly lengths = new Float64Array(MAX_PIPELINE_COMMANDS);
+  /** A flag for each command: 1 if it has written records. */
+  private readonly wrote = new Uint8Array(MAX_PIPELINE_COMMANDS);
+  private kept: Buffer | null = null;
+
+  constructor(reply: ReplyWriter, large: LargeValues, batch: BatchEffects) {
+    this.reply = reply;
+    this.large = large;
+    this.batch = batch;
+  }
+
+  begin(): void {
+    this.start = this.reply.pos;
+    this.bytes = 0;
+  }
+
+  /** Adds the reply that has just been written. Returns its length. */
+  add(index: number, hasWritten: boolean): number {
+    const offset = this.bytes;
+    this.bytes = this.reply.pos - this.start + (this.large.active ? this.large.insertedBytes : 0);
+    this.offsets[index] = offset;
+    this.wrote[index] = hasWritten ? 1 : 0;
+    return (this.lengths[index] = this.bytes - offset);
+  }
+
+  /**
+   * Inserts the large values, and orders the replies of the commands [from, end). If memory runs out, the output is
+   * truncated, which closes the connection: the commands have run, so an error reply would be wrong.
+   */
+  restoreOrder(commands: readonly (CommandInfo | null)[], from: number, end: number): void {
+    const { reply, large, lengths, wrote } = this;
+    const isComplete = (!large.active || tryAllocate(() => large.finish(reply))) && !reply.isTruncated;
+    const copy = isComplete ? this.bufferForCopy() : null;
+    if (copy === null) reply.truncate(1);
+    else this.permute(copy, from, end);
+    for (let i = from, at = this.start; i < end; at += lengths[i++])
+      if (wrote[i] !== 0) this.batch.markWrite(commands[i]!, at);
+  }
+
+  private bufferForCopy(): Buffer | null {
+    if (this.bytes <= KEPT_BYTES) return (this.kept ??= Buffer.allocUnsafeSlow(KEPT_BYTES));
+    let buffer: Buffer | null = null;
+    tryAllocate(() => (buffer = newBuffer(this.bytes)));
+    return buffer;
+  }
+
+  private permute(copy: Buffer, from: number, end: number): void {
+    const { offsets, lengths, start } = this;
+    const { buf, pos } = this.reply;
+    buf.copy(copy, 0, start, pos);
+    for (let i = from, at = start; i < end; at += lengths[i++]) copyInto(buf, at, copy, offsets[i], lengths[i]);
+  }
+}
