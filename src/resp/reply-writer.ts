@@ -94,7 +94,7 @@ export class ReplyWriter {
   /** The length of `buf`, or 0 while the output is truncated, which sends every write to `grow`. */
   private limit: number;
   /** A view of all of `buf`. */
-  private view: DataView;
+  view: DataView;
 
   constructor(firstBytes: number = FIRST_BYTES) {
     this.buf = newBuffer(firstBytes);

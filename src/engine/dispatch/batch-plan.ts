@@ -31,6 +31,8 @@ const WAITERS = INTEREST.waiters;
 export class BatchPlan {
   from = 0;
   end = 0;
+  /** The size of the commands' input. */
+  bytes = 0;
   /** The shards of the commands, in ascending order. */
   readonly shards: ShardList;
   /** True if some command is not a read. */
@@ -111,7 +113,8 @@ export class BatchPlan {
     return false;
   }
 
-  private collect({ commands, args }: PipelineReader, from: number, end: number): void {
+  private collect(pipeline: PipelineReader, from: number, end: number): void {
+    const { commands, args } = pipeline;
     const { collected, slowCalls } = this;
     let writes = false;
     let slow = 0;
@@ -131,6 +134,7 @@ export class BatchPlan {
     this.shards.copySet(collected);
     this.from = from;
     this.end = end;
+    this.bytes = pipeline.bytesOf(from, end);
     this.writes = writes;
     this.isSlow = slow !== 0;
   }

@@ -79,7 +79,7 @@ export class Executor {
   readonly versioned: VersionedCommands;
   readonly time: ShardTime;
   readonly memory: MemoryBudget;
-  private readonly reservation: WriteReservation;
+  readonly reservation: WriteReservation;
   private readonly largeWrites: LargeWrites;
   private readonly fail: (error: unknown) => never;
   /** The result of `mutations` when the running handler began, or -1 outside of handlers. */
@@ -212,9 +212,9 @@ export class Executor {
   /**
    * Runs a command whose shards are latched, after `ctx.begin`: reserves memory, runs the handler, signals the keys
    * that it has changed and read, and stages its effects. If the handler throws before its first change, the reply is
-   * an error. `isAdmitted` is true if the memory limits were checked for the command's whole batch.
+   * an error. See `WriteReservation.reserve` for `batchBits`.
    */
-  runCommand(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared, isAdmitted = false): void {
+  runCommand(command: Command, args: Args, reply: ReplyWriter, prepared: Prepared, batchBits = 0): void {
     const { ctx, large } = this;
     if (ASSERTS_LATCHES) this.latched.assertMayRun(ctx.commandShards, true);
     const start = reply.pos;
@@ -229,7 +229,7 @@ export class Executor {
     if (this.time.isOperationAhead && command.isWrite && this.time.appliesRecords) this.time.markRecord(command, args);
     try {
       const refusal = command.isWrite
-        ? this.reservation.reserve(command, args, prepared.build !== null, isAdmitted)
+        ? this.reservation.reserve(command, args, prepared.build !== null, batchBits)
         : null;
       if (refusal !== null) reply.error(refusal);
       else if (ctx.process[VERSIONING] !== 0) this.versioned.run(command, args, reply, prepared);

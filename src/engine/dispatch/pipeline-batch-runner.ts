@@ -8,8 +8,8 @@
  * while a latch is held (rule "decide under the latch"). The state word is the exception, since a command can exhaust
  * the snapshot memory, so it is checked after each command.
  *
- * Invariant 1: each command reserves memory and writes records as if it ran alone. All commands of a batch see the same
- *              time.
+ * Invariant 1: each command reserves memory in the arena and writes records as if it ran alone. All commands of a batch
+ *              see the same time.
  * Invariant 2: the records are published before a latch is released. If nothing observes the single commands, that
  *              happens once for all commands under the latch.
  * Invariant 3: `run` stops after a command whose latch another thread is waiting for, or whose reply is an error or
@@ -33,6 +33,7 @@ import { BatchPlan } from './batch-plan.ts';
 import { BatchedCalls } from './batched-calls.ts';
 import type { CallStatistics } from './call-statistics.ts';
 import type { Executor } from './executor.ts';
+import { HAS_JOURNAL_SPACE } from './memory/write-reservation.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
 const WAITERS = INTEREST.waiters;
@@ -61,6 +62,8 @@ export class PipelineBatchRunner {
   private isShared = false;
   /** True if the records of the commands stay staged until `release`. */
   private publishesOnce = false;
+  /** HAS_JOURNAL_SPACE if the journals of the held latches have space for the batch, otherwise 0. */
+  private journalBit = 0;
   private gateBits = 0;
   /** The time that timed commands may take before `run` stops, in ms. */
   private maxTimedMs = 0;
@@ -131,6 +134,9 @@ export class PipelineBatchRunner {
     const { executor } = this;
     const { ids, count } = executor.latched.shards;
     if (this.ctx.rules === null) for (let i = 0; i < count; i++) executor.shown.touch(ids[i]);
+    const { writes, bytes } = this.plan;
+    this.journalBit =
+      writes && executor.reservation.reserveJournals(executor.latched.shards, bytes) ? HAS_JOURNAL_SPACE : 0;
     this.batchedCalls.beginHold();
   }
 
@@ -149,7 +155,7 @@ export class PipelineBatchRunner {
       const began = batchedCalls.beginCall(command);
       this.enter(command, args, i);
       if (!this.isShared) {
-        if (this.runExclusive(command, args, false)) executor.batch.markWrite(command, start);
+        if (this.runExclusive(command, args, 0)) executor.batch.markWrite(command, start);
       } else if (!executor.sharedReads.run(command, args, reply, NOTHING_PREPARED)) {
         this.needsExclusive = true;
         break;
@@ -189,12 +195,12 @@ export class PipelineBatchRunner {
   }
 
   /**
-   * Runs the command after `enter`, under exclusive latches. Returns true if it has written records to a journal. See
-   * `Executor.runCommand` for `isAdmitted`.
+   * Runs the command after `enter`, under exclusive latches. Returns true if it has written records to a journal. `admittedBit`
+   * is IS_ADMITTED or 0.
    */
-  runExclusive(command: Command, args: Args, isAdmitted: boolean): boolean {
+  runExclusive(command: Command, args: Args, admittedBit: number): boolean {
     const { executor, ctx } = this;
-    executor.runCommand(command, args, this.reply, NOTHING_PREPARED, isAdmitted);
+    executor.runCommand(command, args, this.reply, NOTHING_PREPARED, admittedBit | this.journalBit);
     if (!this.publishesOnce) return executor.publish();
     if (ctx.dirty === 0 && !ctx.hasExplicitEffects) return false;
     const { ids, count } = ctx.commandShards;

@@ -166,7 +166,7 @@ export class PipelineBatch {
     for (let timedMs = 0; next < qualified && timedMs < MAX_TIMED_MS; timedMs += runner.batchedCalls.timedMs) {
       const first = next;
       const mode = plan.select(pipeline, first, qualified, mayShare);
-      if (!host.admitsPipelineBatch(plan.writes ? pipeline.bytesOf(first, plan.end) : 0)) break;
+      if (!host.admitsPipelineBatch(plan.writes ? plan.bytes : 0)) break;
       runner.needsExclusive = false;
       next =
         mode === QUEUED

@@ -23,6 +23,7 @@ import type { ChangePushes } from '../pubsub/change-pushes.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { BatchPlan } from './batch-plan.ts';
 import type { Executor } from './executor.ts';
+import { IS_ADMITTED } from './memory/write-reservation.ts';
 import type { PipelineBatchRunner } from './pipeline-batch-runner.ts';
 import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
 import { SortedReplies } from './replies/sorted-replies.ts';
@@ -31,6 +32,11 @@ const NEEDS_HOLDER = INTEREST.waiters | INTEREST.settling | INTEREST.locks;
 const SORTED = COUNTER.sortedBatches;
 /** A sorted batch stops as soon as it can once its replies exceed this size. */
 const MAX_SORTED_REPLY_BYTES = 1 << 20;
+/**
+ * With a memory limit, a sorted batch stays admitted until it has allocated this much. Only commands such as SETBIT get
+ * there, which could otherwise exceed the limit many times over.
+ */
+const MAX_ADMITTED_BYTES = 4 << 20;
 /** Ends the list of a shard's commands. */
 const NO_COMMAND = MAX_PIPELINE_COMMANDS;
 
@@ -58,6 +64,8 @@ export class QueuedBatch {
   /** The index after the last command that the sorted batch will run, and the highest index that it has run. */
   private end = 0;
   private latest = 0;
+  /** The memory that the sorted batch has allocated so far, in bytes. It is measured only with a memory limit. */
+  private grownBytes = 0;
 
   constructor({ executor, reply, changes }: QueuedBatchDeps, runner: PipelineBatchRunner) {
     this.executor = executor;
@@ -135,6 +143,7 @@ export class QueuedBatch {
     }
     this.end = plan.end;
     this.latest = plan.from;
+    this.grownBytes = 0;
     this.replies.begin();
     for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next()) {
       executor.latched.add(shard);
@@ -150,19 +159,26 @@ export class QueuedBatch {
   private runShard({ commands, args: all }: PipelineReader, shard: number): void {
     const { executor, reply, runner, replies, successors, gateBits } = this;
     const { batchedCalls } = runner;
-    const { large, latching } = executor;
+    const { large, latching, memory } = executor;
+    const { arena } = this.ctx.spaces[shard];
+    const liveBefore = memory.isLimited ? arena.liveBytes() - this.grownBytes : 0;
     for (let i = this.firsts[shard]; i < this.end; i = successors[i]) {
       const command = commands[i]!;
       const args = all[i];
       const start = reply.pos;
       const began = batchedCalls.beginCall(command);
       runner.enter(command, args, i);
-      const replyBytes = replies.add(i, runner.runExclusive(command, args, true));
+      const replyBytes = replies.add(
+        i,
+        runner.runExclusive(command, args, this.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED),
+      );
+      if (memory.isLimited) this.grownBytes = arena.liveBytes() - liveBefore;
       if (large.active || !batchedCalls.endCall(command, args, reply, start, began))
         batchedCalls.endAnyCall(command, args, reply, start, replyBytes, began);
       if (i > this.latest) this.latest = i;
-      if (replies.bytes > MAX_SORTED_REPLY_BYTES || runner.isOverTime || !latching.isStateUnchanged(gateBits))
-        this.end = this.latest + 1;
+      const isLong =
+        replies.bytes > MAX_SORTED_REPLY_BYTES || this.grownBytes > MAX_ADMITTED_BYTES || runner.isOverTime;
+      if (isLong || !latching.isStateUnchanged(gateBits)) this.end = this.latest + 1;
     }
   }
 }

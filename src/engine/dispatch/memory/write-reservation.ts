@@ -3,6 +3,7 @@
 import type { Args } from '../../../resp/args.ts';
 import { bulkBytes } from '../../../resp/reply-writer.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
+import type { ReadonlyShardList } from '../../../storage/shard/shard-list.ts';
 import { MIN_REFUSED_VALUE_BYTES, NEVER_FITS } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import { ERR } from '../../api/errors.ts';
@@ -21,6 +22,10 @@ const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
 /** Memory that `denyoom` commands must leave free for other writes (EXPIRE, RENAME, LTRIM …). */
 const EMERGENCY_BYTES = 1 << 20;
 
+/** Bits that say what a pipeline batch has done for all its commands: `reserveJournals`, and the check of the limits. */
+export const HAS_JOURNAL_SPACE = 1;
+export const IS_ADMITTED = 2;
+
 /** Checks the memory limits and reserves memory for the writes of one executor. The latches must be held. */
 export class WriteReservation {
   private readonly ctx: OperationContext;
@@ -38,11 +43,12 @@ export class WriteReservation {
   /**
    * Reserves memory for all arguments in each of its shards, and space in the journal. `denyoom` commands must also
    * leave EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. Returns null, or the
-   * error reply. `isBuilt` is true if the command's value was built in steps. With `isAdmitted`, only a full
-   * container rejects the command (rule "admitted as a whole").
+   * error reply. `isBuilt` is true if the command's value was built in steps. `batchBits` has the bits HAS_JOURNAL_SPACE
+   * and IS_ADMITTED. Only a full container rejects an admitted command (rule "admitted as a whole").
    */
-  reserve(command: Command, args: Args, isBuilt: boolean, isAdmitted: boolean): string | null {
+  reserve(command: Command, args: Args, isBuilt: boolean, batchBits: number): string | null {
     const ctx = this.ctx;
+    const isAdmitted = (batchBits & IS_ADMITTED) !== 0;
     const frame = args.ends[args.count - 1] - args.starts[0];
     const deniable = (command.flagBits & DENY_OOM) !== 0;
     const refusal = deniable ? this.refuseByLimits(command, args, frame, isBuilt, isAdmitted) : null;
@@ -55,11 +61,23 @@ export class WriteReservation {
     for (let i = 0; i < ctx.commandShards.count; i++) {
       const shard = ctx.commandShards.ids[i];
       if (!ctx.spaces[shard].reserve(bytes, largest) && command.spec.freesOnly !== true) return ERR.OOM;
+      if ((batchBits & HAS_JOURNAL_SPACE) !== 0) continue;
       const recordBytes = frame > SLACK_BYTES ? this.recordBytesIn(shard, command, args, frame) : frame;
       if (!ctx.records.hasCapacity(shard, recordBytes + SLACK_BYTES, ctx.isBatch))
         return this.journals[shard]?.isChainFull === false ? ERR.OOM : ERR.JOURNAL_FULL;
     }
     return null;
+  }
+
+  /**
+   * Reserves journal space in `shards` for the short commands of a pipeline batch, whose input has `bytes` bytes. Returns
+   * false if each command must reserve its own.
+   */
+  reserveJournals({ ids, count }: ReadonlyShardList, bytes: number): boolean {
+    const { records, spaces } = this.ctx;
+    for (let i = 0; i < count; i++)
+      if (spaces[ids[i]].arena.pool.isTight || !records.hasCapacity(ids[i], bytes + SLACK_BYTES, true)) return false;
+    return true;
   }
 
   /** Returns the error if maxmemory, the container's limit or a memory rule rejects a `denyoom` command, or null. */

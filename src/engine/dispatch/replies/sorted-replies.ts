@@ -4,7 +4,7 @@
  */
 
 import { newBuffer, tryAllocate } from '../../../../native-free-shm/available-memory.ts';
-import { copyInto } from '../../../../native-free-shm/bytes.ts';
+import { LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { LargeValues } from '../../api/large-values.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
@@ -13,6 +13,9 @@ import type { BatchEffects } from './batch-effects.ts';
 
 /** The size of the buffer that is kept for copies of the replies. */
 const KEPT_BYTES = 64 * 1024;
+/** A reply of up to MAX_VIEW_COPY bytes is copied in words of this size, even if that copies more than the reply. */
+const WORD_BYTES = 8;
+const MAX_REPLIES_BYTES = 2 ** 31 - 1;
 
 /** The replies of one sorted batch at a time. A command is identified by its index in the pipeline. */
 export class SortedReplies {
@@ -23,12 +26,13 @@ export class SortedReplies {
   private readonly batch: BatchEffects;
   /** The offset of the first reply in the reply buffer. */
   private start = 0;
-  /** The offset of each reply from `start`, and its length. They are doubles, because a truncated reply has no limit. */
-  private readonly offsets = new Float64Array(MAX_PIPELINE_COMMANDS);
-  private readonly lengths = new Float64Array(MAX_PIPELINE_COMMANDS);
+  /** The offset of each reply from `start`, and its length. They are invalid if the output is truncated. */
+  private readonly offsets = new Int32Array(MAX_PIPELINE_COMMANDS);
+  private readonly lengths = new Int32Array(MAX_PIPELINE_COMMANDS);
   /** A flag for each command: 1 if it has written records. */
   private readonly wrote = new Uint8Array(MAX_PIPELINE_COMMANDS);
   private kept: Buffer | null = null;
+  private readonly views = new LastView();
 
   constructor(reply: ReplyWriter, large: LargeValues, batch: BatchEffects) {
     this.reply = reply;
@@ -47,7 +51,8 @@ export class SortedReplies {
     this.bytes = this.reply.pos - this.start + (this.large.active ? this.large.insertedBytes : 0);
     this.offsets[index] = offset;
     this.wrote[index] = hasWritten ? 1 : 0;
-    return (this.lengths[index] = this.bytes - offset);
+    this.lengths[index] = this.bytes - offset;
+    return this.bytes - offset;
   }
 
   /**
@@ -56,7 +61,8 @@ export class SortedReplies {
    */
   restoreOrder(commands: readonly (CommandInfo | null)[], from: number, end: number): void {
     const { reply, large, lengths, wrote } = this;
-    const isComplete = (!large.active || tryAllocate(() => large.finish(reply))) && !reply.isTruncated;
+    const isComplete =
+      (!large.active || tryAllocate(() => large.finish(reply))) && !reply.isTruncated && this.bytes < MAX_REPLIES_BYTES;
     const copy = isComplete ? this.bufferForCopy() : null;
     if (copy === null) reply.truncate(1);
     else this.permute(copy, from, end);
@@ -64,17 +70,29 @@ export class SortedReplies {
       if (wrote[i] !== 0) this.batch.markWrite(commands[i]!, at);
   }
 
+  /** Returns a buffer for all replies and one more word, or null if there is no memory. */
   private bufferForCopy(): Buffer | null {
-    if (this.bytes <= KEPT_BYTES) return (this.kept ??= Buffer.allocUnsafeSlow(KEPT_BYTES));
+    const bytes = this.bytes + WORD_BYTES;
+    if (bytes <= KEPT_BYTES) return (this.kept ??= Buffer.allocUnsafeSlow(KEPT_BYTES));
     let buffer: Buffer | null = null;
-    tryAllocate(() => (buffer = newBuffer(this.bytes)));
+    tryAllocate(() => (buffer = newBuffer(bytes)));
     return buffer;
   }
 
   private permute(copy: Buffer, from: number, end: number): void {
     const { offsets, lengths, start } = this;
-    const { buf, pos } = this.reply;
+    const { buf, pos, view } = this.reply;
+    const source = this.views.of(copy);
+    const wordsEnd = buf.length - WORD_BYTES - MAX_VIEW_COPY;
     buf.copy(copy, 0, start, pos);
-    for (let i = from, at = start; i < end; at += lengths[i++]) copyInto(buf, at, copy, offsets[i], lengths[i]);
+    for (let i = from, at = start; i < end; at += lengths[i++]) {
+      const offset = offsets[i];
+      const length = lengths[i];
+      if (length > MAX_VIEW_COPY || at > wordsEnd) copy.copy(buf, at, offset, offset + length);
+      else
+        for (let done = 0; done < length; done += WORD_BYTES)
+          view.setBigInt64(at + done, source.getBigInt64(offset + done, true), true);
+    }
+    if (copy !== this.kept) this.views.forget();
   }
 }
