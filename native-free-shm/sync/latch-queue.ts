@@ -46,6 +46,8 @@ export const NO_LATCH = -1;
 export class LatchQueue {
   /** The time that this thread has waited for the lock and for its tickets, for statistics. The consumer may reset it. */
   waitedMs = 0;
+  /** Called repeatedly while this thread spins for a ticket. It must neither acquire a latch nor wait. */
+  whileSpinning: (() => void) | null = null;
   private readonly words: Int32Array;
   private readonly index: number;
   private readonly latches: readonly Latch[];
@@ -127,18 +129,27 @@ export class LatchQueue {
 
   /**
    * Returns a latch whose ticket is served, or NO_LATCH if all tickets have been used. The caller then holds that
-   * latch, and releases it before the next call. Blocks the thread for as long as older operations need the latches.
+   * latch, and releases it before `end`. Blocks the thread for as long as older operations need the latches.
    */
   next(): number {
-    if (this.count === 0) return NO_LATCH;
-    let at = this.findServed();
-    if (at < 0) {
-      if (!this.spinUntil(this.isAnyServed)) this.sleepUntil(this.isAnyServed);
-      at = this.findServed();
-    }
+    const id = this.nextServed();
+    if (id !== NO_LATCH || this.count === 0) return id;
+    if (!this.spinUntil(this.isAnyServed)) this.sleepUntil(this.isAnyServed);
+    return this.nextServed();
+  }
+
+  /** Works like `next`, but returns NO_LATCH instead of waiting. */
+  nextServed(): number {
+    const at = this.findServed();
+    if (at < 0) return NO_LATCH;
     const id = this.remove(at);
     this.latches[id].useTicket();
     return id;
+  }
+
+  /** True while some ticket has not been used. */
+  get hasTickets(): boolean {
+    return this.count > 0;
   }
 
   /** Ends an operation whose latches have all been released, and wakes the threads that sleep. */
@@ -200,6 +211,7 @@ export class LatchQueue {
         spinPause();
         hasSucceeded = isDone();
       }
+      this.whileSpinning?.();
       nowMs = performance.now();
     }
     this.waitedMs += nowMs - beganMs;

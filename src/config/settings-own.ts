@@ -77,7 +77,7 @@ export const OWN_SETTINGS = [
     'cross-shard',
     ['auto', 'ring'],
     'auto',
-    "Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = on the owner if possible.",
+    "Where pipelined commands run if another worker owns their key. auto = on the client's worker, ring = on the owner if it is free in time.",
     { implemented: true },
   ),
   choice(

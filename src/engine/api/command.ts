@@ -205,8 +205,8 @@ export class CommandTable implements CommandDirectory {
 }
 
 /**
- * Creates the subcommands and appends them to `commands`. Hidden subcommands also get an id, because commands are
- * forwarded by id.
+ * Creates the subcommands and appends them to `commands`. Hidden subcommands also get an id, because blocked commands
+ * are stored by id.
  */
 function addSubcommands(parent: Command, commands: Command[]): Command[] {
   return parent.spec.subcommands!.map((spec) => {

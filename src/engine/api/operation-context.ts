@@ -142,7 +142,7 @@ export class OperationContext implements RecordingOperation {
   /** Only `enter`, `exit` and `dedicateTo` assign the origin and the session. */
   origin = FROM_CLIENT;
   /**
-   * The session of the client whose command runs. It is null for a forwarded command, a blocked client and background
+   * The session of the client whose command runs. It is null for a run from another worker, a blocked client and background
    * work, so use it only in commands that always run on their client's thread (CommandSpec.runsOnClientThread).
    */
   session: Session | null = null;

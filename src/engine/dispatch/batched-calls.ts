@@ -6,10 +6,10 @@
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
-import type { Session } from '../api/session/session.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import type { CommandStats } from '../stats/command-stats.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
+import type { SlowLogClient } from '../stats/slow-log.ts';
 import { type CallStatistics, isErrorReply, UNTIMED } from './call-statistics.ts';
 import { CALLER, type CommandTiming, LARGE_CALL_BYTES } from './command-timing.ts';
 
@@ -124,11 +124,11 @@ export class BatchedCalls {
   }
 
   /** Records the timed and the large calls of the batch. Their arguments must still be valid. */
-  flush(session: Session): void {
+  flush(client: SlowLogClient): void {
     for (let i = 0; i < this.keptCount; i++) {
       const { command, args, ms, isExact, replyBytes } = this.kept[i];
-      if (Number.isNaN(ms)) this.timing.endLarge(command, args, session, replyBytes, CLIENT);
-      else this.timing.record(command, args, ms, isExact, session, replyBytes, CLIENT, args.keyShard, true);
+      if (Number.isNaN(ms)) this.timing.endLarge(command, args, client, replyBytes, CLIENT);
+      else this.timing.record(command, args, ms, isExact, client, replyBytes, CLIENT, args.keyShard, true);
     }
     this.keptCount = 0;
   }

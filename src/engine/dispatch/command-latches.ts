@@ -171,7 +171,9 @@ export class CommandLatches {
    */
   takeTickets(wanted: ReadonlyShardList, writes: boolean, admit: () => boolean): boolean {
     if (ASSERTS_LATCHES) this.latched.assertMayAcquire(wanted);
-    return !(writes && this.journalLags(wanted)) && this.queue.take(wanted.ids, wanted.count, admit);
+    if ((writes && this.journalLags(wanted)) || !this.queue.take(wanted.ids, wanted.count, admit)) return false;
+    if (this.latches[wanted.ids[wanted.count - 1]].ticketsAhead() > 0) this.ctx.counters[COUNTER.latchCollisions]++;
+    return true;
   }
 
   /**

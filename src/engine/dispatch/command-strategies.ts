@@ -83,14 +83,13 @@ export class CommandStrategies {
   }
 
   /**
-   * Returns the strategy for the next attempt, or the error reply if the command cannot be routed. `session` is null
-   * for a forwarded command.
+   * Returns the strategy for the next attempt, or the error reply if the command cannot be routed.
    */
-  choose(session: Session | null, command: Command, args: Args, db: number): Strategy | string {
-    if (session?.hasMode === true && usesKeys(command)) return MODE;
+  choose(session: Session, command: Command, args: Args): Strategy | string {
+    if (session.hasMode && usesKeys(command)) return MODE;
     if (command.session !== null)
-      return command.isScript ? SCRIPT : command.runsTransaction && session!.multi !== null ? TRANSACTION : SESSION;
-    const shard = this.executor.router.route(command, args, db);
+      return command.isScript ? SCRIPT : command.runsTransaction && session.multi !== null ? TRANSACTION : SESSION;
+    const shard = this.executor.router.route(command, args, session.db);
     if (shard < SEVERAL_SHARDS) return routeError(shard);
     // A record needs no steps, because their effects have been recorded separately.
     if (command.hasSteps && !this.executor.ctx.isRecord) return STEPS;
@@ -104,22 +103,22 @@ export class CommandStrategies {
    */
   run(
     strategy: Strategy,
-    session: Session | null,
+    session: Session,
     command: Command,
     args: Args,
-    { db, noTouch }: Pick<Session, 'db' | 'noTouch'>,
     gateBits: number,
     attempt: Attempt,
     progress: Progress | null,
   ): CommandResult {
     const { reply } = this;
+    const { db, noTouch } = session;
     if (strategy === PLAIN) return this.executor.execute(command, args, reply, db, noTouch, gateBits, attempt);
     const { transactions, scripts, copies } = this.deps;
-    if (strategy === TRANSACTION) return transactions.run(session!, command, gateBits, attempt);
-    if (strategy === SCRIPT) return scripts.run(session!, command, args, reply, gateBits, attempt);
-    if (strategy === MODE) return transactions.modes.run(session!, command, args, reply, gateBits, attempt);
+    if (strategy === TRANSACTION) return transactions.run(session, command, gateBits, attempt);
+    if (strategy === SCRIPT) return scripts.run(session, command, args, reply, gateBits, attempt);
+    if (strategy === MODE) return transactions.modes.run(session, command, args, reply, gateBits, attempt);
     const call = { command, args, db, noTouch };
-    if (strategy === COPY) return copies.execute(session!, call, gateBits, attempt, progress);
+    if (strategy === COPY) return copies.execute(session, call, gateBits, attempt, progress);
     if (progress === null) return GATE;
     return strategy === STEPS
       ? this.runSteps(call, gateBits, attempt, progress)
@@ -154,7 +153,7 @@ export class CommandStrategies {
   }
 
   /** Frees what is left of the work of a command that has finished or was abandoned, and resets `progress`. */
-  end(session: Session | null, progress: Progress): void {
+  end(session: Session, progress: Progress): void {
     endBuild(this.executor, progress.build, this.deps.cleanup);
     progress.steps?.abandon();
     this.deps.copies.cancel(session);

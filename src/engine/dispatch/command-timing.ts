@@ -1,7 +1,7 @@
 /**
  * Measures command durations for INFO commandstats and latencystats, SLOWLOG, COMMANDLOG, HOTKEYS, and the LATENCY
  * events `command`, `fast-command` and `command-unblocking`. The execution paths use this module through
- * call-statistics.ts; only forwarded commands and attached reads report their durations directly.
+ * call-statistics.ts; only attached reads report their durations directly.
  *
  * Reading the clock twice costs as much as a small command, so not every call is timed:
  *

@@ -228,6 +228,12 @@ export function createWorker(deps: WorkerDeps): Engine {
     watches,
     blocked,
     executor,
+    newExecutor: () => {
+      const other = newContext();
+      other.listeners = ctx.listeners;
+      other.shardLimits = evictor;
+      return new Executor({ ...shared, ctx: other });
+    },
     copies: new SteppedCopies({ ...deps, executor }, cleanup),
     calls: new CallStatistics(server, timing, deps.counters, reports),
     readyKeys,

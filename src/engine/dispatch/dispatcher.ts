@@ -4,11 +4,11 @@
  *   dispatch ──► gate (gate.ts) ──► choose a strategy, route ──► run one attempt (command-strategies.ts) ──► reply
  *                  │                                               │ latches busy
  *                  ▼ paused                                        ▼
- *             PausedCommands                         WaitingCommands, or ForwardedCommands to the owner of the shard
+ *             PausedCommands                         WaitingCommands
  *
  * Invariant 1: a parked session runs no further command until its reply has arrived, so each client's commands run in
  *              order. Exactly one component is responsible for a parked session: PausedCommands, WaitingCommands,
- *              ForwardedCommands, BlockedClients, a feature, or the acceptor.
+ *              BlockedClients, a feature, or the acceptor.
  */
 
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
@@ -47,7 +47,7 @@ import type { Watches } from './atomic/watches.ts';
 import { FIRST_ATTEMPT } from './attempt.ts';
 import type { CallStatistics } from './call-statistics.ts';
 import { reportFailure } from './command-failures.ts';
-import { CommandStrategies, isAtomicBatch, PLAIN, SESSION, TRANSACTION } from './command-strategies.ts';
+import { CommandStrategies, isAtomicBatch, SESSION, TRANSACTION } from './command-strategies.ts';
 import { CALLER } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import {
@@ -67,8 +67,8 @@ import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode } from './modes/session-modes.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
 import { CommandReplies } from './replies/command-replies.ts';
-import { ForwardedCommands } from './rings/forwarded-commands.ts';
-import { decodeForward, decodeServed, encodeServed, MESSAGE } from './rings/ring-messages.ts';
+import { RingInbox } from './rings/ring-inbox.ts';
+import { encodeServed, MESSAGE } from './rings/ring-messages.ts';
 import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
 import type { BlockedClients } from './waiting/blocked-clients.ts';
 import { PausedCommands } from './waiting/paused-commands.ts';
@@ -90,6 +90,8 @@ export interface DispatcherDeps {
   readViews: ClientViews;
   blocked: BlockedClients;
   executor: Executor;
+  /** Creates another executor for this thread, with its own context. */
+  newExecutor: () => Executor;
   copies: SteppedCopies;
   facts: GateFacts;
   evictor: Evictor;
@@ -108,8 +110,6 @@ export interface DispatcherDeps {
 
 /** Checks, routes and runs the commands of one worker's clients, and parks those that cannot run yet. */
 export class Dispatcher {
-  /** With the setting `cross-shard ring`, commands of a single shard run on the worker that owns it. */
-  ringMode = false;
   /** Decides which commands this node may serve. Null on a server that serves all of its data by itself. */
   placement: Placement | null = null;
   readonly scripts: Scripts;
@@ -133,7 +133,7 @@ export class Dispatcher {
   readonly replies: CommandReplies;
   readonly transport: RingTransport;
   private readonly paused: PausedCommands;
-  private readonly forwarded: ForwardedCommands;
+  private readonly inbox: RingInbox;
   private readonly waiting: WaitingCommands;
   /** The worker that owns each shard. */
   private readonly ownerOf: Int32Array;
@@ -168,12 +168,15 @@ export class Dispatcher {
     const runAgain = (session: Session, command: Command, args: Args): void =>
       this.waiting.add(session, command, args, session.tracks);
     this.blocked.attach({ ...deps, replies, runAgain });
-    this.pipelineBatch = new PipelineBatch({ ...deps, changes: server.pushes.changes, host: this });
     const transport = (this.transport = new RingTransport(deps.rings));
+    const onResult = (ring: Buffer, start: number): void => this.pipelineBatch.queued.sender.onResult(ring, start);
+    this.inbox = new RingInbox({ ...deps, transport, onResult });
+    const { ownerOf } = this;
+    const batchDeps = { transport, ownerOf, receiveRuns: this.inbox.receive, changes: server.pushes.changes };
+    this.pipelineBatch = new PipelineBatch({ ...deps, ...batchDeps, host: this });
     this.paused = new PausedCommands(counters);
-    const forwarded = (this.forwarded = new ForwardedCommands({ ...deps, transport, replies }));
     const { dispatchAgain } = this;
-    this.waiting = new WaitingCommands({ ...deps, transport, replies, forwarded, strategies, dispatchAgain });
+    this.waiting = new WaitingCommands({ ...deps, transport, replies, strategies, dispatchAgain });
   }
 
   /** Runs a command. Returns ANSWERED if its reply is in the reply buffer, or PARKED if the reply follows later. */
@@ -264,20 +267,17 @@ export class Dispatcher {
     const began = this.calls.beginCall(session, command, args);
     // WaitingCommands runs a request that the placement delays or must confirm, which keeps that off the hot path.
     if (waitsForPlacement) return this.wait(session, command, args, this.consumeTrackingChoice(session));
-    const strategy = strategies.choose(session, command, args, session.db);
+    const strategy = strategies.choose(session, command, args);
     if (strategy === SESSION) return this.runSessionHandler(session, command, args, began);
     // The choice of CLIENT CACHING applies to all commands of a transaction, so EXEC resets it afterwards.
     const tracks = strategy === TRANSACTION ? session.tracks : this.consumeTrackingChoice(session);
     if (typeof strategy === 'string') return this.replies.refuse(session, command, strategy, start);
     const isBatch = isAtomicBatch(strategy);
-    const shard = isBatch ? -1 : this.countSingleShard(session);
-    const mayForward = strategy === PLAIN && shard >= 0 && !command.runsOnClientThread;
-    if (mayForward && this.isForwarded(shard)) return this.forward(session, command, args, shard, tracks);
+    if (!isBatch) this.countSingleShard(session);
     const { ctx } = this.executor;
     ctx.enter(session, tracks);
-    const outcome = strategies.run(strategy, session, command, args, session, bits, FIRST_ATTEMPT, null);
+    const outcome = strategies.run(strategy, session, command, args, bits, FIRST_ATTEMPT, null);
     ctx.exit();
-    if (outcome === BUSY && mayForward) return this.forward(session, command, args, shard, tracks);
     if (outcome === BUSY || outcome === GATE) return this.wait(session, command, args, tracks);
     if (isBatch) return this.endAtomicBatch(session, command, args, start, began, outcome === ERROR_COUNTED);
     if (command.runsOnClientThread && (session.blocked !== null || session.isDeferred)) return PARKED;
@@ -350,17 +350,16 @@ export class Dispatcher {
     session.traffic.record(shard, commands);
   }
 
-  /** Counts the command that was routed or has run last, if it uses a single shard. Returns that shard, or -1. */
-  private countSingleShard(session: Session): number {
+  /** Counts the command that was routed or has run last, if it uses a single shard. */
+  private countSingleShard(session: Session): void {
     const { ids, count } = this.executor.ctx.commandShards;
-    if (count !== 1) return -1;
-    this.countUse(session, ids[0], 1);
-    return ids[0];
+    if (count === 1) this.countUse(session, ids[0], 1);
   }
 
-  /** See PipelineHost. */
-  isForwarded(shard: number): boolean {
-    return this.ringMode && this.placement === null && this.ownerOf[shard] !== this.transport.worker;
+  /** Applies the setting `cross-shard`: with `ring`, the owner of a shard executes its runs of pipeline batches. */
+  useRings(isOn: boolean): void {
+    this.pipelineBatch.queued.sender.isOn = isOn;
+    this.executor.latching.queue.whileSpinning = isOn ? this.inbox.receive : null;
   }
 
   /**
@@ -455,15 +454,6 @@ export class Dispatcher {
     return PARKED;
   }
 
-  /** Sends a command to the worker that owns `shard`. The command waits here if it cannot be forwarded. */
-  private forward(session: Session, command: Command, args: Args, shard: number, tracks: boolean): typeof PARKED {
-    const owner = this.ownerOf[shard];
-    // A placement needs the session, which exists only on this worker.
-    const isRemote = this.placement === null && owner !== this.transport.worker;
-    if (isRemote && this.forwarded.forward(session, command, args, owner, tracks)) return PARKED;
-    return this.wait(session, command, args, tracks);
-  }
-
   /** See WaitingCommands.slices. */
   get slices(): number {
     return this.waiting.slices;
@@ -472,11 +462,12 @@ export class Dispatcher {
   // ---- other workers
 
   /**
-   * True if this worker has no waiting, forwarded or blocked commands and no pending messages from or to other workers.
+   * True if this worker has no waiting or blocked commands and no pending messages from or to other workers.
    */
   get isIdle(): boolean {
-    const { waiting, forwarded, blocked, readyKeys, transport } = this;
-    return waiting.isEmpty && forwarded.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
+    const { waiting, inbox, blocked, readyKeys, transport } = this;
+    if (inbox.served.length > 0) return false;
+    return waiting.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
   }
 
   /** Sends messages and wakes other threads. Call it at the end of a batch. */
@@ -511,7 +502,8 @@ export class Dispatcher {
    * if more messages are pending.
    */
   poll(): boolean {
-    this.transport.receive(this.onMessage);
+    this.inbox.receive();
+    if (this.inbox.served.length > 0) this.deliverServed();
     if (!this.executor.ctx.inScript) this.placement?.poll();
     this.waiting.retry();
     this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
@@ -519,15 +511,13 @@ export class Dispatcher {
     return this.transport.hasMore();
   }
 
-  private readonly onMessage = (kind: number, buf: Buffer, start: number, end: number): void => {
-    // The sender may have changed settings or ACL users since this thread woke up. Its commands must see those changes.
+  /** Unblocks the clients that other workers have served. */
+  private deliverServed(): void {
+    // The sender may have changed settings or ACL users since this thread woke up. The clients must see those changes.
     this.server.settings.refresh();
     this.server.users.sync();
-    if (kind === MESSAGE.reply) this.forwarded.onReply(buf, start, end);
-    else if (kind === MESSAGE.served) this.blocked.deliver(decodeServed(this.transport.worker, buf, start, end));
-    else if (kind === MESSAGE.returned) this.waiting.addReturned(decodeForward(buf, start, end));
-    else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);
-  };
+    for (const served of this.inbox.served.splice(0)) this.blocked.deliver(served);
+  }
 
   /** Runs a command that has waited, as if it had just arrived. The caller has cleared `session.parked`. */
   readonly dispatchAgain = (session: Session, args: Args): void => {

@@ -3,7 +3,6 @@ import type { Args } from '../../resp/args.ts';
 import type { Command } from '../api/command.ts';
 import type { OperationContext } from '../api/operation-context.ts';
 import { FLAG } from '../api/spec/spec.ts';
-import type { Listener } from '../pubsub/push-listener.ts';
 import type { ShardRouter } from './shard-router.ts';
 
 /** Signals all keys of a command that has changed data but signalled no key, so that their watchers are notified. */
@@ -17,21 +16,14 @@ export function signalAllKeys(ctx: OperationContext, router: ShardRouter, comman
 
 /**
  * Tracks the keys that a command reads, for client-side caching (rule "one order for pushes",
- * rule "durable before visible"). `sender` is given if this thread forwards the command instead of running it.
+ * rule "durable before visible").
  */
-export function trackReads(
-  ctx: OperationContext,
-  router: ShardRouter,
-  command: Command,
-  args: Args,
-  sender?: Listener,
-): void {
+export function trackReads(ctx: OperationContext, router: ShardRouter, command: Command, args: Args): void {
   if ((command.flagBits & FLAG.readonly) === 0) return;
   const { buf, starts, ends } = args;
   const keys = router.keysOf(command, args);
   for (let i = 0; i < keys; i++) {
     const arg = router.keyArgs[i];
-    if (sender === undefined) ctx.reads!.record(ctx.shardOfArg[arg], ctx.hashes[arg], buf, starts[arg], ends[arg]);
-    else ctx.reads!.remember(sender, ctx.hashes[arg], buf, starts[arg], ends[arg]);
+    ctx.reads!.record(ctx.shardOfArg[arg], ctx.hashes[arg], buf, starts[arg], ends[arg]);
   }
 }

@@ -145,7 +145,7 @@ export class PipelineBatchRunner {
    * `stopAt`. Returns the index of the first command that did not run.
    */
   run(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
-    const { executor, ctx, reply, batchedCalls, gateBits } = this;
+    const { executor, ctx, reply, batchedCalls } = this;
     const { end } = this.plan;
     let i = this.plan.from;
     for (let continues = true; continues && i < end; i++) {
@@ -169,17 +169,16 @@ export class PipelineBatchRunner {
       const shard = ctx.commandShards.ids[0];
       continues =
         !this.latches[shard].isContended() &&
-        executor.latching.isStateUnchanged(gateBits) &&
         ((ctx.listening & WAITERS) === 0 || this.isShared || this.isShardUnchanged(shard)) &&
-        !this.isOverTime &&
+        !this.mustStop &&
         reply.pos <= stopAt;
     }
     return i;
   }
 
-  /** True once the timed commands of the batch have taken as long as other threads spin. */
-  get isOverTime(): boolean {
-    return this.batchedCalls.timedMs > this.maxTimedMs;
+  /** True once the server state has changed, or the timed commands have taken as long as other threads spin. */
+  get mustStop(): boolean {
+    return this.batchedCalls.timedMs > this.maxTimedMs || !this.executor.latching.isStateUnchanged(this.gateBits);
   }
 
   /** Makes the command at `index` of the pipeline the running command of the context. */
@@ -217,10 +216,14 @@ export class PipelineBatchRunner {
     return headerTimes[shard][SHARD_F64.newestMs] === nowMs && (headerWords[shard][SHARD.interest] & ~listening) === 0;
   }
 
-  /** Publishes the staged records, and releases the latches that are held. */
-  release(): void {
+  /** Publishes the staged records. It must be called before the latches are released. */
+  endHold(): void {
     if (this.publishesOnce) this.executor.publish();
     this.batchedCalls.endHold();
+  }
+
+  release(): void {
+    this.endHold();
     this.executor.latched.release();
   }
 

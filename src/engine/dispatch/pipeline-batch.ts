@@ -38,11 +38,8 @@ export interface PipelineHost {
   /** See Dispatcher. */
   readonly generation: number;
   readonly placement: Placement | null;
-  readonly ringMode: boolean;
   renew(stateBits: number): void;
   countUse(session: Session, shard: number, commands: number): void;
-  /** Returns true if another worker runs the commands of this shard. */
-  isForwarded(shard: number): boolean;
   /**
    * Returns true if a pipeline batch with this many bytes of input may start: no client uses MONITOR and no memory
    * limit is near. May evict keys.
@@ -58,7 +55,7 @@ export interface PipelineBatchDeps extends PipelineBatchRunnerDeps, QueuedBatchD
 /** Splits the pipelines of one worker into batches and runs them. `run` acquires and releases the latches itself. */
 export class PipelineBatch {
   readonly runner: PipelineBatchRunner;
-  private readonly queued: QueuedBatch;
+  readonly queued: QueuedBatch;
   private readonly deps: PipelineBatchDeps;
   private readonly ctx: OperationContext;
   private readonly router: ShardRouter;
@@ -130,8 +127,7 @@ export class PipelineBatch {
     from: number,
     bits: number,
   ): number {
-    const { host } = this;
-    const { placement } = host;
+    const { placement } = this.host;
     const { keys } = this.runner;
     keys.clear();
     for (let i = from; i < count; i++) {
@@ -142,7 +138,6 @@ export class PipelineBatch {
         fitsBatch(command, args, MAX_BYTES) ||
         (placement === null && fitsBatchWithKeys(command, args, MAX_BYTES) && keys.add(i, command!, args, session.db));
       if (!fits || !admitsToBatch(session, command!, args, bits, placement)) return i;
-      if (host.ringMode && args.keyShard >= 0 && host.isForwarded(args.keyShard)) return i;
     }
     return count;
   }
@@ -161,7 +156,7 @@ export class PipelineBatch {
   ): number {
     const { runner, host } = this;
     const { plan } = runner;
-    let mayShare = !this.ctx.settings.signalsMisses;
+    let mayShare = !this.ctx.settings.signalsMisses && !this.queued.sender.isOn;
     let next = from;
     for (let timedMs = 0; next < qualified && timedMs < MAX_TIMED_MS; timedMs += runner.batchedCalls.timedMs) {
       const first = next;

@@ -37,11 +37,8 @@ export class ReadTracking {
     this.readerWorker = tracks ? this.worker : -1;
   }
 
-  /**
-   * Sets the client of the next command, for a command forwarded by another worker. That worker has already called
-   * remember() for the command's keys.
-   */
-  beginForwarded(record: number, worker: number, tracks: boolean): void {
+  /** Works like `begin` for a blocked client of any worker. That worker has already remembered the command's keys. */
+  beginRemote(record: number, worker: number, tracks: boolean): void {
     this.client = record;
     this.listener = null;
     this.readerWorker = tracks ? worker : -1;
@@ -49,20 +46,15 @@ export class ReadTracking {
 
   /** Forgets the client, so that its NOLOOP option does not apply to a change that the server makes itself. */
   end(): void {
-    this.beginForwarded(-1, -1, false);
+    this.beginRemote(-1, -1, false);
   }
 
   /** Runs the commands of other clients in `work`, and then restores the client of the running command. */
   preserving(work: () => void): void {
     const { client, listener, readerWorker } = this;
     work();
-    this.beginForwarded(client, readerWorker, readerWorker >= 0);
+    this.beginRemote(client, readerWorker, readerWorker >= 0);
     this.listener = listener;
-  }
-
-  /** Remembers a key of a command that a client of this thread sends to another worker. */
-  remember(listener: Listener, hash: number, buf: Buffer, start: number, end: number): void {
-    this.clients.remember(listener, hash, buf, start, end);
   }
 
   /** Registers a key that the running command reads. The thread must hold the latch of its shard. */

@@ -229,7 +229,7 @@ export class WorkerPool {
   /** Terminates a worker thread. If the worker still has work, does nothing, and a later `tick` retries. */
   private async end(worker: number): Promise<void> {
     const { supervisor, access, log } = this.acceptor;
-    // A worker that responds to `check-ring` has seen the new shard owners, so it forwards no more commands to the
+    // A worker that responds to `check-ring` has seen the new shard owners, so it sends no more runs to the
     // retiring worker.
     supervisor.broadcast({ kind: 'check-ring', to: worker });
     const answers = await supervisor.nextOfAll('ring-checked');

@@ -29,7 +29,7 @@ export function copySettings(worker: WorkerThread): void {
   executor.memory.maxClientBytes = limit || Number.POSITIVE_INFINITY;
   worker.clientMemory.setLimit(limit, worker.host.clock.monotonicMs());
   executor.memory.maxReplyBytes = executor.ctx.settings.maxReplyBytes;
-  dispatcher.ringMode = enumWord('cross-shard', settings.number('cross-shard')) === 'ring';
+  dispatcher.useRings(enumWord('cross-shard', settings.number('cross-shard')) === 'ring');
   executor.ctx.keyChanges.isOn = executor.batch.replies !== null || mayHoldReplies(worker);
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');

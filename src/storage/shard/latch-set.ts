@@ -31,6 +31,7 @@ export class LatchSet {
   private readonly list: ShardList;
   /** A flag for each shard: 1 if it is in the list. */
   private readonly flags: Uint8Array;
+  private isBorrowing = false;
 
   constructor(latches: readonly Latch[]) {
     this.latches = latches;
@@ -80,6 +81,18 @@ export class LatchSet {
     }
   }
 
+  /** Puts a shard into the empty set, whose latch another thread holds and does not use until `endBorrowing`. */
+  beginBorrowing(shard: number): void {
+    this.add(shard);
+    this.isBorrowing = true;
+  }
+
+  endBorrowing(): void {
+    this.flags[this.list.ids[0]] = 0;
+    this.list.count = 0;
+    this.isBorrowing = false;
+  }
+
   /** Asserts that this thread holds no latch. `moment` is appended to the error message, as in "after a command". */
   assertNone(moment: string): void {
     const shard = this.list.count > 0 ? this.list.ids[0] : heldByMe(this.latches);
@@ -97,7 +110,8 @@ export class LatchSet {
   assertMayRun({ ids, count }: ReadonlyShardList, mayWrite: boolean): void {
     for (let i = 0; i < count; i++) {
       const latch = this.latches[ids[i]];
-      if (!this.has(ids[i]) || !latch.held()) this.violate(`a handler runs without the latch of shard ${ids[i]}`);
+      if (!this.has(ids[i]) || !(latch.held() || this.isBorrowing))
+        this.violate(`a handler runs without the latch of shard ${ids[i]}`);
       if (mayWrite && latch.isShared) this.violate(`a handler may write under the shared latch of shard ${ids[i]}`);
     }
   }

@@ -1,7 +1,7 @@
 /**
  * The table of which worker owns each shard, and how many workers are in service. Only the acceptor writes it.
  *
- * An owner runs the maintenance of its shards and executes the commands forwarded to them. The data is protected by the
+ * An owner runs the maintenance of its shards and executes the runs that rings carry to it. The data is protected by the
  * latch rather than by ownership, so a thread that still sees the previous owner does no harm, and changing the owner
  * copies no data.
  *

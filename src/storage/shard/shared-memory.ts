@@ -257,6 +257,8 @@ export const SHARD = {
   openParts: 50,
   /** 1 while a stepped copy reads a value of this shard, whose blocks must not move. Accessed under the latch. */
   isCopySource: 51,
+  /** While the latch's holder offers a run to the shard's owner: the offer (run-sender.ts). Otherwise 0. */
+  offeredRun: 80,
   /** The latch, see native-free-shm/sync/latch.ts. */
   latch: 128,
 } as const;

@@ -58,7 +58,7 @@ export abstract class CommandInfo {
    * does not have exactly one key.
    */
   readonly onlyKeyUse: number;
-  /** True if the command is never forwarded to another thread. */
+  /** True if the command needs its client's session, and thus never runs in a pipeline batch. */
   readonly runsOnClientThread: boolean;
   /** True if the command runs a script (src/engine/dispatch/atomic/scripts.ts). */
   readonly isScript: boolean;

@@ -210,7 +210,7 @@ export interface CommandFacts {
    */
   needsAllKeys?: true;
   /**
-   * The command is never forwarded to another thread, because it reads or modifies the client's session
+   * The command never runs in a pipeline batch or on another thread, because it reads or modifies the client's session
    * (CommandContext.session).
    */
   runsOnClientThread?: true;

@@ -28,9 +28,9 @@ export class SortedReplies {
   private start = 0;
   /** The offset of each reply from `start`, and its length. They are invalid if the output is truncated. */
   private readonly offsets = new Int32Array(MAX_PIPELINE_COMMANDS);
-  private readonly lengths = new Int32Array(MAX_PIPELINE_COMMANDS);
+  readonly lengths = new Int32Array(MAX_PIPELINE_COMMANDS);
   /** A flag for each command: 1 if it has written records. */
-  private readonly wrote = new Uint8Array(MAX_PIPELINE_COMMANDS);
+  readonly wrote = new Uint8Array(MAX_PIPELINE_COMMANDS);
   private kept: Buffer | null = null;
   private readonly views = new LastView();
 
@@ -45,14 +45,26 @@ export class SortedReplies {
     this.bytes = 0;
   }
 
-  /** Adds the reply that has just been written. Returns its length. */
-  add(index: number, hasWritten: boolean): number {
-    const offset = this.bytes;
-    this.bytes = this.reply.pos - this.start + (this.large.active ? this.large.insertedBytes : 0);
-    this.offsets[index] = offset;
+  /** Adds the reply that a handler has just written. Returns its length. */
+  addLast(index: number, hasWritten: boolean): number {
+    const length = this.reply.pos - this.start + (this.large.active ? this.large.insertedBytes : 0) - this.bytes;
+    this.add(index, length, hasWritten);
+    return length;
+  }
+
+  /** Adds the next `length` bytes of the reply buffer as a reply. */
+  add(index: number, length: number, hasWritten: boolean): void {
+    this.offsets[index] = this.bytes;
+    this.lengths[index] = length;
     this.wrote[index] = hasWritten ? 1 : 0;
-    this.lengths[index] = this.bytes - offset;
-    return this.bytes - offset;
+    this.bytes += length;
+  }
+
+  /** Copies the pinned values into the replies. Returns false if the replies are incomplete or too long. */
+  insertLargeValues(): boolean {
+    const { reply, large } = this;
+    if (large.active && !tryAllocate(() => large.finish(reply))) return false;
+    return !reply.isTruncated && this.bytes < MAX_REPLIES_BYTES;
   }
 
   /**
@@ -60,10 +72,8 @@ export class SortedReplies {
    * truncated, which closes the connection: the commands have run, so an error reply would be wrong.
    */
   restoreOrder(commands: readonly (CommandInfo | null)[], from: number, end: number): void {
-    const { reply, large, lengths, wrote } = this;
-    const isComplete =
-      (!large.active || tryAllocate(() => large.finish(reply))) && !reply.isTruncated && this.bytes < MAX_REPLIES_BYTES;
-    const copy = isComplete ? this.bufferForCopy() : null;
+    const { reply, lengths, wrote } = this;
+    const copy = this.insertLargeValues() ? this.bufferForCopy() : null;
     if (copy === null) reply.truncate(1);
     else this.permute(copy, from, end);
     for (let i = from, at = this.start; i < end; at += lengths[i++])

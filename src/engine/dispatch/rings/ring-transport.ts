@@ -29,6 +29,8 @@ export class RingTransport {
   readonly worker: number;
   /** The worker whose message is being handled. */
   sender = 0;
+  /** The ring memory of the last call of `reserve`. */
+  reservedIn: Buffer = Buffer.alloc(0);
   private readonly rings: WorkerRings;
   /** The messages that are waiting for free space in a ring, by receiving worker. */
   private readonly queues: { kind: number; message: Buffer }[][];
@@ -43,11 +45,26 @@ export class RingTransport {
     this.unpublished = new Uint8Array(MAX_THREAD);
   }
 
-  /** Returns the max length of a message for `worker`, in bytes. */
-  maxMessageBytes(worker: number): number {
-    return this.rings.to[worker]!.maxMessageBytes;
+  /** Returns true if `reserve` would succeed now for a message of up to `bytes` bytes. */
+  hasSpace(worker: number, bytes: number): boolean {
+    const writer = this.rings.to[worker] ?? null;
+    if (writer === null || this.queues[worker].length > 0 || bytes > writer.maxWholeBytes) return false;
+    return writer.usedBytes() <= writer.capacityBytes / 2;
   }
 
+  /**
+   * Appends a message of `bytes` bytes, which the caller then writes into `reservedIn` at the returned offset. Returns
+   * -1 if the message does not fit now.
+   */
+  reserve(worker: number, kind: number, bytes: number): number {
+    const writer = this.rings.to[worker] ?? null;
+    if (writer === null || this.queues[worker].length > 0 || bytes > writer.maxWholeBytes) return -1;
+    this.unpublished[worker] = 1;
+    this.reservedIn = writer.buf;
+    return writer.reserve(kind, bytes);
+  }
+
+  /** Appends a message, or queues it until the ring has space. */
   send(worker: number, kind: number, message: Buffer): void {
     this.unpublished[worker] = 1;
     const queue = this.queues[worker];

@@ -331,7 +331,7 @@ export class ReadyKeys {
     ctx.begin(args, reply, who.db, executor.time.enter(), (who.options & REQUEST_OPTION.noTouch) !== 0);
     // `isReady` only reads.
     ctx.writes = false;
-    ctx.reads?.beginForwarded(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
+    ctx.reads?.beginRemote(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
   }
 
   private run(command: Command): void {

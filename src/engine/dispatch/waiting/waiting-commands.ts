@@ -1,6 +1,6 @@
 /**
- * The commands that are waiting for latches, both from this worker's clients and forwarded by other workers. They are
- * retried each time the thread is woken.
+ * The commands that are waiting for latches, from this worker's clients. They are retried each time
+ * the thread is woken.
  *
  * Invariant 1: before a command runs, it passes the gate's server state checks again (rule "decide under the latch").
  * Invariant 2: only one command per thread may request latch priority at a time (rule "wait without latches").
@@ -27,47 +27,30 @@ import {
   RUN,
 } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
-import type { ReadTracking } from '../../pubsub/read-tracking.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import type { SlowLogClient } from '../../stats/slow-log.ts';
 import { flagsWithScript } from '../atomic/script-flags.ts';
 import { execRefused } from '../atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
-import { NO_LATCH_WAIT } from '../command-latches.ts';
 import { type CommandStrategies, isStepped, Progress, SESSION } from '../command-strategies.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, isPaused, isPostponed, refuseByFlags, refuseByState, withoutRoleBits } from '../gate.ts';
 import type { Evictor } from '../memory/evictor.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
-import { refuseByRights, refuseRemotely } from '../rights.ts';
-import type { ForwardedCommands } from '../rings/forwarded-commands.ts';
-import type { Forward } from '../rings/ring-messages.ts';
+import { refuseByRights } from '../rights.ts';
 import type { RingTransport } from '../rings/ring-transport.ts';
 import type { ReadyKeys } from './ready-keys.ts';
 import { SLICE_MS } from './stepped-commands.ts';
 import type { SteppedCopies } from './stepped-copies.ts';
 
-/** A placeholder for the client of a forwarded command, if that client has disconnected. */
-const UNKNOWN_CLIENT: SlowLogClient = { addr: '', name: '' };
-
 /** A waiting command runs one step of its build per attempt. */
 const ONE_STEP = (): boolean => false;
 
 interface WaitingCommand {
-  /** The client's session, or null if another worker forwarded the command. */
-  readonly session: Session | null;
-  /** The worker that forwarded the command, and that worker's request number. Both are -1 for a local command. */
-  readonly sender: number;
-  readonly request: number;
-  /** Shared record of the client. */
-  readonly record: number;
+  readonly session: Session;
   readonly command: Command;
   readonly args: Args;
-  readonly db: number;
-  readonly resp: 2 | 3;
-  readonly noTouch: boolean;
   /** True if the keys that the command reads are tracked for client-side caching. */
   readonly tracks: boolean;
   attempts: number;
@@ -93,7 +76,6 @@ export interface WaitingCommandsDeps {
   reply: ReplyWriter;
   replies: CommandReplies;
   transport: RingTransport;
-  forwarded: ForwardedCommands;
   strategies: CommandStrategies;
   calls: CallStatistics;
   latchPriority: LatchPriority;
@@ -117,14 +99,12 @@ export class WaitingCommands {
   /** The number of time slices after which a long-running command has yielded to the event loop. */
   slices = 0;
   private readonly deps: WaitingCommandsDeps;
-  private readonly reads: ReadTracking;
   private items: WaitingCommand[] = [];
   /** The waiter that holds or has requested this thread's latch priority, or null. */
   private prioritized: WaitingCommand | ReadyKeys | null = null;
 
   constructor(deps: WaitingCommandsDeps) {
     this.deps = deps;
-    this.reads = deps.server.pushes.reads;
   }
 
   get isEmpty(): boolean {
@@ -136,22 +116,22 @@ export class WaitingCommands {
    * tracked.
    */
   add(session: Session, command: Command, args: Args, tracks: boolean): void {
-    this.enqueue(session, command, this.copyArguments(args), tracks);
-  }
-
-  /** Takes back a command that this worker has forwarded, see `keepsWaiting`. */
-  addReturned({ request, rowId, args, tracks }: Forward): void {
-    const session = this.deps.forwarded.endRequest(request);
-    if (session !== null) this.enqueue(session, this.deps.executor.commands.byId[rowId], args, tracks);
-  }
-
-  private enqueue(session: Session, command: Command, ownArgs: Args, tracks: boolean): void {
     const { latching, large } = this.deps.executor;
-    const { record, db, resp, noTouch } = session;
+    const ownArgs = this.copyArguments(args);
     session.park();
-    const item = this.push(session, -1, command, { request: -1, record, args: ownArgs, db, resp, noTouch, tracks });
-    item.waitBeganMs = latching.beginWait();
-    item.privates = large.detachPrivates();
+    this.items.push({
+      session,
+      command,
+      args: ownArgs,
+      tracks,
+      attempts: 0,
+      spentMs: 0,
+      isRefused: false,
+      waitBeganMs: latching.beginWait(),
+      throttled: false,
+      privates: large.detachPrivates(),
+      progress: new Progress(true, ONE_STEP),
+    });
     // Schedule an immediate retry, which registers this thread as a waiter on the latches.
     this.deps.transport.pollAgain();
   }
@@ -167,40 +147,6 @@ export class WaitingCommands {
       this.deps.executor.ctx.large.dropPrivates();
       throw error;
     }
-  }
-
-  addForwarded(message: Forward, sender: number): void {
-    this.push(null, sender, this.deps.executor.commands.byId[message.rowId], message);
-  }
-
-  private push(
-    session: Session | null,
-    sender: number,
-    command: Command,
-    call: Omit<Forward, 'rowId'>,
-  ): WaitingCommand {
-    const { request, record, args, db, resp, noTouch, tracks } = call;
-    const item: WaitingCommand = {
-      session,
-      sender,
-      request,
-      record,
-      command,
-      args,
-      db,
-      resp,
-      noTouch,
-      tracks,
-      attempts: 0,
-      spentMs: 0,
-      isRefused: false,
-      waitBeganMs: NO_LATCH_WAIT,
-      throttled: false,
-      privates: null,
-      progress: new Progress(true, ONE_STEP),
-    };
-    this.items.push(item);
-    return item;
   }
 
   retry(): void {
@@ -253,18 +199,18 @@ export class WaitingCommands {
     const { executor, reply, replies, server, transport, evictor, facts } = this.deps;
     const { large, placement } = executor.ctx;
     large.attachPrivates(item.privates);
-    // For a forwarded command, the forwarding worker accounts for the whole wait.
-    if (item.session !== null) executor.latching.endWait(item.waitBeganMs);
-    if (item.session !== null && item.session.peer === null) {
+    executor.latching.endWait(item.waitBeganMs);
+    const { peer } = item.session;
+    if (peer === null) {
       this.abandon(item);
       return true;
     }
     executor.time.batchClockMs = server.nowMs();
     const start = reply.mark();
     const { resp, max } = reply;
-    reply.resp = item.resp;
-    reply.max = start + (item.session?.peer?.outputCapacity ?? executor.memory.maxReplyBytes);
-    evictor.ensureCapacityFor(item.command, item.args, item.db);
+    reply.resp = item.session.resp;
+    reply.max = start + peer.outputCapacity;
+    evictor.ensureCapacityFor(item.command, item.args, item.session.db);
     const bits = facts.stateBits();
     const outcome = placement === null ? this.run(item, bits, false) : this.runIfPlaced(item, bits, placement);
     if (ASSERTS_LATCHES) executor.assertIdle('after an attempt of a waiting command');
@@ -272,46 +218,40 @@ export class WaitingCommands {
     reply.max = max;
     if (typeof outcome === 'string') {
       this.abandon(item);
-      replies.redirect(item.session!, item.command, outcome, start);
-      replies.complete(item.session!, start);
+      replies.redirect(item.session, item.command, outcome, start);
+      replies.complete(item.session, start);
       return true;
     }
     if (outcome === RETRY) {
       this.abandon(item);
-      item.session!.parked = false;
-      this.deps.dispatchAgain(item.session!, item.args);
+      item.session.parked = false;
+      this.deps.dispatchAgain(item.session, item.args);
       return true;
     }
     if (outcome === GATE) transport.pollAgain();
-    if (outcome === BUSY || outcome === GATE) return !this.keepsWaiting(item, bits);
+    if (outcome === BUSY || outcome === GATE) {
+      this.keepWaiting(item, bits);
+      return false;
+    }
     this.leavePriority(item);
     this.deps.strategies.end(item.session, item.progress);
     this.answer(item, start, outcome === ERROR_COUNTED);
     return true;
   }
 
-  /**
-   * Prepares a command for its next attempt. Returns false if a postponed command was returned to the worker that
-   * forwarded it, because only that worker can detect that the client disconnects.
-   */
-  private keepsWaiting(item: WaitingCommand, bits: number): boolean {
-    const { executor, forwarded } = this.deps;
-    const { session } = item;
+  /** Prepares a command for its next attempt. */
+  private keepWaiting(item: WaitingCommand, bits: number): void {
+    const { large, latching } = this.deps.executor;
     const postpones = item.progress.steps === null && isPostponed(this.flagsOf(item), bits);
-    if (postpones && session === null && forwarded.sendBack(item.sender, item.command, item)) {
-      this.abandon(item);
-      return false;
-    }
-    item.privates = executor.ctx.large.detachPrivates();
-    item.waitBeganMs = executor.latching.beginWait();
-    session?.park(postpones);
-    if (postpones) session?.peer?.waits();
-    return true;
+    item.privates = large.detachPrivates();
+    item.waitBeganMs = latching.beginWait();
+    item.session.park(postpones);
+    if (postpones) item.session.peer?.waits();
   }
 
   /** Returns the flags that the gate checks. Those of a script or an EXEC depend on its contents. */
   private flagsOf({ session, command, args }: WaitingCommand): number {
-    const transaction = command.runsTransaction ? session!.multi : null;
+    const transaction = command.runsTransaction ? session.multi : null;
     return transaction?.gateFlags(command) ?? flagsWithScript(this.deps.server.scripting, command, args);
   }
 
@@ -329,12 +269,12 @@ export class WaitingCommands {
     placement: Placement,
   ): CommandResult | Redirect | typeof RETRY {
     const { session, command, args } = item;
-    const verdict = placement.resume(session!, command, args, bits);
+    const verdict = placement.resume(session, command, args, bits);
     if (typeof verdict === 'string' || verdict === RETRY) return verdict;
     if (verdict !== CONFIRM) return this.run(item, bits, verdict === BUSY);
     let confirmed = RUN as ReturnType<Placement['confirm']>;
     const confirm = (): boolean => {
-      confirmed = placement.confirm(session!, command, args);
+      confirmed = placement.confirm(session, command, args);
       return confirmed === RUN;
     };
     const outcome = this.run(item, bits, false, confirm);
@@ -353,7 +293,7 @@ export class WaitingCommands {
   ): CommandResult | typeof RETRY {
     const { executor, reply, facts, server } = this.deps;
     server.users.sync();
-    const transaction = item.command.runsTransaction ? item.session!.multi : null;
+    const transaction = item.command.runsTransaction ? item.session.multi : null;
     const flags = this.flagsOf(item);
     const state = waitsForPlacement ? withoutRoleBits(bits) : bits;
     const refusal =
@@ -366,7 +306,7 @@ export class WaitingCommands {
       item.isRefused = true;
       executor.ctx.large.dropPrivates();
       reply.error(transaction === null ? refusal : execRefused(refusal));
-      if (transaction !== null) item.session!.leave();
+      if (transaction !== null) item.session.leave();
       return DONE;
     }
     // No wake-up needs to be requested, because the end of the pause wakes this thread.
@@ -383,7 +323,7 @@ export class WaitingCommands {
   private execute(item: WaitingCommand, bits: number, confirm: Attempt['confirm']): CommandResult | typeof RETRY {
     const { executor, reply, calls, strategies, copies, latchPriority } = this.deps;
     const { session, command, args, progress } = item;
-    const strategy = strategies.choose(session, command, args, item.db);
+    const strategy = strategies.choose(session, command, args);
     // Only the dispatcher runs session handlers. Routing fails if a region was split while the command waited.
     if (strategy === SESSION || (typeof strategy === 'string' && executor.ctx.hasRegions)) return RETRY;
     if (typeof strategy === 'string') {
@@ -395,17 +335,7 @@ export class WaitingCommands {
     if (priority) this.prioritized = item;
     const began = calls.timing.beginAttempt(command);
     executor.ctx.enter(session, item.tracks);
-    if (session === null) this.reads.beginForwarded(item.record, item.sender, item.tracks);
-    const outcome = strategies.run(
-      strategy,
-      session,
-      command,
-      args,
-      item,
-      bits,
-      waitingAttempt(priority, confirm),
-      progress,
-    );
+    const outcome = strategies.run(strategy, session, command, args, bits, waitingAttempt(priority, confirm), progress);
     executor.ctx.exit();
     const ms = calls.timing.stop(began);
     const hasProgress = progress.steps !== null || progress.build !== null || copies.isRunning(session);
@@ -422,21 +352,14 @@ export class WaitingCommands {
    * Rechecks the user's ACL permissions, which may have changed while the command waited. EXEC checks its queued
    * commands itself.
    */
-  private refuseUser({ session, record, command, args, db }: WaitingCommand): string | null {
-    const { users, clients } = this.deps.server;
-    if (session !== null) return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
-    const user = users.withNumber(clients.userNumber(record));
-    return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, args, db);
+  private refuseUser({ session, command, args }: WaitingCommand): string | null {
+    return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
   }
 
   private setThrottled(item: WaitingCommand, throttled: boolean): void {
     if (item.throttled === throttled) return;
     item.throttled = throttled;
     this.deps.counters[throttled ? COUNTER.throttledWrites : COUNTER.admittedWrites]++;
-  }
-
-  private forwardedClient(item: WaitingCommand): SlowLogClient {
-    return this.deps.server.clients.read(item.record) ?? UNKNOWN_CLIENT;
   }
 
   private leavePriority(item: WaitingCommand): void {
@@ -446,13 +369,7 @@ export class WaitingCommands {
   /** Delivers the reply, which begins at `start` of the reply buffer. */
   private answer(item: WaitingCommand, start: number, isErrorCounted: boolean): void {
     const { session, command, args, spentMs, isRefused } = item;
-    const { reply, replies, forwarded, calls } = this.deps;
-    if (session === null) {
-      // The client's worker counts the reply.
-      if (!isRefused)
-        calls.timing.record(command, args, spentMs, true, this.forwardedClient(item), reply.pos - start, CALLER.client);
-      return forwarded.sendReply(item.sender, item.request, start);
-    }
+    const { reply, replies, calls } = this.deps;
     if (session.blocked !== null) return session.peer?.waits();
     if (session.isDeferred) return;
     if (isRefused) calls.countRejection(command, reply, start);

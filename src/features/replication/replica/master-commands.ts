@@ -389,7 +389,7 @@ export class MasterCommands implements MasterClientState {
   private execute(command: Command, args: Args, bits: number): ExecutionResult {
     const { strategies, copies, session, reply } = this.deps;
     const { progress } = this;
-    let strategy = strategies.choose(session, command, args, session.db);
+    let strategy = strategies.choose(session, command, args);
     if (typeof strategy === 'string') reply.error(strategy);
     else if (command.fullName === 'replconf') {
       if (args.count > 1 && args.equalsIgnoreCase(1, 'getack')) this.deps.askedForAck();
@@ -400,16 +400,7 @@ export class MasterCommands implements MasterClientState {
         copies.cancel(session);
         strategy = PLAIN;
       }
-      const outcome = strategies.run(
-        strategy,
-        session,
-        command,
-        args,
-        session,
-        bits,
-        this.attemptFor(strategy),
-        progress,
-      );
+      const outcome = strategies.run(strategy, session, command, args, bits, this.attemptFor(strategy), progress);
       if (outcome === GATE && isStepped(strategy)) this.attempts = 0;
       if (outcome === BUSY || outcome === GATE) return outcome;
       strategies.end(session, progress);
