@@ -36,11 +36,11 @@ export class BatchKeys {
 
   /**
    * Routes a multi-key command, and sets `args.keyShard` to its only shard or to SEVERAL_SHARDS. Returns false if the
-   * batch has too many arguments, or if the command cannot be routed.
+   * batch has too many arguments, or if the command cannot be routed. Call `ShardRouter.prefetch` after the last one.
    */
   add(index: number, command: Command, args: Args, db: number): boolean {
     if (this.usedArguments + args.count > MAX_ARGUMENTS) return false;
-    args.keyShard = this.router.route(command, args, db);
+    args.keyShard = this.router.routeAhead(command, args, db);
     if (args.keyShard < SEVERAL_SHARDS) return false;
     const { words } = this;
     const { commandShards, hashes, shardOfArg } = this.ctx;

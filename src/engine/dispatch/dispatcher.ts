@@ -358,7 +358,9 @@ export class Dispatcher {
 
   /** Applies the setting `cross-shard`: with `ring`, the owner of a shard executes its runs of pipeline batches. */
   useRings(isOn: boolean): void {
-    this.pipelineBatch.queued.sender.isOn = isOn;
+    const { sender } = this.pipelineBatch.queued;
+    sender.isOn = isOn;
+    this.executor.runSender = isOn ? sender : null;
     this.executor.latching.queue.whileSpinning = isOn ? this.inbox.receive : null;
   }
 

@@ -85,6 +85,8 @@ export class Executor {
   /** The result of `mutations` when the running handler began, or -1 outside of handlers. */
   private mutationsBefore = -1;
   readonly hidesUserData: () => boolean;
+  /** With `cross-shard ring`, tells the shards whose pipelined commands other workers execute. Otherwise null. */
+  runSender: { isRemote(shard: number): boolean } | null = null;
 
   constructor(deps: ExecutorDeps) {
     this.hidesUserData = deps.hidesUserData ?? (() => false);

@@ -85,6 +85,7 @@ export class PipelineBatch {
     const bits = this.deps.facts.stateBits();
     if (!this.admits(session, bits)) return 0;
     const end = this.qualifiedEnd(session, pipeline, from, bits);
+    this.router.prefetch();
     if (end === from) return 0;
     this.ctx.enter(session);
     const next = this.runBatches(session, pipeline, from, end, stopAt, bits);

@@ -196,7 +196,8 @@ export class PipelineReader {
     const args = this.args[i];
     if (i > 0 && this.repeatsKey(args, command.firstKey, this.args[i - 1])) return;
     const shard = this.executor.router.locateAhead(args, command.firstKey);
-    if (shard >= 0) this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
+    if (shard >= 0 && this.executor.runSender?.isRemote(shard) !== true)
+      this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
   }
 
   /**

@@ -116,6 +116,22 @@ export class ShardRouter {
   }
 
   private routeKeys(command: CommandInfo, args: Args, db: number): number {
+    const shard = this.routeAhead(command, args, db);
+    this.prefetch();
+    return shard;
+  }
+
+  /** Prefetches the keys that `routeAhead` has left, unless there is only one, whose lookup follows anyway. */
+  prefetch(): void {
+    if (this.prefetcher.count > 1) this.prefetcher.run();
+    this.prefetcher.count = 0;
+  }
+
+  /**
+   * Works like `route` for a command that reaches only its keys. The caller must call `prefetch` afterwards, and may
+   * route more commands before that, so that their cache misses overlap.
+   */
+  routeAhead(command: CommandInfo, args: Args, db: number): number {
     const { ctx, needed, selected } = this;
     const keys = this.keysOf(command, args);
     // The arguments are invalid. Any shard will do, because the handler replies with an error before it looks up a key.
@@ -126,9 +142,8 @@ export class ShardRouter {
       const shard = this.locate(args, arg);
       if (shard < 0) return shard;
       needed.add(shard);
-      if (keys > 1) this.prefetcher.add(ctx.spaces[shard], db, ctx.hashes[arg]);
+      this.prefetcher.add(ctx.spaces[shard], db, ctx.hashes[arg]);
     }
-    if (keys > 1) this.prefetcher.run();
     selected.copySet(needed);
     if (selected.count === 0) return this.selectShard(0);
     return selected.count === 1 ? selected.ids[0] : SEVERAL_SHARDS;

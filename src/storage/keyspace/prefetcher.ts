@@ -44,7 +44,8 @@ export class Prefetcher {
   private readonly spaces: Keyspace[] = [];
   private readonly hashes: Int32Array;
   private readonly buckets: HandleArray;
-  private count = 0;
+  /** The number of keys that have been added. */
+  count = 0;
   /**
    * The XOR of the loaded words. A sum would eventually overflow int32, and V8 would deoptimize all callers. The field
    * is public so that the compiler does not eliminate the loads.

@@ -124,6 +124,7 @@ export class RunServer {
       if (!command.oneKey) keys.add(i, command, args, db);
       else if (args.located === 0) executor.router.locateAhead(args, command.firstKey);
     }
+    executor.router.prefetch();
     plan.selectExclusive(pipeline, 0, pipeline.count);
   }
 
