@@ -32,7 +32,8 @@ export interface LatchJob {
   reads: number;
   /** The number of failed attempts after which the thread requests latch priority, or Infinity for never. */
   failuresBeforePriority: number;
-  spinMicros: number;
+  /** Whether the first attempt of a round spins. */
+  spins: boolean;
   holdSpins: number;
   runMs: number;
   lostMs: number;
@@ -93,7 +94,7 @@ function choose(): void {
 function acquire(): boolean {
   isShared = failures === 0 && Math.random() < job.reads && shareAll();
   if (isShared) return true;
-  if (failures === 0 && acquireAllOrBusy(chosen, chosen.length, job.spinMicros) === -1) return true;
+  if (failures === 0 && acquireAllOrBusy(chosen, chosen.length, job.spins) === -1) return true;
   failures++;
   if (failures > job.failuresBeforePriority) {
     if (!latchPriority.request()) return false;

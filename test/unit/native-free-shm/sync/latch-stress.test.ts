@@ -9,7 +9,7 @@ import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts
 const DATA_WORDS = 16;
 
 type Thread = Partial<
-  Pick<LatchJob, 'style' | 'pick' | 'reads' | 'failuresBeforePriority' | 'spinMicros' | 'holdSpins'>
+  Pick<LatchJob, 'style' | 'pick' | 'reads' | 'failuresBeforePriority' | 'spins' | 'holdSpins'>
 >;
 
 async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]> {
@@ -34,7 +34,7 @@ async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]
       pick: 'one',
       reads: 0,
       failuresBeforePriority: Number.POSITIVE_INFINITY,
-      spinMicros: 0,
+      spins: false,
       holdSpins: 0,
       ...thread,
       ...shared,
@@ -66,7 +66,7 @@ test('blocking threads on one latch lose no update and no wake-up', { timeout: s
 });
 
 test('event loops on one latch lose no update and no wake-up', { timeout: stressTimeout(1) }, async () => {
-  await run(1, [{ style: 'events', spinMicros: 5 }, { style: 'events' }, { style: 'events', holdSpins: 50 }]);
+  await run(1, [{ style: 'events', spins: true }, { style: 'events' }, { style: 'events', holdSpins: 50 }]);
 });
 
 test('operations on random sets of latches, with priority, are exclusive and none starves', {
@@ -76,7 +76,7 @@ test('operations on random sets of latches, with priority, are exclusive and non
     { pick: 'some', failuresBeforePriority: 2 },
     { pick: 'some', failuresBeforePriority: 0, style: 'events' },
     { pick: 'all', failuresBeforePriority: 1 },
-    { pick: 'one', failuresBeforePriority: 3, style: 'events', spinMicros: 10 },
+    { pick: 'one', failuresBeforePriority: 3, style: 'events', spins: true },
   ]);
   expect(reports.some((report) => report.turns > 0)).toBe(true);
 });
@@ -94,7 +94,7 @@ test('an operation that needs all latches succeeds while other threads keep them
 test('readers see no change under a shared latch, and a writer loses no wake-up and does not starve', {
   timeout: stressTimeout(1),
 }, async () => {
-  const reader: Thread = { pick: 'some', reads: 1, spinMicros: 20, failuresBeforePriority: 3 };
+  const reader: Thread = { pick: 'some', reads: 1, spins: true, failuresBeforePriority: 3 };
   const reports = await run(2, [
     { ...reader, holdSpins: 2000 },
     { ...reader, holdSpins: 5, style: 'events' },
