@@ -433,6 +433,7 @@ export class Latch {
     const { words, index, me, heartbeats } = this;
     const beganMs = performance.now();
     let holderEndMs = endMs;
+    let hasDrained = false;
     let word = Atomics.load(words, index);
     for (let spins = 1; (word & CLOSING_BITS) !== 0; spins++, word = Atomics.load(words, index)) {
       spinPause();
@@ -440,8 +441,8 @@ export class Latch {
       const holder = word & HOLDER_MASK;
       if (holder === me) throw new Error(`latch at word ${index}: thread ${me} already holds it`);
       if (this.wantedByOther()) break;
-      if ((word & TICKETS) !== 0 && holderEndMs === endMs) {
-        const hasDrained = this.awaitLastTicket();
+      if ((word & TICKETS) !== 0 && !hasDrained) {
+        hasDrained = this.awaitLastTicket();
         holderEndMs = performance.now() + this.patience.holderMs;
         if (!hasDrained) break;
       } else if (performance.now() >= holderEndMs || (holder !== 0 && heartbeats?.fresh(holder, me) === false)) break;
