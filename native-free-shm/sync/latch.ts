@@ -363,7 +363,7 @@ export class Latch {
    */
   private taken(closes: boolean): boolean {
     const { words, index } = this;
-    if (this.wasShared && !this.waitForSharers()) {
+    if (this.staysShared()) {
       if (closes) words[index + CLOSED] = 1;
       // Wake threads that began waiting meanwhile, unless a sharer remains, which will wake them when it finishes.
       if (Atomics.exchange(words, index, 0) !== this.me && this.findSharer() === 0) this.wakeWaiting();
@@ -373,6 +373,11 @@ export class Latch {
     if (words[index + HAS_READERS] !== 0) this.awaitReaders();
     this.memory?.follow();
     return true;
+  }
+
+  /** Waits for the sharers, if there may be any. Returns true if they do not finish in time. */
+  private staysShared(): boolean {
+    return this.wasShared && !this.waitForSharers();
   }
 
   /** True if there may be sharers. Valid only directly after this thread has taken the latch word. */
@@ -528,7 +533,7 @@ export class Latch {
     this.ahead = (word & TICKETS) >> COUNT_SHIFT;
     this.setTicket(((word >> SERVED_SHIFT) + this.ahead) & TICKET_MASK);
     if (word !== 0) return true;
-    if (this.wasShared && !this.waitForSharers()) {
+    if (this.staysShared()) {
       this.endTicket();
       return false;
     }
