@@ -470,10 +470,13 @@ export class Latch {
     const { words, index, me } = this;
     if (this.hasTicket) throw new Error(`latch at word ${index}: thread ${me} already has a ticket`);
     let word: number;
-    do {
+    for (let spins = 1; ; spins++) {
       word = Atomics.load(words, index);
       if ((word & TICKETS) === 0 || (word & (HOLDER_MASK | STALLED)) !== 0 || this.wantedByOther()) return false;
-    } while (Atomics.compareExchange(words, index, word, word | me) !== word);
+      if (Atomics.compareExchange(words, index, word, word | me) === word) break;
+      // A stream of tickets could change the word before every attempt.
+      if (spins % SPINS_PER_STEP === 0) return false;
+    }
     const beganMs = performance.now();
     this.awaitLastTicket();
     this.countSpin(beganMs);
