@@ -44,7 +44,7 @@ export const NO_LATCH = -1;
 
 /** One thread's tickets, for one operation at a time. Latches are identified by their index in `latches`. */
 export class LatchQueue {
-  /** The time that this thread has waited for the lock and for its tickets, for statistics. The consumer may reset it. */
+  /** How long this thread has waited for the lock and its tickets, for statistics. The consumer may reset it. */
   waitedMs = 0;
   /** Called repeatedly while this thread spins for a ticket. It must neither acquire a latch nor wait. */
   whileSpinning: (() => void) | null = null;

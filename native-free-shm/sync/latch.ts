@@ -576,7 +576,7 @@ export class Latch {
     }
   }
 
-  /** Gives up an unused ticket. Returns false if that is not possible, because there are tickets before and after it. */
+  /** Gives up an unused ticket. Returns false, and keeps it, if there are tickets before and after it. */
   cancelTicket(): boolean {
     const { words, index } = this;
     for (;;) {
