@@ -4,6 +4,7 @@ import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorb
 import { HEARTBEAT_WORDS, Heartbeats } from '../../../../native-free-shm/sync/heartbeats.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';
 import { heldByMe, LatchWatch } from '../../../../native-free-shm/sync/latch-watch.ts';
+import { Patience } from '../../../../native-free-shm/sync/patience.ts';
 import { StallWatch } from '../../../../native-free-shm/sync/stall-watch.ts';
 
 const words = (n: number): Int32Array => new Int32Array(new SharedArrayBuffer(n * 4));
@@ -16,7 +17,10 @@ function setUp() {
   const bells = words(64 * DOORBELL_WORDS);
   const doorbells = Array.from({ length: 64 }, (_, t) => new Doorbell(bells, t * DOORBELL_WORDS));
   const latchWords = words(2 * LATCH_WORDS);
-  const of = (me: number) => [0, 1].map((l) => new Latch(latchWords, l * LATCH_WORDS, me, doorbells, heartbeats));
+  // With a unit of one second, a thread stops spinning only because of the heartbeats.
+  const patience = new Patience(Int32Array.of(1e9));
+  const of = (me: number) =>
+    [0, 1].map((l) => new Latch(latchWords, l * LATCH_WORDS, me, doorbells, heartbeats, undefined, null, patience));
   return { heartbeats, held: of(HOLDER), watched: of(WATCHER), watch: new LatchWatch(of(WATCHER), heartbeats, 1000) };
 }
 
@@ -37,7 +41,6 @@ test('heartbeats are counted, and their ages are correct even when the 31-bit cl
 
 test('a thread stops spinning for a latch whose holder has no recent heartbeat', () => {
   const { heartbeats, held, watched } = setUp();
-  const longMicros = 100_000;
   expect(held[0].tryAcquire()).toBe(true);
   heartbeats.beat(HOLDER, 1_000_000);
   heartbeats.beat(WATCHER, 1_000_001);
@@ -47,7 +50,7 @@ test('a thread stops spinning for a latch whose holder has no recent heartbeat',
   expect(heartbeats.fresh(WATCHER, HOLDER)).toBe(true);
   expect(heartbeats.fresh(9, WATCHER), 'a thread without beats').toBe(true);
   const fresh = vi.spyOn(heartbeats, 'fresh');
-  expect(watched[0].acquireSpin(longMicros)).toBe(false);
+  expect(watched[0].acquireSpin()).toBe(false);
   // The thread gives up at its first look at the holder's heartbeat.
   expect(fresh).toHaveBeenCalledTimes(1);
 });
