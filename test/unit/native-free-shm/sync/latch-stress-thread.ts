@@ -12,6 +12,8 @@ import {
   releaseAll,
 } from '../../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
+import { LatchQueue, NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
+import { Patience } from '../../../../native-free-shm/sync/patience.ts';
 
 export interface LatchJob {
   me: number;
@@ -20,6 +22,12 @@ export interface LatchJob {
   latchMemory: SharedArrayBuffer;
   doorbellMemory: SharedArrayBuffer;
   priorityMemory: SharedArrayBuffer;
+  queueMemory: SharedArrayBuffer;
+  /**
+   * Non-atomic Int32 values: for each latch the number of the last operation with tickets that used it, and then the
+   * number of the last operation that was admitted.
+   */
+  orderMemory: SharedArrayBuffer;
   /** For each latch, 16 non-atomic Int32 values that must be equal whenever the latch is acquired. */
   dataMemory: SharedArrayBuffer;
   /** Int32: number of threads that are ready. */
@@ -30,11 +38,15 @@ export interface LatchJob {
   pick: 'all' | 'one' | 'some';
   /** The fraction of rounds that try to acquire their latches in shared mode, and then only check the numbers. */
   reads: number;
+  /** Whether a round first tries to take tickets, and whether it then uses its latches one at a time or together. */
+  tickets: 'none' | 'sorted' | 'together';
   /** The number of failed attempts after which the thread requests latch priority, or Infinity for never. */
   failuresBeforePriority: number;
   /** Whether the first attempt of a round spins. */
   spins: boolean;
   holdSpins: number;
+  /** True if every thread picks all latches. */
+  allPickAll: boolean;
   runMs: number;
   lostMs: number;
 }
@@ -44,6 +56,7 @@ export interface LatchReport {
   /** For each latch, the number of rounds in which this thread modified the latch's numbers. */
   perLatch: number[];
   sharedRounds: number;
+  ticketRounds: number;
   sleeps: number;
   turns: number;
   longestWaitMs: number;
@@ -61,12 +74,15 @@ const latchWords = new Int32Array(job.latchMemory);
 const latches: Latch[] = [];
 for (let i = 0; i < job.latchCount; i++) latches.push(new Latch(latchWords, i * LATCH_WORDS, job.me, doorbells));
 const latchPriority = new LatchPriority(new Int32Array(job.priorityMemory), 0, job.me, doorbells);
+const queue = new LatchQueue(new Int32Array(job.queueMemory), 0, latches, new Patience());
 const data = new Int32Array(job.dataMemory);
+const order = new Int32Array(job.orderMemory);
 
 const report: LatchReport = {
   rounds: 0,
   perLatch: latches.map(() => 0),
   sharedRounds: 0,
+  ticketRounds: 0,
   sleeps: 0,
   turns: 0,
   longestWaitMs: 0,
@@ -76,6 +92,8 @@ const chosen: Latch[] = [];
 const chosenIndexes: number[] = [];
 let failures = 0;
 let isShared = false;
+/** The number of the round's operation if it has tickets, or else 0. */
+let admitted = 0;
 let waitingSinceMs = 0;
 
 function choose(): void {
@@ -90,8 +108,23 @@ function choose(): void {
   }
 }
 
-/** Returns true if all chosen latches are held. Otherwise none is held, and the thread will be woken. */
+/** Refuses some operations, so that tickets are also cancelled. */
+function admit(): boolean {
+  if (Math.random() < 0.1) return false;
+  admitted = ++order[latches.length];
+  return true;
+}
+
+function takeTickets(): boolean {
+  if (!queue.take(Int32Array.from(chosenIndexes), chosen.length, admit)) return false;
+  return job.tickets === 'sorted' ? queue.awaitFirst() : queue.awaitAll();
+}
+
+/** Returns true if the round can use its latches. Otherwise none is held, and the thread will be woken. */
 function acquire(): boolean {
+  isShared = false;
+  if (failures === 0 && job.tickets !== 'none' && takeTickets()) return true;
+  admitted = 0;
   isShared = failures === 0 && Math.random() < job.reads && shareAll();
   if (isShared) return true;
   if (failures === 0 && acquireAllOrBusy(chosen, chosen.length, job.spins) === -1) return true;
@@ -122,23 +155,42 @@ function read(index: number): void {
   report.sharedRounds++;
 }
 
-function useAndRelease(): void {
-  for (const index of chosenIndexes) {
-    if (isShared) {
-      read(index);
-      continue;
-    }
-    const base = index * DATA_WORDS;
-    const before = data[base];
-    for (let w = 0; w < DATA_WORDS; w++) {
-      if (data[base + w] !== before)
-        throw new Error(`latch ${index} is held by two: word ${w} is ${data[base + w]}, not ${before}`);
-      data[base + w] = before + 1;
-    }
-    for (let n = 0; n < job.holdSpins; n++) Atomics.pause();
-    report.perLatch[index]++;
+function write(index: number): void {
+  const base = index * DATA_WORDS;
+  const before = data[base];
+  for (let w = 0; w < DATA_WORDS; w++) {
+    if (data[base + w] !== before)
+      throw new Error(`latch ${index} is held by two: word ${w} is ${data[base + w]}, not ${before}`);
+    data[base + w] = before + 1;
   }
-  releaseAll(chosen, chosen.length);
+  for (let n = 0; n < job.holdSpins; n++) Atomics.pause();
+  report.perLatch[index]++;
+  if (admitted === 0) return;
+  if (order[index] >= admitted) throw new Error(`latch ${index} serves operation ${admitted} after ${order[index]}`);
+  order[index] = admitted;
+}
+
+/** If every writer uses all latches, a thread that holds them all must find equal numbers. */
+function checkAtomicity(): void {
+  if (chosenIndexes.some((index) => data[index * DATA_WORDS] !== data[0]))
+    throw new Error(`thread ${job.me} sees a part of an operation`);
+}
+
+function useAndRelease(): void {
+  if (admitted !== 0 && job.tickets === 'sorted') {
+    for (let index = queue.next(); index !== NO_LATCH; index = queue.next()) {
+      write(index);
+      latches[index].release();
+    }
+  } else {
+    if (job.allPickAll) checkAtomicity();
+    chosenIndexes.forEach(isShared ? read : write);
+    releaseAll(chosen, chosen.length);
+  }
+  if (admitted !== 0) {
+    queue.end();
+    report.ticketRounds++;
+  }
   report.rounds++;
   report.maxFailures = Math.max(report.maxFailures, failures);
   failures = 0;

@@ -1,15 +1,16 @@
-/** Latches and latch priority with real threads: mutual exclusion, no lost wake-up, no starvation. */
+/** Latches, tickets and latch priority with real threads: mutual exclusion, no lost wake-up, no starvation. */
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS } from '../../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../../native-free-shm/sync/latch-priority.ts';
+import { LATCH_QUEUE_WORDS } from '../../../../native-free-shm/sync/latch-queue.ts';
 import type { LatchJob, LatchReport } from './latch-stress-thread.ts';
 import { LOST_MS, runThreads, STRESS_MS, stressTimeout } from './thread-fleet.ts';
 
 const DATA_WORDS = 16;
 
 type Thread = Partial<
-  Pick<LatchJob, 'style' | 'pick' | 'reads' | 'failuresBeforePriority' | 'spins' | 'holdSpins'>
+  Pick<LatchJob, 'style' | 'pick' | 'reads' | 'tickets' | 'failuresBeforePriority' | 'spins' | 'holdSpins'>
 >;
 
 async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]> {
@@ -23,6 +24,9 @@ async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]
     latchMemory,
     doorbellMemory: words((threads.length + 1) * DOORBELL_WORDS),
     priorityMemory,
+    queueMemory: words(LATCH_QUEUE_WORDS),
+    orderMemory: words(latchCount + 1),
+    allPickAll: threads.every(({ pick }) => pick === 'all'),
     dataMemory,
     startMemory: words(1),
     runMs: STRESS_MS,
@@ -33,6 +37,7 @@ async function run(latchCount: number, threads: Thread[]): Promise<LatchReport[]
       style: 'blocking',
       pick: 'one',
       reads: 0,
+      tickets: 'none',
       failuresBeforePriority: Number.POSITIVE_INFINITY,
       spins: false,
       holdSpins: 0,
@@ -103,4 +108,32 @@ test('readers see no change under a shared latch, and a writer loses no wake-up 
   ]);
   expect(reports.map(({ sharedRounds }) => sharedRounds > 0)).toEqual([true, true, true, false]);
   expect(reports[3].maxFailures).toBeLessThan(100);
+});
+
+test('operations with tickets use all latches in one order, and starve no thread without tickets', {
+  timeout: stressTimeout(1),
+}, async () => {
+  const batches: Thread = { pick: 'some', tickets: 'sorted', spins: true, failuresBeforePriority: 3 };
+  const reports = await run(4, [
+    batches,
+    { ...batches, style: 'events', holdSpins: 200 },
+    { ...batches, tickets: 'together' },
+    { pick: 'some', reads: 0.5, spins: true, failuresBeforePriority: 3 },
+    { pick: 'all', failuresBeforePriority: 3 },
+  ]);
+  expect(reports.map(({ ticketRounds }) => ticketRounds > 0)).toEqual([true, true, true, false, false]);
+  expect(reports[4].maxFailures).toBeLessThan(100);
+});
+
+test('no thread sees a part of an operation that uses its latches one at a time', {
+  timeout: stressTimeout(1),
+}, async () => {
+  const all: Thread = { pick: 'all', spins: true, failuresBeforePriority: 3 };
+  const reports = await run(3, [
+    { ...all, tickets: 'sorted' },
+    { ...all, tickets: 'sorted', holdSpins: 20 },
+    { ...all, tickets: 'together' },
+    { ...all, reads: 0.5 },
+  ]);
+  expect(reports.map(({ ticketRounds }) => ticketRounds > 0)).toEqual([true, true, true, false]);
 });
