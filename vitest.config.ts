@@ -32,7 +32,7 @@ const SLOW_PARTS = [
   'test/unit/engine/dispatch/huge-values.test.ts',
   'test/unit/features/search/{budgets,search-model}.test.ts',
   'test/unit/features/vectors/{graph-commands,saved-graphs,vector-graph}.test.ts',
-  'test/unit/native-free-shm/memory/arena-reserve.test.ts',
+  'test/unit/native-free-shm/{memory/arena-reserve,sync/ticket-protocol-large}.test.ts',
 ];
 
 /** End-to-end tests that `npm test` runs. They are short, and need nothing but Node.js. */
