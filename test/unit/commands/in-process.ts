@@ -81,6 +81,8 @@ export interface InProcessOptions {
   journalled?: boolean;
   /** If true, commands run like journal records that are replayed at startup. */
   replays?: boolean;
+  /** If true, commands also write to the replication stream while NOTIFY.stream is set. */
+  replicates?: boolean;
   settings?: Record<string, string>;
   otherSinks?: WorkerDeps['otherSinks'];
   /** Overrides parts of ServerControl, so that a test can observe the calls. */
@@ -424,6 +426,7 @@ export class InProcess {
       scheduleBlocked() {},
       awaitJournal() {},
       otherSinks: options.otherSinks,
+      replication: options.replicates ? replication : null,
       fail: (error) => {
         throw error;
       },

@@ -11,9 +11,11 @@ import { Journal } from '../../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../../src/storage/journal/journal-control.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../../src/storage/journal/journal-memory.ts';
 import { payloadOf } from '../../../../../src/storage/keyspace/rdb/rdb-payload.ts';
+import { DURABILITY_RULES, setRulesText } from '../../../../../src/storage/shard/rules-text.ts';
 import { COMMANDS_OF_FAMILIES } from '../../../../e2e/differential/command-arbitraries.ts';
 import { seedOf } from '../../../../support/property-seed.ts';
 import { MemoryFiles } from '../../../storage/journal/memory-files.ts';
+import { runPipeline } from '../pipelines.ts';
 import { WorkerRig } from '../worker-rig.ts';
 
 const SHARDS = 2;
@@ -60,6 +62,18 @@ class World {
       rig.poll();
     }
     return client.shown.map((position, shard) => Math.min(position, this.journals[shard].head()));
+  }
+
+  /** Works like `send` for a pipeline that runs in batches. */
+  sendPipeline(commands: string[][]): number[] {
+    const { worker } = this;
+    // Stop the clock, because a command that seems slow ends its batch.
+    this.rig.uptimeMs = () => 1;
+    expect(runPipeline(worker, this.client.session, commands)).toBe(commands.length);
+    const positions = worker.shown().map((position, shard) => Math.min(position, this.journals[shard].head()));
+    worker.takeTouched();
+    worker.reply.rewind(0);
+    return positions;
   }
 
   shardOf(name: string): number {
@@ -148,6 +162,31 @@ test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('reads report the journal positi
   const keys = Array.from({ length: count }, (_, n) => `{t}${n}`);
   const written = world.send('MSET', ...keys.flatMap((key) => [key, 'v']));
   expect([world.send('GET', keys[0]), world.send('GET', keys[count - 1])]).toEqual([written, written]);
+});
+
+test('a sorted batch advances the journal position of exactly the keys that it changes', () => {
+  const world = new World();
+  const keys = [1, 0].flatMap((shard) => [0, 1, 2].map((n) => world.rig.keyOf(shard, n)));
+  const [first, read, last, ...inShard0] = keys;
+  const before = world.send('MSET', ...keys.flatMap((key) => [key, 'old']));
+  const written = world.sendPipeline([
+    ['SET', first, 'new'],
+    ['GET', inShard0[0]],
+    ['GET', read],
+    ['DEL', last],
+  ]);
+  const head = world.journals[1].head();
+  expect(head).toBeGreaterThan(before[1]);
+  expect(written).toEqual([before[0], head]);
+  expect([first, read, last].map((key) => world.send('GET', key)[1])).toEqual([head, before[1], head]);
+});
+
+test('the replies of a sorted batch wait only for the shards of keys whose durability rule is always', () => {
+  const world = new World();
+  const [relaxed, durable] = [0, 1].map((shard) => world.rig.keyOf(shard));
+  setRulesText(world.worker.access.process, DURABILITY_RULES, `${relaxed} everysec`);
+  const written = world.sendPipeline([durable, relaxed].map((key) => ['SET', key, 'v']));
+  expect(written).toEqual([0, world.journals[1].head()]);
 });
 
 test('the change tables are not written while replies never wait for the journal', () => {
