@@ -361,6 +361,17 @@ describe('a batch is admitted once and finishes', () => {
     expect(pipelines.batchCounts()['sorted']).toBeGreaterThan(0);
     expect(server.parts().executor.memory.isExceeded(-16_384)).toBe(false);
   });
+
+  test('but not if its commands allocate far more than their input, which would multiply maxmemory', () => {
+    const pipelines = new Pipelines({ shards: 2, settings: { maxmemory: '4mb' } });
+    const { server } = pipelines;
+    // `run` applies the settings.
+    server.run('PING');
+    // Each command allocates 1 MB. The last command is the only one in shard 0, so it runs first.
+    const keys = Array.from({ length: 128 }, (_, i) => `{${i < 127 ? RIGHT : LEFT}}${i}`);
+    expect(pipelines.send(keys.map((key) => ['SETBIT', key, '8000000', '1']))).toContain('-OOM');
+    expect(server.parts().executor.memory.usedBytes()).toBeLessThan(16 * 2 ** 20);
+  });
 });
 
 describe('a thread that has tickets waits in place', () => {
