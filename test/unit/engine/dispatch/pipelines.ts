@@ -111,8 +111,8 @@ export class Pipelines {
   }
 
   /**
-   * Sends the commands, and describes each acquisition as `<mode> <shards>: <number of commands>`. The mode is `shared`,
-   * `exclusive`, `sorted`, or `queued` for tickets with program order.
+   * Sends the commands, and describes each acquisition as `<mode> <shards>: <number of commands>`. The mode is
+   * `shared`, `exclusive`, `sorted`, or `queued` for tickets with program order.
    */
   acquisitions(commands: readonly Command[]): string[] {
     const { counters } = this.server.server;
