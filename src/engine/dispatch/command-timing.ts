@@ -45,7 +45,7 @@ import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 export const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
 const ALERT_MS = 2_000;
-/** After a slow call, a command counts as slow until this many of its calls were not. */
+/** A slow call is remembered until this many calls of its command were not slow. */
 export const CALLS_AFTER_SLOW = 64;
 /**
  * A call is *large* if its request and reply total at least this many bytes. A large call justifies reading the clock.
@@ -94,10 +94,12 @@ function eventOf(command: CommandInfo, caller: Caller): LatencyEvent {
 export class CommandTiming {
   readonly countdown: Int32Array;
   /**
-   * For each command id: not 0 if the command is known to be slow, because a recent call took longer than threads spin
-   * for a latch queue. Quick commands are never slow: their long calls come from preemption.
+   * For each command id: not 0 if the command is known to be slow, because two recent calls took longer than threads
+   * spin for a latch queue. A single long call, and any of a quick command, is more likely due to preemption.
    */
   readonly slowCalls: Uint8Array;
+  /** For each command id: not 0 if one recent call was slow. */
+  private readonly suspectCalls: Uint8Array;
   /** A flag for each command id: 1 if only samples of its calls are timed. */
   private readonly isSampled: Uint8Array;
   private readonly warm: Uint8Array;
@@ -143,6 +145,7 @@ export class CommandTiming {
     this.commandShards = commandShards;
     this.reports = reports;
     this.patience = patience;
+    this.suspectCalls = new Uint8Array(commands.length);
     this.slowCalls = new Uint8Array(commands.length);
     this.samples = new LoadSamples(deps);
     this.running = running;
@@ -291,10 +294,15 @@ export class CommandTiming {
 
   /** Updates the spin limits from the samples of quick commands, and `slowCalls` from all other calls. */
   private learn(id: number, ms: number, exact: boolean): void {
-    const { patience, slowCalls } = this;
+    const { patience, slowCalls, suspectCalls } = this;
     if (!exact) patience.addSample(ms);
-    else if (this.quick[id] === 0 && ms > patience.queueMs) slowCalls[id] = CALLS_AFTER_SLOW;
-    else if (slowCalls[id] > 0) slowCalls[id]--;
+    else if (this.quick[id] === 0 && ms > patience.queueMs) {
+      if (suspectCalls[id] > 0) slowCalls[id] = CALLS_AFTER_SLOW;
+      suspectCalls[id] = CALLS_AFTER_SLOW;
+    } else if (suspectCalls[id] > 0) {
+      suspectCalls[id]--;
+      if (slowCalls[id] > 0) slowCalls[id]--;
+    }
   }
 
   /** Adds the call to SLOWLOG, LATENCY and COMMANDLOG, in each case only if it reaches the respective threshold. */

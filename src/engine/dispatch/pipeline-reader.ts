@@ -95,6 +95,11 @@ export class PipelineReader {
     this.spare?.dropLongBuffers();
   }
 
+  /** True if the key of some command probably has a large string value. */
+  get hasLargeValues(): boolean {
+    return this.prefetcher.hasSeenLarge;
+  }
+
   /** Returns the size of the input of the commands from index `from` to `end` - 1, in bytes. */
   bytesOf(from: number, end: number): number {
     return this.ends[end - 1] - (from === 0 ? this.start : this.ends[from - 1]);
@@ -172,6 +177,7 @@ export class PipelineReader {
   private readOthers(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): void {
     const { args, commands, ends, table } = this;
     let count = 1;
+    this.prefetcher.hasSeenLarge = false;
     this.locate(0, db);
     while (count < ends.length && pos < end) {
       const own = args[count];

@@ -70,7 +70,7 @@ export class QueuedBatch {
     ctx.begin(pipeline.args[plan.from], this.reply, session.db, this.nowMs, session.noTouch);
     const isSpread = plan.shards.count > 1;
     const isSent = !isSpread && plan.end - plan.from > 1 && this.sender.isRemote(plan.shards.ids[0]);
-    const counter = isSpread || isSent ? this.orderCounter(session) : -1;
+    const counter = isSpread || isSent ? this.orderCounter(session, pipeline) : -1;
     const isSorted = counter === SORTED;
     if (!executor.latching.awaitTickets(plan.shards, !isSorted)) return plan.from;
     if (isSpread) ctx.counters[counter]++;
@@ -98,13 +98,14 @@ export class QueuedBatch {
   };
 
   /** Returns the counter of sorted batches if the batch may be sorted, or else the counter of the reason why not. */
-  private orderCounter(session: Session): number {
+  private orderCounter(session: Session, pipeline: PipelineReader): number {
     if (this.executor.batch.replies !== null) return COUNTER.orderedForConsensus;
     if (this.ctx.records.isStreaming) return COUNTER.orderedForStream;
     if (this.changes.eventBits !== 0) return COUNTER.orderedForEvents;
     if (this.changes.anyTracking) return COUNTER.orderedForTracking;
     if (this.plan.isCrossShard) return COUNTER.orderedForCrossShard;
-    return session.hasLongReplies ? COUNTER.orderedForLongCommands : SORTED;
+    // Only a batch in program order can stop after any command, which keeps long replies from piling up.
+    return session.hasLongReplies || pipeline.hasLargeValues ? COUNTER.orderedForLongCommands : SORTED;
   }
 
   private runInOrder(session: Session, pipeline: PipelineReader, stopAt: number): number {

@@ -51,6 +51,8 @@ export class Prefetcher {
    * is public so that the compiler does not eliminate the loads.
    */
   seen = 0;
+  /** Set when a key probably has a large string value. Only the caller resets it. */
+  hasSeenLarge = false;
 
   /** `add` calls `run` automatically when `maxKeys` keys are already queued. */
   constructor(maxKeys: number) {
@@ -99,6 +101,7 @@ export class Prefetcher {
         buckets[i] = words[at + WORD_VALUE] as Handle;
         structures++;
       } else if ((meta & LARGE) === 0) seen ^= touchValue(words, at, meta);
+      else this.hasSeenLarge = true;
     }
     if (structures > 0) seen ^= this.touchStructures(count);
     this.seen = seen;

@@ -60,6 +60,7 @@ const HARD_STEP_WORK = FREE_WORK / 8;
 const BACKOFF_FACTOR = 4;
 /** The fraction of a memory limit that a single value may use. Tables and block size rounding need the rest. */
 const VALUE_SHARE = 15 / 16;
+const RULE_HEADROOM_SHARE = 1 / 128;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
 // These are the outcomes of an attempt to evict.
@@ -68,6 +69,11 @@ const BUSY = 1;
 const NOTHING = 2;
 /** Evictable keys may exist, but the samples have not found one yet. */
 const SEARCHING = 3;
+
+/** Returns how much of `bytes` a memory rule evicts for in advance. A small rule would otherwise lose most of its keys. */
+function headroomOf(limit: MemoryLimit, bytes: number): number {
+  return Math.min(bytes, limit.maxBytes * RULE_HEADROOM_SHARE);
+}
 
 interface Eviction {
   readonly limit: MemoryLimit;
@@ -193,7 +199,10 @@ export class Evictor implements ShardLimits {
     // Do not evict while a script runs on this thread, because the script is using the command context.
     if (ctx.inScript || (ctx.process[PROCESS.state] & idleBits) !== 0) return;
     this.followRules(false);
-    for (const eviction of this.byRule) if (eviction.limit.isExceeded()) this.evictFor(eviction, 0);
+    for (const eviction of this.byRule) {
+      const ruleBytes = headroomOf(eviction.limit, bytes);
+      if (eviction.limit.isExceeded(ruleBytes)) this.evictFor(eviction, ruleBytes);
+    }
     if (budget.isExceeded(bytes)) this.evictFor(this.general, bytes);
   }
 
@@ -209,15 +218,17 @@ export class Evictor implements ShardLimits {
   }
 
   /**
-   * Returns true if `bytes` more bytes fit under every limit and no index has to catch up first. Evicts keys for
-   * maxmemory first if necessary.
+   * Returns true if `bytes` more bytes fit under every limit and no index has to catch up first. Evicts keys first if
+   * necessary.
    */
   hasCapacity(bytes: number): boolean {
     if (!this.budget.isLimited) return true;
     if (this.isBacklogTooLong()) return false;
     if (!this.isBehind) this.ensureCapacity(bytes);
     const { budget } = this;
-    return !budget.isExceeded(bytes) && !budget.rules.isExceeded(bytes) && !budget.isContainerFull(bytes);
+    for (const limit of budget.rules.limits)
+      if (limit.isExceeded(limit.canEvict ? headroomOf(limit, bytes) : bytes)) return false;
+    return !budget.isExceeded(bytes) && !budget.isContainerFull(bytes);
   }
 
   maxBytesOf(rule: number): number {

@@ -66,12 +66,6 @@ export class RuleLimits {
     return true;
   }
 
-  /** Returns true if the limit of some rule would be exceeded with `bytes` more. */
-  isExceeded(bytes: number): boolean {
-    for (const limit of this.limits) if (limit.isExceeded(bytes)) return true;
-    return false;
-  }
-
   /** Returns true if a rule whose keys cannot be evicted has exceeded its limit. */
   hasFullLimit(): boolean {
     return this.limits.some((limit) => !limit.canEvict && limit.isExceeded());
