@@ -34,6 +34,7 @@ export class Command extends CommandInfo {
   /** The same for a command with any number of keys. It must do little work for each key, like MSET, MGET and DEL. */
   readonly joinsPipelineBatch: boolean;
   readonly hasSteps: boolean;
+  readonly sharesSteps: boolean;
   readonly copiesValue: boolean;
   /**
    * True if the command only reads its key arguments, so it may run under a shared latch
@@ -51,6 +52,7 @@ export class Command extends CommandInfo {
     this.isContainer = spec.subcommands !== undefined && this.run === null && this.session === null;
     this.isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
     this.hasSteps = spec.steps !== undefined;
+    this.sharesSteps = spec.sharesSteps === true;
     this.copiesValue = spec.copiesValue !== undefined;
     const isRead = (this.flagBits & (FLAG.readonly | FLAG.may_replicate)) === FLAG.readonly;
     const hasKeys = this.reach === REACH.keys && spec.keys.length > 0;

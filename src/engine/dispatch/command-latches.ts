@@ -48,6 +48,8 @@ export class CommandLatches {
    * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
    */
   keepsPriority = false;
+  /** The uptime in ms at which this thread last acquired a latch after spinning for it. */
+  spinEndedMs = Number.NEGATIVE_INFINITY;
   private readonly ctx: OperationContext;
   private readonly doorbell: Doorbell;
   private readonly queued: Latch[];
@@ -137,7 +139,10 @@ export class CommandLatches {
   private spin(latch: Latch, shares: boolean): boolean {
     const { counters } = this.ctx;
     counters[COUNTER.latchCollisions]++;
-    if (shares ? latch.shareSpin() : latch.acquireSpin(false)) return true;
+    if (shares ? latch.shareSpin() : latch.acquireSpin(false)) {
+      this.spinEndedMs = this.uptimeMs();
+      return true;
+    }
     this.wasBusy = true;
     counters[COUNTER.latchWaits]++;
     latch.countWait();

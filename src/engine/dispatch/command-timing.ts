@@ -39,6 +39,7 @@ import type { LatencyHistograms } from '../stats/latency-histograms.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
 import type { DeferredReports } from './atomic/deferred-reports.ts';
+import type { CommandLatches } from './command-latches.ts';
 import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 
 /** The first calls of each command are all timed, so that every command that was called shows a duration. */
@@ -107,6 +108,7 @@ export class CommandTiming {
   private readonly commands: readonly CommandInfo[];
   private readonly deps: TimingDeps;
   private readonly patience: Patience;
+  private readonly latching: Pick<CommandLatches, 'spinEndedMs'>;
   private readonly uptimeMs: () => number;
   /** The shards of the most recent command, to which its duration is attributed. */
   private readonly commandShards: ReadonlyShardList;
@@ -139,12 +141,13 @@ export class CommandTiming {
     uptimeMs: () => number,
     commandShards: ReadonlyShardList,
     reports: DeferredReports,
-    patience: Patience,
+    latching: Pick<CommandLatches, 'patience' | 'spinEndedMs'>,
     running: Int32Array = new Int32Array(1),
   ) {
     this.commandShards = commandShards;
     this.reports = reports;
-    this.patience = patience;
+    this.patience = latching.patience;
+    this.latching = latching;
     this.suspectCalls = new Uint8Array(commands.length);
     this.slowCalls = new Uint8Array(commands.length);
     this.samples = new LoadSamples(deps);
@@ -279,10 +282,10 @@ export class CommandTiming {
     const busyMicros = exact ? micros : micros * SAMPLE_EVERY;
     // Skip session-only commands: they are not routed, so `commandShards` still lists the shards of an earlier command.
     if (shard >= 0) deps.shardLoads.add(shard, busyMicros);
-    else if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction))
+    else if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction)) {
       for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.add(this.commandShards.ids[i], busyMicros);
-    if (!isBatched && caller === CALLER.client && command.usesData && !command.readsOnlyKeys)
-      for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.addHeld(this.commandShards.ids[i], busyMicros);
+      if (!isBatched) this.recordHold(command, ms, exact);
+    }
     // As in Redis, a script is charged as a whole to the keys that it declares.
     if (this.samples.isOn && caller !== CALLER.script) this.samples.record(command, args, micros, replyBytes, exact);
     // CONFIG SET slowlog-log-slower-than already applies to itself, as in Redis.
@@ -290,6 +293,19 @@ export class CommandTiming {
     this.checkForReset();
     if (this.isTracking) deps.latencyHistograms.add(command.id, micros, exact ? 1 : SAMPLE_EVERY);
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
+  }
+
+  /**
+   * Adds a call that has just ended to the utilization of its latches, unless it shares them. The time before the end
+   * of a spin is excluded, because it would count the previous holder's time again.
+   */
+  private recordHold(command: CommandInfo, ms: number, exact: boolean): void {
+    if (command.readsOnlyKeys || command.sharesSteps) return;
+    const { ids, count } = this.commandShards;
+    const heldMs = Math.max(0, Math.min(ms, this.lastReadingMs - this.latching.spinEndedMs));
+    // A command with steps holds one latch at a time.
+    const micros = (1000 * heldMs * (exact ? 1 : SAMPLE_EVERY)) / (command.hasSteps ? count : 1);
+    for (let i = 0; i < count; i++) this.deps.shardLoads.addHeld(ids[i], micros);
   }
 
   /** Updates the spin limits from the samples of quick commands, and `slowCalls` from all other calls. */

@@ -209,7 +209,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     deps.uptimeMs,
     ctx.commandShards,
     reports,
-    access.patience,
+    executor.latching,
     deps.running,
   );
   const evictor = new Evictor(executor, deps.uptimeMs, deps.recordEviction ?? (() => {}));

@@ -36,6 +36,9 @@ export abstract class CommandInfo {
   abstract readonly usesData: boolean;
   /** True if the command only reads its key arguments, so it may run under shared latches. */
   abstract readonly readsOnlyKeys: boolean;
+  /** True if the command runs in steps, each under one latch, and if these steps share their latches. */
+  abstract readonly hasSteps: boolean;
+  abstract readonly sharesSteps: boolean;
   /** True if the command has a data handler, which runs under latches. */
   abstract readonly hasDataHandler: boolean;
   /** True if the command has a session handler, which runs without latches. */
