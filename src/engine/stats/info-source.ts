@@ -78,7 +78,7 @@ export interface InfoSource {
   readonly latencyHistograms: LatencyHistograms;
   readonly counters: ServerCounters;
   readonly samples: ServerSamples;
-  readonly shardLoads: Pick<ShardLoads, 'busyMicros'>;
+  readonly shardLoads: Pick<ShardLoads, 'busyMicros' | 'heldMicros' | 'utilization'>;
   readonly replication: InfoReplication;
   readonly infoSections: readonly InfoSection[];
   readonly health: HealthSource;

@@ -474,12 +474,14 @@ function shards(source: InfoSource, fields: InfoFields): void {
     const journal = source.journals[shard];
     const busy = Math.round(source.shardLoads.busyMicros(shard));
     const load = `keys=${keys},used_memory=${space.arena.liveBytes()},busy_usec=${busy},latch_waits=${source.latchWaits(shard)}`;
+    const held = Math.round(source.shardLoads.heldMicros(shard));
+    const latch = `latch_held_usec=${held},latch_utilization=${(100 * source.shardLoads.utilization(shard)).toFixed(2)}`;
     const positions = journal.enabled
       ? `,journal_head=${journal.head()},journal_written=${journal.written()},journal_safe=${journal.durable()}`
       : '';
     const syncMicros = Math.round(journal.syncMs() * 1000);
     const fsync = `fsync=${POLICY_NAMES[journal.policy]},fsyncs=${journal.syncs()},fsync_usec=${syncMicros}`;
-    fields.add(`shard${shard}`, `${load}${positions},owner=${source.owners.ofShard[shard]},${fsync}`);
+    fields.add(`shard${shard}`, `${load},${latch}${positions},owner=${source.owners.ofShard[shard]},${fsync}`);
   });
 }
 

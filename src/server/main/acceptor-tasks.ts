@@ -4,6 +4,7 @@
  */
 
 import { LatencyEvents } from '../../engine/stats/latency-events.ts';
+import { ShardLoads } from '../../engine/stats/shard-loads.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { ROUND_MS } from '../net/load-meter.ts';
 import { TlsReload } from '../net/tls/tls-reload.ts';
@@ -20,6 +21,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     acceptor;
   const { runningScripts, clientRecords } = acceptor;
   const usedBytes = (): number => access.liveBytes() + runningScripts.storedBytes + clientRecords.dynamicBytes();
+  const shardLoads = new ShardLoads(acceptor.memory.shardLoads, 0);
   const tlsReload = new TlsReload({
     settings,
     log,
@@ -39,6 +41,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
       everyMs: 100,
       run: (nowMs) => samples.sample(nowMs, counters, usedBytes(), settings.number('maxmemory')),
     },
+    { name: 'sample the utilization of latches', everyMs: 100, run: (nowMs) => shardLoads.sample(nowMs) },
     {
       name: 'keep the process within the memory limit of its container',
       get everyMs() {
