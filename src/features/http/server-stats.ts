@@ -67,6 +67,8 @@ export interface ShardStats {
   latchWaits: number;
   /** The estimated total execution time of the shard's commands. */
   busyMicros: number;
+  /** The estimated total time for which commands have held the shard's latch exclusively. */
+  heldMicros: number;
   /** The journal offsets up to which bytes are published, written to the file, and on stable storage. */
   journalHead: number;
   journalWritten: number;
@@ -93,6 +95,7 @@ export function shardStats(server: ServerContext, shard: number): ShardStats {
     bytes: space.arena.liveBytes(),
     latchWaits: server.latchWaits(shard),
     busyMicros: server.shardLoads.busyMicros(shard),
+    heldMicros: server.shardLoads.heldMicros(shard),
     journalHead: journal.head(),
     journalWritten: journal.written(),
     journalDurable: journal.durable(),

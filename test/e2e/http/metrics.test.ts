@@ -105,6 +105,7 @@ describe('metrics', () => {
       samples.filter((one) => one.name === `skein_${name}`).reduce((total, { value }) => total + value, 0);
     expect(sum('shard_keys')).toBe(3);
     expect(sum('shard_busy_seconds_total')).toBeGreaterThan(0);
+    expect(sum('shard_latch_held_seconds_total')).toBeGreaterThan(0);
     expect(samples.filter(({ name }) => name === 'skein_shard_latch_waits_total')).toHaveLength(2);
     expect(sum('worker_commands_total')).toBeGreaterThan(50);
     await waitUntil('a measured load', async () => {

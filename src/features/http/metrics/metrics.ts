@@ -92,6 +92,12 @@ function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {
     ({ busyMicros }) => busyMicros / 1e6,
   );
   shard(
+    'latch_held_seconds_total',
+    'counter',
+    'Estimated time for which commands held the lock of the shard exclusively.',
+    ({ heldMicros }) => heldMicros / 1e6,
+  );
+  shard(
     'latch_waits_total',
     'counter',
     'Commands that waited for the lock of the shard.',

@@ -40,6 +40,8 @@ export interface ShardRate {
   readonly bytes: number;
   /** The fraction of time for which the shard was executing commands. */
   readonly load: number;
+  /** The fraction of time for which commands held the shard's latch exclusively. */
+  readonly latchUtilization: number;
   /** The number of waits for the shard's latch per second. */
   readonly latchWaits: number;
   /** Bytes of the journal that are not on stable storage. */
@@ -60,6 +62,7 @@ export function shardRates(before: ServerSnapshot, now: ServerSnapshot): ShardRa
       keys: shard.keys,
       bytes: shard.bytes,
       load: Math.min(1, grownBy(earlier.busyMicros, shard.busyMicros) / seconds / 1e6),
+      latchUtilization: Math.min(1, grownBy(earlier.heldMicros, shard.heldMicros) / seconds / 1e6),
       latchWaits: grownBy(earlier.latchWaits, shard.latchWaits) / seconds,
       unsynced: Math.max(0, shard.journalHead - shard.journalDurable),
       fsync: shard.fsync,

@@ -10,6 +10,8 @@ export interface ShardStats {
   readonly latchWaits: number;
   /** The total execution time of the shard's commands. This is an estimate, because not all commands are timed. */
   readonly busyMicros: number;
+  /** The estimated total time for which commands have held the shard's latch exclusively. */
+  readonly heldMicros: number;
   readonly journalHead: number;
   readonly journalWritten: number;
   readonly journalDurable: number;

@@ -78,12 +78,13 @@ describe('rates between two snapshots', () => {
     expect(commandRates(snapshot(0, []), now)).toMatchObject([{ name: 'GET', calls: 7, meanMicros: 2 }]);
   });
 
-  test('shard stats include the unsynced bytes and the mean sync time', () => {
+  test('shard stats include the latch utilization, the unsynced bytes and the mean sync time', () => {
     const shard = {
       keys: 1,
       bytes: 2,
       latchWaits: 0,
       busyMicros: 0,
+      heldMicros: 0,
       journalHead: 9,
       journalWritten: 9,
       journalDurable: 4,
@@ -91,12 +92,13 @@ describe('rates between two snapshots', () => {
       syncs: 10,
       syncMs: 100,
     };
-    const later = { ...shard, latchWaits: 30, busyMicros: 500_000, syncs: 14, syncMs: 102 };
+    const later = { ...shard, latchWaits: 30, busyMicros: 500_000, heldMicros: 200_000, syncs: 14, syncMs: 102 };
     const [rates] = shardRates(snapshot(0, [], { shards: [shard] }), snapshot(2, [], { shards: [later] }));
     expect(rates).toEqual({
       keys: 1,
       bytes: 2,
       load: 0.25,
+      latchUtilization: 0.1,
       latchWaits: 15,
       unsynced: 5,
       fsync: 'always',

@@ -46,6 +46,9 @@ export function ShardTable({ before, now }: Snapshots) {
             </th>
             <th scope="col">Load</th>
             <th scope="col" class="number">
+              Locked
+            </th>
+            <th scope="col" class="number">
               Lock waits/s
             </th>
           </tr>
@@ -59,6 +62,7 @@ export function ShardTable({ before, now }: Snapshots) {
               <td>
                 <LoadBar share={shard.load} />
               </td>
+              <td class="number">{percent(shard.latchUtilization)}</td>
               <td class="number">{shortNumber(shard.latchWaits)}</td>
             </tr>
           ))}
