@@ -1,10 +1,12 @@
 /** Formats the measurements of an interval (`Evidence`) as text for an operator. */
-import type { Evidence } from './evidence.ts';
+import { allowedWorkers, busiestLatch, type Evidence } from './evidence.ts';
 import type { KeyShare } from './hot-key-shares.ts';
 
 const MAX_KEY_BYTES = 100;
 /** A key with a smaller share of the network traffic is not reported, because it may rank first by chance. */
 const MIN_KEY_SHARE = 0.05;
+/** Below this utilization, the busiest latch has too few samples to estimate the number of workers that it allows. */
+const MIN_LATCH_UTILIZATION = 0.005;
 
 /** Formats the absolute value of a fraction as a whole percentage, such as "42 %". */
 export const percent = (share: number) => `${Math.round(100 * Math.abs(share))} %`;
@@ -29,6 +31,22 @@ function keysText({ keys }: Evidence): string {
   return keys.length > 0 && keys[0].net >= MIN_KEY_SHARE ? keyText(keys[0]) : 'no hot key';
 }
 
+/** Describes the busiest latch, and the number of workers that it allows. */
+export function busiestLatchText(evidence: Evidence): string {
+  const utilization = busiestLatch(evidence);
+  if (utilization < MIN_LATCH_UTILIZATION) return 'The locks do not limit the number of workers.';
+  const workers = allowedWorkers(evidence);
+  return (
+    `The busiest lock was held ${percent(utilization)} of the time, ` +
+    `which allows about ${workers < 10 ? workers.toFixed(1) : integer(workers)} busy workers.`
+  );
+}
+
+function batchesText({ sortedBatches, orderedBatches }: Evidence): string {
+  const ordered = orderedBatches.map(({ reason, count }) => `${integer(count)} (${reason})`);
+  return `${integer(sortedBatches)} sorted by shard. In program order: ${ordered.join(', ') || 'none'}.`;
+}
+
 /** Returns one line of measurements per resource, so that an operator can judge a borderline diagnosis. */
 export function evidenceLines(evidence: Evidence): string[] {
   const [slow] = evidence.slowCalls;
@@ -43,6 +61,8 @@ export function evidenceLines(evidence: Evidence): string[] {
       `and was busy ${percent(evidence.hottestBusy)} of the time.`,
     `Shard locks: ${evidence.commandsPerHold.toFixed(1)} commands per acquisition. ` +
       `Time spent waiting for them: workers ${percent(evidence.spinning)}, clients ${percent(evidence.parked)}.`,
+    `Lock utilization by shard: ${evidence.latchUtilizations.map(percent).join(', ')}. ${busiestLatchText(evidence)}`,
+    `Pipeline batches: ${batchesText(evidence)}`,
     `Keys: ${keysText(evidence)}.`,
     `Calls of 1 ms or more: ${slow ? `${slow.name.toUpperCase()} took ${percent(slow.load)} of a worker's time` : 'none'}.`,
     `Disk waits: ${waits.map(([cause, share]) => `${cause} ${percent(share)}`).join(', ') || 'none'}.`,

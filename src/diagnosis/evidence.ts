@@ -1,5 +1,6 @@
 /** One sample of a server's cumulative statistics. `evidenceBetween` computes rates and shares from two samples. */
 import { type HotKeysSession, type KeyShare, keySharesBetween } from './hot-key-shares.ts';
+import { ORDER_REASONS, type OrderReason } from './order-advice.ts';
 
 export interface ServerSample {
   /** The fields of INFO: the default sections, `commandstats`, `shards` and `load`. */
@@ -47,6 +48,11 @@ export interface Evidence {
   readonly hottestShard: number;
   readonly hottestShare: number;
   readonly hottestBusy: number;
+  /** For each shard, the share of the time for which commands held its latch exclusively. */
+  readonly latchUtilizations: readonly number[];
+  readonly sortedBatches: number;
+  /** The pipeline batches that kept program order, by reason. The most frequent reason is first, and no count is 0. */
+  readonly orderedBatches: readonly { readonly reason: OrderReason; readonly count: number }[];
   /** The hottest keys, or null if no HOTKEYS session tracked keys. */
   readonly keys: readonly KeyShare[] | null;
   /** Sorted by load, highest first. */
@@ -65,7 +71,7 @@ export interface Evidence {
   readonly isPaused: boolean;
 }
 
-/** Matches the commands, and their subcommands, that monitoring tools, replicas and new connections send. */
+/** Matches the commands, and their subcommands, that monitoring tools, other servers and new connections send. */
 export const HOUSEKEEPING =
   /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|hotkeys|role|dbsize)(\||$)/;
 /** The sampling tool itself calls each housekeeping command at most this many times per interval. */
@@ -152,6 +158,34 @@ function shardEvidence(interval: Interval, clients: number) {
   };
 }
 
+function latchEvidence(interval: Interval) {
+  const held = interval.names(/^(shard\d+)$/).map((field) => interval.delta(field, 'latch_held_usec'));
+  const ordered = ORDER_REASONS.map((reason) => ({ reason, count: interval.delta(`batches_in_order_${reason}`) }));
+  return {
+    latchUtilizations: held.map((micros) => shareOf(micros, interval.micros)),
+    sortedBatches: interval.delta('batches_sorted'),
+    orderedBatches: ordered.filter(({ count }) => count > 0).sort((a, b) => b.count - a.count),
+  };
+}
+
+export const busiestLatch = ({ latchUtilizations }: Evidence) => Math.max(0, ...latchUtilizations);
+
+/**
+ * Returns the number of busy workers at which the busiest latch would be held all the time (the utilization law of
+ * queueing theory), or Infinity if no latch was held. Waiting for latches is not work, so it does not count as busy.
+ */
+export function allowedWorkers(evidence: Evidence): number {
+  const utilization = busiestLatch(evidence);
+  // A worker holds a latch only while it is busy, so a result below 1 is an error of the estimates.
+  return utilization === 0 ? Infinity : Math.max(1, (evidence.busyWorkers * (1 - evidence.spinning)) / utilization);
+}
+
+/** Returns the share of the sorted and the ordered batches that kept program order. */
+export function orderedShare({ sortedBatches, orderedBatches }: Evidence): number {
+  const ordered = sumOf(orderedBatches.map(({ count }) => count));
+  return shareOf(ordered, ordered + sortedBatches);
+}
+
 /** Returns the disk wait time per cause. Includes waits still in progress, because no wait completes on a hung disk. */
 function diskWaits(interval: Interval): Evidence['diskWaits'] {
   const waits = interval.names(/^disk_wait_(.+)/).map((cause) => {
@@ -178,6 +212,7 @@ export function evidenceBetween(before: ServerSample, after: ServerSample): Evid
     ...commandEvidence(interval),
     ...cpuEvidence(interval),
     ...shardEvidence(interval, clients),
+    ...latchEvidence(interval),
     keys: keySharesBetween(before.hotKeys, after.hotKeys),
     diskWaits: diskWaits(interval),
     oomErrors: interval.delta('errorstat_OOM', 'count'),

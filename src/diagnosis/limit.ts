@@ -1,6 +1,7 @@
 /** Identifies a server's bottleneck. docs/guide/tuning.md lists the rules and their thresholds. */
-import { type Evidence, evidenceBetween, type ServerSample } from './evidence.ts';
-import { evidenceLines, integer, keyText, percent } from './evidence-text.ts';
+import { busiestLatch, type Evidence, evidenceBetween, orderedShare, type ServerSample } from './evidence.ts';
+import { busiestLatchText, evidenceLines, integer, keyText, percent } from './evidence-text.ts';
+import { ORDER_ADVICE } from './order-advice.ts';
 
 const HEADLINES = {
   idle: 'The server is idle.',
@@ -8,6 +9,7 @@ const HEADLINES = {
   cores: 'The limit is the cores.',
   'hot-key': 'The limit is a hot key.',
   'hot-shard': 'The limit is a hot shard.',
+  'program-order': 'The limit is batches that keep program order.',
   'slow-command': 'The limit is a slow command.',
   disk: 'The limit is the disk.',
   memory: 'The limit is memory.',
@@ -57,6 +59,12 @@ const SLOW = { share: 0.25, min: 0.1, max: 0.4 };
  */
 const SPINNING = 0.15;
 const PARKED = 0.4;
+/** A latch with this utilization limits the workers even if none waits, because the server may then use fewer. */
+const BUSY_LATCH = 0.6;
+/** Program order is the cause of busy latches if at least this share of the batches keeps it. */
+const ORDERED_BATCHES = 0.5;
+/** The minimum number of such batches per latch acquisition. Below it, other commands keep the latches busy. */
+const ORDERED_HOLDS = 0.1;
 /**
  * A shard counts as hot if it accounts for HOT_SHARE of the command time, or for HOT_FACTOR times the average share.
  */
@@ -182,19 +190,41 @@ function stuckCommand({ notReady: { stuck } }: Evidence): Limit | null {
   };
 }
 
+const hasHotShard = ({ shards, hottestShare }: Evidence) => hottestShare >= Math.min(HOT_SHARE, HOT_FACTOR / shards);
+const losesTime = ({ busiestWorker, spinning, parked }: Evidence) =>
+  busiestWorker >= HOT_BUSY && (spinning >= SPINNING || parked >= PARKED);
+
+/** Detects latches that are busy because batches keep program order, and thus hold all their latches together. */
+function programOrder(evidence: Evidence): Limit | null {
+  const { changes, commands, commandsPerHold, clients, maxWorkers, busiestWorker, orderedBatches } = evidence;
+  const share = orderedShare(evidence);
+  // Sorting would not help if one shard has most of the load, or if only one worker can be used.
+  if (changes === 0 || share < ORDERED_BATCHES || hasHotShard(evidence) || clients < 2 || maxWorkers < 2) return null;
+  const [{ reason, count }] = orderedBatches;
+  if (count * commandsPerHold < ORDERED_HOLDS * commands) return null;
+  if (!losesTime(evidence) && (busiestWorker < BUSY_WORKER || busiestLatch(evidence) < BUSY_LATCH)) return null;
+  const { cause, nextStep } = ORDER_ADVICE[reason];
+  return {
+    kind: 'program-order',
+    reason:
+      `${percent(share)} of the pipeline batches kept program order, mostly because ${cause} ` +
+      `(batches_in_order_${reason} in INFO). Such a batch locks all its shards together. ${busiestLatchText(evidence)}`,
+    nextStep,
+  };
+}
+
 function hotSpot(evidence: Evidence): Limit | null {
   const { shards, changes, hottestShare, hottestBusy, keys } = evidence;
   const key = keys?.find(
     ({ cpu, net }) =>
       Math.max(cpu, net) >= HOT_KEY.larger * hottestShare && Math.min(cpu, net) >= HOT_KEY.smaller * hottestShare,
   );
-  const standsOut = shards > 1 ? hottestShare >= Math.min(HOT_SHARE, HOT_FACTOR / shards) : key !== undefined;
+  const standsOut = shards > 1 ? hasHotShard(evidence) : key !== undefined;
   const isBusy = hottestBusy >= (evidence.busiestWorker >= BUSY_WORKER ? HOT_BUSY : 2 * HOT_BUSY);
   // If one worker serves all clients of a hot shard, there is no latch contention. The shard's writes are still
   // serialized, so more cores would not help.
   const isSerial = standsOut && isBusy && changes >= HOT_WRITES * evidence.commands;
-  const losesTime = evidence.busiestWorker >= HOT_BUSY && (evidence.spinning >= SPINNING || evidence.parked >= PARKED);
-  if (changes === 0 || !(losesTime || isSerial)) return null;
+  if (changes === 0 || !(losesTime(evidence) || isSerial)) return null;
   if (!standsOut)
     return {
       kind: 'hot-shard',
@@ -285,7 +315,19 @@ function clients(evidence: Evidence): Limit {
  * The rules in priority order, causes before their symptoms: a slow command also makes a shard hot, and a hot shard
  * also consumes CPU.
  */
-const RULES = [outage, outOfMemory, disk, slowCommand, stuckCommand, hotSpot, evictions, busyGenerator, idle, cores];
+const RULES = [
+  outage,
+  outOfMemory,
+  disk,
+  slowCommand,
+  stuckCommand,
+  programOrder,
+  hotSpot,
+  evictions,
+  busyGenerator,
+  idle,
+  cores,
+];
 
 /** Returns the result of the first rule that applies. See `diagnose` for `generatorBusy`. */
 export function limitOf(evidence: Evidence, generatorBusy: number): Limit {

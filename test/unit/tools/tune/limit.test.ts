@@ -4,9 +4,10 @@
  */
 import { expect, test } from 'vitest';
 import { type Evidence, evidenceBetween } from '../../../../src/diagnosis/evidence.ts';
-import { keyText } from '../../../../src/diagnosis/evidence-text.ts';
+import { busiestLatchText, evidenceLines, keyText } from '../../../../src/diagnosis/evidence-text.ts';
 import { keySharesBetween, parseHotKeys } from '../../../../src/diagnosis/hot-key-shares.ts';
 import { type Limit, limitOf } from '../../../../src/diagnosis/limit.ts';
+import type { OrderReason } from '../../../../src/diagnosis/order-advice.ts';
 import { infoFields } from '../../../../src/tools/tune/server-questions.ts';
 
 /** The baseline: pipelined writes to many keys keep both cores busy. */
@@ -29,6 +30,9 @@ const BUSY: Evidence = {
   hottestShare: 0.55,
   hottestBusy: 0.25,
   hottestShard: 0,
+  latchUtilizations: [0.25, 0.2],
+  sortedBatches: 30_000,
+  orderedBatches: [],
   keys: null,
   slowCalls: [],
   oomErrors: 0,
@@ -42,6 +46,13 @@ const SPARE = { busyWorkers: 0.7, busiestWorker: 0.7, serverCores: 0.7, freeCore
 const LARGE = { busyWorkers: 7.5, maxWorkers: 8, shards: 8, serverCores: 7.5, freeCores: 6, hottestShare: 0.13 };
 const key = (cpu: number, net: number) => ({ ...HOT, keys: [{ key: 'k', cpu, net }] });
 const slow = (load: number, share: number) => ({ slowCalls: [{ name: 'hgetall', calls: 5, load, share }] });
+const FULL_LATCHES = { latchUtilizations: [0.8, 0.8] };
+const inOrder = (reason: OrderReason, count = 30_000, sortedBatches = 0) => ({
+  ...FULL_LATCHES,
+  sortedBatches,
+  orderedBatches: [{ reason, count }],
+});
+const REPLICA = inOrder('replication');
 
 test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind'], string]>([
   ['spread writes', {}, 'cores', 'more cores'],
@@ -60,6 +71,21 @@ test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind']
   ['few writes that stop many reads', { ...HOT, changes: 10_000, spinning: 0.2 }, 'hot-shard', 'Spread the writes'],
   ['commands that wait in all shards', { ...LARGE, parked: 0.6 }, 'hot-shard', 'more shards'],
   ['a single shard with collisions', { ...HOT, shards: 1, spinning: 0.3 }, 'hot-shard', 'more shards'],
+  ['batches in the order of the Raft log', inOrder('consensus'), 'program-order', 'several groups'],
+  ['batches in the order of a replica', REPLICA, 'program-order', 'several masters'],
+  ['batches with keyspace events', inOrder('events'), 'program-order', 'notify-keyspace-events'],
+  ['batches beside tracking clients', inOrder('tracking'), 'program-order', 'client-side caching'],
+  ['batches beside blocked clients', inOrder('blocked_clients'), 'program-order', 'on which clients block'],
+  ['batches with cross-shard commands', inOrder('cross_shard'), 'program-order', 'multi-key command'],
+  ['batches with long commands', inOrder('long_commands'), 'program-order', 'connections of their own'],
+  ['ordered batches that wait', { ...REPLICA, latchUtilizations: [0.4], spinning: 0.2 }, 'program-order', 'hash tag'],
+  ['ordered batches with free latches', { ...REPLICA, latchUtilizations: [0.4] }, 'cores', 'more cores'],
+  ['ordered batches without a busy worker', { ...REPLICA, ...SPARE }, 'clients', 'more connections'],
+  ['ordered batches with one worker', { ...REPLICA, maxWorkers: 1 }, 'cores', 'more cores'],
+  ['ordered batches of one client', { ...REPLICA, clients: 1 }, 'clients', 'more connections'],
+  ['ordered batches beside a hot shard', { ...REPLICA, ...HOT }, 'hot-shard', 'Spread the writes'],
+  ['mostly sorted batches', inOrder('cross_shard', 10_000, 20_000), 'cores', 'more cores'],
+  ['a few ordered batches among scripts', { ...inOrder('events', 5), spinning: 0.2 }, 'hot-shard', 'more shards'],
   ['replies that wait for syncs', { diskWaits: { always: 0.6 }, serverCores: 1 }, 'disk', 'share an fsync'],
   ['syncs that fall behind', { ...SPARE, diskWaits: { fsync: 0.97 } }, 'disk', 'faster disk'],
   ['slow syncs in the background', { ...SPARE, diskWaits: { fsync: 0.6 } }, 'clients', 'more connections'],
@@ -95,6 +121,28 @@ test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind']
     kind,
     nextStep: expect.stringContaining(advice),
   });
+});
+
+test('the diagnosis of ordered batches names their most frequent reason and the busiest latch', () => {
+  const orderedBatches = [...inOrder('events', 20_000).orderedBatches, ...inOrder('tracking', 10_000).orderedBatches];
+  expect(limitOf({ ...BUSY, ...FULL_LATCHES, sortedBatches: 10_000, orderedBatches }, 0).reason).toMatch(
+    /^75 % .* keyspace events are enabled \(batches_in_order_events in INFO\).* held 80 % .* about 1\.7 busy workers/,
+  );
+});
+
+test('the number of allowed workers is the busy workers that do not wait, divided by the busiest latch', () => {
+  const text = (busyWorkers: number, spinning: number, ...latchUtilizations: number[]) =>
+    busiestLatchText({ ...BUSY, busyWorkers, spinning, latchUtilizations });
+  expect(text(2, 0, 0.04, 0.05)).toContain('held 5 % of the time, which allows about 40 busy workers');
+  expect(text(8, 0.75, 0.8, 0.1)).toContain('about 2.5 busy workers');
+  expect(text(0.5, 0, 0.6)).toContain('about 1.0 busy workers');
+  expect(text(2, 0, 0, 0.001)).toBe('The locks do not limit the number of workers.');
+});
+
+test('the evidence lists the utilization of each latch, and the batches by their order', () => {
+  const text = evidenceLines({ ...BUSY, orderedBatches: [{ reason: 'events', count: 1200 }] }).join('\n');
+  expect(text).toContain('Lock utilization by shard: 25 %, 20 %. The busiest lock');
+  expect(text).toContain('30,000 sorted by shard. In program order: 1,200 (events).');
 });
 
 test('a key cannot send escape sequences to the terminal', () => {
@@ -136,8 +184,12 @@ test('the evidence is computed from the differences between two INFO readings', 
         `latch_wait_usec:${4e6 * n}`,
         `latch_holds:${10 * n}`,
         `latch_commands:${80 * n}`,
-        `shard0:keys=1,busy_usec=${9e6 + 4e5 * n},owner=0`,
-        `shard1:keys=1,busy_usec=${12e5 * n},owner=1`,
+        `batches_sorted:${7 * n}`,
+        `batches_in_order_events:${2 * n}`,
+        'batches_in_order_tracking:9',
+        `batches_in_order_cross_shard:${3 * n}`,
+        `shard0:keys=1,busy_usec=${9e6 + 4e5 * n},latch_held_usec=${9e6 + 2e5 * n},owner=0`,
+        `shard1:keys=1,busy_usec=${12e5 * n},latch_held_usec=${1e6 * n},owner=1`,
       ].join('\r\n'),
     ),
   });
@@ -154,5 +206,11 @@ test('the evidence is computed from the differences between two INFO readings', 
     commandsPerHold: 8,
     hottestShare: 0.75,
     hottestBusy: 0.6,
+    latchUtilizations: [0.1, 0.5],
+    sortedBatches: 7,
+    orderedBatches: [
+      { reason: 'cross_shard', count: 3 },
+      { reason: 'events', count: 2 },
+    ],
   });
 });
