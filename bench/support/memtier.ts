@@ -37,9 +37,10 @@ export async function fillByMemtier(server: ServerProcess, workload: Workload): 
   });
 }
 
-/** Runs the workload's mix of GET and SET from one thread. `seconds` must be an integer. */
-export async function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number) {
-  const { mix, clients, pipeline } = workload;
+/** Runs the workload's mix of GET and SET. `seconds` must be an integer, and `threads` must divide the clients. */
+export async function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number, threads = 1) {
+  const { mix, pipeline } = workload;
+  const clients = workload.clients / threads;
   const ratio = `${mix['set']}:${mix['get']}`;
-  return totalsOf(await memtier(server, workload, { threads: 1, clients, pipeline, ratio, 'test-time': seconds }));
+  return totalsOf(await memtier(server, workload, { threads, clients, pipeline, ratio, 'test-time': seconds }));
 }

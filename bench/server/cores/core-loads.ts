@@ -1,6 +1,8 @@
 /** The workloads of cores.ts. To measure another workload, add it to LOADS. */
 import { frameText } from '../../../src/resp/request-frame.ts';
+import { slotOf } from '../../../src/storage/keyspace/slot.ts';
 import { type PreparedLoad, sharePipelines } from '../../../src/tools/tune/prepared-load.ts';
+import { DEFAULT_WORKLOAD, type Workload } from '../../../src/tools/tune/workload.ts';
 import type { Options } from '../../../test/support/server-process.ts';
 
 type Words = string[];
@@ -18,9 +20,15 @@ export interface CoreLoad {
   readonly hasOwnKeys?: boolean;
   readonly options?: Options;
   readonly hasReplica?: boolean;
-  /** The target: the minimum throughput ratio to each baseline. */
-  readonly goal: Partial<Record<Rival, number>>;
+  /** True if each client sends only the keys of its node. The key must be the first argument. */
+  readonly isSlotAware?: boolean;
+  /** The minimum throughput ratio of the default settings to each baseline. core-goals.ts has the goals for writes. */
+  readonly goal?: Partial<Record<Rival, number>>;
 }
+
+/** The workload of the memtier_benchmark commands in docs/guide/tuning.md. */
+export const GUIDE_WORKLOAD: Workload = { ...DEFAULT_WORKLOAD, pipeline: 16 };
+export const GUIDE_TITLE = 'memtier_benchmark as in the tuning guide';
 
 const KEYS = 190_000;
 const RANKED_MEMBERS = 100_000;
@@ -71,16 +79,15 @@ const LOSES_NOTHING = { 'one worker': 0.95 };
 
 export const LOADS: readonly CoreLoad[] = [
   { ...ON_STRINGS, title: 'GET', draw: get, goal: SCALES },
-  { ...ON_STRINGS, title: 'SET', draw: set, goal: SCALES },
+  { ...ON_STRINGS, title: 'SET', draw: set },
   { ...ON_STRINGS, title: 'SET without AOF', draw: set, options: { appendonly: 'no' }, goal: SCALES },
   { ...ON_STRINGS, title: 'SET with a replica', draw: set, hasReplica: true, goal: LOSES_NOTHING },
   { ...ON_STRINGS, title: 'GET', pipeline: 16, draw: get, goal: LOSES_NOTHING },
-  { ...ON_STRINGS, title: 'SET', pipeline: 16, draw: set, goal: LOSES_NOTHING },
+  { ...ON_STRINGS, title: 'SET', pipeline: 16, draw: set },
   {
     ...ON_STRINGS,
     title: 'SET and GET 1:10, Zipf keys',
     draw: () => (below(11) === 0 ? ['SET', zipfKey(), VALUE] : ['GET', zipfKey()]),
-    goal: LOSES_NOTHING,
   },
   {
     ...ON_STRINGS,
@@ -94,7 +101,6 @@ export const LOADS: readonly CoreLoad[] = [
     title: 'MSET of 5',
     pipeline: 16,
     draw: () => ['MSET', ...times(5, () => [anyKey(), VALUE])],
-    goal: BEATS_PEERS,
   },
   {
     title: 'a rate limiter by EVAL',
@@ -116,6 +122,16 @@ export const LOADS: readonly CoreLoad[] = [
   { title: 'INCR of one key', pipeline: 128, data: () => [], draw: () => ['INCR', 'counter'], goal: LOSES_NOTHING },
 ];
 
+/** The loads of `cluster-ports`. */
+export const SLOT_AWARE_LOADS: readonly CoreLoad[] = [
+  { ...ON_STRINGS, title: 'slot-aware GET', draw: get, isSlotAware: true },
+  { ...ON_STRINGS, title: 'slot-aware SET', draw: set, isSlotAware: true },
+];
+
+export function titleOf({ title, pipeline }: CoreLoad): string {
+  return `${title} -P ${pipeline}`;
+}
+
 /** Returns a load in which each client uses only the keys of its own hash tag. */
 export function taggedLoad(clients: number): CoreLoad {
   return {
@@ -128,9 +144,8 @@ export function taggedLoad(clients: number): CoreLoad {
   };
 }
 
-/** Pregenerates the request pipelines of a workload. */
-export function prepare({ pipeline, draw, hasOwnKeys }: CoreLoad, clients: number): PreparedLoad {
-  const groups = hasOwnKeys ? clients : 1;
+/** Pregenerates the request pipelines for some groups of clients. `draw` returns a random command for a group. */
+function prepareGroups(pipeline: number, clients: number, groups: number, draw: CoreLoad['draw']): PreparedLoad {
   const pipelinesOf = (group: number): string[] =>
     Array.from({ length: Math.ceil(PREPARED_COMMANDS / pipeline / groups) }, () =>
       Array.from({ length: pipeline }, () => frameText(draw(group))).join(''),
@@ -140,4 +155,27 @@ export function prepare({ pipeline, draw, hasOwnKeys }: CoreLoad, clients: numbe
     pipeline,
     groups: sharePipelines(Array.from({ length: groups }, (_, group) => pipelinesOf(group))),
   };
+}
+
+/** Pregenerates the request pipelines of a workload. */
+export function prepare({ pipeline, draw, hasOwnKeys }: CoreLoad, clients: number): PreparedLoad {
+  return prepareGroups(pipeline, clients, hasOwnKeys ? clients : 1, draw);
+}
+
+/** Returns the hash slot of a single-key command. */
+export function slotOfCommand([, key]: Words): number {
+  return slotOf(Buffer.from(key), 0, key.length);
+}
+
+/**
+ * Works like `prepare` for a slot-aware load. `nodeOfSlot` numbers the nodes from 0. Client n sends only the keys of
+ * node n modulo the number of nodes, which is the target that the load generator connects it to.
+ */
+export function prepareByNode({ pipeline, draw }: CoreLoad, clients: number, nodeOfSlot: readonly number[]) {
+  return prepareGroups(pipeline, clients, Math.max(...nodeOfSlot) + 1, (node) => {
+    for (;;) {
+      const words = draw(0);
+      if (nodeOfSlot[slotOfCommand(words)] === node) return words;
+    }
+  });
 }

@@ -6,41 +6,50 @@
  *   npm run bench -- cores [--only <loads>] [--servers <servers>] [--rounds 5] [--seconds 1] [--clients <number>]
  *     [--also 'shards=16 connection-routing=even'] [--commit <commit>]
  *
- * `--only` and `--servers` are regular expressions that match titles. `--also` adds a Skein server with the given
- * settings, and `--commit` adds the build of another commit. Both may be repeated. `--only curve` measures only the
- * scaling by core count.
+ * `--only` and `--servers` are regular expressions that match titles. `--only` also matches the parts `goals`, `rings`,
+ * `cluster-ports`, `curve` and `the first second`, each of which starts only the servers that it needs. `--also` adds a
+ * Skein server with the given settings, and `--commit` adds the build of another commit. Both may be repeated.
  */
 
-import { availableParallelism } from 'node:os';
 import { setTimeout } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { LoadGenerator, type Run } from '../../../src/tools/tune/load-generator.ts';
-import { median, mediansOf, runInterleaved } from '../../../src/tools/tune/rounds.ts';
+import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
+import { mediansOf, runInterleaved } from '../../../src/tools/tune/rounds.ts';
 import { infoFields } from '../../../src/tools/tune/server-questions.ts';
-import type { ServerCommand } from '../../../test/support/server-command.ts';
-import { type Options, ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';
+import { isInstalled } from '../../../test/support/server-command.ts';
+import { ServerGroup } from '../../../test/support/server-process.ts';
 import { coreCounts, onCores } from '../../support/affinity.ts';
 import { type Line, lineChart, rateChart } from '../../support/charts.ts';
 import { serverOfTree, unpackCommit } from '../../support/earlier-commit.ts';
-import { defaultStart, SETTINGS_NOTE, SHARD_COUNTS } from '../../support/lineup.ts';
+import { SETTINGS_NOTE } from '../../support/lineup.ts';
+import { MEMTIER } from '../../support/memtier.ts';
 import { peers } from '../../support/peers.ts';
 import { conditions, ResultPage } from '../../support/result-page.ts';
 import { bundledSkein, settingsOf, tableHead, tableLine } from '../../support/run-options.ts';
-import { compactJournal, sendAll } from '../../support/server-data.ts';
-import { type CoreLoad, LOADS, prepare, type Rival, taggedLoad } from './core-loads.ts';
+import { goalsOfLoad, goalTable, RING_GOALS, rolesFor, WRITE_GOALS } from './core-goals.ts';
+import { type CoreLoad, GUIDE_TITLE, LOADS, prepare, SLOT_AWARE_LOADS, taggedLoad, titleOf } from './core-loads.ts';
+import {
+  ALLOWED_WORKERS,
+  CORES_USED,
+  figureTable,
+  LATCH_SHARE,
+  type Measured,
+  P99,
+  type Results,
+  type Role,
+  rateOf,
+  ratioFigure,
+  serverTable,
+  THROUGHPUT,
+} from './core-results.ts';
+import { CORES, type Contender, CoreRuns } from './core-runs.ts';
 
-const CORES = availableParallelism();
 /** One load generator thread can saturate about this many workers. */
 const CORES_PER_LOAD_THREAD = 6;
-/**
- * Each run opens new connections. Skein gets this much time to distribute them and start workers before the measurement
- * begins.
- */
-const SETTLING_MS = 1000;
-const PEER_SETTLING_MS = 100;
-/** The duration of the warm-up run, in which V8 optimizes each worker's code. */
-const WARM_MS = 5000;
-const RIVALS: readonly Rival[] = ['one worker', 'peer', 'processes'];
+const DEFAULT_SHARDS = Math.min(CORES, 16);
+/** The servers that are compared with the baselines, and all servers of the main tables. */
+const JUDGED: readonly Role[] = ['default', '16 shards', 'other'];
+const USUAL: readonly Role[] = ['peer', 'one worker', 'processes', ...JUDGED];
 /** The workloads for which scaling by core count is measured. */
 const CURVES = ['GET -P 128', 'SET -P 128', 'MSET of 5 -P 16'];
 /**
@@ -74,154 +83,156 @@ const { values } = parseArgs({
 });
 const [rounds, clients] = [Number(values.rounds), Number(values.clients)];
 
-interface Contender {
-  readonly title: string;
-  readonly kind: Rival | 'judged';
-  readonly command: ServerCommand;
-  readonly options?: Options;
-  readonly skeinOptions?: Options;
-}
+const isSelected = (title: string): boolean => new RegExp(values.only).test(title);
+const skein = await bundledSkein();
 
-async function chooseContenders(): Promise<Contender[]> {
-  const command = await bundledSkein();
-  const skeinOptions = { workers: 1, shards: 1 };
-  const usual: Contender[] = [
+function chooseContenders(): Contender[] {
+  const variant = (name: string, role: Role, skeinOptions = {}): Contender => ({
+    title: `Skein, ${name}`,
+    role,
+    command: skein,
+    skeinOptions,
+  });
+  const known: Contender[] = [
     ...peers().flatMap(([title, command]): Contender[] => [
-      { title, kind: 'peer', command },
-      { title: `${title}, io-threads ${CORES}`, kind: 'peer', command, options: { 'io-threads': CORES } },
+      { title, role: 'peer', command },
+      { title: `${title}, io-threads ${CORES}`, role: 'peer', command, options: { 'io-threads': CORES } },
     ]),
-    { title: 'Skein, one worker', kind: 'one worker', command, skeinOptions },
-    { title: `Skein, ${CORES} processes`, kind: 'processes', command, skeinOptions },
-    { title: 'Skein, default', kind: 'judged', command },
-    ...SHARD_COUNTS.filter((shards) => shards !== CORES).map(
-      (shards): Contender => ({ title: `Skein, ${shards} shards`, kind: 'judged', command, skeinOptions: { shards } }),
-    ),
+    variant('one worker', 'one worker', { workers: 1, shards: 1 }),
+    variant(`${CORES} processes`, 'processes', { workers: 1, shards: 1 }),
+    variant('default', 'default'),
+    ...(DEFAULT_SHARDS === 2 ? [] : [variant('2 shards', 'other', { shards: 2 })]),
+    variant('16 shards', '16 shards', { shards: 16 }),
+    variant('one worker, 16 shards', 'one worker, 16 shards', { workers: 1, shards: 16 }),
+    variant('`cross-shard ring`', 'ring', { 'cross-shard': 'ring' }),
+    variant('`cluster-ports`', 'cluster-ports', { 'cluster-ports': 'yes' }),
+    variant('`cluster-ports`, 16 shards', 'cluster-ports', { 'cluster-ports': 'yes', shards: 16 }),
   ];
   return [
-    ...usual.filter(({ title }) => new RegExp(values.servers).test(title)),
-    ...values.also.map(
-      (title): Contender => ({ title, kind: 'judged', command, skeinOptions: settingsOf(title.split(' ')) }),
-    ),
-    ...values.commit.map((title): Contender => ({ title, kind: 'judged', command: serverOfTree(unpackCommit(title)) })),
+    ...known.filter(({ title }) => new RegExp(values.servers).test(title)),
+    ...values.also.map((title): Contender => ({ ...variant('', 'other', settingsOf(title.split(' '))), title })),
+    ...values.commit.map((title): Contender => ({ title, role: 'other', command: serverOfTree(unpackCommit(title)) })),
   ];
 }
 
-/** Starts one process of a contender, with the data of the load, and with its replica if the load has one. */
-async function startProcess(group: ServerGroup, contender: Contender, load: CoreLoad): Promise<ServerProcess> {
-  // Disable the replica output buffer limit, because a master that disconnected its replica would appear faster.
-  const options = { ...contender.options, ...load.options, 'client-output-buffer-limit': ['replica', 0, 0, 0] };
-  const server = await group.start(defaultStart(contender, options));
-  await sendAll(server, load.data(clients));
-  if (load.hasReplica)
-    await group.start(defaultStart({ command: contender.command }, { replicaof: ['127.0.0.1', server.port] }));
-  return server;
-}
+const contenders = chooseContenders();
+const withRoles = (roles: readonly Role[]): Contender[] => contenders.filter(({ role }) => roles.includes(role));
+const titlesOf = (roles: readonly Role[]): string[] => withRoles(roles).map(({ title }) => title);
+const generator = new LoadGenerator(Math.ceil(CORES / CORES_PER_LOAD_THREAD));
+const runs = new CoreRuns(generator, clients, rounds, Number(values.seconds));
+const page = new ResultPage('cores', 'Multi-core scaling');
 
-/** Waits until the replica has all writes, so that it takes no CPU time from the next server. */
-async function awaitReplica(server: ServerProcess): Promise<void> {
-  const client = await server.connect();
-  await client.must('SET', 'last', 'write');
-  if ((await client.must('WAIT', 1, 60_000)) !== 1) throw new Error('the replica has not caught up');
-  client.close();
-}
-
-/** Returns the runs of each contender, by round. */
-async function measure(generator: LoadGenerator, contenders: readonly Contender[], load: CoreLoad): Promise<Run[][]> {
-  const requests = prepare(load, clients);
-  const group = new ServerGroup();
-  try {
-    const runners: ((ms: number) => Promise<Run>)[] = [];
-    for (const contender of contenders) {
-      const servers: ServerProcess[] = [];
-      while (servers.length < (contender.kind === 'processes' ? CORES : 1))
-        servers.push(await startProcess(group, contender, load));
-      const targets = servers.map(({ port }) => ({ port }));
-      const settlingMs = contender.kind === 'judged' ? SETTLING_MS : PEER_SETTLING_MS;
-      const isPeer = contender.kind === 'peer';
-      const run = async (ms: number): Promise<Run> => {
-        if (isPeer) servers[0].signal('SIGCONT');
-        const result = await generator.measure(targets, requests, settlingMs + ms, settlingMs);
-        if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
-        await Promise.all(servers.map(compactJournal));
-        // Suspend Redis and Valkey between runs, because their `io-threads` can keep spinning and take a core from the
-        // next server.
-        if (isPeer) servers[0].signal('SIGSTOP');
-        return result;
-      };
-      if (load.hasReplica) await Promise.all(servers.map(awaitReplica));
-      await run(isPeer ? 0 : WARM_MS);
-      runners.push(run);
-    }
-    return await runInterleaved(runners, rounds, (run) => run(1000 * Number(values.seconds)));
-  } finally {
-    await group.removeAll();
+/** Measures each load with the servers that have one of its roles. Reports the progress, because tables come later. */
+async function measureAll(loads: readonly CoreLoad[], rolesOf: (title: string) => Role[]): Promise<Results> {
+  const results = new Map<string, Measured[]>();
+  for (const load of loads) {
+    const title = titleOf(load);
+    const servers = withRoles(rolesOf(title));
+    if (servers.length === 0) continue;
+    const all = await runs.measure(servers, load);
+    results.set(title, all);
+    console.error(`${title}: ${all.map((one) => `${one.title} ${THROUGHPUT(one, all)}`).join('; ')}`);
   }
+  return results;
 }
 
-/**
- * Returns the median of the per-round throughput ratios to the fastest contender of a kind, or a dash if there is no
- * such contender.
- */
-function ratioTo(kind: Rival, own: readonly Run[], contenders: readonly Contender[], all: Run[][]): string {
-  const [best] = all
-    .filter((_, i) => contenders[i].kind === kind)
-    .sort((a, b) => mediansOf(b).perSecond - mediansOf(a).perSecond);
-  return best === undefined ? '–' : median(own.map((run, round) => run.perSecond / best[round].perSecond)).toFixed(2);
+/** Adds a heading, a description and a table, unless the table is empty. */
+function addSection(heading: string, about: string, table: readonly string[]): void {
+  if (table.length > 0) page.add('', heading, '', about, '', ...table);
 }
 
-/** Formats a goal, and marks it as missed if the ratio is below `min`. A dash (no measurement) is never marked. */
-function goalText(min: number, ratio: string, rival = 'default'): string {
-  return `≥ ${min} × ${rival}${Number(ratio) < min ? ': **missed**' : ''}`;
+function addChart(results: Results): void {
+  const series = [...peers().map(([title]) => title), ...titlesOf(JUDGED), ...titlesOf(['one worker'])];
+  const ratesOf = (all: readonly Measured[]): number[] =>
+    series.map((name) => {
+      const own = all.filter(({ title, role }) => (role === 'peer' ? title.startsWith(name) : title === name));
+      return Math.max(...own.map(rateOf));
+    });
+  const rates = new Map(Object.entries(CHARTED).map(([title, label]) => [label, ratesOf(results.get(title)!)]));
+  page.addChart('cores.svg', 'Commands per second', rateChart(series, rates, conditions()));
 }
 
-function titleOf({ title, pipeline }: CoreLoad): string {
-  return `${title} -P ${pipeline}`;
+/** Adds the table of WRITE_GOALS. Returns the measurements of memtier_benchmark, which only that table needs. */
+async function addWriteGoals(results: Results): Promise<Results> {
+  const hasMemtier = isInstalled(MEMTIER);
+  const servers = withRoles(rolesFor(WRITE_GOALS, GUIDE_TITLE)).filter(({ options }) => options === undefined);
+  const guide: Results = new Map(hasMemtier ? [[GUIDE_TITLE, await runs.measureGuide(servers)]] : []);
+  const skipped = new Map(hasMemtier ? [] : [[GUIDE_TITLE, `${MEMTIER} is missing`]]);
+  const table = goalTable(WRITE_GOALS, new Map([...results, ...guide]), DEFAULT_SHARDS, skipped);
+  addSection('## Goals for writes', 'The goals were set for two cores.', table);
+  return guide;
 }
 
-function cellOf(runs: readonly Run[]): string {
-  const { perSecond, p99Ms, cpuMicros } = mediansOf(runs);
-  return `${(perSecond / 1000).toFixed(0)}, ${p99Ms.toFixed(1)}, ${((perSecond * cpuMicros) / 1e6).toFixed(1)}`;
+function addDetails(results: Results): void {
+  const addFigure = (heading: string, about: string, roles: readonly Role[], figure: typeof P99): void =>
+    addSection(heading, about, figureTable(results, titlesOf(roles), figure));
+  addFigure(
+    '## Latch utilization per busy worker',
+    "The share of a worker's busy time, without its waits for latches, in which it holds the busiest latch exclusively. Reads that share a latch do not count.",
+    JUDGED,
+    LATCH_SHARE,
+  );
+  addFigure(
+    '## Workers that the latches allow',
+    'The inverse of the table above: with this many busy workers, the busiest latch would be held all the time. It is an upper bound for any number of cores, not a measured speedup.',
+    JUDGED,
+    ALLOWED_WORKERS,
+  );
+  addFigure('## Relative to one worker', 'That server also has one shard.', JUDGED, ratioFigure('one worker'));
+  addFigure(
+    '## Relative to the better peer',
+    'The fastest of Redis and Valkey, with and without `io-threads`.',
+    JUDGED,
+    ratioFigure('peer'),
+  );
+  addFigure('## Relative to one process per core', 'These processes share nothing.', JUDGED, ratioFigure('processes'));
+  addFigure('## p99 latency', 'The time from sending a pipeline to receiving a reply.', USUAL, P99);
+  addFigure('## Cores used', "The server's CPU time per second, without its replica.", USUAL, CORES_USED);
 }
 
-/** Returns the throughput of the fastest contender whose title starts with `name`. */
-function bestRate(name: string, contenders: readonly Contender[], all: Run[][]): number {
-  const own = all.filter((_, i) => contenders[i].title.startsWith(name));
-  return Math.max(...own.map((runs) => mediansOf(runs).perSecond));
+const SERVER_FIGURES = { throughput: THROUGHPUT, p99: P99, CPU: CORES_USED };
+
+function addRings(results: Results): void {
+  const withRing = new Map([...results].filter(([, all]) => all.some(({ role }) => role === 'ring')));
+  const figures = { ...SERVER_FIGURES, '× the default': ratioFigure('default') };
+  const about = 'With `cross-shard ring`, the worker that owns a shard runs its commands.';
+  addSection('## Rings', about, serverTable(withRing, ['default', 'ring'], figures));
 }
 
-/** Returns the table row that compares `cross-shard ring` with the default settings. */
-async function ringRow(generator: LoadGenerator, load: CoreLoad): Promise<string> {
-  const usual: Contender = { title: '', kind: 'judged', command: await bundledSkein() };
-  const [own, ring] = await measure(generator, [usual, { ...usual, skeinOptions: { 'cross-shard': 'ring' } }], load);
-  const ratio = median(ring.map((run, round) => run.perSecond / own[round].perSecond)).toFixed(2);
-  return tableLine([titleOf(load), cellOf(own), cellOf(ring), ratio]);
+async function addClusterPorts(): Promise<void> {
+  const roles: Role[] = ['processes', 'cluster-ports'];
+  const figures = { ...SERVER_FIGURES, '× one process per core': ratioFigure('processes') };
+  addSection(
+    '## cluster-ports',
+    "Each connection goes to one worker's port, and sends only keys of the slots that CLUSTER SLOTS lists for that node. The separate processes divide the slots evenly, and each stores only its own keys.",
+    serverTable(await measureAll(SLOT_AWARE_LOADS, () => roles), roles, figures),
+  );
 }
 
 /** Adds a table and a chart of one load on servers that are restricted to 1, 2, 4, … cores. */
-async function addCurve(page: ResultPage, generator: LoadGenerator, load: CoreLoad): Promise<void> {
+async function addCurve(load: CoreLoad): Promise<void> {
   const counts = coreCounts(CORES);
-  const servers = [...peers(), ['Skein', await bundledSkein()] as const];
+  const servers = [...peers(), ['Skein', skein] as const];
   const points = counts.flatMap((cores) =>
     servers.map(([title, unrestricted]): Contender => {
       const command = onCores(unrestricted, cores);
-      if (command.kind === 'skein') return { title, kind: 'judged', command, skeinOptions: KEEP_WORKERS };
-      return { title, kind: 'peer', command, options: { 'io-threads': cores } };
+      if (command.kind === 'skein') return { title, role: 'default', command, skeinOptions: KEEP_WORKERS };
+      return { title, role: 'peer', command, options: { 'io-threads': cores } };
     }),
   );
   // Alternate between all data points, so that drift in the machine's speed does not distort the curve.
-  const all = await measure(generator, points, load);
+  const all = await runs.measure(points, load);
   const rows = counts.map((_, row) => all.slice(row * servers.length, (row + 1) * servers.length));
   const about = `Skein uses its default settings for each core count, and Redis and Valkey use one I/O thread per core. The load generator may use all ${CORES} cores. It is the bottleneck when it is nearly 100 % busy.`;
-  const head = tableHead(['cores', ...servers.map(([title]) => title), 'Skein × one core', 'load generator busy, %']);
-  page.add('', `## ${titleOf(load)} by the number of cores`, '', about, '', head);
-  const skein = rows.map((row) => mediansOf(row.at(-1)!));
-  for (const [i, row] of rows.entries()) {
-    const gain = (skein[i].perSecond / skein[0].perSecond).toFixed(2);
-    page.add(tableLine([counts[i], ...row.map(cellOf), gain, (100 * skein[i].generatorBusy).toFixed(0)]));
-  }
-  const lines = servers.map(
-    ([title], at): Line => [title, rows.map((row, i) => [counts[i], mediansOf(row[at]).perSecond / 1000])],
-  );
+  const head = ['cores', ...servers.map(([title]) => title), 'Skein × one core', "Skein's CPU", 'load generator busy'];
+  const table = rows.map((row, i) => {
+    const own = row.at(-1)!;
+    const [gain, cpu] = [ratioFigure('default')(own, rows[0]), CORES_USED(own, row)];
+    const generatorBusy = `${(100 * mediansOf(own.rounds).generatorBusy).toFixed(0)} %`;
+    return tableLine([counts[i], ...row.map((one) => THROUGHPUT(one, row)), gain, cpu, generatorBusy]);
+  });
+  addSection(`## ${titleOf(load)} by the number of cores`, about, [tableHead(head), ...table]);
+  const lines = servers.map(([title], at): Line => [title, rows.map((row, i) => [counts[i], rateOf(row[at]) / 1000])]);
   const caption = `${titleOf(load)}: thousand commands per second, by cores`;
   const file = `cores-${load.title.toLowerCase().replaceAll(' ', '-')}.svg`;
   page.addChart(file, caption, lineChart(caption, lines, '{value}', conditions()));
@@ -231,12 +242,12 @@ async function addCurve(page: ResultPage, generator: LoadGenerator, load: CoreLo
  * Starts a new server and a workload in which each client uses one slot. Returns, after one second, the number of
  * serving workers and the fraction of commands that run on their shard's owner.
  */
-async function afterOneSecond(generator: LoadGenerator): Promise<{ workers: number; atOwner: number }> {
+async function afterOneSecond(): Promise<{ workers: number; atOwner: number }> {
   const load = taggedLoad(clients);
   const requests = prepare(load, clients);
   const group = new ServerGroup();
   try {
-    const server = await startProcess(group, { title: '', kind: 'judged', command: await bundledSkein() }, load);
+    const server = await runs.startProcess(group, { title: '', role: 'default', command: skein }, load);
     const client = await server.connect();
     const read = async (afterMs: number) => {
       await setTimeout(afterMs);
@@ -254,60 +265,43 @@ async function afterOneSecond(generator: LoadGenerator): Promise<{ workers: numb
   }
 }
 
-const contenders = await chooseContenders();
-const judged = contenders.filter(({ kind }) => kind === 'judged');
-const generator = new LoadGenerator(Math.ceil(CORES / CORES_PER_LOAD_THREAD));
-const page = new ResultPage('cores', 'Multi-core scaling');
+async function addFirstSecond(): Promise<void> {
+  const [starts] = await runInterleaved([generator], rounds, afterOneSecond);
+  addSection(
+    '## The first second',
+    'A newly started server receives the workload in which each client uses one hash tag. The state after one second, for each round:',
+    [
+      `- active workers: ${starts.map(({ workers }) => workers).join(', ')}`,
+      `- commands that run on the worker that owns their shard: ${starts.map(({ atOwner }) => `${(100 * atOwner).toFixed(0)} %`).join(', ')}`,
+    ],
+  );
+}
+
 page.add(
   '',
   SETTINGS_NOTE,
-  `${clients} clients send pregenerated requests, and only count the replies and check them for errors.`,
-  `Each cell shows thousands of commands per second, the p99 latency in ms, and the number of cores that the server used, as medians of ${rounds} rounds.`,
-  'The ratios are relative to one worker, to the faster of Redis and Valkey, and to one process per core. Each is the median of the per-round ratios.',
-  'On a noisy machine they differ from the ratios of the cells, which the chart shows. Compare only within a row.',
-  'The one-worker configuration also has one shard. A replica runs on the same cores as its master.',
+  `${clients} clients send pregenerated requests, and only count the replies and check them for errors. \`-P\` is the length of their pipelines.`,
+  `The figures are medians of ${rounds} rounds. A ratio is the median of the per-round ratios, so on a noisy machine it differs from the ratio of two throughputs.`,
+  'Compare only within a load. A replica runs on the same cores as its master.',
 );
-const loads = [...LOADS, taggedLoad(clients)].filter((load) => new RegExp(values.only).test(titleOf(load)));
-const columns = [...contenders.map(({ title }) => title), ...judged.map(({ title }) => `${title}: ratios`)];
-if (loads.length > 0) page.add('', tableHead(['', ...columns, 'goal']));
-const SERIES = [...peers().map(([title]) => title), ...judged.map(({ title }) => title), 'Skein, one worker'];
-const charted = new Map<string, number[]>();
-for (const load of loads) {
-  const title = titleOf(load);
-  const all = await measure(generator, contenders, load);
-  const ratios = judged.map((one) =>
-    RIVALS.map((rival) => ratioTo(rival, all[contenders.indexOf(one)], contenders, all)),
-  );
-  const goals = RIVALS.flatMap((rival, i) => {
-    const min = load.goal[rival];
-    return min === undefined ? [] : goalText(min, ratios[0]?.[i] ?? '–', rival);
-  });
-  page.add(tableLine([title, ...all.map(cellOf), ...ratios.map((own) => own.join(', ')), goals.join('; ')]));
-  if (title in CHARTED)
-    charted.set(
-      CHARTED[title],
-      SERIES.map((name) => bestRate(name, contenders, all)),
-    );
-}
-if (values.only + values.servers === '')
-  page.addChart('cores.svg', 'Commands per second', rateChart(SERIES, charted, conditions()));
-for (const load of LOADS.filter((one) => CURVES.includes(titleOf(one))))
-  if (new RegExp(values.only).test(`curve: ${titleOf(load)}`)) await addCurve(page, generator, load);
-if (new RegExp(values.only).test('rings')) {
-  page.add('', '## Rings', '', tableHead(['', 'default', '`cross-shard ring`', 'ratio']));
-  for (const load of LOADS.slice(0, 2)) page.add(await ringRow(generator, load));
-}
-if (new RegExp(values.only).test('the first second')) {
-  const [starts] = await runInterleaved([generator], rounds, afterOneSecond);
-  page.add(
-    '',
-    '## The first second',
-    '',
-    'A newly started server receives the workload in which each client uses one hash tag. The state after one second, for each round:',
-    '',
-    `- active workers: ${starts.map(({ workers }) => workers).join(', ')}`,
-    `- commands that run on the worker that owns their shard: ${starts.map(({ atOwner }) => `${(100 * atOwner).toFixed(0)} %`).join(', ')}`,
-  );
-}
+const loads = [...LOADS, taggedLoad(clients)];
+const goals = [...(isSelected('goals') ? WRITE_GOALS : []), ...(isSelected('rings') ? RING_GOALS : [])];
+const results = await measureAll(loads, (title) => [...(isSelected(title) ? USUAL : []), ...rolesFor(goals, title)]);
+addSection('## Throughput', 'Thousands of commands per second.', figureTable(results, titlesOf(USUAL), THROUGHPUT));
+if (values.only + values.servers === '') addChart(results);
+const guide = isSelected('goals') ? await addWriteGoals(results) : new Map();
+const otherGoals = loads.filter((load) => isSelected(titleOf(load))).flatMap(goalsOfLoad);
+addSection('## Other goals', 'These were also set for two cores.', goalTable(otherGoals, results, DEFAULT_SHARDS));
+addDetails(results);
+addRings(results);
+addSection(
+  `## ${MEMTIER}`,
+  'The commands of the tuning guide, with shorter runs. Redis and Valkey run without `io-threads`.',
+  serverTable(guide, USUAL, { throughput: THROUGHPUT, p99: P99 }),
+);
+if (isSelected('cluster-ports')) await addClusterPorts();
+for (const load of LOADS)
+  if (CURVES.includes(titleOf(load)) && isSelected(`curve: ${titleOf(load)}`)) await addCurve(load);
+if (isSelected('the first second')) await addFirstSecond();
 page.save();
 await generator.close();
