@@ -15,6 +15,7 @@ export const TRANSACTION_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     duringMulti: 'runs',
     duringScript: true,
+    opensTransaction: true,
     session: multi,
   }),
   command('exec', '1.2.0', 1, ['noscript', 'loading', 'stale', 'skip_slowlog'], [], {

@@ -33,6 +33,7 @@ export class Command extends CommandInfo {
   readonly fitsPipelineBatch: boolean;
   /** The same for a command with any number of keys. It must do little work for each key, like MSET, MGET and DEL. */
   readonly joinsPipelineBatch: boolean;
+  readonly opensTransaction: boolean;
   readonly hasSteps: boolean;
   readonly sharesSteps: boolean;
   readonly copiesValue: boolean;
@@ -51,6 +52,7 @@ export class Command extends CommandInfo {
     this.usesData = this.hasDataHandler || this.isScript || this.runsTransaction;
     this.isContainer = spec.subcommands !== undefined && this.run === null && this.session === null;
     this.isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
+    this.opensTransaction = spec.opensTransaction === true;
     this.hasSteps = spec.steps !== undefined;
     this.sharesSteps = spec.sharesSteps === true;
     this.copiesValue = spec.copiesValue !== undefined;

@@ -55,6 +55,14 @@ export class BatchKeys {
     return true;
   }
 
+  /** Adds MULTI or EXEC, which use no shard of their own. Returns false if the batch has too many arguments. */
+  addKeyless(index: number, args: Args): boolean {
+    if (this.usedArguments === MAX_ARGUMENTS) return false;
+    args.keyShard = SEVERAL_SHARDS;
+    this.words[(this.starts[index] = this.usedArguments++ * WORDS_PER_ARGUMENT)] = 0;
+    return true;
+  }
+
   /** Adds the shards of a multi-key command to `set`. */
   collect(index: number, set: ShardSet): void {
     const { words } = this;

@@ -74,6 +74,14 @@ export class BatchPlan {
     return QUEUED;
   }
 
+  /** Selects the transactions [from, to) as one batch with tickets. Returns false if they need exclusive latches. */
+  selectTransactions(pipeline: PipelineReader, from: number, to: number): boolean {
+    this.collect(pipeline, from, to);
+    this.writes = false;
+    for (let i = from; i < to; i++) this.writes ||= pipeline.commands[i]!.isWrite;
+    return !this.isSlow && !this.hasAnyWaiters();
+  }
+
   /** Selects the reads at the beginning of [from, to). Returns false if they should not get a shared batch. */
   private selectReads(pipeline: PipelineReader, from: number, to: number): boolean {
     let end = from;

@@ -276,7 +276,9 @@ export class CommandTiming {
     const { deps } = this;
     const micros = ms * 1000;
     deps.commandStats.timed(command.id, micros, exact);
-    this.learn(command.id, ms, exact);
+    // The time before the end of a spin belongs to the previous holder of the latch.
+    const ownMs = isBatched ? ms : Math.max(0, Math.min(ms, this.lastReadingMs - this.latching.spinEndedMs));
+    this.learn(command.id, ownMs, exact);
     // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
     const busyMicros = exact ? micros : micros * SAMPLE_EVERY;
@@ -284,7 +286,7 @@ export class CommandTiming {
     if (shard >= 0) deps.shardLoads.add(shard, busyMicros);
     else if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction)) {
       for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.add(this.commandShards.ids[i], busyMicros);
-      if (!isBatched) this.recordHold(command, ms, exact);
+      if (!isBatched) this.recordHold(command, ownMs, exact);
     }
     // As in Redis, a script is charged as a whole to the keys that it declares.
     if (this.samples.isOn && caller !== CALLER.script) this.samples.record(command, args, micros, replyBytes, exact);
@@ -295,16 +297,12 @@ export class CommandTiming {
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
 
-  /**
-   * Adds a call that has just ended to the utilization of its latches, unless it shares them. The time before the end
-   * of a spin is excluded, because it would count the previous holder's time again.
-   */
+  /** Adds a call that has just ended to the utilization of its latches, unless it shares them. */
   private recordHold(command: CommandInfo, ms: number, exact: boolean): void {
     if (command.readsOnlyKeys || command.sharesSteps) return;
     const { ids, count } = this.commandShards;
-    const heldMs = Math.max(0, Math.min(ms, this.lastReadingMs - this.latching.spinEndedMs));
     // A command with steps holds one latch at a time.
-    const micros = (1000 * heldMs * (exact ? 1 : SAMPLE_EVERY)) / (command.hasSteps ? count : 1);
+    const micros = (1000 * ms * (exact ? 1 : SAMPLE_EVERY)) / (command.hasSteps ? count : 1);
     for (let i = 0; i < count; i++) this.deps.shardLoads.addHeld(ids[i], micros);
   }
 

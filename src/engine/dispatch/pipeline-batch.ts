@@ -7,7 +7,7 @@
  *                                  └─► QueuedBatch           tickets, and sorted by shard if nobody can tell
  *
  * Only commands that will neither wait nor be rejected qualify: plain commands with short arguments, from a client
- * without a transaction, subscriptions or tracking. Their gate checks run once, against one server state. All other
+ * without a transaction, subscriptions or tracking. Whole transactions of such commands qualify as well. Their gate checks run once, against one server state. All other
  * commands go through `Dispatcher.dispatchCommand` individually.
  *
  * Invariant: no client can observe a command of a pipeline without the commands before it.
@@ -84,11 +84,17 @@ export class PipelineBatch {
     if (from < pipeline.nextBatchAt || !this.isWorthBatch(pipeline, from)) return 0;
     const bits = this.deps.facts.stateBits();
     if (!this.admits(session, bits)) return 0;
-    const end = this.qualifiedEnd(session, pipeline, from, bits);
+    const areTransactions = pipeline.commands[from]!.opensTransaction;
+    this.runner.keys.clear();
+    const end = areTransactions
+      ? this.endOfTransactions(session, pipeline, from, bits)
+      : this.qualifiedEnd(session, pipeline, from, bits);
     this.router.prefetch();
     if (end === from) return 0;
     this.ctx.enter(session);
-    const next = this.runBatches(session, pipeline, from, end, stopAt, bits);
+    const next = areTransactions
+      ? this.runTransactions(session, pipeline, from, end, stopAt, bits)
+      : this.runBatches(session, pipeline, from, end, stopAt, bits);
     this.ctx.exit();
     if (next === from) pipeline.nextBatchAt = from + COMMANDS_AFTER_FAILURE;
     this.countUses(session, pipeline, from, next);
@@ -101,7 +107,8 @@ export class PipelineBatch {
    */
   private isWorthBatch({ commands, args, count }: PipelineReader, from: number): boolean {
     const command = commands[from];
-    if (command === null || !(command.fitsPipelineBatch || command.joinsPipelineBatch)) return false;
+    if (command === null) return false;
+    if (!(command.fitsPipelineBatch || command.joinsPipelineBatch)) return command.opensTransaction && from + 2 < count;
     const next = from + 1 < count ? commands[from + 1] : null;
     if (next !== null && (next.fitsPipelineBatch || next.joinsPipelineBatch)) return true;
     if (!command.oneKey) return this.latches.some(isQueued);
@@ -130,7 +137,6 @@ export class PipelineBatch {
   ): number {
     const { placement } = this.host;
     const { keys } = this.runner;
-    keys.clear();
     for (let i = from; i < count; i++) {
       const command = commands[i];
       const args = all[i];
@@ -141,6 +147,32 @@ export class PipelineBatch {
       if (!fits || !admitsToBatch(session, command!, args, bits, placement)) return i;
     }
     return count;
+  }
+
+  /** Returns the index after the last of the consecutive transactions at `from` that qualify, or `from`. */
+  private endOfTransactions(session: Session, pipeline: PipelineReader, from: number, bits: number): number {
+    if (this.host.placement !== null || session.watched.length > 0) return from;
+    let end = from;
+    while (pipeline.commands[end]?.opensTransaction === true && this.admitsKeyless(session, pipeline, end, bits)) {
+      const exec = this.qualifiedEnd(session, pipeline, end + 1, bits);
+      const isExec = exec > end + 1 && pipeline.commands[exec]?.runsTransaction === true;
+      if (!isExec || !this.admitsKeyless(session, pipeline, exec, bits)) break;
+      end = exec + 1;
+    }
+    return end;
+  }
+
+  /** Returns true if the MULTI or EXEC at `index` has been parsed, and qualifies. */
+  private admitsKeyless(session: Session, { commands, args, count }: PipelineReader, index: number, bits: number): boolean {
+    if (index >= count || args[index].count !== 1) return false;
+    return admitsToBatch(session, commands[index]!, args[index], bits, null) && this.runner.keys.addKeyless(index, args[index]);
+  }
+
+  /** Works like `runBatches` for whole transactions, which run as one batch. */
+  private runTransactions(session: Session, pipeline: PipelineReader, from: number, end: number, stopAt: number, bits: number): number {
+    const { plan } = this.runner;
+    if (!plan.selectTransactions(pipeline, from, end) || !this.host.admitsPipelineBatch(plan.bytes)) return from;
+    return this.queued.run(session, pipeline, stopAt, bits);
   }
 
   /**

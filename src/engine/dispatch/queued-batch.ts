@@ -11,6 +11,7 @@
  * Invariant 2: the time of a batch is set while the tickets are taken, so times rise with the tickets.
  */
 
+import { BatchedTransactions } from './atomic/batched-transactions.ts';
 import { type LatchQueue, NO_LATCH } from '../../../native-free-shm/sync/latch-queue.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
@@ -20,7 +21,7 @@ import type { ChangePushes } from '../pubsub/change-pushes.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { BatchPlan } from './batch-plan.ts';
 import type { Executor } from './executor.ts';
-import type { PipelineBatchRunner } from './pipeline-batch-runner.ts';
+import type { PipelineBatchRunner, PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
 import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
 import { RunSender, type RunSenderDeps } from './rings/run-sender.ts';
 import { MAX_SORTED_REPLY_BYTES, SortedRuns } from './sorted-runs.ts';
@@ -28,7 +29,7 @@ import { MAX_SORTED_REPLY_BYTES, SortedRuns } from './sorted-runs.ts';
 const NEEDS_HOLDER = INTEREST.waiters | INTEREST.settling | INTEREST.locks;
 const SORTED = COUNTER.sortedBatches;
 
-export interface QueuedBatchDeps extends RunSenderDeps {
+export interface QueuedBatchDeps extends RunSenderDeps, PipelineBatchRunnerDeps {
   changes: Pick<ChangePushes, 'anyTracking' | 'eventBits'>;
 }
 
@@ -42,6 +43,7 @@ export class QueuedBatch {
   private readonly plan: BatchPlan;
   private readonly queue: LatchQueue;
   private readonly runs: SortedRuns;
+  private readonly transactions: BatchedTransactions;
   readonly sender: RunSender;
   private gateBits = 0;
   private nowMs = 0;
@@ -56,6 +58,7 @@ export class QueuedBatch {
     this.plan = runner.plan;
     this.queue = executor.latching.queue;
     this.runs = new SortedRuns(executor, reply, runner);
+    this.transactions = new BatchedTransactions(deps, runner);
     this.sender = new RunSender(deps, this.runs);
   }
 
@@ -77,9 +80,6 @@ export class QueuedBatch {
     const start = this.reply.pos;
     runner.setUp(false, isSorted, gateBits, executor.latching.patience.queueMs / 2);
     const next = isSorted ? this.runSorted(session, pipeline) : this.runInOrder(session, pipeline, stopAt);
-    queue.end();
-    if (isSorted) this.runs.replies.restoreOrder(pipeline.commands, plan.from, next);
-    runner.end(session, pipeline, next);
     // In program order the batch may have stopped early, so extrapolate to a full batch.
     session.hasLongReplies =
       (this.reply.pos - start) / (next - plan.from) > MAX_SORTED_REPLY_BYTES / MAX_PIPELINE_COMMANDS;
@@ -109,10 +109,17 @@ export class QueuedBatch {
   }
 
   private runInOrder(session: Session, pipeline: PipelineReader, stopAt: number): number {
-    const { runner } = this;
+    const { runner, queue } = this;
+    if (pipeline.commands[this.plan.from]!.opensTransaction) {
+      const next = this.transactions.runAndRelease(session, pipeline, stopAt);
+      queue.end();
+      return next;
+    }
     runner.beginHold();
     const next = runner.run(session, pipeline, stopAt);
     runner.release();
+    queue.end();
+    runner.end(session, pipeline, next);
     return next;
   }
 
@@ -122,6 +129,9 @@ export class QueuedBatch {
     runs.begin(pipeline);
     if (sender.isOn) sender.runAll(session, pipeline);
     else for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next()) runs.runAndRelease(pipeline, shard);
+    queue.end();
+    runs.replies.restoreOrder(pipeline.commands, this.plan.from, runs.end);
+    this.runner.end(session, pipeline, runs.end);
     return runs.end;
   }
 }

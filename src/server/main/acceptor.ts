@@ -21,6 +21,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { COUNTER_NAMES, type ServerCounters } from '../../engine/stats/server-counters.ts';
 import { ServerSamples } from '../../engine/stats/server-samples.ts';
+import { ShardLoads } from '../../engine/stats/shard-loads.ts';
 import type { Host } from '../../env/host.ts';
 import { coreUseMeter } from '../../env/idle-cores.ts';
 import { randomHex } from '../../env/random.ts';
@@ -285,12 +286,14 @@ export class Acceptor {
       workerOfNode: (node) => this.listeners.nodePorts!.workerOf(node),
       refuse: (socket, port, reply) => refusals.refuse(socket, port, reply),
     });
+    const shardLoads = new ShardLoads(this.memory.shardLoads, 0);
     this.router = new ConnectionRouter({
       settings,
       owners: access.owners,
       counters: counters.own(workers),
       uptimeMs: host.clock.uptimeMs,
       coreUse: coreUseMeter(),
+      heldMicros: (shard) => shardLoads.heldMicros(shard),
       openConnections: () => this.newConnections.open,
       workerLimit: () => this.pool.range.max,
       isStuck: (worker) => this.newConnections.isStuck(worker),

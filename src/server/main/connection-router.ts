@@ -28,6 +28,8 @@ const REPORT_VALID_MS = 2.5 * ROUND_MS;
 const IDLE: LoadReport = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
 /** Below this total utilization one worker is sufficient, so the machine's idle cores are not measured. */
 const LIGHT_LOAD = 0.3;
+/** A connection is light if another connection has this many times its load. */
+const LIGHT_FACTOR = 10;
 
 export interface ConnectionRouterDeps {
   settings: SettingsStore;
@@ -36,6 +38,8 @@ export interface ConnectionRouterDeps {
   counters: Float64Array;
   uptimeMs: () => number;
   coreUse: (uptimeMs: number) => CoreUse;
+  /** See ShardLoads. */
+  heldMicros: (shard: number) => number;
   openConnections: () => number;
   /** Returns the maximum number of workers that may be in service. */
   workerLimit: () => number;
@@ -55,6 +59,8 @@ export class ConnectionRouter {
   /** The latest report of each worker. */
   private readonly latest = new Map<number, { report: LoadReport; atMs: number }>();
   private settledMs = 0;
+  /** The results of `heldMicros` in the last round. */
+  private held = { atMs: 0, micros: [] as number[] };
 
   constructor(deps: ConnectionRouterDeps) {
     this.deps = deps;
@@ -106,7 +112,8 @@ export class ConnectionRouter {
       const latest = this.latest.get(worker);
       return latest === undefined || nowMs - latest.atMs > REPORT_VALID_MS ? IDLE : latest.report;
     });
-    this.needed.update(this.demandOf(reports, nowMs), this.ceilingOf(reports));
+    const demand = { ...this.demandOf(reports, nowMs), latch: this.busiestLatch(reports, nowMs) };
+    this.needed.update(demand, this.ceilingOf(reports));
     if (nowMs < this.settledMs || reports.every((report) => report === IDLE)) return;
     const moves = planMoves(
       reports.map((report, worker) => (isStuck(worker) ? null : report)),
@@ -131,11 +138,24 @@ export class ConnectionRouter {
   }
 
   /**
+   * Returns the utilization of the busiest latch since the last round. Returns 0 while some connections are light,
+   * because more workers let them bypass the clients that keep the latch busy.
+   */
+  private busiestLatch(reports: readonly LoadReport[], nowMs: number): number {
+    const last = this.held;
+    const micros = Array.from(this.deps.owners.ofShard, (_, shard) => this.deps.heldMicros(shard));
+    this.held = { atMs: nowMs, micros };
+    const loads = reports.flatMap(({ movable }) => movable.map(({ load }) => load));
+    if (nowMs <= last.atMs || Math.min(...loads) * LIGHT_FACTOR < Math.max(...loads)) return 0;
+    return Math.max(...micros.map((sum, shard) => sum - (last.micros[shard] ?? sum))) / (1000 * (nowMs - last.atMs));
+  }
+
+  /**
    * Returns the workers' total utilization and the number of cores available to them. The cores are limited only if
    * most clients run on this machine, because a worker that competes with its own clients for a core lowers throughput.
    * No cores are reserved for unrelated programs.
    */
-  private demandOf(reports: readonly LoadReport[], nowMs: number): Demand {
+  private demandOf(reports: readonly LoadReport[], nowMs: number): Omit<Demand, 'latch'> {
     const sum = (field: 'busy' | 'cpu' | 'active' | 'local'): number =>
       reports.reduce((total, report) => total + report[field], 0);
     const busy = sum('busy');

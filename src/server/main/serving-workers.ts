@@ -4,6 +4,10 @@
  *
  * The number rises quickly, and as far as the caller and the available cores allow, because a saturated worker does not
  * reveal how much load is queued. The number falls slowly.
+ *
+ * A worker is not added while a latch is the bottleneck: it could only wait for that latch, and the shard's cache lines
+ * would move between cores. A saturated latch does not show whether fewer workers would be faster, so the number is
+ * lowered until the latch has spare capacity. If that takes one worker too many, the worker returns and stays.
  */
 
 /** More workers are added when the average utilization of the serving workers reaches this value. */
@@ -16,6 +20,14 @@ const RELAXED = 0.6;
  */
 const CORE_TO_JOIN = 0.75;
 const CORE_TO_STAY = 0.55;
+/**
+ * The utilization of the busiest latch up to which a worker is added, and from which a worker is removed. With one
+ * worker at 67 % and 71 %, a second one gave 1.2 and 1.06 times the throughput. At 78 % and 86 % it gave 0.76 times.
+ */
+const LATCH_TO_JOIN = 0.75;
+const LATCH_TO_LEAVE = 0.85;
+/** For how many rounds a worker stays that was removed because of a latch, and had to be added again. */
+const ROUNDS_AFTER_RETURN = 600;
 const ROUNDS_TO_GROW = 2;
 const ROUNDS_TO_SHRINK = 10;
 
@@ -24,6 +36,8 @@ export interface Demand {
   readonly busy: number;
   /** The number of cores that the workers can use without competing with their own clients; may be Infinity. */
   readonly cores: number;
+  /** The utilization of the busiest latch, from 0 to 1. */
+  readonly latch: number;
 }
 
 /** Computes `count`, initially 1, from the demand in recent rounds. It neither starts threads nor moves connections. */
@@ -31,22 +45,47 @@ export class ServingWorkers {
   count = 1;
   /** The worker counts requested in recent rounds, oldest first. */
   private requests: number[] = [];
+  /** `Demand.latch` in the recent rounds with the current count. */
+  private latches: number[] = [];
+  /** True if the last change removed a worker because of a latch. */
+  private hasLeftLatch = false;
+  /** The number of rounds until a worker may be removed because of a latch again. */
+  private roundsToStay = 0;
 
   /** Updates `count`, once per round. `max` is the number of workers that are in service or may start. */
   update(demand: Demand, max: number): void {
     this.count = Math.min(this.count, max);
-    const requests = [...this.requests, Math.min(this.request(demand), max)].slice(-ROUNDS_TO_SHRINK);
+    // Quiet rounds say nothing about the latches of the next load.
+    this.latches = demand.busy < RELAXED ? [0] : [...this.latches, demand.latch].slice(-ROUNDS_TO_SHRINK);
+    this.roundsToStay = Math.max(0, this.roundsToStay - 1);
+    const latch = this.latches.toSorted((a, b) => a - b)[this.latches.length >> 1];
+    const isSettled = this.latches.length === ROUNDS_TO_SHRINK;
+    if (isSettled && latch >= LATCH_TO_LEAVE && this.count > 1 && this.roundsToStay === 0)
+      return this.change(this.count - Math.ceil(this.count / 4), true);
+    const mayGrow = latch < LATCH_TO_JOIN && (isSettled || !this.hasLeftLatch);
+    const request = Math.min(this.request(demand, mayGrow ? latch : null), max);
+    const requests = (this.requests = [...this.requests, request].slice(-ROUNDS_TO_SHRINK));
     const more = requests.length >= ROUNDS_TO_GROW ? Math.min(...requests.slice(-ROUNDS_TO_GROW)) : 0;
     const fewer = requests.length === ROUNDS_TO_SHRINK ? Math.max(...requests) : max;
-    const count = more > this.count ? more : Math.min(fewer, this.count);
-    this.requests = count === this.count ? requests : [];
-    this.count = count;
+    if (more > this.count && this.hasLeftLatch) this.roundsToStay = ROUNDS_AFTER_RETURN;
+    if (more > this.count || fewer < this.count) this.change(more > this.count ? more : fewer, false);
+    else if (demand.busy < RELAXED) this.hasLeftLatch = false;
   }
 
-  private request({ busy, cores }: Demand): number {
+  private change(count: number, isForLatch: boolean): void {
+    this.count = count;
+    this.requests = [];
+    this.latches = [];
+    this.hasLeftLatch = isForLatch;
+  }
+
+  /** Returns the number of workers that this round asks for. `latch` is null if no worker may be added. */
+  private request({ busy, cores }: Demand, latch: number | null): number {
     const { count } = this;
     const capacity = Math.floor(cores + 1 - CORE_TO_JOIN);
-    if (busy >= count * BUSY && capacity > count) return capacity;
+    // By the utilization law, the latch would be saturated with busy / latch workers.
+    if (latch !== null && busy >= count * BUSY && capacity > count)
+      return Math.min(capacity, Math.max(count + 1, Math.floor(busy / latch)));
     return Math.max(1, Math.min(count, Math.ceil(busy / RELAXED), Math.floor(cores + 1 - CORE_TO_STAY)));
   }
 }

@@ -226,6 +226,8 @@ export interface CommandFacts {
   movesKeys?: true;
   /** The command runs a script (EVAL, FCALL). The dispatcher executes it as an operation of several commands. */
   runsScript?: true;
+  /** The command begins a transaction (MULTI). */
+  opensTransaction?: true;
   /** The command runs the commands queued since MULTI (EXEC). */
   runsTransaction?: true;
   /**

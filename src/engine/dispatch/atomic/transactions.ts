@@ -11,6 +11,7 @@
  *              (ReplyWithGaps).
  */
 
+import type { OperationContext } from '../../api/operation-context.ts';
 import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
@@ -42,6 +43,14 @@ const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
 /** Returns the EXECABORT error for an EXEC that is itself rejected with the error `refusal`. */
 export function execRefused(refusal: string): string {
   return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
+}
+
+/**
+ * Returns true if the reply of the command that has just run in `ctx` acknowledges a change. A reply that delivers
+ * removed data, as with LPOP, does not count.
+ */
+export function acknowledgesChange(ctx: OperationContext, command: Command): boolean {
+  return command.run !== null && command.isWrite && !command.handsOut && (ctx.dirty > 0 || ctx.hasExplicitEffects);
 }
 
 /** A position in EXEC's reply where the reply of an asynchronous command is inserted later. */
@@ -272,7 +281,7 @@ export class Transactions {
         const position = start + executor.large.insertedBytes;
         this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
       }
-      if (hasRun && this.hasChanged(command)) this.changed.push(i);
+      if (hasRun && (command.isScript ? this.scripts!.wrote : acknowledgesChange(executor.ctx, command))) this.changed.push(i);
       isAccepted = guard === null || guard.accepts(command, start);
     }
     if (isAccepted) guard?.keep();
@@ -283,16 +292,6 @@ export class Transactions {
     args.buf = NO_BYTES;
     args.shrink(0);
     return isAccepted;
-  }
-
-  /**
-   * Returns true if the last command's reply acknowledges a change. A reply that delivers removed data, as with LPOP,
-   * does not count.
-   */
-  private hasChanged(command: Command): boolean {
-    const { ctx } = this.executor;
-    if (command.isScript) return this.scripts!.wrote;
-    return command.run !== null && command.isWrite && !command.handsOut && (ctx.dirty > 0 || ctx.hasExplicitEffects);
   }
 
   /** Runs a queued command. Returns false if the client's ACL permissions no longer allow it. */

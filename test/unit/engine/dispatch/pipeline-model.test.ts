@@ -33,7 +33,11 @@ const unbatched: fc.Arbitrary<Command> = fc.oneof(
   fc.constantFrom(['MULTI'], ['EXEC'], ['EXEC'], ['DISCARD']),
 );
 const weighted = (weight: number, arbitrary: fc.Arbitrary<Command>) => ({ weight, arbitrary });
+const transaction = fc
+  .array(fc.oneof(weighted(20, singleKey), weighted(5, multiKey), weighted(1, unbatched)), { maxLength: 6 })
+  .map((commands): Command[] => [['MULTI'], ...commands, ['EXEC']]);
 const pipeline = fc.oneof(
+  fc.array(transaction, { maxLength: 12, size: 'max' }).map((transactions) => transactions.flat()),
   fc.array(singleKey, { maxLength: 150, size: 'max' }),
   fc.array(fc.oneof(singleKey, multiKey), { maxLength: 40, size: 'max' }),
   fc.array(fc.oneof(weighted(20, singleKey), weighted(1, multiKey), weighted(1, unbatched)), {

@@ -92,11 +92,11 @@ describe('moving connections between workers', () => {
 });
 
 describe('serving workers', () => {
-  /** Returns the number of serving workers after each phase. A phase is [rounds, busy, cores]. */
-  function countsAfter(...phases: [number, number, number][]): number[] {
+  /** Returns the number of serving workers after each phase. A phase is [rounds, busy, cores, latch]. */
+  function countsAfter(...phases: [number, number, number, number?][]): number[] {
     const serving = new ServingWorkers();
-    return phases.map(([rounds, busy, cores]) => {
-      for (let i = 0; i < rounds; i++) serving.update({ busy, cores }, 8);
+    return phases.map(([rounds, busy, cores, latch = 0]) => {
+      for (let i = 0; i < rounds; i++) serving.update({ busy, cores, latch }, 8);
       return serving.count;
     });
   }
@@ -105,6 +105,24 @@ describe('serving workers', () => {
     expect(countsAfter([1, 1, 99], [1, 1, 99], [9, 1.5, 99], [1, 1.5, 99], [50, 2.2, 99], [10, 0, 99])).toEqual([
       1, 8, 8, 3, 3, 1,
     ]);
+  });
+
+  test('do not increase while one latch is nearly always held', () => {
+    expect(countsAfter([20, 0, 99], [50, 1, 99, 0.8])).toEqual([1, 1]);
+  });
+
+  test('increase only to the number that the busiest latch allows', () => {
+    expect(countsAfter([2, 1, 99, 0.3])).toEqual([3]);
+  });
+
+  test('decrease while a latch is saturated, and stay there if the latch is still the bottleneck', () => {
+    expect(countsAfter([2, 1, 2, 0.1], [9, 2, 2, 0.9], [1, 2, 2, 0.9], [100, 1, 2, 0.8])).toEqual([2, 2, 1, 1]);
+  });
+
+  test('take back a worker that the latch has capacity for, and keep it for a minute', () => {
+    const saturated: [number, number, number, number] = [10, 2, 2, 0.9];
+    const counts = countsAfter([2, 1, 2], saturated, [9, 1, 2, 0.6], [2, 1, 2, 0.6], [590, 2, 2, 0.9], saturated);
+    expect(counts).toEqual([2, 1, 1, 2, 2, 1]);
   });
 
   test('leave cores free for clients on the same machine', () => {
