@@ -1,40 +1,24 @@
-/** However a worker schedules pipelines, it must keep the order of each client (pipeline-order.ts). */
-import { afterEach, expect, test } from 'vitest';
-import { type Plant, planted } from '../../support/planted-server.ts';
-import { SKEIN } from '../../support/server-command.ts';
-import { ServerGroup } from '../../support/server-process.ts';
-import { firstViolation } from '../faults/first-violation.ts';
-import { pipelineOrderRace } from './pipeline-order.ts';
-
-const servers = new ServerGroup();
-afterEach(() => servers.removeAll());
-
-const spread = (workers: number) => ({ workers, shards: Math.max(workers, 4), 'connection-routing': 'even' });
-
-test.each([1, 2, 8])('with %i workers, no reader sees a flag before its data', async (workers) => {
-  const server = await servers.start({ command: SKEIN, skeinOptions: spread(workers) });
-  expect(await pipelineOrderRace(server, 'race', 150)).toBe(null);
-});
-
 /**
- * Injected fault that reorders a pipeline by shard. It reorders only writes, whose replies are identical, so clients
- * can detect it only from the data.
+ * However a worker schedules pipelines, other clients must see them in their order (pipeline-order.ts). The remaining
+ * readers are in order-observers.test.ts, test/e2e/attach and test/e2e/raft, and the planted faults in test/e2e/faults.
  */
-const SORTED_BY_SHARD: Plant = {
-  file: 'src/engine/dispatch/pipeline-reader.ts',
-  text: '    this.count = count;\n',
-  replacement: `this.count = count;
-    if (commands.slice(0, count).every((one) => one?.isWrite))
-      args.splice(0, count, ...args.slice(0, count).sort((a, b) => a.keyShard - b.keyShard));`,
-};
+import { afterAll, beforeAll, describe, test } from 'vitest';
+import { SKEIN } from '../../support/server-command.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { commandReaders, READ_KINDS } from './order-readers.ts';
+import { expectOrder, MANY_WORKERS } from './pipeline-order.ts';
 
-test('the checker detects a planted fault that reorders a pipeline by shard', async () => {
-  const violation = await firstViolation({
-    start: () => servers.start({ ...planted([SORTED_BY_SHARD]), skeinOptions: spread(2) }),
-    hunt: (server, round) => pipelineOrderRace(server, `round ${round}`, 50),
-    rounds: 50,
-    roundMs: 20_000,
-    expected: true,
+describe.each(['auto', 'ring'])('with 8 workers, 16 shards and cross-shard %s', (mode) => {
+  const servers = new ServerGroup();
+  let server: ServerProcess;
+
+  beforeAll(async () => {
+    const skeinOptions = { ...MANY_WORKERS, 'cross-shard': mode };
+    server = await servers.start({ command: SKEIN, options: { appendonly: 'yes' }, skeinOptions });
   });
-  expect(violation).toMatch(/^out of order/);
+  afterAll(() => servers.removeAll());
+
+  test.each(READ_KINDS)('a client that reads with %s sees no flag before its data', async (kind) => {
+    await expectOrder(server.port, await commandReaders(server, [kind]), mode === 'auto' ? 'sorted' : null);
+  });
 });

@@ -1,0 +1,77 @@
+/** The order checker (test/e2e/checkers/pipeline-order.ts) must detect sorted batches that lose the order. */
+import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { type Plant, planted } from '../../support/planted-server.ts';
+import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { commandReaders, eventReader, READ_KINDS, replicaReaders, savedFileReader } from '../checkers/order-readers.ts';
+import { MANY_WORKERS, pipelineOrderRace, type Reader } from '../checkers/pipeline-order.ts';
+
+const MAX_RACES = 50;
+const QUEUED_BATCH = 'src/engine/dispatch/queued-batch.ts';
+
+/**
+ * A sorted batch returns its tickets, and takes each shard's ticket only when that shard's run begins. It sleeps
+ * between the runs, so that a reader also gets its turn on a busy machine.
+ */
+const WITHOUT_TICKETS: Plant = {
+  file: 'native-free-shm/sync/latch-queue.ts',
+  text: 'if (this.count === 0) return NO_LATCH;',
+  replacement: `if (this.count > 0) this.later = Array.from(this.pending.subarray(0, this.count));
+    this.giveUp();
+    if (this.later.length === 0) return NO_LATCH;
+    const ids = Int32Array.of(this.later.shift());
+    do Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 0.05);
+    while (!this.take(ids, 1, () => true));`,
+};
+const IGNORES_REPLICAS: Plant = { file: QUEUED_BATCH, text: 'return COUNTER.orderedForStream;', replacement: ';' };
+const IGNORES_EVENTS: Plant = { file: QUEUED_BATCH, text: 'return COUNTER.orderedForEvents;', replacement: ';' };
+const UNORDERED_REPLIES: Plant = {
+  file: 'src/engine/dispatch/replies/sorted-replies.ts',
+  text: 'this.permute(copy, from, end);',
+  replacement: ';',
+};
+
+const servers = new ServerGroup();
+afterAll(() => servers.removeAll());
+
+function start(plant: Plant): Promise<ServerProcess> {
+  return servers.start({ ...planted([plant]), skeinOptions: { ...MANY_WORKERS, workers: 4 } });
+}
+
+/** Repeats the race with new readers, and returns the first violation or null. */
+async function hunt(server: ServerProcess, open: () => Promise<Reader[]>): Promise<string | null> {
+  for (let race = 0; race < MAX_RACES; race++) {
+    const violation = await pipelineOrderRace(server.port, await open());
+    if (violation !== null) return violation;
+  }
+  return null;
+}
+
+describe('sorting without tickets', () => {
+  let server: ServerProcess;
+  beforeAll(async () => {
+    server = await start(WITHOUT_TICKETS);
+  });
+
+  test.each(READ_KINDS)('is detected by a client that reads with %s', async (kind) => {
+    expect(await hunt(server, () => commandReaders(server, [kind]))).toMatch(/^out of order/);
+  });
+
+  test('is detected in a file that BGSAVE writes', async () => {
+    expect(await hunt(server, async () => [await savedFileReader(servers, server)])).toMatch(/^out of order/);
+  });
+});
+
+test('sorting in spite of a replica is detected', async () => {
+  const server = await start(IGNORES_REPLICAS);
+  expect(await hunt(server, () => replicaReaders(servers, server))).toMatch(/^out of order/);
+});
+
+test('sorting in spite of keyspace events is detected', async () => {
+  const server = await start(IGNORES_EVENTS);
+  expect(await hunt(server, async () => [await eventReader(server)])).toMatch(/^out of order/);
+});
+
+test('replies that stay in the order of the shards are detected', async () => {
+  const server = await start(UNORDERED_REPLIES);
+  expect(await hunt(server, () => commandReaders(server, ['MGET']))).toMatch(/^wrong reply/);
+});
