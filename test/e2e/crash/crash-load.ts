@@ -22,23 +22,59 @@ export interface ClientHistory {
   readonly ackedAtMs: number[];
 }
 
+type Roll = (limit: number) => number;
+/** Returns a client's next command. `token` is a value that no other command writes. */
+type NextCommand = (roll: Roll, keys: readonly string[], token: string) => Command;
+
+/** The keys and commands of a load. */
+export interface Mix {
+  readonly keysPerClient: number;
+  /** Chooses the kind of commands for one pipeline. */
+  readonly nextPipeline: (roll: Roll) => NextCommand;
+}
+
 export interface Load {
   readonly clients: number;
   readonly seed: number;
   /** Number of pipelines per client. A client stops early if the server dies. */
   readonly pipelines: number;
   readonly maxDepth: number;
+  /** By default, each client has few keys, and single-key and multi-key commands alternate at random. */
+  readonly mix?: Mix;
   /** This is called after every reply with the number of replies so far. */
   readonly onAnswer?: (answers: number) => void;
 }
 
-const KEYS_PER_CLIENT = 7;
+const FEW_KEYS: Mix = { keysPerClient: 7, nextPipeline: () => anyCommand };
+/** Each pipeline has only single-key commands, which form sorted batches, or only MSET and DEL, which share a batch. */
+export const BULK: Mix = {
+  keysPerClient: 32,
+  nextPipeline: (roll) => (roll(3) === 0 ? multiKeyCommand : singleKeyCommand),
+};
 
-function keysOf(client: number): string[] {
-  return Array.from({ length: KEYS_PER_CLIENT }, (_, n) => `c${client}:${n}`);
+function keysOf(client: number, { keysPerClient }: Mix): string[] {
+  return Array.from({ length: keysPerClient }, (_, n) => `c${client}:${n}`);
 }
 
-function nextCommand(roll: (limit: number) => number, keys: readonly string[], token: string): Command {
+function singleKeyCommand(roll: Roll, keys: readonly string[], token: string): Command {
+  const key = keys[roll(keys.length)];
+  const choices: Command[] = [
+    ['SET', key, token],
+    ['SET', key, token.padEnd(1 + roll(300), '.')],
+    ['APPEND', key, 'x'],
+    ['INCR', key],
+    ['GETDEL', key],
+    ['SETNX', key, token],
+  ];
+  return choices[roll(choices.length)];
+}
+
+function multiKeyCommand(roll: Roll, keys: readonly string[], token: string): Command {
+  const some = [...new Set(Array.from({ length: 2 + roll(4) }, () => keys[roll(keys.length)]))];
+  return roll(4) === 0 ? ['DEL', ...some] : ['MSET', ...some.flatMap((key) => [key, token])];
+}
+
+function anyCommand(roll: Roll, keys: readonly string[], token: string): Command {
   const one = keys[roll(keys.length)];
   const other = keys[(keys.indexOf(one) + 1 + roll(keys.length - 1)) % keys.length];
   const choices: Command[] = [
@@ -67,10 +103,11 @@ export async function runLoad(
   load: Load,
   before: readonly KeyValues[] = [],
 ): Promise<ClientHistory[]> {
+  const { mix = FEW_KEYS } = load;
   let answers = 0;
   const histories = Array.from({ length: load.clients }, (_, client): ClientHistory => {
     const initial = before[client] ?? new Map<string, string>();
-    return { client, keys: keysOf(client), commands: [], states: [initial], ackedAtMs: [] };
+    return { client, keys: keysOf(client, mix), commands: [], states: [initial], ackedAtMs: [] };
   });
   const answered = () => load.onAnswer?.(++answers);
   await Promise.all(
@@ -79,7 +116,10 @@ export async function runLoad(
       const roll = dice(load.seed * 100 + history.client);
       for (let i = 0; i < load.pipelines && !connection.isLost; i++) {
         const depth = 1 + roll(load.maxDepth);
-        await sendPipeline(connection, history, roll, depth, load.seed, answered);
+        const nextCommand = mix.nextPipeline(roll);
+        const next = () =>
+          nextCommand(roll, history.keys, `v${history.client}.${load.seed}.${history.commands.length}`);
+        await sendPipeline(connection, history, next, depth, answered);
       }
       connection.close();
     }),
@@ -90,16 +130,15 @@ export async function runLoad(
 async function sendPipeline(
   connection: RespClient,
   history: ClientHistory,
-  roll: (limit: number) => number,
+  nextCommand: () => Command,
   depth: number,
-  seed: number,
   answered: () => void,
 ): Promise<void> {
   const { commands, states } = history;
   const expected: Reply[] = [];
   const burst: Command[] = [];
   for (let i = 0; i < depth; i++) {
-    const command = nextCommand(roll, history.keys, `v${history.client}.${seed}.${commands.length}`);
+    const command = nextCommand();
     const { state, output } = STRING_MODEL.apply(states[states.length - 1], command);
     burst.push(command);
     commands.push(command);
@@ -124,11 +163,11 @@ async function sendPipeline(
 }
 
 /** Returns the server's values for each client's keys. */
-export async function readBack(server: ServerProcess, clients: number): Promise<KeyValues[]> {
+export async function readBack(server: ServerProcess, clients: number, mix = FEW_KEYS): Promise<KeyValues[]> {
   const connection = await server.connect();
   const found: KeyValues[] = [];
   for (let client = 0; client < clients; client++) {
-    const keys = keysOf(client);
+    const keys = keysOf(client, mix);
     const values = (await connection.must('MGET', ...keys)) as (string | null)[];
     found.push(new Map(keys.flatMap((key, i) => (values[i] === null ? [] : [[key, values[i]]]))));
   }
