@@ -8,9 +8,10 @@ import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { decodeReply, ReplyError } from '../../support/reply-reader.ts';
-import { ConnectionLost, frame, type RespClient } from '../../support/resp-client.ts';
+import { type Command, ConnectionLost, frame, type RespClient } from '../../support/resp-client.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil, within } from '../../support/wait-until.ts';
+import { batchesDuring } from '../checkers/pipeline-order.ts';
 import { describeSkein } from './data-files.ts';
 import { CHANGING, FailingCalls, SYNCS } from './failing-calls.ts';
 import { recordChecked, recordFaults } from './fault-tally.ts';
@@ -195,5 +196,94 @@ describeSkein('each command gets the expected reply or error while the disk fail
     for (const row of FAILED_SYNC) await meet(server, row);
     await again();
     for (const row of FAILED_SYNC_ALWAYS) await meet(server, row);
+  });
+});
+
+/** A command, and the reply or error code that it must get. */
+type Exchange = readonly [command: Command, reply: unknown];
+
+const LARGE_VALUE = 'large'.repeat(20_000);
+const TEXTS = Array.from({ length: 12 }, (_, n) => 'text'.repeat(1 + n));
+
+/** The replies differ in length, so their offsets change when they are put back in order. */
+const SINGLE_KEY_PIPELINE: Exchange[] = [
+  ...TEXTS.flatMap((text, n): Exchange[] => [
+    [['GET', `text:${n}`], text],
+    [['SET', `new:${n}`, n], 'UNSAVED'],
+    [['SETNX', `new:${n}`, 'no change'], 0],
+    [['LPOP', `list:${n}`], text],
+    [['INCR', `text:${n}`], 'ERR'],
+    [['INCRBY', `counter:${n}`, 10 ** n], 'UNSAVED'],
+    [['GET', `new:${n}`], String(n)],
+  ]),
+  [['GET', 'large'], LARGE_VALUE],
+];
+const MULTI_KEY_PIPELINE = TEXTS.slice(0, 6).flatMap((text, n): Exchange[] => [
+  [['MSET', `left:${n}`, text, `right:${n}`, text], 'UNSAVED'],
+  [['DEL', `absent:${n}`, `missing:${n}`], 0],
+  [['MGET', `left:${n}`, `right:${n}`], Array(2).fill(text)],
+  [['DEL', `left:${n}`, `absent:${n}`], 'UNSAVED'],
+]);
+
+/**
+ * Writes the journals after each run of a sorted batch, as the maintenance of another worker may. So the server detects
+ * the disk failure after the first run.
+ */
+const WRITES_BETWEEN_RUNS: Plant = {
+  file: 'src/engine/dispatch/pipeline-batch-runner.ts',
+  text: 'this.executor.latched.release();',
+  replacement: 'this.executor.latched.release(); for (const journal of this.executor.shown.journals) journal.drain();',
+};
+
+describeSkein('a full disk replaces exactly the replies of the writes', () => {
+  /** Sends a pipeline to a full disk, and returns the replies. The INFO counter `batches_<kind>` must rise. */
+  async function repliesOf(exchanges: Exchange[], appendfsync: string, kind: string, ...plants: Plant[]) {
+    failing = new FailingCalls();
+    // A second worker could detect the failure at any time, because its maintenance writes the journals.
+    const server = await servers.start({
+      ...planted([...failing.plants, ONE_TURN, PAUSED_COMMITS, ...plants], failing.env),
+      options: { appendonly: 'yes', appendfsync },
+      skeinOptions: { workers: 1, shards: 16 },
+    });
+    const client = await server.connect();
+    await client.must('SET', 'large', LARGE_VALUE);
+    await client.pipeline(TEXTS.map((text, n) => ['SET', `text:${n}`, text]));
+    await client.pipeline(TEXTS.map((text, n) => ['RPUSH', `list:${n}`, text]));
+    await client.must('WAITAOF', 1, 0, 0);
+    writeFileSync(join(server.directory, NO_COMMITS), '');
+    failing.begin(1, CHANGING);
+    let replies: unknown[] = [];
+    const batches = await batchesDuring(server.port, async () => {
+      replies = await client.pipeline(exchanges.map(([command]) => command));
+    });
+    expect(batches[kind]).toBeGreaterThan(0);
+    return replies.map(codeOf);
+  }
+
+  test.each([
+    ['a sorted batch', 'everysec', 'sorted', SINGLE_KEY_PIPELINE],
+    ['a sorted batch', 'always', 'sorted', SINGLE_KEY_PIPELINE],
+    ['a batch of MSET, MGET and DEL', 'always', 'in_order_cross_shard', MULTI_KEY_PIPELINE],
+  ])('in %s, with appendfsync %s', async (_, appendfsync, kind, exchanges) => {
+    expect(await repliesOf(exchanges, appendfsync, kind)).toEqual(exchanges.map(([, reply]) => reply));
+  });
+
+  test('in a sorted batch that is running when the failure is detected, and later writes are rejected', async () => {
+    // The batch ends before ECHO at the latest, and earlier if its commands are slow.
+    const exchanges: Exchange[] = [
+      ...SINGLE_KEY_PIPELINE.slice(0, -1),
+      [['ECHO', 'end'], 'end'],
+      [['SET', 'last', 1], 'MISCONF'],
+    ];
+    const replies = await repliesOf(exchanges, 'everysec', 'sorted', WRITES_BETWEEN_RUNS);
+    const cut = replies.indexOf('MISCONF');
+    expect(replies.slice(0, cut)).toContain('UNSAVED');
+    const isRejected = (key: unknown) => exchanges.slice(cut).some(([one]) => one[0] === 'SET' && one[1] === key);
+    const expected = exchanges.map(([[name, key], reply], i) => {
+      if (i < cut || name === 'ECHO') return reply;
+      if (name !== 'GET') return 'MISCONF';
+      return isRejected(key) ? null : reply;
+    });
+    expect(replies).toEqual(expected);
   });
 });
