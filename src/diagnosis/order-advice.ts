@@ -25,7 +25,7 @@ export const ORDER_ADVICE = {
     nextStep: 'Give the keys on which clients block one hash tag, so that the other shards have no blocked clients.',
   },
   cross_shard: {
-    cause: 'they contain commands with keys in several shards',
+    cause: 'they contain transactions, or commands with keys in several shards',
     nextStep: 'Give the keys of each multi-key command the same hash tag, or pipeline single-key commands instead.',
   },
   long_commands: {

@@ -59,7 +59,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/proxy/relayed-invalidations.ts': 1,
   // `canAllocateBuffers` is checked first, either in this file or by the code that produces the bytes.
   'native-free-shm/sync/ring.ts': 1,
-  'src/engine/dispatch/rings/ring-messages.ts': 5,
+  'src/engine/dispatch/rings/ring-messages.ts': 2,
   'src/engine/pubsub/event-log.ts': 1,
   'src/engine/pubsub/monitor-lines.ts': 1,
   'src/features/cluster/bus-messages.ts': 2,

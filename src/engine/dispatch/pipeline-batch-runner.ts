@@ -45,7 +45,9 @@ export interface PipelineBatchRunnerDeps {
   calls: CallStatistics;
 }
 
-/** Runs one worker's pipeline batches, one at a time. If `begin` returns true, the caller must call `release` and `end`. */
+/**
+ * Runs one worker's pipeline batches, one at a time. If `begin` returns true, the caller must call `release` and `end`.
+ */
 export class PipelineBatchRunner {
   readonly keys: BatchKeys;
   readonly plan: BatchPlan;
@@ -194,8 +196,8 @@ export class PipelineBatchRunner {
   }
 
   /**
-   * Runs the command after `enter`, under exclusive latches. Returns true if it has written records to a journal. `admittedBit`
-   * is IS_ADMITTED or 0.
+   * Runs the command after `enter`, under exclusive latches. Returns true if it has written records to a journal.
+   * `admittedBit` is IS_ADMITTED or 0.
    */
   runExclusive(command: Command, args: Args, admittedBit: number): boolean {
     const { executor, ctx } = this;

@@ -7,8 +7,8 @@
  *                                  └─► QueuedBatch           tickets, and sorted by shard if nobody can tell
  *
  * Only commands that will neither wait nor be rejected qualify: plain commands with short arguments, from a client
- * without a transaction, subscriptions or tracking. Whole transactions of such commands qualify as well. Their gate checks run once, against one server state. All other
- * commands go through `Dispatcher.dispatchCommand` individually.
+ * without a transaction, subscriptions or tracking. Whole transactions of such commands qualify as well. Their gate
+ * checks run once, against one server state. All other commands go through `Dispatcher.dispatchCommand` individually.
  *
  * Invariant: no client can observe a command of a pipeline without the commands before it.
  */

@@ -75,8 +75,8 @@ export class PipelineReader {
   }
 
   /**
-   * Returns a reader for one batch: this reader, or a spare one if this reader is in use. That happens when a command of
-   * the current batch resumes another client.
+   * Returns a reader for one batch: this reader, or a spare one if this reader is in use. That happens when a command
+   * of the current batch resumes another client.
    */
   take(): PipelineReader {
     if (this.inUse) return (this.spare ??= new PipelineReader(this.executor, this.table)).take();

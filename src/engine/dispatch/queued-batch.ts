@@ -67,7 +67,7 @@ export class QueuedBatch {
    * did not run. See PipelineBatchRunner.run for `stopAt`.
    */
   run(session: Session, pipeline: PipelineReader, stopAt: number, gateBits: number): number {
-    const { executor, ctx, plan, queue, runner } = this;
+    const { executor, ctx, plan, runner } = this;
     this.gateBits = gateBits;
     if (!executor.latching.takeTickets(plan.shards, plan.writes, this.admit)) return plan.from;
     ctx.begin(pipeline.args[plan.from], this.reply, session.db, this.nowMs, session.noTouch);

@@ -13,6 +13,7 @@ import {
   headerBytesOf,
   keyBytesOf,
   LARGE,
+  MAX_LATCHED_COPY_BYTES,
   TYPE_MASK,
   TYPE_SHIFT,
   valueWordOf,
@@ -51,7 +52,7 @@ export class Prefetcher {
    * is public so that the compiler does not eliminate the loads.
    */
   seen = 0;
-  /** Set when a key probably has a large string value. Only the caller resets it. */
+  /** Set when a key probably has a string value over 64 KiB. Only the caller resets it. */
   hasSeenLarge = false;
 
   /** `add` calls `run` automatically when `maxKeys` keys are already queued. */
@@ -101,7 +102,7 @@ export class Prefetcher {
         buckets[i] = words[at + WORD_VALUE] as Handle;
         structures++;
       } else if ((meta & LARGE) === 0) seen ^= touchValue(words, at, meta);
-      else this.hasSeenLarge = true;
+      else if (words[at + WORD_VALUE] > MAX_LATCHED_COPY_BYTES) this.hasSeenLarge = true;
     }
     if (structures > 0) seen ^= this.touchStructures(count);
     this.seen = seen;

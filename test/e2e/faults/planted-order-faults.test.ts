@@ -14,13 +14,14 @@ const QUEUED_BATCH = 'src/engine/dispatch/queued-batch.ts';
  */
 const WITHOUT_TICKETS: Plant = {
   file: 'native-free-shm/sync/latch-queue.ts',
-  text: 'if (this.count === 0) return NO_LATCH;',
+  text: 'const id = this.nextServed();',
   replacement: `if (this.count > 0) this.later = Array.from(this.pending.subarray(0, this.count));
     this.giveUp();
     if (this.later.length === 0) return NO_LATCH;
     const ids = Int32Array.of(this.later.shift());
     do Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 0.05);
-    while (!this.take(ids, 1, () => true));`,
+    while (!this.take(ids, 1, () => true));
+    const id = this.nextServed();`,
 };
 const IGNORES_REPLICAS: Plant = { file: QUEUED_BATCH, text: 'return COUNTER.orderedForStream;', replacement: ';' };
 const IGNORES_EVENTS: Plant = { file: QUEUED_BATCH, text: 'return COUNTER.orderedForEvents;', replacement: ';' };

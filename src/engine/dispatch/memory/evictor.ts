@@ -70,7 +70,9 @@ const NOTHING = 2;
 /** Evictable keys may exist, but the samples have not found one yet. */
 const SEARCHING = 3;
 
-/** Returns how much of `bytes` a memory rule evicts for in advance. A small rule would otherwise lose most of its keys. */
+/**
+ * Returns how much of `bytes` a memory rule evicts for in advance. A small rule would otherwise lose most of its keys.
+ */
 function headroomOf(limit: MemoryLimit, bytes: number): number {
   return Math.min(bytes, limit.maxBytes * RULE_HEADROOM_SHARE);
 }

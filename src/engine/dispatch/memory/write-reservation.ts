@@ -22,7 +22,9 @@ const LARGEST_OWN_BLOCK_BYTES = 128 * 1024;
 /** Memory that `denyoom` commands must leave free for other writes (EXPIRE, RENAME, LTRIM …). */
 const EMERGENCY_BYTES = 1 << 20;
 
-/** Bits that say what a pipeline batch has done for all its commands: `reserveJournals`, and the check of the limits. */
+/**
+ * Bits that say what a pipeline batch has done for all its commands: `reserveJournals`, and the check of the limits.
+ */
 export const HAS_JOURNAL_SPACE = 1;
 export const IS_ADMITTED = 2;
 
@@ -43,8 +45,8 @@ export class WriteReservation {
   /**
    * Reserves memory for all arguments in each of its shards, and space in the journal. `denyoom` commands must also
    * leave EMERGENCY_BYTES free. A command that only frees memory runs even if the shard has none. Returns null, or the
-   * error reply. `isBuilt` is true if the command's value was built in steps. `batchBits` has the bits HAS_JOURNAL_SPACE
-   * and IS_ADMITTED. Only a full container rejects an admitted command (rule "admitted as a whole").
+   * error reply. `isBuilt` is true if the command's value was built in steps. `batchBits` has the bits
+   * HAS_JOURNAL_SPACE and IS_ADMITTED. Only a full container rejects an admitted command (rule "admitted as a whole").
    */
   reserve(command: Command, args: Args, isBuilt: boolean, batchBits: number): string | null {
     const ctx = this.ctx;
@@ -70,8 +72,8 @@ export class WriteReservation {
   }
 
   /**
-   * Reserves journal space in `shards` for the short commands of a pipeline batch, whose input has `bytes` bytes. Returns
-   * false if each command must reserve its own.
+   * Reserves journal space in `shards` for the short commands of a pipeline batch, whose input has `bytes` bytes.
+   * Returns false if each command must reserve its own.
    */
   reserveJournals({ ids, count }: ReadonlyShardList, bytes: number): boolean {
     const { records, spaces } = this.ctx;

@@ -110,16 +110,17 @@ describe('a sorted batch', () => {
 
   test('returns a large value as it was, although a later command of the batch changes it', () => {
     const pipelines = twoShards();
-    const value = 'v'.repeat(70_000);
-    pipelines.server.run('SET', RIGHT, value);
+    const value = `${'v'.repeat(60_000)}${'\0'.repeat(9999)}v`;
+    pipelines.server.run('SET', RIGHT, value.slice(0, 60_000));
     const replies = pipelines.send([
+      ['SETRANGE', RIGHT, '69999', 'v'],
       ['GET', RIGHT],
       ['INCR', LEFT],
       ['SETRANGE', RIGHT, '0', 'w'],
       ['GETDEL', RIGHT],
       ['INCR', LEFT],
     ]);
-    expect(replies).toBe(`${bulk(value)}${integers(1, 70_000)}${bulk(`w${value.slice(1)}`)}:2\r\n`);
+    expect(replies).toBe(`${integers(70_000)}${bulk(value)}${integers(1, 70_000)}${bulk(`w${value.slice(1)}`)}:2\r\n`);
     expect(pipelines.batchCounts()).toEqual({ sorted: 1 });
   });
 
@@ -495,8 +496,8 @@ describe('a sorted batch that stops early has run a prefix of the pipeline', () 
   test('after long replies', () => {
     const pipelines = twoShards();
     const value = 'v'.repeat(2 ** 21);
-    pipelines.server.run('SET', LEFT, value);
-    expectPrefix(pipelines, ['GET', LEFT], bulk(value));
+    pipelines.server.run('HSET', LEFT, 'field', value);
+    expectPrefix(pipelines, ['HGET', LEFT, 'field'], bulk(value));
   });
 
   test('after a slow command', () => {
@@ -591,13 +592,22 @@ describe('a batch keeps program order, and INFO counts why', () => {
     expect(pipelines.batchCounts()).toEqual({ sorted: 2, in_order_long_commands: 1 });
   });
 
+  test('if one of its keys has a large string value', () => {
+    const pipelines = twoShards();
+    pipelines.server.run('SET', LEFT, 'v'.repeat(70_000));
+    expect(pipelines.acquisitions(zigzag(4, 'PERSIST'))).toEqual(['queued 0,1: 4']);
+    expect(pipelines.batchCounts()).toEqual({ in_order_long_commands: 1 });
+  });
+
   test('and takes no tickets if a command is known to be slow, until its calls have been short for a while', () => {
     const pipelines = twoShards();
     const commands = zigzag(4, 'SETRANGE', '0', 'x');
-    pipelines.onRecord((count) => (pipelines.uptimeMs += count === 1 ? 100 : 0));
+    pipelines.onRecord((count) => (pipelines.uptimeMs += count === 1 || count === 6 ? 100 : 0));
+    pipelines.send(commands.slice(0, 1));
+    expect(pipelines.acquisitions(commands), 'after one slow call').toEqual(['sorted 0,1: 4']);
     pipelines.send(commands.slice(0, 1));
     expect(pipelines.acquisitions(commands)).toEqual(['exclusive 0,1: 4']);
-    expect(pipelines.batchCounts()).toEqual({ in_order_long_commands: 1 });
+    expect(pipelines.batchCounts()).toEqual({ sorted: 1, in_order_long_commands: 1 });
     expect(pipelines.acquisitions(zigzag(4, 'APPEND', 'x'))).toEqual(['sorted 0,1: 4']);
     pipelines.send(zigzag(CALLS_AFTER_SLOW, 'SETRANGE', '0', 'x'));
     expect(pipelines.acquisitions(commands)).toEqual(['sorted 0,1: 4']);
