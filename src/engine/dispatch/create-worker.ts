@@ -232,6 +232,7 @@ export function createWorker(deps: WorkerDeps): Engine {
       const other = newContext();
       other.listeners = ctx.listeners;
       other.shardLimits = evictor;
+      other.placement = ctx.placement;
       return new Executor({ ...shared, ctx: other });
     },
     copies: new SteppedCopies({ ...deps, executor }, cleanup),
