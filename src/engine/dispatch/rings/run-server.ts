@@ -109,7 +109,9 @@ export class RunServer {
     runner.endHold();
     this.answer(sender, shard);
     executor.latched.endBorrowing();
+    // A client that has its replies must find its commands in SLOWLOG.
     runner.batchedCalls.flush(this.client);
+    this.transport.publish();
   }
 
   /** Parses and routes the commands of a run, and makes them the plan. The sender executes any that are left out. */
@@ -127,7 +129,7 @@ export class RunServer {
     plan.selectExclusive(pipeline, 0, pipeline.count);
   }
 
-  /** Sends the RESULT, after which the sender may release the latch. */
+  /** Writes the RESULT. Once it is published, the sender may release the latch. */
   private answer(sender: number, shard: number): void {
     const { executor, reply, transport, runs } = this;
     const { replies, end: count } = runs;
@@ -152,7 +154,6 @@ export class RunServer {
         true,
       );
     reply.buf.copy(transport.reservedIn, start + RESULT.lengths + 4 * count, 0, inlineBytes);
-    transport.publish();
     reply.rewind(0);
     executor.batch.clear();
   }
