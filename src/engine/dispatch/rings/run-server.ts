@@ -66,10 +66,12 @@ export class RunServer {
   private readonly runner: PipelineBatchRunner;
   private readonly runs: SortedRuns;
   private readonly client: RemoteClient;
+  private readonly calls: CallStatistics;
   private readonly rings = new LastView();
 
   constructor({ server, calls, transport, executor, main }: RunServerDeps) {
     this.main = main;
+    this.calls = calls;
     this.executor = executor;
     this.transport = transport;
     this.pipeline = new PipelineReader(executor);
@@ -101,6 +103,8 @@ export class RunServer {
     ctx.commandShards.setOne(shard);
     ctx.begin(pipeline.args[0], reply, db, view.getFloat64(start + RUN.nowMs, true), (flags & NO_TOUCH) !== 0);
     this.client.record = view.getInt32(start + RUN.record, true);
+    // The duration of a large call that is not timed is estimated from the last clock reading.
+    this.calls.timing.tick(this.calls.server.uptimeMs());
     executor.latched.beginBorrowing(shard);
     runner.setUp(false, true, ctx.process[PROCESS.state], executor.latching.patience.queueMs / 2);
     runs.begin(pipeline);
