@@ -166,6 +166,8 @@ export class RunSender {
     else {
       reply.rawOrTruncate(arena.bytesOf(block, bytes));
       arena.unpin(block);
+      // The block counts as used memory until it is freed, which could evict keys.
+      arena.freeOrphans();
     }
     for (let at = start + RESULT.lengths; at < repliesAt; at += 4, firsts[shard] = successors[firsts[shard]]) {
       const length = view.getInt32(at, true);
