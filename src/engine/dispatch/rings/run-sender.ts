@@ -96,6 +96,8 @@ export class RunSender {
   private send(session: Session, { args }: PipelineReader, shard: number): boolean {
     const { executor, transport, reply, ownerOf } = this.deps;
     const { firsts, successors, end } = this.runs;
+    // Long replies need a block of the shard, and the client is disconnected if there is none.
+    if (executor.ctx.spaces[shard].arena.pool.isTight) return false;
     let bytes: number = RUN.commands;
     for (let i = firsts[shard]; i < end; i = successors[i]) {
       if (args[i].frameStart < 0) return false;
