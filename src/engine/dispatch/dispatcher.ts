@@ -508,7 +508,8 @@ export class Dispatcher {
     this.waiting.retry();
     this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
     this.publish();
-    return this.transport.hasMore();
+    // A client that has resumed meanwhile may have read further SERVED messages during a batch.
+    return this.transport.hasMore() || this.inbox.served.length > 0;
   }
 
   /** Unblocks the clients that other workers have served. */
