@@ -142,8 +142,9 @@ export class OperationContext implements RecordingOperation {
   /** Only `enter`, `exit` and `dedicateTo` assign the origin and the session. */
   origin = FROM_CLIENT;
   /**
-   * The session of the client whose command runs. It is null for a run from another worker, a blocked client and background
-   * work, so use it only in commands that always run on their client's thread (CommandSpec.runsOnClientThread).
+   * The session of the client whose command runs. It is null for a run from another worker, a blocked client and
+   * background work, so use it only in commands that always run on their client's thread
+   * (CommandSpec.runsOnClientThread).
    */
   session: Session | null = null;
   private baseOrigin = FROM_CLIENT;

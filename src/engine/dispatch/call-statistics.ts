@@ -139,7 +139,7 @@ export class CallStatistics {
     this.countReply(command, reply, start, isErrorCounted);
   }
 
-  /** Counts a call and its error, if any, without recording a duration. Used when another worker has timed the call. */
+  /** Counts a call and its error, if any, without recording a duration. */
   countReply(command: CommandInfo, reply: ReplyWriter, start: number, isErrorCounted = false): void {
     const failed = isErrorReply(reply, start);
     this.commandStats.called(command.id, failed);

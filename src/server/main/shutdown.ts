@@ -242,7 +242,7 @@ export class Shutdown {
   }
 
   /**
-   * Waits until every worker has forwarded the replies for blocked clients of other workers. Only then may any worker
+   * Waits until every worker has sent the replies for blocked clients of other workers. Only then may any worker
    * stop.
    */
   private async quiesce(): Promise<void> {

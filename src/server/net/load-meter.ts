@@ -13,7 +13,7 @@ const SOCKET_MS = 0.005;
 /** A load report lists at most this many connections. */
 const MAX_REPORTED = 256;
 /**
- * A worker counts as contended if more than this fraction of its commands encountered a busy latch or were forwarded.
+ * A worker counts as contended if more than this fraction of its commands found a busy latch or went through a ring.
  */
 const CONTENDED_SHARE = 0.0002;
 

@@ -19,7 +19,7 @@ export interface LoadReport {
   /** Fractions of the elapsed time, from 0 to 1: the worker's event loop utilization, and its CPU time. */
   readonly busy: number;
   readonly cpu: number;
-  /** True if a significant share of the worker's commands encountered busy latches or were forwarded. */
+  /** True if a significant share of the worker's commands encountered busy latches or went through a ring. */
   readonly isContended: boolean;
   /** The number of connections that have run commands, and how many of them have clients on this machine. */
   readonly active: number;

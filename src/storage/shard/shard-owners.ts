@@ -1,9 +1,9 @@
 /**
  * The table of which worker owns each shard, and how many workers are in service. Only the acceptor writes it.
  *
- * An owner runs the maintenance of its shards and executes the runs that rings carry to it. The data is protected by the
- * latch rather than by ownership, so a thread that still sees the previous owner does no harm, and changing the owner
- * copies no data.
+ * An owner runs the maintenance of its shards and executes the runs that rings carry to it. The data is protected by
+ * the latch rather than by ownership, so a thread that still sees the previous owner does no harm, and changing the
+ * owner copies no data.
  *
  * Invariant 1: every owner is in service. Workers 0 to `inService` - 1 are in service; a running worker with a higher
  *              number is retiring.

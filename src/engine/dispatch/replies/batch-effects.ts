@@ -66,10 +66,7 @@ export class BatchEffects {
     if (!command.handsOut) this.written.add(start);
   }
 
-  /**
-   * Resets the state for the next batch. Call it at the end of a batch, or when another worker sends the batch's
-   * output.
-   */
+  /** Resets the state for the next batch. Call it at the end of a batch, or of a run for another worker. */
   clear(): void {
     for (let i = 0; i < this.touchedCount; i++) {
       this.marks[this.touched[i]] = 0;

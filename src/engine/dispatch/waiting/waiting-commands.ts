@@ -1,6 +1,5 @@
 /**
- * The commands that are waiting for latches, from this worker's clients. They are retried each time
- * the thread is woken.
+ * The commands of this worker's clients that are waiting for latches. They are retried each time the thread is woken.
  *
  * Invariant 1: before a command runs, it passes the gate's server state checks again (rule "decide under the latch").
  * Invariant 2: only one command per thread may request latch priority at a time (rule "wait without latches").
