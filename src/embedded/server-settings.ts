@@ -10,7 +10,7 @@ export interface ServerSettings {
   'redis-version'?: string;
   /** Estimate the time and traffic of each hash slot for CLUSTER SLOT-STATS, which then also works without cluster-ports. Default: no. */
   'cluster-slot-stats-enabled'?: boolean | 'yes' | 'no';
-  /** Where a command runs if another worker owns its key. auto = on the client's worker if possible, ring = on the owner if possible. Default: auto. */
+  /** Where pipelined commands run if another worker owns their key. auto = on the client's worker, ring = on the owner if it is free in time. Default: auto. */
   'cross-shard'?: 'auto' | 'ring';
   /** Which worker serves a connection. slot = use only as many workers as the load requires, and move open connections to idle workers and to the worker that owns their keys. even = assign each new connection permanently to the worker with the fewest connections. Default: slot. */
   'connection-routing'?: 'slot' | 'even';
