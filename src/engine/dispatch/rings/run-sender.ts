@@ -30,6 +30,8 @@ import type { RingTransport } from './ring-transport.ts';
 
 /** An offer is a sequence number, followed by the worker's number in this many bits. */
 const WORKER_BITS = 6;
+/** A shard with less free memory counts as full. A write reserves about as much. */
+const MIN_FREE_BYTES = 2 << 20;
 
 export interface RunSenderDeps {
   executor: Executor;
@@ -97,7 +99,7 @@ export class RunSender {
     const { executor, transport, reply, ownerOf } = this.deps;
     const { firsts, successors, end } = this.runs;
     // Long replies need a block of the shard, and the client is disconnected if there is none.
-    if (executor.ctx.spaces[shard].arena.pool.isTight) return false;
+    if (!executor.ctx.spaces[shard].reserve(MIN_FREE_BYTES)) return false;
     let bytes: number = RUN.commands;
     for (let i = firsts[shard]; i < end; i = successors[i]) {
       if (args[i].frameStart < 0) return false;
