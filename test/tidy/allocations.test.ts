@@ -11,6 +11,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/raft-memory.ts': 1,
   'src/storage/keyspace/keyspace.ts': 1,
   // The size is a constant or comes from the configuration, not from a client.
+  'native-free-shm/sync/latch-queue.ts': 1,
   'src/engine/acl/selector.ts': 1,
   'src/engine/api/spec/name-table.ts': 2,
   'src/engine/dispatch/atomic/batch-undo.ts': 1,
@@ -59,7 +60,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/proxy/relayed-invalidations.ts': 1,
   // `canAllocateBuffers` is checked first, either in this file or by the code that produces the bytes.
   'native-free-shm/sync/ring.ts': 1,
-  'src/engine/dispatch/rings/ring-messages.ts': 5,
+  'src/engine/dispatch/rings/ring-messages.ts': 2,
   'src/engine/pubsub/event-log.ts': 1,
   'src/engine/pubsub/monitor-lines.ts': 1,
   'src/features/cluster/bus-messages.ts': 2,
