@@ -1,4 +1,4 @@
-/** Tests commands that must wait, commands that are rejected under the latch, and forwarding between workers. */
+/** Tests commands that must wait, and commands that are rejected under the latch. */
 import { describe, expect, test } from 'vitest';
 import { Command } from '../../../../src/engine/api/command.ts';
 import type { CommandSpec } from '../../../../src/engine/api/command-spec.ts';
@@ -55,54 +55,13 @@ describe('latch priority', () => {
   });
 });
 
-describe('between workers', () => {
-  const MAX = 100_000;
-  const long = 'x'.repeat(MAX + 1);
-
-  function busyRig(): { rig: WorkerRig; worker: RigWorker; client: RigClient } {
-    const rig = new WorkerRig({ workers: 2, shards: 2, maxMessageBytes: MAX });
-    const worker = rig.workers[1];
-    return { rig, worker, client: worker.connect() };
-  }
-
-  test('a reply that is too long for the ring is an error', () => {
-    const { rig, worker, client } = busyRig();
-    worker.send(client, 'SET', rig.keyOf(0), long);
-    rig.outside.latches[0].tryAcquire();
-    expect(worker.send(client, 'GET', rig.keyOf(0))).toBe(null);
-    rig.poll();
-    rig.outside.latches[0].release();
-    rig.poll();
-    expect(client.replies[1]).toMatch(/^-ERR the reply is too long/);
-    expect(worker.send(client, 'STRLEN', rig.keyOf(0))).toBe(`:${long.length}\r\n`);
-  });
-
-  test('a command that is too long for the ring waits on its own worker', () => {
-    const { rig, worker, client } = busyRig();
-    rig.outside.latches[0].tryAcquire();
-    expect(worker.send(client, 'SET', rig.keyOf(0), long)).toBe(null);
-    rig.poll();
-    rig.outside.latches[0].release();
-    rig.poll();
-    expect(client.replies).toEqual([OK]);
-  });
-
-  test('a fragmented reply is reassembled', () => {
-    const { rig, worker, client } = busyRig();
-    const value = 'y'.repeat(90_000);
-    worker.send(client, 'SET', rig.keyOf(0), value);
-    rig.outside.latches[0].tryAcquire();
-    worker.send(client, 'GET', rig.keyOf(0));
-    rig.poll();
-    rig.outside.latches[0].release();
-    rig.poll();
-    expect(client.replies[1]).toBe(`$90000\r\n${value}\r\n`);
-  });
-
-  test('a reply carries the positions of all shards that it read, not only of the shard it was routed to', () => {
-    const { rig, worker, client } = busyRig();
+describe('a command that has waited', () => {
+  test('reports the positions of all shards that it read, not only of the shard it was routed to', () => {
+    const rig = new WorkerRig({ shards: 2 });
+    const [worker] = rig.workers;
+    const client = worker.connect();
     for (let n = 0; n < 30; n++) for (const shard of [0, 1]) worker.send(client, 'SET', rig.keyOf(shard, n), 'v');
-    // The cursor points into shard 0, which the other worker owns.
+    // The cursor points into shard 0.
     rig.outside.latches[0].tryAcquire();
     expect(worker.send(client, 'SCAN', '1', 'COUNT', '20')).toBe(null);
     const helper = worker.connect();

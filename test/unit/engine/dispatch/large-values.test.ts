@@ -214,7 +214,7 @@ describe('a long value that is stored', () => {
     expect(leaked(rig)).toBe(0);
   });
 
-  test.each(['before', 'while'])('is forwarded to the owner if the latch is busy %s it is copied', (when) => {
+  test.each(['before', 'while'])('waits if the latch of another worker is busy %s it is copied', (when) => {
     const { rig, two, b } = pair();
     const latch = rig.outside.latches[0];
     if (when === 'before') latch.tryAcquire();
@@ -225,7 +225,6 @@ describe('a long value that is stored', () => {
     rig.poll();
     expect(b.replies).toEqual(['+OK\r\n']);
     unhook(two);
-    // The GET is also forwarded to the owner, which replies through the ring.
     latch.tryAcquire();
     two.send(b, 'GET', 'k');
     rig.poll();

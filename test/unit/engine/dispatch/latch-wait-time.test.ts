@@ -19,9 +19,9 @@ function twoWorkers() {
 }
 
 test.each([
-  ['is parked', 0],
-  ['is sent to the owner', 1],
-])('a command that %s for a busy latch counts its wait once', (_, shard) => {
+  ['its own worker', 0],
+  ['another worker', 1],
+])('a command that is parked for a busy latch of %s counts its wait once', (_, shard) => {
   const { rig, worker, client, pollAfter, waitedMs } = twoWorkers();
   rig.outside.latches[shard].tryAcquire();
   expect(worker.send(client, 'INCR', rig.keyOf(shard))).toBe(null);
@@ -30,7 +30,6 @@ test.each([
   pollAfter(4);
   pollAfter(100);
   expect([client.replies, waitedMs()]).toEqual([[':1\r\n'], [7, 0]]);
-  expect(worker.executor.ctx.counters[COUNTER.forwardedCommands]).toBe(shard);
 });
 
 test('time spent waiting for a full journal does not count as latch wait time', () => {
@@ -43,12 +42,4 @@ test('time spent waiting for a full journal does not count as latch wait time', 
   rig.journals[0].full = false;
   pollAfter(100);
   expect([client.replies, waitedMs()]).toEqual([[':1\r\n'], [3, 0]]);
-});
-
-test('forwarding a command to the owner of an unlatched shard does not count as latch wait time', () => {
-  const { rig, worker, client, pollAfter, waitedMs } = twoWorkers();
-  worker.dispatcher.ringMode = true;
-  expect(worker.send(client, 'INCR', rig.keyOf(1))).toBe(null);
-  pollAfter(3);
-  expect([client.replies, waitedMs()]).toEqual([[':1\r\n'], [0, 0]]);
 });

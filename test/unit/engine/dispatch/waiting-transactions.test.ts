@@ -69,10 +69,9 @@ test('a disconnect while EXEC waits drops the queue, and the watches once the la
   expect([worker.send(other, 'GET', rig.keyOf(1)), watches(worker)]).toEqual(['$-1\r\n', 0]);
 });
 
-test('with cross-shard ring, WATCH and EXEC are not forwarded, and any worker can invalidate the watch', () => {
+test('WATCH and EXEC work on the shards of another worker, and any worker can invalidate the watch', () => {
   const rig = new WorkerRig({ workers: 2, shards: 2 });
   const [home, away] = rig.workers;
-  home.dispatcher.ringMode = true;
   const [client, other] = [home.connect(), away.connect()];
   expect(home.send(client, 'WATCH', rig.keyOf(1))).toBe('+OK\r\n');
   begin(home, client, ['SET', rig.keyOf(1), '1']);

@@ -66,12 +66,12 @@ export interface RigOptions {
   arenaBytes?: number;
   hasRaft?: boolean;
   isCluster?: boolean;
-  maxMessageBytes?: number;
   /** Creates the journals of one worker, instead of the stubs. */
   journals?: () => Journal[];
 }
 
-const RING_BYTES = 1 << 16;
+const RING_BYTES = 1 << 20;
+const MAX_MESSAGE_BYTES = 1 << 30;
 const DATABASES = 2;
 const HASH_KEY: [number, number] = [1, 2];
 
@@ -296,10 +296,10 @@ export class RigWorker {
       rings: {
         worker,
         to: rings[worker].map((memory, to) =>
-          to === worker ? null : new RingWriter(memory, bells[FIRST_WORKER + to], options.maxMessageBytes),
+          to === worker ? null : new RingWriter(memory, bells[FIRST_WORKER + to], MAX_MESSAGE_BYTES),
         ),
         from: rings.map((row, from) =>
-          from === worker ? null : new RingReader(row[worker], bells[FIRST_WORKER + from], options.maxMessageBytes),
+          from === worker ? null : new RingReader(row[worker], bells[FIRST_WORKER + from], MAX_MESSAGE_BYTES),
         ),
         wakeSelf() {},
       },
@@ -389,7 +389,6 @@ export class WorkerRig {
       hasRaft: options.hasRaft ?? false,
       isCluster: options.isCluster ?? false,
       arenaBytes: options.arenaBytes ?? 2 ** 30,
-      maxMessageBytes: options.maxMessageBytes ?? 2 ** 30,
       journals: options.journals ?? (() => this.journals as unknown as Journal[]),
     };
     const { workers, shards } = full;

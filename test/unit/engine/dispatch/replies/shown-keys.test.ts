@@ -14,6 +14,7 @@ import { payloadOf } from '../../../../../src/storage/keyspace/rdb/rdb-payload.t
 import { COMMANDS_OF_FAMILIES } from '../../../../e2e/differential/command-arbitraries.ts';
 import { seedOf } from '../../../../support/property-seed.ts';
 import { MemoryFiles } from '../../../storage/journal/memory-files.ts';
+import { sendPipeline, useRings } from '../rings/ring-rig.ts';
 import { WorkerRig } from '../worker-rig.ts';
 
 const SHARDS = 2;
@@ -86,7 +87,6 @@ const step = fc.record({ words: command, more: command, choice: fc.noBias(fc.nat
 /** `choice` decides what happens before the command, and how it runs. */
 function runStep(world: World, words: readonly string[], more: readonly string[], choice: number): number[] {
   const { rig, worker } = world;
-  worker.dispatcher.ringMode = choice % 3 === 0;
   worker.executor.ctx.keyChanges.isOn = choice !== 1;
   new JournalControl(world.memory).setPolicy(0, choice === 2 ? POLICY.no : POLICY.always);
   if (choice === 3 || choice === 4) rig.nowMs += 10 ** 7;
@@ -107,7 +107,6 @@ test(`no read shows a position before the last change of its key (SHOWN_SEED=${S
     for (const key of named) if (!model.has(key)) model.set(key, { content: world.contentOf(key), position: 0 });
     const before = world.journals.map((journal) => journal.head());
     runStep(world, words, more, choice);
-    world.worker.dispatcher.ringMode = false;
     world.worker.executor.ctx.keyChanges.isOn = true;
     for (const [key, known] of model) {
       const shard = world.shardOf(key);
@@ -148,6 +147,23 @@ test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('reads report the journal positi
   const keys = Array.from({ length: count }, (_, n) => `{t}${n}`);
   const written = world.send('MSET', ...keys.flatMap((key) => [key, 'v']));
   expect([world.send('GET', keys[0]), world.send('GET', keys[count - 1])]).toEqual([written, written]);
+});
+
+test('a run that the owner executes reports the journal position of its keys', () => {
+  const world = new World();
+  const { rig, worker, client } = world;
+  const [early, late] = [0, 1].map((n) => rig.keyOf(1, n));
+  const { forwarded } = useRings(rig);
+  const shownBy = (line: string): number[] => {
+    sendPipeline(worker, client, line);
+    return client.shown.map((position, shard) => Math.min(position, world.journals[shard].head()));
+  };
+  const written = [early, late].map((key) => shownBy(`SET ${key} 1; SET ${key} 2`));
+  expect(written[1]).toEqual([0, world.journals[1].head()]);
+  expect(written[0][1]).toBeLessThan(written[1][1]);
+  expect([early, late].map((key) => shownBy(`GET ${key}; GET ${key}`))).toEqual(written);
+  expect([early, late].map((key) => world.send('GET', key))).toEqual(written);
+  expect(forwarded()).toBe(8);
 });
 
 test('the change tables are not written while replies never wait for the journal', () => {
