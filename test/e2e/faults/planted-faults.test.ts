@@ -21,8 +21,7 @@ const MAX_STEPS = 3_000_000;
 const EXECUTOR = 'src/engine/dispatch/executor.ts';
 const RUNS = 'src/engine/dispatch/pipeline-batch-runner.ts';
 const LATCH = 'native-free-shm/sync/latch.ts';
-const DISPATCHER = 'src/engine/dispatch/dispatcher.ts';
-const FORWARDS = 'src/engine/dispatch/rings/forwarded-commands.ts';
+const OWNER = 'src/engine/dispatch/rings/run-server.ts';
 const LATCHES = 'src/engine/dispatch/command-latches.ts';
 /** The point just before the handler of a single command runs. */
 const BEGIN = 'if (!this.runAndPublish(command, args, reply, isShared, attempt))';
@@ -43,52 +42,39 @@ const LATCH_NOT_TAKEN: Plant[] = [
     replacement: 'true',
   },
   { file: LATCHES, text: 'if (this.hasReadEffects)', replacement: 'if (true)' },
+  { file: LATCH, text: 'if (this.ahead === 0) return 0;', replacement: 'return 0;' },
 ];
 const RELEASED_TOO_EARLY: Plant[] = [
   SLOW_LOOKUP,
   RELEASES_ONLY_HELD,
   { file: EXECUTOR, text: BEGIN, replacement: `${RELEASE} ${BEGIN}` },
-  { file: RUNS, text: 'let continues = true;', replacement: `let continues = true; ${RELEASE}` },
+  { file: RUNS, text: 'let i = this.plan.from;', replacement: `let i = this.plan.from; ${RELEASE}` },
 ];
 /** A pipeline batch releases its latches after the first command, and runs the remaining commands without them. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
   RELEASES_ONLY_HELD,
   { file: RUNS, text: 'this.lastReplyAt = start;', replacement: `this.lastReplyAt = start; ${RELEASE}` },
-  { file: RUNS, text: '!this.latches[args.keyShard].isContended() &&', replacement: '' },
+  { file: RUNS, text: '!this.latches[shard].isContended() &&', replacement: '' },
 ];
 /** A writer does not wait for readers that hold the latch in shared mode. */
 const SHARERS_IGNORED: Plant[] = [
   SLOW_LOOKUP,
-  { file: LATCH, text: 'wasShared && !this.waitForSharers()', replacement: 'false' },
+  { file: LATCH, text: 'waitForSharers(): boolean {', replacement: 'waitForSharers(): boolean { return true;' },
 ];
-/** The owner delays forwarded commands but keeps their order. */
+/** The owner is often so late that the sender takes its run back. */
 const SLOW_OWNER: Plant = {
-  file: DISPATCHER,
-  text: 'else this.waiting.addForwarded(decodeForward(buf, start, end), this.transport.sender);',
-  replacement: `else {
-      const message = decodeForward(buf, start, end);
-      const { sender } = this.transport;
-      setTimeout(() => { this.waiting.addForwarded(message, sender); this.waiting.retry(); this.publish(); }, 2);
-    }`,
+  file: OWNER,
+  text: 'if (!this.transport.hasSpace(',
+  replacement: `if (Math.random() < 0.5) ${busy(2000)} if (!this.transport.hasSpace(`,
 };
-const ANSWERED_TOO_EARLY: Plant[] = [
+const STALE_OFFER_EXECUTED: Plant[] = [
   SLOW_OWNER,
+  { file: OWNER, text: '!== offer) return;', replacement: '!== offer) sender = -1;' },
   {
-    file: FORWARDS,
-    text: 'this.sessions[request] = session;',
-    replacement:
-      "const early = args.count === 3 && args.equalsIgnoreCase(0, 'set'); this.sessions[request] = early ? null : session;",
-  },
-  {
-    file: FORWARDS,
-    text: 'session, tracks, args));',
-    replacement: 'session, tracks, args)); if (early) { session.parked = false; this.deps.reply.ok(); }',
-  },
-  {
-    file: DISPATCHER,
-    text: 'args, owner, tracks)) return PARKED;',
-    replacement: 'args, owner, tracks)) return session.parked ? PARKED : ANSWERED;',
+    file: OWNER,
+    text: 'this.answer(sender,',
+    replacement: 'if (sender < 0) reply.rewind(0); else this.answer(sender,',
   },
 ];
 
@@ -111,14 +97,6 @@ const perGroup = (operations: readonly StringOperation[]) => expectLinearizable(
 const names = (what: string, round: number, count: number) =>
   Array.from({ length: count }, (_, n) => `${what}:${round}:${n}`);
 
-function plainSets(keys: readonly string[]): Race['command'] {
-  let tokens = 0;
-  return (roll) => {
-    const key = keys[roll(keys.length)];
-    return roll(2) === 0 ? ['GET', key] : ['SET', key, `t${tokens++}`];
-  };
-}
-
 const COUNTERS: Hunt = {
   crossShard: 'auto',
   plan: (round) => ({ clients: 4, pipelines: 6, depth: 100, command: counterCommand(names('counter', round, 1)) }),
@@ -134,11 +112,7 @@ const GROUPS: Hunt = {
   plan: (round) => ({ clients: 5, pipelines: 40, depth: 3, command: groupCommand(names('group', round, 4)) }),
   check: perGroup,
 };
-const FORWARDED: Hunt = {
-  crossShard: 'ring',
-  plan: (round) => ({ clients: 4, pipelines: 40, depth: 1, command: plainSets(names('plain', round, 4)) }),
-  check: perKey,
-};
+const THROUGH_RINGS: Hunt = { ...COUNTERS, crossShard: 'ring' };
 
 function search(
   { crossShard, plan, check }: Hunt,
@@ -161,7 +135,7 @@ const FAULTS: [string, string, Plant[], Hunt][] = [
   ['a latch that is released before the change ends', 'counters', RELEASED_TOO_EARLY, COUNTERS],
   ['a latch that is released before the change ends', 'groups of keys', RELEASED_TOO_EARLY, GROUPS],
   ['a write beside a read', 'groups of keys', SHARERS_IGNORED, GROUPS],
-  ['a forwarded command that gets its reply before it runs', 'single keys', ANSWERED_TOO_EARLY, FORWARDED],
+  ['an owner that executes a run that was taken back', 'counters', STALE_OFFER_EXECUTED, THROUGH_RINGS],
 ];
 
 test.each(FAULTS)('%s is detected: %s', async (_, __, plants, hunt) => {
@@ -172,7 +146,7 @@ const CONTROLS: [string, Plant, Hunt][] = [
   ['counters', SLOW_LOOKUP, COUNTERS],
   ['single keys', SLOW_LOOKUP, SINGLE_KEYS],
   ['groups of keys', SLOW_LOOKUP, GROUPS],
-  ['forwarded commands', SLOW_OWNER, FORWARDED],
+  ['counters through rings', SLOW_OWNER, THROUGH_RINGS],
 ];
 
 test.each(CONTROLS)('no violation is reported for the same delays without the fault: %s', async (_, plant, hunt) => {
