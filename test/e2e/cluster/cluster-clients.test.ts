@@ -10,7 +10,7 @@ import type { RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
-import { connectMasters, forwarded, HOST, KEYS, startPorted, sum } from './ported-server.ts';
+import { connectMasters, HOST, KEYS, misrouted, startPorted, sum } from './ported-server.ts';
 
 const servers = new ServerGroup();
 let port = 0;
@@ -33,9 +33,9 @@ function ioredisCluster(): Cluster {
   return cluster;
 }
 
-test('every node serves every key, and all nodes but the owner forward the command', async () => {
+test('every node serves every key, also if another node owns it', async () => {
   for (const node of await connectMasters(main)) for (const key of KEYS) await node.must('INCR', key);
-  expect(await forwarded(main)).toBe(2 * KEYS.length);
+  expect(await misrouted(main)).toBe(2 * KEYS.length);
   const [node] = await connectMasters(main);
   expect(await node.must('MGET', ...KEYS)).toEqual(KEYS.map(() => '3'));
 });
@@ -44,7 +44,7 @@ test('ioredis sends each key to its own worker', async () => {
   const cluster = ioredisCluster();
   await Promise.all(KEYS.map((key) => cluster.set(key, key)));
   expect(await Promise.all(KEYS.map((key) => cluster.get(key)))).toEqual(KEYS);
-  expect(await forwarded(main)).toBe(0);
+  expect(await misrouted(main)).toBe(0);
   expect(cluster.nodes('master')).toHaveLength(3);
   expect(sum(await Promise.all(cluster.nodes('master').map((node) => node.dbsize())))).toBe(KEYS.length);
   expect((await cluster.multi().incr('{a}1').incr('{a}2').exec())?.flat()).toEqual([null, 1, null, 1]);
@@ -56,7 +56,7 @@ test.each([2, 3] as const)('node-redis sends each key to its own worker, RESP%i'
   onTestFinished(() => cluster.destroy());
   await Promise.all(KEYS.map((key) => cluster.set(key, key)));
   expect(await Promise.all(KEYS.map((key) => cluster.get(key)))).toEqual(KEYS);
-  expect(await forwarded(main)).toBe(0);
+  expect(await misrouted(main)).toBe(0);
   const messages: string[] = [];
   await cluster.subscribe('all', (message) => messages.push(message));
   await cluster.sSubscribe('one', (message) => messages.push(message));
@@ -79,7 +79,8 @@ test.runIf(hasRedisPy)('redis-py sends each key to its own worker', async () => 
     script: KEYS[0],
     loaded: ['py', 'py', 'py'],
   });
-  expect(await forwarded(main)).toBe(0);
+  // SCAN 0 is routed to the first shard, which two of the three nodes do not own.
+  expect(await misrouted(main)).toBe(2);
 });
 
 test.each(['{a}', '{b}', 'untagged'])('BullMQ runs each job once, with the prefix %s', async (prefix) => {
@@ -112,6 +113,6 @@ describeWith(['redis-cli', 'redis-benchmark'], "Redis's tools", () => {
     expect(code, stderr).toBe(0);
     expect(stdout).toContain('Cluster has 3 master nodes');
     expect(await main.must('DBSIZE')).toBeGreaterThan(500);
-    expect(await forwarded(main)).toBe(0);
+    expect(await misrouted(main)).toBe(0);
   });
 });

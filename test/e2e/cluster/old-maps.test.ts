@@ -11,10 +11,10 @@ import { untilRetired } from '../../support/worker-churn.ts';
 import {
   askAll,
   connectMasters,
-  forwarded,
   HOST,
   KEYS,
   masterPorts,
+  misrouted,
   occupy,
   scanAll,
   slotMap,
@@ -41,12 +41,12 @@ async function setWorkers(workers: number): Promise<void> {
 /** Reads keys using the current slot map. Returns how many reads reached a worker that does not own the key. */
 async function strays(nodes: readonly RespClient[]): Promise<number> {
   const map = await slotMap(main);
-  const before = await forwarded(main);
+  const before = await misrouted(main);
   for (const key of KEYS.slice(0, 60)) {
     const [, , [, port]] = map.find(([, last]) => slotOf(Buffer.from(key), 0, key.length) <= last)!;
     await nodes[port - server.port - 1].must('GET', key);
   }
-  return (await forwarded(main)) - before;
+  return (await misrouted(main)) - before;
 }
 
 test('the slot map tracks the worker count, old maps give correct totals, and connections move back', async () => {

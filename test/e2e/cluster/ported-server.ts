@@ -11,15 +11,10 @@ import type { Options, ServerGroup, ServerProcess } from '../../support/server-p
 export const HOST = '127.0.0.1';
 export const KEYS = Array.from({ length: 300 }, (_, i) => `key:${i}`).sort();
 
-/**
- * Uses `cross-shard ring`, so that `forwarded_commands` in INFO counts every command that arrives at a worker that does
- * not own its key.
- */
 export const PORTED: Options = {
   'cluster-ports': 'yes',
   workers: 3,
   shards: 6,
-  'cross-shard': 'ring',
   'connection-routing': 'slot',
   'enable-debug-command': 'yes',
 };
@@ -28,8 +23,11 @@ export async function startPorted(servers: ServerGroup, options: Options = {}): 
   return servers.start({ command: SKEIN, port: await freePorts(7), skeinOptions: { ...PORTED, ...options } });
 }
 
-export async function forwarded(client: RespClient): Promise<number> {
-  return Number(/forwarded_commands:(\d+)/.exec((await client.must('INFO', 'stats')) as string)![1]);
+/** Returns how many single-shard commands have arrived at a worker that does not own their shard. */
+export async function misrouted(client: RespClient): Promise<number> {
+  const stats = String(await client.must('INFO', 'stats'));
+  const count = (field: string): number => Number(new RegExp(`^${field}:(\\d+)`, 'm').exec(stats)![1]);
+  return count('single_shard_commands') - count('owner_commands');
 }
 
 export type SlotEntry = [first: number, last: number, master: [ip: string, port: number, id: string, names: Reply]];
