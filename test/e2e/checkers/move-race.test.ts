@@ -14,7 +14,7 @@ afterEach(() => servers.removeAll());
 
 test.each<[string, number, Options]>([
   ['commands run in place', MOVES, { 'connection-routing': 'slot', 'min-workers': 3 }],
-  ['commands are forwarded', MOVES / 5, { 'cross-shard': 'ring' }],
+  ['owners execute the runs', MOVES / 5, { 'cross-shard': 'ring' }],
   ['replies wait for the disk', MOVES / 5, { appendonly: 'yes', appendfsync: 'always' }],
 ])('%s: replies stay correct over %i connection moves', async (_, moves, options) => {
   const skeinOptions = { workers: 3, shards: 4, 'enable-debug-command': 'yes', ...options };

@@ -19,7 +19,9 @@ const LONG_VALUE_BYTES = 200_000;
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-const shapes = [1, 2, 4].flatMap((workers) => ['auto', 'ring'].map((crossShard) => ({ workers, crossShard })));
+const shapes = [1, 2, 4].flatMap((workers) =>
+  (workers === 1 ? ['auto'] : ['auto', 'ring']).map((crossShard) => ({ workers, crossShard })),
+);
 
 describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`, ({ workers, crossShard }) => {
   let server: ServerProcess;

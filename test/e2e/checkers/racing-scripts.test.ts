@@ -10,7 +10,6 @@ import { ServerGroup, type ServerProcess } from '../../support/server-process.ts
 import { checkListAppend } from './list-append.ts';
 import { scriptBank, scriptRace } from './script-race.ts';
 
-const LONG = process.env['RACE_TRANSACTIONS'] !== undefined;
 const TRANSACTIONS = Number(process.env['RACE_TRANSACTIONS'] ?? 600);
 const SEED = seedOf('RACE_SEED');
 const ACCOUNTS = 8;
@@ -31,18 +30,13 @@ async function takenBack(server: ServerProcess): Promise<number> {
   return Number(/scripts_taken_back:(\d+)/.exec(info)![1]);
 }
 
-// A short run tests only half of the combinations.
-const shapes = [2, 4, 8]
-  .flatMap((workers) => ['auto', 'ring'].map((crossShard) => ({ workers, crossShard })))
-  .filter(({ workers, crossShard }) => LONG || (crossShard === 'auto') === (workers !== 4));
-
-describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`, ({ workers, crossShard }) => {
+describe.each([2, 4, 8])(`%i workers (seed ${SEED})`, (workers) => {
   let server: ServerProcess;
   beforeAll(async () => {
     server = await servers.start({
       command: serverUnderTest(),
       options: { appendonly: 'yes', appendfsync: 'no', 'enable-debug-command': 'yes' },
-      skeinOptions: { workers, shards: Math.max(4, workers), 'cross-shard': crossShard },
+      skeinOptions: { workers, shards: Math.max(4, workers) },
     });
   });
   afterAll(() => server.remove());

@@ -18,14 +18,10 @@ const EACH = 1000;
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-const shapes = (LONG ? [2, 4, 8] : [2, 4]).flatMap((workers) =>
-  ['auto', 'ring'].map((crossShard) => ({ workers, crossShard })),
-);
-
-describe.each(shapes)(`$workers workers, cross-shard $crossShard (seed ${SEED})`, ({ workers, crossShard }) => {
+describe.each(LONG ? [2, 4, 8] : [2, 4])(`%i workers (seed ${SEED})`, (workers) => {
   let server: ServerProcess;
   beforeAll(async () => {
-    const skeinOptions = { workers, shards: 4, 'cross-shard': crossShard };
+    const skeinOptions = { workers, shards: 4 };
     server = await servers.start({ command: serverUnderTest(), skeinOptions });
   });
   afterAll(() => server.remove());

@@ -34,7 +34,6 @@ const SLOW_WAYS: typeof WAYS = { FLUSHDB: () => [['FLUSHDB']], FLUSHALL: () => [
 const SHAPES: [name: string, rounds: number, options: Partial<StartOptions>][] = [
   ['appendfsync everysec', 10_000, { options: { appendonly: 'yes', appendfsync: 'everysec' } }],
   ['appendfsync always', 500, { options: { appendonly: 'yes', appendfsync: 'always' } }],
-  ['everything through the rings', 500, { skeinOptions: { workers: 2, shards: 4, 'cross-shard': 'ring' } }],
 ];
 
 describe.each(isStock ? SHAPES.slice(0, 1) : SHAPES)('%s', (_, rounds, options) => {

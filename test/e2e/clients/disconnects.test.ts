@@ -34,7 +34,7 @@ let target: Target;
 let admin: RespClient;
 let observer: RespClient;
 
-// The keys share a hash tag, so that all commands are forwarded to the same worker, if any.
+// The keys share a hash tag, so that they are in one shard.
 const parse = (text: string): Command[] => text.split('; ').map((line) => line.replaceAll('@', '{t}').split(' '));
 const run = (text: string) => admin.pipeline(parse(text));
 const increments = (count: number): string => Array(count).fill('INCR @after').join('; ');

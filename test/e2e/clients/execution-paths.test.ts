@@ -110,7 +110,8 @@ function testObservers(probe: Probe): void {
     await configure('slowlog-log-slower-than', 0);
     await admin.must('SLOWLOG', 'RESET');
     const keys = await send(probe);
-    expect((await logged(probe.name, 'SLOWLOG', 'GET', '-1')).map(keyIn)).toEqual(keys);
+    // A sorted batch executes and logs its commands shard by shard.
+    expect((await logged(probe.name, 'SLOWLOG', 'GET', '-1')).map(keyIn).sort()).toEqual(keys.sort());
   });
 
   test(`${probe.name} has its key reported by HOTKEYS`, async () => {

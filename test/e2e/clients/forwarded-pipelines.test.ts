@@ -1,4 +1,4 @@
-/** Pipelines with `cross-shard ring` (src/engine/dispatch/rings/forwarded-commands.ts). */
+/** Pipelines with `cross-shard ring` (src/engine/dispatch/rings), whose runs the owners of the shards execute. */
 import { readFileSync } from 'node:fs';
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
@@ -6,13 +6,15 @@ import { type Command, frame, type RespClient } from '../../support/resp-client.
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+import { withPatientSenders } from './patient-senders.ts';
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-const RING = { workers: 2, shards: 4, 'cross-shard': 'ring' };
+const RING = { workers: 2, shards: 4, 'cross-shard': 'ring', 'connection-routing': 'even' };
 const start = (options: Options = {}, skeinOptions: Options = RING) =>
   servers.start({ command: SKEIN, options, skeinOptions });
+const startPatient = (options: Options) => servers.start({ ...withPatientSenders(), options, skeinOptions: RING });
 const KEYS = [...'abcdefgh'];
 const increments = (count: number): Command[] =>
   Array.from({ length: count }, (_, i) => ['INCR', KEYS[i % KEYS.length]]);
@@ -37,7 +39,7 @@ const command: fc.Arbitrary<Command> = fc.oneof(
 );
 
 test('clients in different databases and protocols get the replies of a server that forwards nothing', async () => {
-  const both = [await start({ appendonly: 'yes', appendfsync: 'always' }), await start({}, { workers: 1 })];
+  const both = [await startPatient({ appendonly: 'yes', appendfsync: 'always' }), await start({}, { workers: 1 })];
   const [forwarded, direct] = await Promise.all(
     both.map((server) =>
       Promise.all(
@@ -64,17 +66,32 @@ test('clients in different databases and protocols get the replies of a server t
   );
   for (const name of ['keyspace_hits', 'keyspace_misses', 'total_error_replies'])
     expect(await infoNumber(forwarded[0], name), name).toBe(await infoNumber(direct[0], name));
+  expect(await infoNumber(forwarded[0], 'forwarded_commands')).toBeGreaterThan(100);
 });
 
 test('the other worker runs the commands of its shards, and SLOWLOG names their client', async () => {
-  const client = await (await start({ 'slowlog-log-slower-than': 0 })).connect();
+  const client = await (await startPatient({ 'slowlog-log-slower-than': 0 })).connect();
   await client.must('CLIENT', 'SETNAME', 'traveller');
-  await client.pipeline(KEYS.flatMap((one) => Array<Command>(10).fill(['INCR', one])));
+  await client.pipeline(increments(80));
   const forwarded = await infoNumber(client, 'forwarded_commands');
-  expect([forwarded % 10, forwarded > 0, forwarded < 80]).toEqual([0, true, true]);
+  expect([forwarded > 0, forwarded < 80]).toEqual([true, true]);
   const entries = (await client.must('SLOWLOG', 'GET', -1)) as unknown[][];
   const names = entries.filter((entry) => String(entry[3]).startsWith('INCR')).map((entry) => String(entry[5]));
   expect(names).toEqual(Array(80).fill('traveller'));
+});
+
+test('a worker answers its pipelines while the owner of their shards is stuck', async () => {
+  const server = await start({ 'enable-debug-command': 'yes' });
+  const [client, sleeper] = [await server.connect(), await server.connect()];
+  await sleeper.must('PING');
+  sleeper.send(frame(['DEBUG', 'SLEEP', 1000]));
+  // The runs that nobody reads fill the ring.
+  const padded = KEYS.map((one): Command => ['SET', `{${one}}padding`, 'x'.repeat(900)]);
+  for (let round = 1; round <= 500; round++)
+    expect((await client.pipeline([...padded, ...increments(8)])).slice(8)).toEqual(KEYS.map(() => round));
+  const before = await infoNumber(client, 'forwarded_commands');
+  await client.pipeline(increments(80));
+  expect(await infoNumber(client, 'forwarded_commands')).toBe(before);
 });
 
 test('a forbidden command in a pipeline gets NOPERM, and the commands after it still run', async () => {
@@ -143,15 +160,17 @@ test.each(KEYS.slice(0, 4))('pipelined commands after CONFIG SET and ACL SETUSER
 });
 
 test('CLIENT LIST, COMMANDLOG and the output buffer limit also cover forwarded commands', async () => {
-  const server = await start({ 'client-output-buffer-limit': ['normal', '1mb', 0, 0] });
+  const server = await startPatient({ 'client-output-buffer-limit': ['normal', '1mb', 0, 0] });
   const admin = await server.connect();
   await admin.pipeline(KEYS.map((one) => ['SADD', one, 'x'.repeat(50_000)]));
   for (const threshold of [1000, 40_000]) {
     await admin.must('CONFIG', 'SET', 'commandlog-reply-larger-than', threshold);
     await admin.must('COMMANDLOG', 'RESET', 'large-reply');
-    await admin.pipeline(KEYS.map((one) => ['SMEMBERS', one]));
+    // After long replies, a client's next pipeline would run in program order on its own worker.
+    await (await server.connect()).pipeline(KEYS.map((one) => ['SMEMBERS', one]));
     expect(await admin.must('COMMANDLOG', 'LEN', 'large-reply')).toBe(KEYS.length);
   }
+  expect(await infoNumber(admin, 'forwarded_commands')).toBeGreaterThan(0);
   const peakBytes = () =>
     Number(/VmHWM:\s*(\d+)/.exec(readFileSync(`/proc/${server.pid}/status`, 'latin1'))![1]) * 1024;
   const before = process.platform === 'linux' ? peakBytes() : null;

@@ -23,7 +23,7 @@ async function infoNumber(client: RespClient, field: string): Promise<number> {
 
 const times = <T>(count: number, value: T): T[] => new Array(count).fill(value);
 
-describe.skipIf(process.platform !== 'linux').each(['auto', 'ring'])('replies of 600 MB, cross-shard %s', (mode) => {
+describe.skipIf(process.platform !== 'linux')('replies of 600 MB', () => {
   let server: ServerProcess;
   let admin: RespClient;
   const LONG = 'v'.repeat(MIB);
@@ -32,7 +32,7 @@ describe.skipIf(process.platform !== 'linux').each(['auto', 'ring'])('replies of
     server = await servers.start({
       command: SKEIN,
       options: { 'client-output-buffer-limit': ['normal', 4 * MIB, 0, 0] },
-      skeinOptions: { workers: 2, shards: 2, 'cross-shard': mode },
+      skeinOptions: { workers: 2, shards: 2 },
     });
     admin = await server.connect();
     await admin.pipeline([

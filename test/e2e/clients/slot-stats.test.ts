@@ -55,7 +55,7 @@ test.each(['auto', 'ring'])(
   'cross-shard %s: samples estimate the traffic of keys that are used in turn',
   async (mode) => {
     await client.must('CONFIG', 'SET', 'cross-shard', mode);
-    await repeat(mode === 'ring' ? 10_000 : 40_000, [
+    await repeat(40_000, [
       ['GET', 'a'],
       ['GET', 'b'],
     ]);
@@ -64,7 +64,7 @@ test.each(['auto', 'ring'])(
     expect(new Set(rows.map(([slot]) => slot))).toEqual(new Set([SLOT_OF.a, SLOT_OF.b]));
     for (const [, counts] of rows) {
       const calls = counts.get('network-bytes-out')! / '_\r\n'.length;
-      expect(Math.abs(calls / (mode === 'ring' ? 10_000 : 40_000) - 1)).toBeLessThan(0.7);
+      expect(Math.abs(calls / 40_000 - 1)).toBeLessThan(0.7);
       expect(counts.get('network-bytes-in')).toBe(calls * '*2\r\n$3\r\nGET\r\n$1\r\na\r\n'.length);
     }
   },

@@ -1,6 +1,6 @@
 /**
  * Caching clients on several workers read while others write. Once writes stop, no cached value may be stale
- * (rule "durable before visible"). Reads also go through the ring, where invalidations could overtake their replies.
+ * (rule "durable before visible").
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Reply } from '../../support/reply-reader.ts';
@@ -35,12 +35,12 @@ class Reader extends CachingClient {
   }
 }
 
-describe.each(['auto', 'ring'])('client-side caching, cross-shard %s', (crossShard) => {
+describe('client-side caching', () => {
   test('no stale value stays in a cache', async () => {
     const server = await servers.start({
       command: serverUnderTest(),
       options: { appendonly: 'yes', appendfsync: 'everysec' },
-      skeinOptions: { workers: 3, shards: 4, 'cross-shard': crossShard },
+      skeinOptions: { workers: 3, shards: 4 },
     });
     const readers = Array.from({ length: READERS }, () => new Reader(server.port));
     const writers = await Promise.all(Array.from({ length: WRITERS }, () => server.connect()));

@@ -7,6 +7,7 @@ import { type ServerCommand, SKEIN } from '../../support/server-command.ts';
 import type { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { HttpServer } from '../http/http-server.ts';
+import { withPatientSenders } from './patient-senders.ts';
 
 export type Words = [string, ...string[]];
 
@@ -70,12 +71,18 @@ export function waysToSend(servers: ServerGroup, closers: (() => Promise<unknown
       skeinOptions: { workers: 1, shards: 16, ...skeinOptions },
     });
   const byClient =
-    (send: Send, skeinOptions = {}) =>
+    (send: Send) =>
     async (command: ServerCommand): Promise<Sender> => {
-      const server = await start(command, skeinOptions);
+      const server = await start(command);
       const [client, other] = [await server.connect(), await server.connect()];
       return { port: server.port, send: (commands) => send(client, commands, other) };
     };
+  const byRing = async (): Promise<Sender> => {
+    const skeinOptions = { workers: 2, shards: 16, 'cross-shard': 'ring' };
+    const server = await servers.start({ ...withPatientSenders(), skeinOptions });
+    const client = await server.connect();
+    return { port: server.port, send: (commands) => client.pipelineRaw(commands) };
+  };
   const byMaster =
     (send: Send) =>
     async (command: ServerCommand): Promise<Sender> => {
@@ -124,7 +131,7 @@ export function waysToSend(servers: ServerGroup, closers: (() => Promise<unknown
     { name: 'from a master', isInRedis: true, onlyWrites: true, open: byMaster(pipelined) },
     { name: 'MULTI from a master', isInRedis: true, onlyWrites: true, open: byMaster(inTransaction) },
     { name: 'CLIENT ONCE', onlyWrites: true, open: byClient(once) },
-    { name: 'through a ring', open: byClient(pipelined, { workers: 2, 'cross-shard': 'ring' }) },
+    { name: 'through a ring', open: byRing },
     { name: 'at a Raft leader', open: raft },
     { name: 'at a cluster node', open: cluster },
     { name: 'HTTP', open: byHttp },

@@ -56,7 +56,6 @@ const WAYS: [name: string, options: Partial<StartOptions>][] = [
     `reader ${reader}`,
     { env: reader === 'data' ? { SKEIN_READER: 'data' } : {} },
   ]),
-  ['everything through the rings', { skeinOptions: { workers: 2, shards: 4, 'cross-shard': 'ring' } }],
   ['appendfsync always', { options: { appendonly: 'yes', appendfsync: 'always' } }],
 ];
 

@@ -11,7 +11,9 @@ import { seedOf } from '../../support/property-seed.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil, within } from '../../support/wait-until.ts';
+import { infoNumber } from '../../support/worker-churn.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
+import { PATIENT_SENDERS } from '../clients/patient-senders.ts';
 import { describeSkein } from './data-files.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-held-'));
@@ -75,6 +77,15 @@ const STORIES = {
  * the change tables.
  */
 const NEW_POLICY: Story = { held: ['CONFIG SET appendfsync always; GET {a}k', 'GET {b}k'] };
+
+/**
+ * Scenario for `cross-shard ring`. Each pipeline has a run for both shards, and waits only because of {a}. Consecutive
+ * clients are on different workers, so one of each pair sends the run of {a} to its owner.
+ */
+const RUNS: Story = {
+  held: ['SET {a}k 2; GET {b}other', 'GET {b}other; SET {a}k 3', 'GET {a}k; GET {b}other', 'GET {b}other; GET {a}k'],
+  free: ['GET {a}other; GET {b}other'],
+};
 
 const commandsOf = (line: string): string[][] => line.split('; ').map((command) => command.split(' '));
 
@@ -171,11 +182,17 @@ async function expectStories(server: ServerProcess): Promise<void> {
 }
 
 describeSkein('while syncs are held back', () => {
-  test('a reply waits only for the fsync of its own keys, also with cross-shard ring', async () => {
-    const server = await start({});
-    await expectStories(server);
-    await (await server.connect()).must('CONFIG', 'SET', 'cross-shard', 'ring');
-    await expectStories(server);
+  test('a reply waits only for the fsync of its own keys', async () => {
+    await expectStories(await start({}));
+  });
+
+  test('a reply from the owner of a shard waits for the fsync of its keys, also under a durability rule', async () => {
+    const server = await start({ 'cross-shard': 'ring' }, [PATIENT_SENDERS]);
+    const admin = await server.connect();
+    expect(await earlyReplies(server, RUNS)).toEqual([]);
+    await admin.must('CONFIG', 'SET', 'appendfsync', 'no', 'durability-rule', '*k always');
+    expect(await earlyReplies(server, RUNS)).toEqual([]);
+    expect(await infoNumber(admin, 'forwarded_commands')).toBeGreaterThanOrEqual(RUNS.held.length);
   });
 
   test('replies also wait under an appendfsync policy or a durability rule that is set at run time', async () => {

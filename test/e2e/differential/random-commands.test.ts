@@ -30,7 +30,7 @@ describeWith(['redis-server'], 'random commands get the replies of Redis', () =>
   afterAll(() => servers.removeAll());
 
   const shapes = [1, 2, 4].flatMap((workers) =>
-    ['auto', 'ring'].map((crossShard) => ({ workers, crossShard, mode: 'plain' as Mode })),
+    (workers === 1 ? ['auto'] : ['auto', 'ring']).map((crossShard) => ({ workers, crossShard, mode: 'plain' as Mode })),
   );
   for (const mode of ['transaction', 'script'] as const) shapes.push({ workers: 2, crossShard: 'auto', mode });
   describe.each(shapes)('$workers workers, cross-shard $crossShard, $mode', ({ workers, crossShard, mode }) => {

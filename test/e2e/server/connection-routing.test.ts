@@ -181,7 +181,7 @@ test('a busy worker gives connections to a new one if a core is idle', async () 
   );
 });
 
-test('by default, load moves connections between workers, and latch contention forwards commands', async () => {
+test('by default, load moves connections between workers, and their commands wait for busy latches', async () => {
   const options = { save: '', appendonly: 'no' };
   const { server, admin, info } = await start({}, { ...planted([IDLE_CORES]), hasDefaults: true, options });
   expect(await admin.must('CONFIG', 'GET', 'connection-routing')).toEqual(['connection-routing', 'slot']);
@@ -189,7 +189,7 @@ test('by default, load moves connections between workers, and latch contention f
   // keys.
   for (const key of ['a', 'b']) await admin.must('SETBIT', key, 2 ** 25, 1);
   const clients = await Promise.all(Array.from({ length: 4 }, () => clientAfter(server)));
-  const counts = async () => [await info('connection_moves'), await info('forwarded_commands')];
+  const counts = async () => [await info('connection_moves'), await info('latch_waits')];
   // On an overloaded machine, the setup above can make worker 0 look busy, so that connections are already spread. They
   // return to worker 0 under a light load. The counts are read first, so that every move away from it comes after them.
   let before: number[] = [];
@@ -199,8 +199,6 @@ test('by default, load moves connections between workers, and latch contention f
     return (await info('worker1_clients')) === 0;
   };
   await waitUntil('worker 0 serves all clients', areGathered, undefined, 50);
-  // A SETBIT above may already have been forwarded, if the shard's owner held the latch for maintenance.
-  expect(before[1], 'forwarded commands before the load').toBeLessThanOrEqual(2);
   let isDone = false;
   const working = clients.map(async (client) => {
     while (!isDone) expect(await client.pipeline([...'abab'].map((key) => ['BITCOUNT', key]))).toEqual([1, 1, 1, 1]);

@@ -30,7 +30,7 @@ async function start(own: Options = {}, env = {}) {
 const setWorkers = (client: RespClient, workers: number) => client.must('CONFIG', 'SET', 'workers', workers);
 
 test("new workers know existing scripts and users; stats and client ids survive a worker's retirement", async () => {
-  const { server, admin } = await start({ 'cross-shard': 'ring' });
+  const { server, admin } = await start();
   const sha = String(await admin.must('SCRIPT', 'LOAD', 'return redis.call("incr", KEYS[1])'));
   await admin.must('ACL', 'SETUSER', 'ann', 'on', '>secret', '~a*', '+@all');
   const ids = new Set();
