@@ -11,6 +11,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/raft-memory.ts': 1,
   'src/storage/keyspace/keyspace.ts': 1,
   // The size is a constant or comes from the configuration, not from a client.
+  'native-free-shm/sync/latch-queue.ts': 1,
   'src/engine/acl/selector.ts': 1,
   'src/engine/api/spec/name-table.ts': 2,
   'src/engine/dispatch/atomic/batch-undo.ts': 1,

@@ -66,10 +66,12 @@ export class RunServer {
   private readonly runner: PipelineBatchRunner;
   private readonly runs: SortedRuns;
   private readonly client: RemoteClient;
+  private readonly calls: CallStatistics;
   private readonly rings = new LastView();
 
   constructor({ server, calls, transport, executor, main }: RunServerDeps) {
     this.main = main;
+    this.calls = calls;
     this.executor = executor;
     this.transport = transport;
     this.pipeline = new PipelineReader(executor);
@@ -101,6 +103,8 @@ export class RunServer {
     ctx.commandShards.setOne(shard);
     ctx.begin(pipeline.args[0], reply, db, view.getFloat64(start + RUN.nowMs, true), (flags & NO_TOUCH) !== 0);
     this.client.record = view.getInt32(start + RUN.record, true);
+    // The duration of a large call that is not timed is estimated from the last clock reading.
+    this.calls.timing.tick(this.calls.server.uptimeMs());
     executor.latched.beginBorrowing(shard);
     runner.setUp(false, true, ctx.process[PROCESS.state], executor.latching.patience.queueMs / 2);
     runs.begin(pipeline);
@@ -109,7 +113,9 @@ export class RunServer {
     runner.endHold();
     this.answer(sender, shard);
     executor.latched.endBorrowing();
+    // A client that has its replies must find its commands in SLOWLOG.
     runner.batchedCalls.flush(this.client);
+    this.transport.publish();
   }
 
   /** Parses and routes the commands of a run, and makes them the plan. The sender executes any that are left out. */
@@ -128,7 +134,7 @@ export class RunServer {
     plan.selectExclusive(pipeline, 0, pipeline.count);
   }
 
-  /** Sends the RESULT, after which the sender may release the latch. */
+  /** Writes the RESULT. Once it is published, the sender may release the latch. */
   private answer(sender: number, shard: number): void {
     const { executor, reply, transport, runs } = this;
     const { replies, end: count } = runs;
@@ -153,7 +159,6 @@ export class RunServer {
         true,
       );
     reply.buf.copy(transport.reservedIn, start + RESULT.lengths + 4 * count, 0, inlineBytes);
-    transport.publish();
     reply.rewind(0);
     executor.batch.clear();
   }
