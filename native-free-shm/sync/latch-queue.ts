@@ -104,7 +104,7 @@ export class LatchQueue {
       seen = Atomics.load(words, at);
       if ((seen & 1) === 0 || spins % SPINS_PER_STEP !== 0) continue;
       beganMs ||= performance.now();
-      if (seen !== this.slowLock && performance.now() < beganMs + this.patience.queueMs) continue;
+      if (seen !== this.slowLock && performance.now() < beganMs + this.patience.queueSpinMs) continue;
       this.slowLock = seen;
       seen = -1;
       break;
@@ -207,7 +207,7 @@ export class LatchQueue {
       const before = ahead;
       ahead = 0;
       for (let i = 0; i < this.count; i++) ahead += this.latches[this.pending[i]].ticketsAhead();
-      if (ahead < before) endMs = nowMs + this.patience.queueMs;
+      if (ahead < before) endMs = nowMs + this.patience.queueSpinMs;
       for (let spins = 0; spins < SPINS_PER_STEP && !hasSucceeded; spins++) {
         spinPause();
         hasSucceeded = isDone();
@@ -216,6 +216,7 @@ export class LatchQueue {
       nowMs = performance.now();
     }
     this.waitedMs += nowMs - beganMs;
+    this.patience.recordSpin(hasSucceeded);
     // Mark the other queues too: the thread that does not advance probably has tickets there as well.
     if (!hasSucceeded) for (const latch of this.latches) latch.stallQueue();
     return hasSucceeded;

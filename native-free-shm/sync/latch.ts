@@ -50,8 +50,8 @@
  *              which suffices for acquirers that can request priority. Any other acquirer that fails because of sharers
  *              *closes* the latch to sharing, until such an acquirer succeeds.
  * Invariant 10: tickets are issued only while the queue is *open*: there is no holder, the latch is not wanted, and
- *              neither WAITERS nor STALLED is set. So a stream of tickets cannot starve other acquirers. A thread that
- *              gives up on the queue sets STALLED, and the end of the last ticket clears it.
+ *              neither WAITERS nor STALLED is set. So the queue ends once another thread waits for it, and a thread
+ *              that follows it is next. A thread that gives up on the queue sets STALLED until its last ticket ends.
  * Invariant 11: the thread that takes the first ticket waits for the sharers before another ticket is issued. So while
  *              there are tickets, only their threads use the memory.
  *
@@ -501,7 +501,7 @@ export class Latch {
       if ((word & TICKETS) === 0 || (word & CLOSING_BITS) === 0) return true;
       spinPause();
       if (spins % SPINS_PER_STEP !== 0) continue;
-      if ((word & TICKETS) < fewest) endMs = performance.now() + this.patience.queueMs;
+      if ((word & TICKETS) < fewest) endMs = performance.now() + this.patience.queueSpinMs;
       else if (performance.now() >= endMs) this.stallQueue();
       fewest = Math.min(fewest, word & TICKETS);
     }

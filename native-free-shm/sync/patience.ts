@@ -23,11 +23,15 @@ const NANOS_PER_MS = 1e6;
 const HOLDER_UNITS = 64;
 /** The units for which a thread spins on a ticket holder, which runs a bounded number of short operations. */
 const QUEUE_UNITS = 512;
+/** Each timeout in a row halves the next spin, this many times at most. */
+const MAX_TIMEOUTS = 4;
 
 /** One thread's access to the spin limits of the process. */
 export class Patience {
   private readonly words: Int32Array;
   private readonly index: number;
+  /** The number of this thread's last spins that have timed out, up to MAX_TIMEOUTS. */
+  private timeouts = 0;
 
   /** Without arguments, the object has its own unit. */
   constructor(words: Int32Array = new Int32Array(1), index = 0) {
@@ -43,6 +47,16 @@ export class Patience {
   /** How long to spin for a latch queue that does not advance, in ms. */
   get queueMs(): number {
     return (QUEUE_UNITS * this.unitNanos) / NANOS_PER_MS;
+  }
+
+  /** `queueMs`, or less after timeouts. With more threads than cores, spinning only delays the awaited thread. */
+  get queueSpinMs(): number {
+    return this.queueMs / (1 << this.timeouts);
+  }
+
+  /** Records whether a spin for a ticket has ended in time. */
+  recordSpin(hasSucceeded: boolean): void {
+    this.timeouts = hasSucceeded ? 0 : Math.min(this.timeouts + 1, MAX_TIMEOUTS);
   }
 
   private get unitNanos(): number {

@@ -123,6 +123,8 @@ const NO_LEDGER_ENTRIES: readonly number[] = [];
 const LONG_OUTPUT_BYTES = 32 * 1024;
 /** Staged outputs are sent early once they exceed this total size, because more would not fit into the CPU caches. */
 const MAX_STAGED_BYTES = 128 * 1024;
+/** The reply to a single command waits this long at most for the pipelines of other clients in the same turn. */
+const MAX_DELAY_MS = 1;
 
 /**
  * Collects the output of a worker's connections, and sends it once the changes that it reflects are written or durable,
@@ -142,6 +144,8 @@ export class Outbox {
   private readonly firsts: Staged[] = [];
   private firstCount = 0;
   private scheduled = false;
+  /** The uptime at which the oldest staged reply to a single command is due, or Infinity if there is none. */
+  private dueMs = Number.POSITIVE_INFINITY;
   /** The shared pushes that were last copied into the reply buffer, their version, and the offset of the copy. */
   private shared: SharedPushes | null = null;
   private sharedVersion = 0;
@@ -207,6 +211,17 @@ export class Outbox {
     this.stage(sink, start, reply.pos, positions, wrote, writtenFrom, isLate && sink.owedBytes === 0, ledgerEntries);
     if (free && reply.pos > MAX_STAGED_BYTES) this.sendStaged();
     if (pushes !== null) this.stageInFront(pushes);
+  }
+
+  /**
+   * Sends the staged outputs before the turn ends, if a client without pipelining has been waiting for a bulk load. Call
+   * it after `endBatch`, with the number of the batch's commands and the uptime.
+   */
+  limitDelay(commands: number, uptimeMs: number): void {
+    if (commands === 1 && this.stagedCount > 0) this.dueMs = Math.min(this.dueMs, uptimeMs + MAX_DELAY_MS);
+    if (commands <= 1 || uptimeMs < this.dueMs || this.waitingStaged || this.drain() >= 0) return;
+    this.sendStaged();
+    this.deps.transport.flush();
   }
 
   /** Stages pushes before the output that was staged last. */
@@ -367,6 +382,7 @@ export class Outbox {
     let reusable = firsts === 0 || this.sendAll(this.firsts, firsts);
     if (!this.sendAll(this.staged, count)) reusable = false;
     this.firstCount = this.stagedCount = 0;
+    this.dueMs = Number.POSITIVE_INFINITY;
     this.batch.written.clear();
     this.shared = null;
     if (reusable) this.reply.rewind(0);

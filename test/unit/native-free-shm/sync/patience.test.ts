@@ -19,6 +19,15 @@ test.each([0.1, 1, 3])('operations of %f µs give limits of 64 and 512 operation
   expect(queueMs).toBe(8 * holderMs);
 });
 
+test('each timeout in a row halves the spin for a queue, down to a sixteenth, and a success restores it', () => {
+  const patience = after();
+  const shares = [false, false, false, false, false, true].map((hasSucceeded) => {
+    patience.recordSpin(hasSucceeded);
+    return patience.queueMs / patience.queueSpinMs;
+  });
+  expect(shares).toEqual([2, 4, 8, 16, 16, 1]);
+});
+
 test('a minority of preempted operations hardly changes the limits', () => {
   expect(after(1, 1, 1, 10_000).holderMs / after(1).holderMs).toBeLessThan(1.15);
 });
