@@ -278,7 +278,7 @@ export class CommandTiming {
     deps.commandStats.timed(command.id, micros, exact);
     // The time before the end of a spin belongs to the previous holder of the latch.
     const ownMs = isBatched ? ms : Math.max(0, Math.min(ms, this.lastReadingMs - this.latching.spinEndedMs));
-    this.learn(command.id, ownMs, exact);
+    if (command.usesData) this.learn(command.id, ownMs, exact);
     // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
     const busyMicros = exact ? micros : micros * SAMPLE_EVERY;

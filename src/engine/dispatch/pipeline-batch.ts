@@ -24,7 +24,7 @@ import { admitsToBatch, fitsBatch, fitsBatchWithKeys, type GateFacts, sessionAll
 import { PipelineBatchRunner, type PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 import { QueuedBatch, type QueuedBatchDeps } from './queued-batch.ts';
-import type { ShardRouter } from './shard-router.ts';
+import { SEVERAL_SHARDS, type ShardRouter } from './shard-router.ts';
 
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
 const MAX_BYTES = 1024;
@@ -149,27 +149,49 @@ export class PipelineBatch {
     return count;
   }
 
-  /** Returns the index after the last of the consecutive transactions at `from` that qualify, or `from`. */
+  /**
+   * Returns the index after the last of the consecutive transactions at `from` that qualify, or `from`. Transactions
+   * that each use one shard do not share an acquisition across shards, because they can run beside each other.
+   */
   private endOfTransactions(session: Session, pipeline: PipelineReader, from: number, bits: number): number {
     if (this.host.placement !== null || session.watched.length > 0) return from;
     let end = from;
+    let batchShard = SEVERAL_SHARDS;
     while (pipeline.commands[end]?.opensTransaction === true && this.admitsKeyless(session, pipeline, end, bits)) {
       const exec = this.qualifiedEnd(session, pipeline, end + 1, bits);
       const isExec = exec > end + 1 && pipeline.commands[exec]?.runsTransaction === true;
       if (!isExec || !this.admitsKeyless(session, pipeline, exec, bits)) break;
+      const shard = onlyShardOf(pipeline, end + 1, exec);
+      if (shard >= 0 && batchShard >= 0 && shard !== batchShard) break;
+      if (end === from || shard < 0) batchShard = shard;
       end = exec + 1;
     }
     return end;
   }
 
   /** Returns true if the MULTI or EXEC at `index` has been parsed, and qualifies. */
-  private admitsKeyless(session: Session, { commands, args, count }: PipelineReader, index: number, bits: number): boolean {
+  private admitsKeyless(
+    session: Session,
+    { commands, args, count }: PipelineReader,
+    index: number,
+    bits: number,
+  ): boolean {
     if (index >= count || args[index].count !== 1) return false;
-    return admitsToBatch(session, commands[index]!, args[index], bits, null) && this.runner.keys.addKeyless(index, args[index]);
+    return (
+      admitsToBatch(session, commands[index]!, args[index], bits, null) &&
+      this.runner.keys.addKeyless(index, args[index])
+    );
   }
 
   /** Works like `runBatches` for whole transactions, which run as one batch. */
-  private runTransactions(session: Session, pipeline: PipelineReader, from: number, end: number, stopAt: number, bits: number): number {
+  private runTransactions(
+    session: Session,
+    pipeline: PipelineReader,
+    from: number,
+    end: number,
+    stopAt: number,
+    bits: number,
+  ): number {
     const { plan } = this.runner;
     if (!plan.selectTransactions(pipeline, from, end) || !this.host.admitsPipelineBatch(plan.bytes)) return from;
     return this.queued.run(session, pipeline, stopAt, bits);
@@ -237,6 +259,12 @@ export class PipelineBatch {
       left--;
     }
   }
+}
+
+/** Returns the shard of the qualified commands [from, end), or SEVERAL_SHARDS. */
+function onlyShardOf({ args }: PipelineReader, from: number, end: number): number {
+  for (let i = from + 1; i < end; i++) if (args[i].keyShard !== args[from].keyShard) return SEVERAL_SHARDS;
+  return args[from].keyShard;
 }
 
 const isQueued = (latch: Latch): boolean => latch.isQueued;

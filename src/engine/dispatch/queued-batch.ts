@@ -11,7 +11,6 @@
  * Invariant 2: the time of a batch is set while the tickets are taken, so times rise with the tickets.
  */
 
-import { BatchedTransactions } from './atomic/batched-transactions.ts';
 import { type LatchQueue, NO_LATCH } from '../../../native-free-shm/sync/latch-queue.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { INTEREST, SHARD } from '../../storage/shard/shared-memory.ts';
@@ -19,6 +18,7 @@ import type { OperationContext } from '../api/operation-context.ts';
 import type { Session } from '../api/session/session.ts';
 import type { ChangePushes } from '../pubsub/change-pushes.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import { BatchedTransactions } from './atomic/batched-transactions.ts';
 import type { BatchPlan } from './batch-plan.ts';
 import type { Executor } from './executor.ts';
 import type { PipelineBatchRunner, PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
@@ -110,11 +110,8 @@ export class QueuedBatch {
 
   private runInOrder(session: Session, pipeline: PipelineReader, stopAt: number): number {
     const { runner, queue } = this;
-    if (pipeline.commands[this.plan.from]!.opensTransaction) {
-      const next = this.transactions.runAndRelease(session, pipeline, stopAt);
-      queue.end();
-      return next;
-    }
+    if (pipeline.commands[this.plan.from]!.opensTransaction)
+      return this.transactions.runAndRelease(session, pipeline, stopAt);
     runner.beginHold();
     const next = runner.run(session, pipeline, stopAt);
     runner.release();

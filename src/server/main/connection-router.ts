@@ -139,7 +139,8 @@ export class ConnectionRouter {
 
   /**
    * Returns the utilization of the busiest latch since the last round. Returns 0 while some connections are light,
-   * because more workers let them bypass the clients that keep the latch busy.
+   * because more workers let them bypass the clients that keep the latch busy. Also returns 0 if at least half of
+   * several serving workers encounter no contention, because they work on other shards.
    */
   private busiestLatch(reports: readonly LoadReport[], nowMs: number): number {
     const last = this.held;
@@ -147,6 +148,8 @@ export class ConnectionRouter {
     this.held = { atMs: nowMs, micros };
     const loads = reports.flatMap(({ movable }) => movable.map(({ load }) => load));
     if (nowMs <= last.atMs || Math.min(...loads) * LIGHT_FACTOR < Math.max(...loads)) return 0;
+    const { count } = this.needed;
+    if (count > 1 && 2 * reports.filter(({ isContended }) => isContended).length <= count) return 0;
     return Math.max(...micros.map((sum, shard) => sum - (last.micros[shard] ?? sum))) / (1000 * (nowMs - last.atMs));
   }
 

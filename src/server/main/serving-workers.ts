@@ -18,8 +18,8 @@ const RELAXED = 0.6;
  * The fraction of a core that must be available to add a worker, and to keep that worker serving. With less, the worker
  * would compete with the clients for CPU time.
  */
-const CORE_TO_JOIN = 0.75;
-const CORE_TO_STAY = 0.55;
+const CORE_TO_JOIN = 0.6;
+const CORE_TO_STAY = 0.4;
 /**
  * The utilization of the busiest latch up to which a worker is added, and from which a worker is removed. With one
  * worker at 67 % and 71 %, a second one gave 1.2 and 1.06 times the throughput. At 78 % and 86 % it gave 0.76 times.

@@ -257,10 +257,10 @@ export class Connection implements Peer, OutputOwner {
     // Commands queued by MULTI count towards client-query-buffer-limit.
     if (session.multi !== null && session.multi.bytes + this.input.bytes > thread.limits.queryBytes)
       this.closeOverInput();
-    const commands = session.newCommands;
+    const isPipeline = pipeline.count > 1;
     this.endBatch(start);
-    thread.outbox.limitDelay(commands, thread.batchClock.uptimeMs);
     thread.dispatcher.publish();
+    thread.outbox.limitDelay(isPipeline, thread.batchClock.uptimeMs);
   }
 
   /**

@@ -214,12 +214,12 @@ export class Outbox {
   }
 
   /**
-   * Sends the staged outputs before the turn ends, if a client without pipelining has been waiting for a bulk load. Call
-   * it after `endBatch`, with the number of the batch's commands and the uptime.
+   * Sends the staged outputs before the turn ends, if a client without pipelining has been waiting for a bulk load.
+   * Call it after each batch of commands, once the replies of the blocked clients that it has served are staged.
    */
-  limitDelay(commands: number, uptimeMs: number): void {
-    if (commands === 1 && this.stagedCount > 0) this.dueMs = Math.min(this.dueMs, uptimeMs + MAX_DELAY_MS);
-    if (commands <= 1 || uptimeMs < this.dueMs || this.waitingStaged || this.drain() >= 0) return;
+  limitDelay(isPipeline: boolean, uptimeMs: number): void {
+    if (!isPipeline && this.stagedCount > 0) this.dueMs = Math.min(this.dueMs, uptimeMs + MAX_DELAY_MS);
+    if (!isPipeline || uptimeMs < this.dueMs || this.waitingStaged || this.drain() >= 0) return;
     this.sendStaged();
     this.deps.transport.flush();
   }

@@ -3,13 +3,15 @@
  * completely, contains only commands that qualify for a batch, and watches no key. So nothing can abort it, and its
  * commands run where they were parsed, without being queued. All other transactions go through transactions.ts.
  *
- * Invariant: replies, records and statistics are those of transactions.ts. Each transaction is published on its own.
+ * Invariant: replies, records and command statistics are those of transactions.ts. Each transaction is published on
+ *            its own.
  */
 
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { Session } from '../../api/session/session.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
@@ -19,6 +21,7 @@ import type { PipelineReader } from '../pipeline-reader.ts';
 import { acknowledgesChange } from './transactions.ts';
 
 const EXEC = CALLER.exec;
+const CHANGES = COUNTER.changes;
 
 /** Runs a plan that consists of whole transactions. */
 export class BatchedTransactions {
@@ -39,13 +42,15 @@ export class BatchedTransactions {
   }
 
   /**
-   * Runs transactions under the held latches until the plan ends or the batch should stop, and releases the latches.
+   * Runs transactions under the held latches until the plan ends or the batch should stop, and ends the tickets.
    * Returns the index after the last EXEC that ran.
    */
   runAndRelease(session: Session, pipeline: PipelineReader, stopAt: number): number {
     const { executor, reply, calls } = this;
     const { commands, args } = pipeline;
     const { from, end, shards } = this.runner.plan;
+    const { counters } = this.ctx;
+    const beganMs = calls.timing.now();
     reply.mustFinish = executor.mustFinish;
     for (let i = 0; i < shards.count; i++) executor.shown.touch(shards.ids[i]);
     for (let multi = from, exec = from; ; multi = ++exec) {
@@ -53,14 +58,29 @@ export class BatchedTransactions {
       this.answerQueuing(session, pipeline, multi, exec);
       const start = reply.pos;
       const began = calls.beginCall(session, commands[exec]!, args[exec]);
+      const changes = counters[CHANGES];
       const wrote = this.execute(session, pipeline, multi + 1, exec);
-      const isLast = exec + 1 === end || executor.large.active || reply.pos > stopAt || this.runner.mustStop;
-      if (isLast) executor.latched.release();
-      if (executor.large.active) executor.finishLarge(reply, start, commands[exec]!, wrote || this.changed.length > 0);
+      const isLast = exec + 1 === end || reply.pos > stopAt || this.mustStop(beganMs);
+      if (isLast) this.release();
+      if (executor.large.active) executor.finishLarge(reply, start, commands[exec]!, counters[CHANGES] !== changes);
       if (wrote) executor.batch.written.addElements(start, this.changed);
       calls.endCall(session, commands[exec]!, args[exec], reply, start, began);
       if (isLast) return exec + 1;
     }
+  }
+
+  /** Returns true if the next transaction must not run under the latches that were acquired at the uptime `beganMs`. */
+  private mustStop(beganMs: number): boolean {
+    const { large, memory, latching } = this.executor;
+    if (large.active || this.runner.mustStop) return true;
+    // Each transaction is admitted as a whole, so the next one must not start beyond a memory limit.
+    if (memory.isLimited && (memory.isExceeded() || memory.rules.hasFullLimit())) return true;
+    return this.calls.timing.now() - beganMs > latching.patience.queueMs / 2;
+  }
+
+  private release(): void {
+    this.executor.latched.release();
+    this.executor.latching.queue.end();
   }
 
   /** Replies to MULTI, and to the commands between MULTI and EXEC. */

@@ -43,3 +43,24 @@ test('a batch stops at the reply size limit only between transactions', () => {
   expect(pipelines.offer([...TRANSFER, ...TRANSFER], 1)).toBe(TRANSFER.length);
   expect(pipelines.busyShards()).toEqual([]);
 });
+
+test('transactions that each use one shard share an acquisition only with those of the same shard', () => {
+  const [left, right] = [LEFT, RIGHT].map((key) => transaction(['INCR', key], ['INCR', key]));
+  const pipelines = new Pipelines({ shards: 2 });
+  expect(pipelines.acquisitions([...left, ...left, ...right])).toEqual(['queued 0: 4', 'queued 1: 2']);
+});
+
+test('a batch stops after a slow transaction', () => {
+  const pipelines = new Pipelines({ shards: 2 });
+  const write = transaction(['SET', LEFT, 'v']);
+  pipelines.onRecord(() => (pipelines.uptimeMs += 100));
+  expect(pipelines.offer([...write, ...write])).toBe(write.length);
+});
+
+test('no transaction of a batch starts beyond maxmemory', () => {
+  const pipelines = new Pipelines({ shards: 2 });
+  pipelines.server.run('CONFIG', 'SET', 'maxmemory', '4mb');
+  const commands = [1, 2, 3, 4].flatMap((n) => transaction(['SETBIT', `{${LEFT}}${n}`, String(8 * 3e6), '1']));
+  expect(pipelines.send(commands)).toContain('-EXECABORT');
+  expect(pipelines.server.run('DBSIZE')).toBe(':2\r\n');
+});

@@ -482,3 +482,31 @@ test.each([
   while (pacing.gathersMore(outputsAt(turn), 0.06)) nowMs = ++turn / 128;
   expect(outputsAt(turn)).toBe(expected);
 });
+
+describe('the reply to a single command', () => {
+  /** Stages a single command's reply at the uptime 10 ms, and returns its client. */
+  function stageSingle(world: World): Sink {
+    const sink = new Sink();
+    world.write(0);
+    world.batch(sink, 'single', 0);
+    world.outbox.limitDelay(false, 10);
+    return sink;
+  }
+
+  test('is sent, after its journal is written, once pipelines of the same turn have delayed it for a millisecond', () => {
+    const world = new World(1);
+    const sink = stageSingle(world);
+    world.outbox.limitDelay(true, 10.9);
+    world.outbox.limitDelay(false, 12);
+    expect(sink.sent).toBe('');
+    world.outbox.limitDelay(true, 12);
+    expect([sink.sent, world.journals[0].undrained()]).toEqual(['+single\r\n', false]);
+  });
+
+  test('is not sent early if it waits for an fsync', () => {
+    const world = new World(1, POLICY.always);
+    const sink = stageSingle(world);
+    world.outbox.limitDelay(true, 12);
+    expect([sink.sent, sink.heldOutputs]).toEqual(['', []]);
+  });
+});
