@@ -128,7 +128,6 @@ export class CommandTable implements CommandDirectory {
     const isTaken = wanted !== '' && ![null, command].includes(this.names.find(bytes, 0, bytes.length));
     if (isTaken) return `there is a command '${newName}' already`;
     this.newNames.set(command, wanted);
-    command.isRenamed = true;
     command.isKnownByName = false;
     this.topLevel = commands;
     this.names = new NameTable(commands, this.newNames);
@@ -162,7 +161,7 @@ export class CommandTable implements CommandDirectory {
       if (length <= REMEMBERED_NAME_BYTES) this.remember(command, buf, start, length);
       return command;
     }
-    if (command.isRenamed) args.frameStart = args.frameEnd = -1;
+    if (this.newNames.has(command)) args.frameStart = args.frameEnd = -1;
     return command.withSubcommand(args);
   }
 

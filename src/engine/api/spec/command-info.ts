@@ -76,8 +76,6 @@ export abstract class CommandInfo {
   /** The spec's `payloadArg`, or 0 if it has none. */
   readonly payloadArg: number;
   subcommands: NameTable<this> | null = null;
-  /** True if rename-command has changed the name that clients use. */
-  isRenamed = false;
   /**
    * True if the first argument alone identifies the command: it has no subcommands and is not renamed. CommandTable can
    * then cache it as the last lookup.
