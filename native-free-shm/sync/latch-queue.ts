@@ -28,7 +28,6 @@
  *              So threads do not pile up behind a thread that is slow or has lost its core.
  */
 
-import { newArray } from '../available-memory.ts';
 import { performance } from 'node:perf_hooks';
 import { type Latch, SPINS_PER_STEP } from './latch.ts';
 import { loadAfterWrite } from './memory-order.ts';
@@ -64,7 +63,7 @@ export class LatchQueue {
     this.index = index;
     this.latches = latches;
     this.patience = patience;
-    this.pending = newArray(Int32Array, latches.length);
+    this.pending = new Int32Array(latches.length);
   }
 
   /**

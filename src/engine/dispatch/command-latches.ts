@@ -21,7 +21,7 @@ const STATE_WORD = PROCESS.state;
 const STORED_STATE_BITS = PROCESS_BITS;
 const LATCH_HOLDS = COUNTER.latchHolds;
 /** Returned by `beginWait` when the command waits for something other than a latch. */
-export const NO_LATCH_WAIT = -1;
+const NO_LATCH_WAIT = -1;
 
 export interface CommandLatchDeps {
   ctx: OperationContext;

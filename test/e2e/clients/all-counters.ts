@@ -7,7 +7,7 @@ const GAUGES = [
   /^(db\d|distrib_|workers|available_|serving_workers|lru_clock|server_time_usec|machine_cpu_ms|number_of_)/,
   /^(connected|blocked|pubsub|fixed|worker\d+)_clients|^pubsub_|^loading|^lazyfree_pending|^snapshot_(memory|waiting)/,
   /^(rdb|aof)_(enabled|last|current|pending|changes_since|base_size|buffer|unsafe|fsync_lag)|_in_progress|_scheduled/,
-  /_per_(call|hold)$|^shard\d+\.(keys|used_memory|owner)$|current_ms|^disk_slow|^ready/,
+  /_per_(call|hold)$|^shard\d+\.(keys|used_memory|owner|latch_utilization)$|current_ms|^disk_slow|^ready/,
 ];
 
 /** Returns the counters of INFO, LATENCY HISTOGRAM and /metrics by name. */

@@ -11,10 +11,10 @@
  *              (ReplyWithGaps).
  */
 
-import type { OperationContext } from '../../api/operation-context.ts';
 import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { databaseAfter } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import type { Transaction } from '../../api/session/transaction.ts';
@@ -281,7 +281,8 @@ export class Transactions {
         const position = start + executor.large.insertedBytes;
         this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
       }
-      if (hasRun && (command.isScript ? this.scripts!.wrote : acknowledgesChange(executor.ctx, command))) this.changed.push(i);
+      if (hasRun && (command.isScript ? this.scripts!.wrote : acknowledgesChange(executor.ctx, command)))
+        this.changed.push(i);
       isAccepted = guard === null || guard.accepts(command, start);
     }
     if (isAccepted) guard?.keep();

@@ -58,8 +58,9 @@ test('a batch stops after a slow transaction', () => {
 });
 
 test('no transaction of a batch starts beyond maxmemory', () => {
-  const pipelines = new Pipelines({ shards: 2 });
-  pipelines.server.run('CONFIG', 'SET', 'maxmemory', '4mb');
+  const pipelines = new Pipelines({ shards: 2, settings: { maxmemory: '4mb' } });
+  // `run` applies the settings.
+  pipelines.server.run('PING');
   const commands = [1, 2, 3, 4].flatMap((n) => transaction(['SETBIT', `{${LEFT}}${n}`, String(8 * 3e6), '1']));
   expect(pipelines.send(commands)).toContain('-EXECABORT');
   expect(pipelines.server.run('DBSIZE')).toBe(':2\r\n');

@@ -33,6 +33,8 @@ describe('the replies of a run', () => {
   ])('may be %s, which leave no memory in use', (_, bytes) => {
     const { rings, sender, client, near, far, farther, send } = twoWorkers();
     const values = [near, far, farther].map((key) => key.padEnd(bytes, key));
+    // A large value in the sender's own shard would be noticed in advance, and make the batch keep program order.
+    values[0] = 'short';
     for (const [i, key] of [near, far, farther].entries()) sender.send(client, 'SET', key, values[i]);
     const before = sender.access.liveBytes();
     const replies = send(`GET ${far}; GET ${near}; STRLEN ${far}; GET ${farther}`);
