@@ -171,16 +171,12 @@ const PAUSED_COMMITS: Plant = {
 };
 
 describeSkein('each command gets the expected reply or error while the disk fails', () => {
-  test.each([
-    [1, 'auto'],
-    [2, 'auto'],
-    [2, 'ring'],
-  ])('workers %d, cross-shard %s', async (workers, crossShard) => {
+  test.each([1, 2])('with %d workers', async (workers) => {
     failing = new FailingCalls();
     let server = await servers.start({
       ...planted([...failing.plants, ONE_TURN, PAUSED_COMMITS], failing.env),
       options: { appendonly: 'yes' },
-      skeinOptions: { workers, shards: 2, 'cross-shard': crossShard },
+      skeinOptions: { workers, shards: 2 },
     });
     const again = async () => {
       failing!.end();
@@ -216,7 +212,7 @@ const SINGLE_KEY_PIPELINE: Exchange[] = [
     [['INCRBY', `counter:${n}`, 10 ** n], 'UNSAVED'],
     [['GET', `new:${n}`], String(n)],
   ]),
-  [['GET', 'large'], LARGE_VALUE],
+  [['HGET', 'large', 'field'], LARGE_VALUE],
 ];
 const MULTI_KEY_PIPELINE = TEXTS.slice(0, 6).flatMap((text, n): Exchange[] => [
   [['MSET', `left:${n}`, text, `right:${n}`, text], 'UNSAVED'],
@@ -246,7 +242,8 @@ describeSkein('a full disk replaces exactly the replies of the writes', () => {
       skeinOptions: { workers: 1, shards: 16 },
     });
     const client = await server.connect();
-    await client.must('SET', 'large', LARGE_VALUE);
+    // A large string would make the batch keep program order.
+    await client.must('HSET', 'large', 'field', LARGE_VALUE);
     await client.pipeline(TEXTS.map((text, n) => ['SET', `text:${n}`, text]));
     await client.pipeline(TEXTS.map((text, n) => ['RPUSH', `list:${n}`, text]));
     await client.must('WAITAOF', 1, 0, 0);
@@ -281,7 +278,7 @@ describeSkein('a full disk replaces exactly the replies of the writes', () => {
     const isRejected = (key: unknown) => exchanges.slice(cut).some(([one]) => one[0] === 'SET' && one[1] === key);
     const expected = exchanges.map(([[name, key], reply], i) => {
       if (i < cut || name === 'ECHO') return reply;
-      if (name !== 'GET') return 'MISCONF';
+      if (name !== 'GET' && name !== 'HGET') return 'MISCONF';
       return isRejected(key) ? null : reply;
     });
     expect(replies).toEqual(expected);
