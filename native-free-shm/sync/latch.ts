@@ -345,7 +345,7 @@ export class Latch {
   unwant(): void {
     const { words, index } = this;
     Atomics.store(words, index + WANTED, 0);
-    if (this.held()) Atomics.or(words, index, WAITERS);
+    if (this.held() && !this.isSharing) Atomics.or(words, index, WAITERS);
     else this.wakeWaiting();
   }
 

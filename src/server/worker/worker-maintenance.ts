@@ -21,6 +21,11 @@ export interface Maintenance {
    * maintenance to set a shard's time back to the clock.
    */
   runSoon(): void;
+  /**
+   * Runs maintenance if its last attempt has closed a latch to shared reads. Call it when the worker is woken, before
+   * waiting commands are retried: under a stream of long reads, the latch is free only at that moment.
+   */
+  reopenLatches(): void;
   /** Returns the interval in idle mode, chosen so that keys expire as punctually as under load. */
   idleMs(): number;
 }
@@ -77,7 +82,10 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     const everyMs = 1000 / worker.settings.number('hz');
     return Math.max(Math.min(shards.nextExpiry() - host.clock.wallMs(), IDLE_INTERVAL_MS), everyMs);
   };
-  return { run, runSoon, idleMs };
+  const reopenLatches = (): void => {
+    if (shards.hasClosedLatch) run();
+  };
+  return { run, runSoon, reopenLatches, idleMs };
 }
 
 /** Returns the task that defragments the worker's own shards. */

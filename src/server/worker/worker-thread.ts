@@ -432,6 +432,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.blocked.checkJournals();
     this.cleanup.work();
     this.shardSteps.continue();
+    this.maintenance.reopenLatches();
     const more = this.dispatcher.poll();
     const undelivered = this.pushes.deliver();
     // Wake the listeners again, because delivery may have appended redirected invalidations to the event log.

@@ -1,5 +1,5 @@
 /** Tests commands that must wait, and commands that are rejected under the latch. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { Command } from '../../../../src/engine/api/command.ts';
 import type { CommandSpec } from '../../../../src/engine/api/command-spec.ts';
 import { ERR } from '../../../../src/engine/api/errors.ts';
@@ -36,6 +36,24 @@ describe('latch priority', () => {
     latches[1].release();
     rig.poll();
     expect([both.replies, worker.access.latchPriority.requested()]).toEqual([[OK], false]);
+  });
+
+  test('lets a read share the latch with another reader, and ends with that read', () => {
+    const rig = new WorkerRig({ shards: 2 });
+    const [worker] = rig.workers;
+    const client = worker.connect();
+    const latch = rig.outside.latches[1];
+    latch.tryAcquire();
+    worker.send(client, 'MGET', rig.keyOf(0), rig.keyOf(1));
+    for (let i = 0; i < 12; i++) rig.poll();
+    expect([worker.access.latchPriority.mine(), client.replies]).toEqual([true, []]);
+    latch.release();
+    // A reader that began before the latch was wanted.
+    vi.spyOn(latch, 'wantedByOther').mockReturnValueOnce(false);
+    expect([latch.tryShare(), latch.isShared]).toEqual([true, true]);
+    rig.poll();
+    expect([client.replies.length, worker.access.latchPriority.requested()]).toEqual([1, false]);
+    latch.release();
   });
 
   test('passes to another command of the thread, or is released, when its client disconnects', () => {

@@ -108,6 +108,17 @@ describe('readers in shared mode', () => {
     expect(holder.tryAcquire()).toBe(true);
   });
 
+  test('leave the latch free for other readers when a reader gives up its priority', () => {
+    const [first, second, writer] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
+    first.want();
+    expect([second.tryShare(), first.tryShare()]).toEqual([false, true]);
+    first.unwant();
+    expect(second.tryShare()).toBe(true);
+    first.release();
+    second.release();
+    expect(writer.tryAcquire()).toBe(true);
+  });
+
   test('acquire the latch exclusively after a writer without priority has failed, until such a writer succeeds', () => {
     const [upkeep, slow, next] = new Fleet(numbers, 1).latches.map(([latch]) => latch);
     expect([slow.tryShare(), upkeep.tryAcquire(), next.tryShare()]).toEqual([true, false, false]);
