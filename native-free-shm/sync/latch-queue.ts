@@ -31,7 +31,7 @@
 import { performance } from 'node:perf_hooks';
 import { type Latch, SPINS_PER_STEP } from './latch.ts';
 import { loadAfterWrite } from './memory-order.ts';
-import type { Patience } from './patience.ts';
+import type { SpinLimits } from './spin-limits.ts';
 import { spinPause } from './spin-pause.ts';
 
 export const LATCH_QUEUE_WORDS = 32;
@@ -51,18 +51,18 @@ export class LatchQueue {
   private readonly words: Int32Array;
   private readonly index: number;
   private readonly latches: readonly Latch[];
-  private readonly patience: Patience;
+  private readonly spinLimits: SpinLimits;
   /** The latches whose ticket has not been used yet, in the first `count` elements. */
   private readonly pending: Int32Array;
   private count = 0;
   /** The value of the lock for which this thread's last wait timed out. */
   private slowLock = 0;
 
-  constructor(words: Int32Array, index: number, latches: readonly Latch[], patience: Patience) {
+  constructor(words: Int32Array, index: number, latches: readonly Latch[], spinLimits: SpinLimits) {
     this.words = words;
     this.index = index;
     this.latches = latches;
-    this.patience = patience;
+    this.spinLimits = spinLimits;
     this.pending = new Int32Array(latches.length);
   }
 
@@ -103,7 +103,7 @@ export class LatchQueue {
       seen = Atomics.load(words, at);
       if ((seen & 1) === 0 || spins % SPINS_PER_STEP !== 0) continue;
       beganMs ||= performance.now();
-      if (seen !== this.slowLock && performance.now() < beganMs + this.patience.queueSpinMs) continue;
+      if (seen !== this.slowLock && performance.now() < beganMs + this.spinLimits.queueSpinMs) continue;
       this.slowLock = seen;
       seen = -1;
       break;
@@ -206,7 +206,7 @@ export class LatchQueue {
       const before = ahead;
       ahead = 0;
       for (let i = 0; i < this.count; i++) ahead += this.latches[this.pending[i]].ticketsAhead();
-      if (ahead < before) endMs = nowMs + this.patience.queueSpinMs;
+      if (ahead < before) endMs = nowMs + this.spinLimits.queueSpinMs;
       for (let spins = 0; spins < SPINS_PER_STEP && !hasSucceeded; spins++) {
         spinPause();
         hasSucceeded = isDone();
@@ -215,7 +215,7 @@ export class LatchQueue {
       nowMs = performance.now();
     }
     this.waitedMs += nowMs - beganMs;
-    this.patience.recordSpin(hasSucceeded);
+    this.spinLimits.recordSpin(hasSucceeded);
     // Mark the other queues too: the thread that does not advance probably has tickets there as well.
     if (!hasSucceeded) for (const latch of this.latches) latch.stallQueue();
     return hasSucceeded;

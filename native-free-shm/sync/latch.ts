@@ -63,7 +63,7 @@ import { performance } from 'node:perf_hooks';
 import type { Doorbell } from './doorbell.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import { loadAfterWrite } from './memory-order.ts';
-import { Patience } from './patience.ts';
+import { SpinLimits } from './spin-limits.ts';
 import { spinPause } from './spin-pause.ts';
 
 export const MAX_THREAD = 63;
@@ -109,7 +109,7 @@ export class Latch {
   private readonly heartbeats: Heartbeats | null;
   private readonly awaitReaders: () => void;
   private readonly memory: { follow(): void } | null;
-  private readonly patience: Patience;
+  private readonly spinLimits: SpinLimits;
   private isSharing = false;
   private ticket = NO_TICKET;
   /** True from `useTicket` until `release`. */
@@ -136,7 +136,7 @@ export class Latch {
     heartbeats: Heartbeats | null = null,
     awaitReaders: () => void = () => {},
     memory: { follow(): void } | null = null,
-    patience = new Patience(),
+    spinLimits = new SpinLimits(),
   ) {
     if (!(me >= 1 && me <= MAX_THREAD)) throw new RangeError(`thread number ${me} is not in 1..${MAX_THREAD}`);
     if (index < 0 || index + LATCH_WORDS > words.length) throw new RangeError(`no latch at word ${index}`);
@@ -147,7 +147,7 @@ export class Latch {
     this.heartbeats = heartbeats;
     this.awaitReaders = awaitReaders;
     this.memory = memory;
-    this.patience = patience;
+    this.spinLimits = spinLimits;
   }
 
   /**
@@ -166,7 +166,7 @@ export class Latch {
   }
 
   /**
-   * Calls tryAcquire, then follows a queue of tickets, or spins for a holder for as long as Patience allows. Gives up
+   * Calls tryAcquire, then follows a queue of tickets, or spins for a holder for as long as SpinLimits allows. Gives up
    * early if the holder's event loop does not run.
    */
   acquireSpin(closes = true): boolean {
@@ -401,7 +401,7 @@ export class Latch {
       spinPause();
       if (spins % SPINS_PER_STEP !== 0) continue;
       beganMs ||= performance.now();
-      if (performance.now() < beganMs + this.patience.holderMs) continue;
+      if (performance.now() < beganMs + this.spinLimits.holderMs) continue;
       this.slowSharer = sharer;
       this.slowFlag = flag;
     }
@@ -416,7 +416,7 @@ export class Latch {
   /** Waits for the holder or the queue, and acquires the latch. Returns false if the latch stays busy. */
   private spin(shares: boolean, closes: boolean): boolean {
     const { words, index, me } = this;
-    const endMs = performance.now() + this.patience.holderMs;
+    const endMs = performance.now() + this.spinLimits.holderMs;
     while (this.spinUntilOpen(endMs)) {
       if (this.followQueue()) {
         if (!this.taken(closes)) return false;
@@ -448,7 +448,7 @@ export class Latch {
       if (this.wantedByOther()) break;
       if ((word & TICKETS) !== 0 && !hasDrained) {
         hasDrained = this.awaitLastTicket();
-        holderEndMs = performance.now() + this.patience.holderMs;
+        holderEndMs = performance.now() + this.spinLimits.holderMs;
         if (!hasDrained) break;
       } else if (performance.now() >= holderEndMs || (holder !== 0 && heartbeats?.fresh(holder, me) === false)) break;
     }
@@ -489,7 +489,7 @@ export class Latch {
 
   /**
    * Spins while a closed queue has tickets and advances. Returns false if the queue is stalled, which includes that it
-   * has not advanced for as long as Patience allows.
+   * has not advanced for as long as SpinLimits allows.
    */
   private awaitLastTicket(): boolean {
     const { words, index } = this;
@@ -501,7 +501,7 @@ export class Latch {
       if ((word & TICKETS) === 0 || (word & CLOSING_BITS) === 0) return true;
       spinPause();
       if (spins % SPINS_PER_STEP !== 0) continue;
-      if ((word & TICKETS) < fewest) endMs = performance.now() + this.patience.queueSpinMs;
+      if ((word & TICKETS) < fewest) endMs = performance.now() + this.spinLimits.queueSpinMs;
       else if (performance.now() >= endMs) this.stallQueue();
       fewest = Math.min(fewest, word & TICKETS);
     }
@@ -522,7 +522,7 @@ export class Latch {
   awaitOpenQueue(): boolean {
     if ((this.words[this.index] & CLOSING_BITS) === 0) return !this.wantedByOther();
     this.collisions++;
-    return this.spinUntilOpen(performance.now() + this.patience.holderMs);
+    return this.spinUntilOpen(performance.now() + this.spinLimits.holderMs);
   }
 
   /** Takes the next ticket, under the lock of LatchQueue. Returns false if the latch stays unavailable or shared. */

@@ -20,6 +20,9 @@ export const SHARED = 0;
 export const QUEUED = 1;
 export const EXCLUSIVE = 2;
 export type LatchMode = typeof SHARED | typeof QUEUED | typeof EXCLUSIVE;
+/** A queued batch that holds one latch at a time. QueuedBatch chooses this mode once it has the tickets. */
+export const SORTED = 3;
+export type BatchMode = LatchMode | typeof SORTED;
 
 /** The maximum length of a shared or exclusive batch, which must end while other threads still spin for its latches. */
 const MAX_LATCHED_COMMANDS = 32;

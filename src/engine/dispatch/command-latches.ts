@@ -7,7 +7,7 @@ import type { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { enqueueAll, type Latch } from '../../../native-free-shm/sync/latch.ts';
 import type { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import type { LatchQueue } from '../../../native-free-shm/sync/latch-queue.ts';
-import type { Patience } from '../../../native-free-shm/sync/patience.ts';
+import type { SpinLimits } from '../../../native-free-shm/sync/spin-limits.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { LatchSet } from '../../storage/shard/latch-set.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
@@ -28,7 +28,7 @@ export interface CommandLatchDeps {
   latched: LatchSet;
   latchPriority: LatchPriority;
   latchQueue: LatchQueue;
-  patience: Patience;
+  spinLimits: SpinLimits;
   /** This thread's doorbell. */
   doorbell: Doorbell;
   uptimeMs: () => number;
@@ -42,7 +42,7 @@ export class CommandLatches {
   private readonly latches: readonly Latch[];
   readonly latchPriority: LatchPriority;
   readonly queue: LatchQueue;
-  readonly patience: Patience;
+  readonly spinLimits: SpinLimits;
   readonly awaitJournal: CommandLatchDeps['awaitJournal'];
   /**
    * True while a replicated command from the master is waiting with this thread's latch priority, which must be kept.
@@ -63,7 +63,7 @@ export class CommandLatches {
     this.latches = deps.latched.latches;
     this.latchPriority = deps.latchPriority;
     this.queue = deps.latchQueue;
-    this.patience = deps.patience;
+    this.spinLimits = deps.spinLimits;
     this.awaitJournal = deps.awaitJournal;
     this.doorbell = deps.doorbell;
     this.uptimeMs = deps.uptimeMs;

@@ -24,7 +24,7 @@
  *              timed more often, would bias the mean.
  */
 
-import type { Patience } from '../../../native-free-shm/sync/patience.ts';
+import type { SpinLimits } from '../../../native-free-shm/sync/spin-limits.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
@@ -107,7 +107,7 @@ export class CommandTiming {
   private readonly quick: Uint8Array;
   private readonly commands: readonly CommandInfo[];
   private readonly deps: TimingDeps;
-  private readonly patience: Patience;
+  private readonly spinLimits: SpinLimits;
   private readonly latching: Pick<CommandLatches, 'spinEndedMs'>;
   private readonly uptimeMs: () => number;
   /** The shards of the most recent command, to which its duration is attributed. */
@@ -141,12 +141,12 @@ export class CommandTiming {
     uptimeMs: () => number,
     commandShards: ReadonlyShardList,
     reports: DeferredReports,
-    latching: Pick<CommandLatches, 'patience' | 'spinEndedMs'>,
+    latching: Pick<CommandLatches, 'spinLimits' | 'spinEndedMs'>,
     running: Int32Array = new Int32Array(1),
   ) {
     this.commandShards = commandShards;
     this.reports = reports;
-    this.patience = latching.patience;
+    this.spinLimits = latching.spinLimits;
     this.latching = latching;
     this.suspectCalls = new Uint8Array(commands.length);
     this.slowCalls = new Uint8Array(commands.length);
@@ -308,9 +308,9 @@ export class CommandTiming {
 
   /** Updates the spin limits from the samples of quick commands, and `slowCalls` from all other calls. */
   private learn(id: number, ms: number, exact: boolean): void {
-    const { patience, slowCalls, suspectCalls } = this;
-    if (!exact) patience.addSample(ms);
-    else if (this.quick[id] === 0 && ms > patience.queueMs) {
+    const { spinLimits, slowCalls, suspectCalls } = this;
+    if (!exact) spinLimits.addSample(ms);
+    else if (this.quick[id] === 0 && ms > spinLimits.queueMs) {
       if (suspectCalls[id] > 0) slowCalls[id] = CALLS_AFTER_SLOW;
       suspectCalls[id] = CALLS_AFTER_SLOW;
     } else if (suspectCalls[id] > 0) {

@@ -122,7 +122,7 @@ export function executorDeps(deps: WorkerDeps): Omit<ExecutorDeps, 'ctx'> {
     pageDiscarder,
     latchPriority: access.latchPriority,
     latchQueue: access.latchQueue,
-    patience: access.patience,
+    spinLimits: access.spinLimits,
     doorbell: access.doorbells[FIRST_WORKER + rings.worker],
     hasher: new HalfSipHash(shared.hashKey[0], shared.hashKey[1]),
     memory: new MemoryBudget(

@@ -29,7 +29,7 @@ import type { Session } from '../api/session/session.ts';
 import { DONE } from '../api/session/verdict.ts';
 import { FIRST_ATTEMPT } from './attempt.ts';
 import { BatchKeys } from './batch-keys.ts';
-import { BatchPlan } from './batch-plan.ts';
+import { type BatchMode, BatchPlan, EXCLUSIVE, type LatchMode, SHARED, SORTED } from './batch-plan.ts';
 import { BatchedCalls } from './batched-calls.ts';
 import type { CallStatistics } from './call-statistics.ts';
 import type { Executor } from './executor.ts';
@@ -90,8 +90,9 @@ export class PipelineBatchRunner {
    * Acquires the latches of the plan, without tickets. `args` is the first command; see `CommandLatches.acquire` for
    * `gateBits`. Returns false, with no latch held, if the commands may have to wait or the state has changed.
    */
-  begin(session: Session, args: Args, isShared: boolean, gateBits: number): boolean {
+  begin(session: Session, args: Args, mode: LatchMode, gateBits: number): boolean {
     const { executor, plan } = this;
+    const isShared = mode === SHARED;
     const result = isShared
       ? executor.latching.acquireShared(plan.shards, gateBits, FIRST_ATTEMPT)
       : executor.latching.acquire(plan.shards, plan.writes, gateBits, FIRST_ATTEMPT);
@@ -101,7 +102,7 @@ export class PipelineBatchRunner {
       executor.latched.release();
       return false;
     }
-    this.setUp(isShared, false, gateBits, executor.latching.patience.holderMs);
+    this.setUp(mode, gateBits);
     this.beginHold();
     return true;
   }
@@ -117,16 +118,18 @@ export class PipelineBatchRunner {
     );
   }
 
-  /** Prepares for the commands of a batch, after `ctx.begin`. `isSorted` is true if it holds one latch at a time. */
-  setUp(isShared: boolean, isSorted: boolean, gateBits: number, maxTimedMs: number): void {
+  /** Prepares for the commands of a batch, after `ctx.begin`. */
+  setUp(mode: BatchMode, gateBits: number): void {
     const { ctx, plan } = this;
+    const { spinLimits } = this.executor.latching;
+    const isShared = mode === SHARED;
     const isObserved =
       ctx.listening !== 0 || ctx.records.isStreaming || ctx.rules !== null || this.executor.batch.replies !== null;
     // Records in several journals are published as one transaction, which only cross-shard commands are worth.
-    this.publishesOnce = !isShared && !isObserved && (isSorted || plan.isCrossShard || plan.shards.count === 1);
+    this.publishesOnce = !isShared && !isObserved && (mode === SORTED || plan.isCrossShard || plan.shards.count === 1);
     this.isShared = isShared;
     this.gateBits = gateBits;
-    this.maxTimedMs = maxTimedMs;
+    this.maxTimedMs = isShared || mode === EXCLUSIVE ? spinLimits.holderMs : spinLimits.ticketWorkMs;
     this.needsExclusive = false;
     this.batchedCalls.beginBatch(isShared);
   }

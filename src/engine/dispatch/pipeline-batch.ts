@@ -19,7 +19,7 @@ import type { OperationContext } from '../api/operation-context.ts';
 import type { Placement } from '../api/session/placement.ts';
 import type { Session } from '../api/session/session.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { EXCLUSIVE, type LatchMode, QUEUED, SHARED } from './batch-plan.ts';
+import { EXCLUSIVE, type LatchMode, QUEUED } from './batch-plan.ts';
 import { admitsToBatch, fitsBatch, fitsBatchWithKeys, type GateFacts, sessionAllowsBatch } from './gate.ts';
 import { PipelineBatchRunner, type PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
@@ -238,7 +238,7 @@ export class PipelineBatch {
   ): number {
     const { runner } = this;
     const { from, isSlow } = runner.plan;
-    if (!runner.begin(session, pipeline.args[from], mode === SHARED, bits)) return from;
+    if (!runner.begin(session, pipeline.args[from], mode, bits)) return from;
     if (mode === EXCLUSIVE) this.ctx.counters[isSlow ? COUNTER.orderedForLongCommands : COUNTER.orderedForWaiters]++;
     const next = runner.run(session, pipeline, stopAt);
     runner.release();

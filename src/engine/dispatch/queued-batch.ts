@@ -19,7 +19,7 @@ import type { Session } from '../api/session/session.ts';
 import type { ChangePushes } from '../pubsub/change-pushes.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import { BatchedTransactions } from './atomic/batched-transactions.ts';
-import type { BatchPlan } from './batch-plan.ts';
+import { type BatchPlan, QUEUED, SORTED } from './batch-plan.ts';
 import type { Executor } from './executor.ts';
 import type { PipelineBatchRunner, PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
 import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
@@ -27,7 +27,7 @@ import { RunSender, type RunSenderDeps } from './rings/run-sender.ts';
 import { MAX_SORTED_REPLY_BYTES, SortedRuns } from './sorted-runs.ts';
 
 const NEEDS_HOLDER = INTEREST.waiters | INTEREST.settling | INTEREST.locks;
-const SORTED = COUNTER.sortedBatches;
+const SORTED_BATCHES = COUNTER.sortedBatches;
 
 export interface QueuedBatchDeps extends RunSenderDeps, PipelineBatchRunnerDeps {
   changes: Pick<ChangePushes, 'anyTracking' | 'eventBits'>;
@@ -74,11 +74,11 @@ export class QueuedBatch {
     const isSpread = plan.shards.count > 1;
     const isSent = !isSpread && plan.end - plan.from > 1 && this.sender.isRemote(plan.shards.ids[0]);
     const counter = isSpread || isSent ? this.orderCounter(session, pipeline) : -1;
-    const isSorted = counter === SORTED;
+    const isSorted = counter === SORTED_BATCHES;
     if (!executor.latching.awaitTickets(plan.shards, !isSorted)) return plan.from;
     if (isSpread) ctx.counters[counter]++;
     const start = this.reply.pos;
-    runner.setUp(false, isSorted, gateBits, executor.latching.patience.queueMs / 2);
+    runner.setUp(isSorted ? SORTED : QUEUED, gateBits);
     const next = isSorted ? this.runSorted(session, pipeline) : this.runInOrder(session, pipeline, stopAt);
     // In program order the batch may have stopped early, so extrapolate to a full batch.
     session.hasLongReplies =
@@ -105,7 +105,7 @@ export class QueuedBatch {
     if (this.changes.anyTracking) return COUNTER.orderedForTracking;
     if (this.plan.isCrossShard) return COUNTER.orderedForCrossShard;
     // Only a batch in program order can stop after any command, which keeps long replies from piling up.
-    return session.hasLongReplies || pipeline.hasLargeValues ? COUNTER.orderedForLongCommands : SORTED;
+    return session.hasLongReplies || pipeline.hasLargeValues ? COUNTER.orderedForLongCommands : SORTED_BATCHES;
   }
 
   private runInOrder(session: Session, pipeline: PipelineReader, stopAt: number): number {

@@ -11,8 +11,8 @@ import { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import { LatchQueue } from '../../../native-free-shm/sync/latch-queue.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
-import { Patience } from '../../../native-free-shm/sync/patience.ts';
 import { ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
+import { SpinLimits } from '../../../native-free-shm/sync/spin-limits.ts';
 import { TicketLock } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
@@ -59,7 +59,7 @@ export class ShardAccess {
   readonly latches: readonly Latch[];
   readonly latched: LatchSet;
   readonly latchQueue: LatchQueue;
-  readonly patience: Patience;
+  readonly spinLimits: SpinLimits;
   readonly readers: ReaderFlags;
   readonly spaces: readonly Keyspace[];
   /** The distinct page pools that the shards allocate from. */
@@ -96,7 +96,7 @@ export class ShardAccess {
     );
     this.heartbeats = new Heartbeats(this.process, PROCESS.heartbeats);
     const readers = (this.readers = new ReaderFlags(shared.readers));
-    const patience = (this.patience = new Patience(this.process, PROCESS.patience));
+    const spinLimits = (this.spinLimits = new SpinLimits(this.process, PROCESS.spinLimits));
     this.latches = this.headers.map(({ i32 }, shard) => {
       const pool = PagePool.of(shared.shards[shard].arena.pool);
       return new Latch(
@@ -107,10 +107,10 @@ export class ShardAccess {
         this.heartbeats,
         () => readers.awaitReaders(shard),
         pool,
-        patience,
+        spinLimits,
       );
     });
-    this.latchQueue = new LatchQueue(this.process, PROCESS.latchQueue, this.latches, patience);
+    this.latchQueue = new LatchQueue(this.process, PROCESS.latchQueue, this.latches, spinLimits);
     const latched = (this.latched = new LatchSet(this.latches));
     const hasher = new HalfSipHash(shared.hashKey[0], shared.hashKey[1]);
     this.spaces = shared.shards.map(

@@ -30,8 +30,8 @@ import { HEARTBEAT_WORDS } from '../../../native-free-shm/sync/heartbeats.ts';
 import { LATCH_WORDS } from '../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS } from '../../../native-free-shm/sync/latch-priority.ts';
 import { LATCH_QUEUE_WORDS } from '../../../native-free-shm/sync/latch-queue.ts';
-import { PATIENCE_WORDS } from '../../../native-free-shm/sync/patience.ts';
 import { READER_FLAGS_WORDS } from '../../../native-free-shm/sync/reader-flags.ts';
+import { SPIN_LIMITS_WORDS } from '../../../native-free-shm/sync/spin-limits.ts';
 import { TICKET_LOCK_WORDS } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
 import { createKeySizes } from '../keyspace/key-sizes.ts';
@@ -115,10 +115,10 @@ export const PROCESS = {
   copyLock: RULES_AT + 3 * RULES_WORDS,
   /** The lock for taking tickets, and the threads that sleep for them (native-free-shm/sync/latch-queue.ts). */
   latchQueue: RULES_AT + 3 * RULES_WORDS + TICKET_LOCK_WORDS,
-  /** The unit of all spin limits (native-free-shm/sync/patience.ts). */
-  patience: RULES_AT + 3 * RULES_WORDS + TICKET_LOCK_WORDS + LATCH_QUEUE_WORDS,
+  /** The unit of all spin limits (native-free-shm/sync/spin-limits.ts). */
+  spinLimits: RULES_AT + 3 * RULES_WORDS + TICKET_LOCK_WORDS + LATCH_QUEUE_WORDS,
 } as const;
-const PROCESS_WORDS = PROCESS.patience + PATIENCE_WORDS;
+const PROCESS_WORDS = PROCESS.spinLimits + SPIN_LIMITS_WORDS;
 
 /**
  * The thread number of the acceptor. Worker i has the number FIRST_WORKER + i, and the journal thread has the first

@@ -79,7 +79,7 @@ export class OfflineData implements StoredState {
       latched: access.latched,
       latchPriority: access.latchPriority,
       latchQueue: access.latchQueue,
-      patience: access.patience,
+      spinLimits: access.spinLimits,
       doorbell: access.doorbells[FIRST_WORKER],
       hasher: new HalfSipHash(...hashKey),
       memory: new MemoryBudget(

@@ -4,7 +4,7 @@ import { type Plant, planted } from '../../support/planted-server.ts';
 /** A sender waits for about a second before it takes a run back. */
 export const PATIENT_SENDERS: Plant = {
   file: 'src/engine/dispatch/rings/run-sender.ts',
-  text: 'patience.queueMs',
+  text: 'spinLimits.ticketWorkMs',
   replacement: '2000',
 };
 

@@ -75,7 +75,7 @@ export class BatchedTransactions {
     if (large.active || this.runner.mustStop) return true;
     // Each transaction is admitted as a whole, so the next one must not start beyond a memory limit.
     if (memory.isLimited && (memory.isExceeded() || memory.rules.hasFullLimit())) return true;
-    return this.calls.timing.now() - beganMs > latching.patience.queueMs / 2;
+    return this.calls.timing.now() - beganMs > latching.spinLimits.ticketWorkMs;
   }
 
   private release(): void {

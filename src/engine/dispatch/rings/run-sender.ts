@@ -1,7 +1,6 @@
 /**
- * With `cross-shard ring`, sends each run of a sorted batch to the worker that owns its shard (rule "a run is lent with
- * its latch"). The tickets stay with this worker: it sends a run once the ticket is served, and ends the ticket once
- * the result has arrived.
+ * With `cross-shard ring`, sends each run of a sorted batch to the worker that owns its shard (rule "runs use the ticket
+ * of the sender"). This worker sends a run once its ticket is served, and ends the ticket once the result has arrived.
  *
  *   this worker   ticket served ──► offer ── RUN ──► claim, execute    the owner (run-server.ts)
  *                 end the ticket ◄───────── RESULT ──┘
@@ -55,6 +54,8 @@ export class RunSender {
   private readonly offers: Int32Array;
   private offerCount = 0;
   private lastOffer: number;
+  /** The time at which unclaimed runs are taken back, or 0 if this worker has not waited since its last own run. */
+  private takeBackMs = 0;
   private readonly sources = new LastView();
   private readonly rings = new LastView();
 
@@ -75,23 +76,31 @@ export class RunSender {
   runAll(session: Session, pipeline: PipelineReader): void {
     const { ready, runs } = this;
     const { executor, transport, receiveRuns } = this.deps;
-    const { queue, patience } = executor.latching;
-    let endMs = 0;
+    const { queue } = executor.latching;
     while (queue.hasTickets || this.offerCount > 0 || ready.count > 0) {
       for (let shard = queue.nextServed(); shard !== NO_LATCH; shard = queue.nextServed())
-        if (!this.isRemote(shard) || !this.send(session, pipeline, shard)) ready.add(shard);
+        this.sendOrKeep(session, pipeline, shard);
       transport.publish();
       receiveRuns();
       if (ready.count > 0) {
         runs.runAndRelease(pipeline, ready.ids[--ready.count]);
-        endMs = 0;
-      } else if (this.offerCount === 0) {
-        const shard = queue.next();
-        if (shard !== NO_LATCH && (!this.isRemote(shard) || !this.send(session, pipeline, shard))) ready.add(shard);
-      } else if (endMs === 0) endMs = performance.now() + patience.queueMs / 2;
-      else if (performance.now() < endMs) spinPause();
-      else if (!this.takeBackOffers()) sleep(patience.holderMs);
+        this.takeBackMs = 0;
+      } else if (this.offerCount > 0) this.awaitResults();
+      else if (queue.hasTickets) this.sendOrKeep(session, pipeline, queue.next());
     }
+  }
+
+  /** Sends the run of a shard whose ticket is served to the shard's owner, or else adds the shard to `ready`. */
+  private sendOrKeep(session: Session, pipeline: PipelineReader, shard: number): void {
+    if (!this.isRemote(shard) || !this.send(session, pipeline, shard)) this.ready.add(shard);
+  }
+
+  /** Waits for a moment. Once the owners have had their time, takes back the runs that they have not claimed. */
+  private awaitResults(): void {
+    const { spinLimits } = this.deps.executor.latching;
+    if (this.takeBackMs === 0) this.takeBackMs = performance.now() + spinLimits.ticketWorkMs;
+    else if (performance.now() < this.takeBackMs) spinPause();
+    else if (!this.takeBackOffers()) sleep(spinLimits.holderMs);
   }
 
   /** Offers the run of a shard to its owner. Returns false if the run is empty or cannot be sent now. */

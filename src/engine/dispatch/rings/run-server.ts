@@ -15,6 +15,7 @@ import { PROCESS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { ServerContext } from '../../api/session/session.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
+import { SORTED } from '../batch-plan.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { Executor } from '../executor.ts';
 import { PipelineBatchRunner } from '../pipeline-batch-runner.ts';
@@ -106,7 +107,7 @@ export class RunServer {
     // The duration of a large call that is not timed is estimated from the last clock reading.
     this.calls.timing.tick(this.calls.server.uptimeMs());
     executor.latched.beginBorrowing(shard);
-    runner.setUp(false, true, ctx.process[PROCESS.state], executor.latching.patience.queueMs / 2);
+    runner.setUp(SORTED, ctx.process[PROCESS.state]);
     runs.begin(pipeline);
     runner.beginHold();
     runs.run(pipeline, shard);

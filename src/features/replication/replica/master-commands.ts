@@ -20,6 +20,7 @@ import { BUSY, DONE, type ExecutionResult, GATE } from '../../../engine/api/sess
 import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
+import { EXCLUSIVE } from '../../../engine/dispatch/batch-plan.ts';
 import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
 import {
   type CommandStrategies,
@@ -251,7 +252,7 @@ export class MasterCommands implements MasterClientState {
     while (end < count && fitsBatch(commands[end], args[end], MAX_BATCHED_BYTES)) end++;
     if (end === from) return from;
     hold.plan.selectExclusive(pipeline, from, end);
-    if (!hold.begin(session, args[from], false, bits)) return from;
+    if (!hold.begin(session, args[from], EXCLUSIVE, bits)) return from;
     let next = from;
     // Do not batch if clients are blocked on these shards: a blocked client must not be served before the command that
     // unblocks it is in the replication stream.

@@ -112,7 +112,7 @@ describe('commands in program order', () => {
     server.run('CONFIG', 'RESETSTAT');
     server.run('SLOWLOG', 'RESET');
     // Each clock reading advances the time, so that the fifth command of a batch exceeds the limit.
-    const callMs = server.access.patience.holderMs / 4.5;
+    const callMs = server.access.spinLimits.holderMs / 4.5;
     server.uptimeMs = () => (pipelines.uptimeMs += callMs);
     const commands = Array.from({ length: 15 }, (_, i) => ['LRANGE', `list ${i}`, '0', '-1']);
     expect(pipelines.acquisitions(commands)).toEqual(Array(3).fill('shared 0: 5'));

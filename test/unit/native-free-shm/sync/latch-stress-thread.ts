@@ -13,7 +13,7 @@ import {
 } from '../../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
 import { LatchQueue, NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
-import { Patience } from '../../../../native-free-shm/sync/patience.ts';
+import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
 export interface LatchJob {
   me: number;
@@ -74,7 +74,7 @@ const latchWords = new Int32Array(job.latchMemory);
 const latches: Latch[] = [];
 for (let i = 0; i < job.latchCount; i++) latches.push(new Latch(latchWords, i * LATCH_WORDS, job.me, doorbells));
 const latchPriority = new LatchPriority(new Int32Array(job.priorityMemory), 0, job.me, doorbells);
-const queue = new LatchQueue(new Int32Array(job.queueMemory), 0, latches, new Patience());
+const queue = new LatchQueue(new Int32Array(job.queueMemory), 0, latches, new SpinLimits());
 const data = new Int32Array(job.dataMemory);
 const order = new Int32Array(job.orderMemory);
 

@@ -11,7 +11,7 @@ import {
   releaseAll,
 } from '../../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS, LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
-import { Patience } from '../../../../native-free-shm/sync/patience.ts';
+import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
 const words = (n: number): Int32Array => new Int32Array(new SharedArrayBuffer(n * 4));
 
@@ -156,7 +156,7 @@ describe('readers in shared mode', () => {
     expect(reader.spunMs).toBeGreaterThan(0);
     writer.release();
     expect([reader.tryShare(), writer.tryAcquire()]).toEqual([true, false]);
-    expect(writer.spunMs).toBeGreaterThan(0.99 * new Patience().holderMs);
+    expect(writer.spunMs).toBeGreaterThan(0.99 * new SpinLimits().holderMs);
   });
 
   test('exclude a writer again after an earlier writer has acquired and released the latch', () => {

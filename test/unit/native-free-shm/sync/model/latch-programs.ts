@@ -9,8 +9,8 @@ import {
 } from '../../../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../../../native-free-shm/sync/latch-priority.ts';
 import { LatchQueue, NO_LATCH } from '../../../../../native-free-shm/sync/latch-queue.ts';
-import { Patience } from '../../../../../native-free-shm/sync/patience.ts';
 import { ReaderFlags } from '../../../../../native-free-shm/sync/reader-flags.ts';
+import { SpinLimits } from '../../../../../native-free-shm/sync/spin-limits.ts';
 import type { Observer } from './latch-observer.ts';
 
 type Kind =
@@ -37,7 +37,7 @@ export interface SharedWords {
 }
 
 const NO_MEMORY = new SharedArrayBuffer(0);
-const PATIENCE = new Patience();
+const SPIN_LIMITS = new SpinLimits();
 
 /** One thread. An operation that does not wait for its doorbell makes one attempt, and ends if that fails. */
 export class LatchThread {
@@ -58,9 +58,9 @@ export class LatchThread {
     this.doorbell = doorbells[me];
     this.readers = Object.assign(new ReaderFlags(NO_MEMORY), { words: shared.readers });
     this.latches = shared.latches.map(
-      (words, id) => new Latch(words, 0, me, doorbells, null, () => this.readers.awaitReaders(id), null, PATIENCE),
+      (words, id) => new Latch(words, 0, me, doorbells, null, () => this.readers.awaitReaders(id), null, SPIN_LIMITS),
     );
-    this.queue = new LatchQueue(shared.queue, 0, this.latches, PATIENCE);
+    this.queue = new LatchQueue(shared.queue, 0, this.latches, SPIN_LIMITS);
     this.latchPriority = new LatchPriority(shared.priority, 0, me, doorbells);
     this.objects = [...this.latches, this.queue, this.latchPriority, observer];
   }

@@ -1,16 +1,16 @@
 /*
- * Patience: how long a thread spins for another thread. Spinning pays only if it lasts about as long as the work that
- * it waits for, and that depends on the machine. So the limits are multiples of a measured *unit*: the median duration
- * of the shortest operations that run under a latch.
+ * Adaptive spinning: how long a thread spins for another thread. Spinning pays only if it lasts about as long as the
+ * awaited work, which depends on the machine. So the limits are multiples of a measured *unit*: the median duration of
+ * the shortest operations that run under a latch.
  *
- * Layout (Int32Array words, PATIENCE_WORDS = one cache line; `index` is the first word):
+ * Layout (Int32Array words, SPIN_LIMITS_WORDS = one cache line; `index` is the first word):
  *
  *   word 0  the unit in nanoseconds, or 0 before the first sample     any thread, by plain stores
  *
  * A race between two threads loses one sample.
  */
 
-export const PATIENCE_WORDS = 16;
+export const SPIN_LIMITS_WORDS = 16;
 
 /** The unit before the first sample, and its range. The maximum bounds the delay of a spinning thread's other work. */
 const FIRST_UNIT_NANOS = 500;
@@ -27,7 +27,7 @@ const QUEUE_UNITS = 512;
 const MAX_TIMEOUTS = 4;
 
 /** One thread's access to the spin limits of the process. */
-export class Patience {
+export class SpinLimits {
   private readonly words: Int32Array;
   private readonly index: number;
   /** The number of this thread's last spins that have timed out, up to MAX_TIMEOUTS. */
@@ -47,6 +47,11 @@ export class Patience {
   /** How long to spin for a latch queue that does not advance, in ms. */
   get queueMs(): number {
     return (QUEUE_UNITS * this.unitNanos) / NANOS_PER_MS;
+  }
+
+  /** How long a thread with tickets may keep starting slow work, in ms. The threads behind it then still spin. */
+  get ticketWorkMs(): number {
+    return this.queueMs / 2;
   }
 
   /** `queueMs`, or less after timeouts. With more threads than cores, spinning only delays the awaited thread. */

@@ -1,12 +1,12 @@
 /** The spin limits, which follow the measured duration of short operations. */
 import { expect, test } from 'vitest';
-import { PATIENCE_WORDS, Patience } from '../../../../native-free-shm/sync/patience.ts';
+import { SPIN_LIMITS_WORDS, SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
-/** Returns a Patience that has seen these durations, in microseconds, 500 times each. */
-function after(...micros: number[]): Patience {
-  const patience = new Patience();
-  for (let round = 0; round < 500; round++) for (const one of micros) patience.addSample(one / 1000);
-  return patience;
+/** Returns SpinLimits that have seen these durations, in microseconds, 500 times each. */
+function after(...micros: number[]): SpinLimits {
+  const spinLimits = new SpinLimits();
+  for (let round = 0; round < 500; round++) for (const one of micros) spinLimits.addSample(one / 1000);
+  return spinLimits;
 }
 
 test('before the first sample a thread spins 32 µs for a holder and 256 µs for a queue', () => {
@@ -20,10 +20,10 @@ test.each([0.1, 1, 3])('operations of %f µs give limits of 64 and 512 operation
 });
 
 test('each timeout in a row halves the spin for a queue, down to a sixteenth, and a success restores it', () => {
-  const patience = after();
+  const spinLimits = after();
   const shares = [false, false, false, false, false, true].map((hasSucceeded) => {
-    patience.recordSpin(hasSucceeded);
-    return patience.queueMs / patience.queueSpinMs;
+    spinLimits.recordSpin(hasSucceeded);
+    return spinLimits.queueMs / spinLimits.queueSpinMs;
   });
   expect(shares).toEqual([2, 4, 8, 16, 16, 1]);
 });
@@ -42,8 +42,8 @@ test('the limits stay in their range, and leave its ends again', () => {
 });
 
 test('threads that use the same words share their limits', () => {
-  const words = new Int32Array(new SharedArrayBuffer(8 * PATIENCE_WORDS));
-  const [one, same, other] = [PATIENCE_WORDS, PATIENCE_WORDS, 0].map((index) => new Patience(words, index));
+  const words = new Int32Array(new SharedArrayBuffer(8 * SPIN_LIMITS_WORDS));
+  const [one, same, other] = [SPIN_LIMITS_WORDS, SPIN_LIMITS_WORDS, 0].map((index) => new SpinLimits(words, index));
   one.addSample(1);
   expect(same.queueMs).toBe(one.queueMs);
   expect(other.queueMs).toBeLessThan(one.queueMs);
