@@ -339,7 +339,9 @@ export class Dispatcher {
 
   /** See PipelineHost. */
   admitsPipelineBatch(bytes: number): boolean {
-    return this.calls.allowsBatches && this.evictor.hasCapacity(BATCH_HEADROOM_BYTES + bytes);
+    if (this.calls.allowsBatches && this.evictor.hasCapacity(BATCH_HEADROOM_BYTES + bytes)) return true;
+    this.counters[COUNTER.declinedBatches]++;
+    return false;
   }
 
   /** Counts `commands` single-shard commands on `shard`, for INFO and for assigning connections to workers. */

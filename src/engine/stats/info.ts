@@ -362,6 +362,7 @@ function latches({ counters }: InfoSource, fields: InfoFields): void {
   fields.add('batches_in_order_blocked_clients', counters.sum('orderedForWaiters'));
   fields.add('batches_in_order_cross_shard', counters.sum('orderedForCrossShard'));
   fields.add('batches_in_order_long_commands', counters.sum('orderedForLongCommands'));
+  fields.add('batches_declined', counters.sum('declinedBatches'));
 }
 
 function stats(source: InfoSource, fields: InfoFields): void {

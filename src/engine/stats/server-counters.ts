@@ -49,6 +49,7 @@ export const COUNTER_NAMES = [
   'orderedForWaiters',
   'orderedForCrossShard',
   'orderedForLongCommands',
+  'declinedBatches',
   'forwardedCommands',
   'relayedCommands',
   'singleShardCommands',

@@ -360,6 +360,7 @@ describe('a batch is admitted once and finishes', () => {
     const outcomes = pipelines.send(sets('key', 2500)).replaceAll(/^(.).*\r\n/gm, '$1');
     expect(outcomes).toMatch(/^\++-+$/);
     expect(pipelines.batchCounts()['sorted']).toBeGreaterThan(0);
+    expect(server.run('INFO', 'stats')).toMatch(/batches_declined:[1-9]/);
     expect(server.parts().executor.memory.isExceeded(-16_384)).toBe(false);
   });
 
@@ -618,4 +619,5 @@ test('while a client uses MONITOR, every command runs alone', () => {
   const pipelines = twoShards();
   pipelines.server.runAs(pipelines.server.connect(), 'MONITOR');
   expect(pipelines.acquisitions(zigzag(2, 'INCR'))).toEqual(['exclusive 0: 1', 'exclusive 1: 1']);
+  expect(pipelines.server.run('INFO', 'stats')).toContain('batches_declined:1\r\n');
 });
