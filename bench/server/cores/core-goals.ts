@@ -1,6 +1,6 @@
 /** The goals of cores.ts, which were set for two cores, and the tables that compare the results with them. */
 import { tableHead, tableLine } from '../../support/run-options.ts';
-import { type CoreLoad, GUIDE_TITLE, type Rival, titleOf } from './core-loads.ts';
+import { type CoreLoad, GUIDE_TITLE, MEMTIER_TITLE, type Rival, titleOf } from './core-loads.ts';
 import { type Measured, type Results, type Role, ratioText, ratioTo, shareText } from './core-results.ts';
 
 /** A server, and the bound for its figure. Without a bound, the figure is only shown. */
@@ -48,7 +48,8 @@ export const WRITE_GOALS: readonly Goal[] = [
   forBoth('MSET of 5 -P 16', 'one worker', 0.95, 0.95),
   forBoth('SET and GET 1:10, Zipf keys -P 128', 'processes', 0.85, 0.75),
   ...RING_GOALS,
-  { load: GUIDE_TITLE, baseline: 'peer', usual: ['default', 1] },
+  { load: MEMTIER_TITLE, baseline: 'peer', usual: ['default', 1] },
+  { load: GUIDE_TITLE, baseline: 'peer', usual: ['default'] },
 ];
 
 /** Returns the goals that are part of the definition of a load. */

@@ -28,7 +28,8 @@ export interface CoreLoad {
 
 /** The workload of the memtier_benchmark commands in docs/guide/tuning.md. */
 export const GUIDE_WORKLOAD: Workload = { ...DEFAULT_WORKLOAD, pipeline: 16 };
-export const GUIDE_TITLE = 'memtier_benchmark as in the tuning guide';
+export const MEMTIER_TITLE = 'memtier_benchmark as in the tuning guide';
+export const GUIDE_TITLE = 'the same workload, sent by `skein tune`';
 
 const KEYS = 190_000;
 const RANKED_MEMBERS = 100_000;

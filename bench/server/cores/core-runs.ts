@@ -1,4 +1,5 @@
 /** Starts the servers of cores.ts, and measures them under a load in alternating rounds. */
+
 import { availableParallelism } from 'node:os';
 import { allowedWorkers, evidenceBetween, type ServerSample } from '../../../src/diagnosis/evidence.ts';
 import { SLOTS } from '../../../src/storage/keyspace/slot.ts';
@@ -6,11 +7,15 @@ import type { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
 import type { PreparedLoad } from '../../../src/tools/tune/prepared-load.ts';
 import { runInterleaved } from '../../../src/tools/tune/rounds.ts';
 import { askInfo, withLink } from '../../../src/tools/tune/server-questions.ts';
+import { sumOf } from '../../../src/tools/tune/workload.ts';
+import { createKeys } from '../../../src/tools/tune/workload-data.ts';
 import { freePorts } from '../../../test/support/free-port.ts';
 import type { ServerCommand } from '../../../test/support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';
 import { defaultStart } from '../../support/lineup.ts';
 import { fillByMemtier, measureByMemtier } from '../../support/memtier.ts';
+import { warmUp } from '../../support/operation-costs.ts';
+import { compilerCpuMs, cpuMs } from '../../support/process-use.ts';
 import { compactJournal, sendAll } from '../../support/server-data.ts';
 import { type CoreLoad, GUIDE_WORKLOAD, prepare, prepareByNode, slotOfCommand } from './core-loads.ts';
 import type { Measured, Role, Round } from './core-results.ts';
@@ -24,8 +29,11 @@ const SETTLING_MS = 1000;
 /** The same for servers whose connections stay where they are. */
 const SHORT_SETTLING_MS = 100;
 const MOVES_CONNECTIONS: readonly Role[] = ['default', '16 shards', 'other', 'ring'];
-/** The duration of the warm-up run, in which V8 optimizes each worker's code. */
-const WARM_MS = 5000;
+/**
+ * The duration of each warm-up run. They are repeated until V8 has optimized the code of every worker, which takes
+ * three times as long for two workers as for one, because no core is left for the compiler.
+ */
+const WARM_MS = 1500;
 /** memtier_benchmark has no settling time, so its runs are this many times as long as the others. */
 const MEMTIER_RUN_FACTOR = 4;
 const MEMTIER_THREADS = 2;
@@ -70,6 +78,14 @@ async function sampleLatches({ role }: Contender, server: ServerProcess): Promis
   return info.get('shard0')?.includes('latch_held_usec') ? { info, hotKeys: null, clients: 0 } : null;
 }
 
+/** Performs a run. Returns the share of the servers' CPU time that V8's background threads have used meanwhile. */
+async function withCompilerShare(servers: readonly ServerProcess[], run: () => Promise<Round>) {
+  const total = (read: (pid: number) => number): number => sumOf(servers.map(({ pid }) => read(pid)));
+  const [compilerBefore, allBefore] = [total(compilerCpuMs), total(cpuMs)];
+  const { cpuMicros } = await run();
+  return { cpuMicros, compilerShare: (total(compilerCpuMs) - compilerBefore) / (total(cpuMs) - allBefore) };
+}
+
 /** Measures loads with one load generator, number of clients, and number and length of rounds. */
 export class CoreRuns {
   private readonly generator: LoadGenerator;
@@ -90,8 +106,19 @@ export class CoreRuns {
     return this.alternate(contenders, (group, contender) => this.start(group, contender, load, requests));
   }
 
-  /** Works like `measure` for the memtier_benchmark commands of the tuning guide. */
+  /** Works like `measure` for the workload of the tuning guide, sent by the load generator of `skein tune`. */
   measureGuide(contenders: readonly Contender[]): Promise<Measured[]> {
+    return this.alternate(contenders, async (group, contender) => {
+      const server = await group.start(defaultStart(contender, contender.options));
+      const target = { port: server.port };
+      await createKeys(target, GUIDE_WORKLOAD);
+      const run = (ms: number) => this.generator.measure(target, GUIDE_WORKLOAD, SETTLING_MS + ms, SETTLING_MS);
+      return { servers: [server], run };
+    });
+  }
+
+  /** Works like `measureGuide` with the guide's memtier_benchmark commands. */
+  measureByMemtier(contenders: readonly Contender[]): Promise<Measured[]> {
     return this.alternate(contenders, async (group, contender) => {
       const server = await group.start(defaultStart(contender, contender.options));
       await fillByMemtier(server, GUIDE_WORKLOAD);
@@ -166,7 +193,7 @@ export class CoreRuns {
           if (isPeer) servers[0].signal('SIGSTOP');
           return result;
         };
-        await runAlone(isPeer ? 0 : WARM_MS);
+        await (isPeer ? runAlone(0) : warmUp(() => withCompilerShare(servers, () => runAlone(WARM_MS)), 1));
         started.push({ servers, run: runAlone, before: await sampleLatches(contender, servers[0]) });
       }
       const all = await runInterleaved(started, this.rounds, ({ run }) => run(1000 * this.seconds));

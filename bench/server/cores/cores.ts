@@ -27,7 +27,16 @@ import { peers } from '../../support/peers.ts';
 import { conditions, ResultPage } from '../../support/result-page.ts';
 import { bundledSkein, settingsOf, tableHead, tableLine } from '../../support/run-options.ts';
 import { goalsOfLoad, goalTable, RING_GOALS, rolesFor, WRITE_GOALS } from './core-goals.ts';
-import { type CoreLoad, GUIDE_TITLE, LOADS, prepare, SLOT_AWARE_LOADS, taggedLoad, titleOf } from './core-loads.ts';
+import {
+  type CoreLoad,
+  GUIDE_TITLE,
+  LOADS,
+  MEMTIER_TITLE,
+  prepare,
+  SLOT_AWARE_LOADS,
+  taggedLoad,
+  titleOf,
+} from './core-loads.ts';
 import {
   ALLOWED_WORKERS,
   CORES_USED,
@@ -142,7 +151,8 @@ function addSection(heading: string, about: string, table: readonly string[]): v
 }
 
 function addChart(results: Results): void {
-  const series = [...peers().map(([title]) => title), ...titlesOf(JUDGED), ...titlesOf(['one worker'])];
+  const skeins = [...titlesOf(JUDGED), ...titlesOf(['one worker'])].filter((title) => !values.commit.includes(title));
+  const series = [...peers().map(([title]) => title), ...skeins];
   const ratesOf = (all: readonly Measured[]): number[] =>
     series.map((name) => {
       const own = all.filter(({ title, role }) => (role === 'peer' ? title.startsWith(name) : title === name));
@@ -152,12 +162,13 @@ function addChart(results: Results): void {
   page.addChart('cores.svg', 'Commands per second', rateChart(series, rates, conditions()));
 }
 
-/** Adds the table of WRITE_GOALS. Returns the measurements of memtier_benchmark, which only that table needs. */
+/** Adds the table of WRITE_GOALS. Returns the measurements of the guide's workload, which only that table needs. */
 async function addWriteGoals(results: Results): Promise<Results> {
   const hasMemtier = isInstalled(MEMTIER);
   const servers = withRoles(rolesFor(WRITE_GOALS, GUIDE_TITLE)).filter(({ options }) => options === undefined);
-  const guide: Results = new Map(hasMemtier ? [[GUIDE_TITLE, await runs.measureGuide(servers)]] : []);
-  const skipped = new Map(hasMemtier ? [] : [[GUIDE_TITLE, `${MEMTIER} is missing`]]);
+  const guide = new Map([[GUIDE_TITLE, await runs.measureGuide(servers)]]);
+  if (hasMemtier) guide.set(MEMTIER_TITLE, await runs.measureByMemtier(servers));
+  const skipped = new Map(hasMemtier ? [] : [[MEMTIER_TITLE, `${MEMTIER} is missing`]]);
   const table = goalTable(WRITE_GOALS, new Map([...results, ...guide]), DEFAULT_SHARDS, skipped);
   addSection('## Goals for writes', 'The goals were set for two cores.', table);
   return guide;
@@ -282,6 +293,7 @@ page.add(
   SETTINGS_NOTE,
   `${clients} clients send pregenerated requests, and only count the replies and check them for errors. \`-P\` is the length of their pipelines.`,
   `The figures are medians of ${rounds} rounds. A ratio is the median of the per-round ratios, so on a noisy machine it differs from the ratio of two throughputs.`,
+  'Skein is warmed up until the V8 compiler threads use at most 5 % of its CPU time.',
   'Compare only within a load. A replica runs on the same cores as its master.',
 );
 const loads = [...LOADS, taggedLoad(clients)];
@@ -295,8 +307,8 @@ addSection('## Other goals', 'These were also set for two cores.', goalTable(oth
 addDetails(results);
 addRings(results);
 addSection(
-  `## ${MEMTIER}`,
-  'The commands of the tuning guide, with shorter runs. Redis and Valkey run without `io-threads`.',
+  '## The workload of the tuning guide',
+  '50 clients send GET and SET 10:1 of 256 bytes, in pipelines of 16. Redis and Valkey run without `io-threads`.',
   serverTable(guide, USUAL, { throughput: THROUGHPUT, p99: P99 }),
 );
 if (isSelected('cluster-ports')) await addClusterPorts();

@@ -4,6 +4,7 @@ import { goalTable, rolesFor, WRITE_GOALS } from '../../../../bench/server/cores
 import {
   GUIDE_TITLE,
   LOADS,
+  MEMTIER_TITLE,
   prepareByNode,
   SLOT_AWARE_LOADS,
   slotOfCommand,
@@ -25,7 +26,7 @@ function server(role: Role, thousands: number[], latchShare = Number.NaN): Measu
 }
 
 test('each goal for writes names a load, and needs only the servers that it compares', () => {
-  const titles = [...LOADS.map(titleOf), GUIDE_TITLE];
+  const titles = [...LOADS.map(titleOf), GUIDE_TITLE, MEMTIER_TITLE];
   expect(WRITE_GOALS.filter(({ load }) => !titles.includes(load))).toEqual([]);
   expect(rolesFor(WRITE_GOALS, 'SET -P 16')).toEqual(['one worker', 'default', '16 shards']);
   expect(rolesFor(WRITE_GOALS, 'GET -P 16')).toEqual([]);
@@ -38,7 +39,7 @@ test('the goal table marks ratios below and latch shares above their goals, but 
     server('16 shards', [740]),
     server('one worker, 16 shards', [500], 0.06),
   ];
-  const table = goalTable(WRITE_GOALS, new Map([['SET -P 128', set]]), 2, new Map([[GUIDE_TITLE, 'not installed']]));
+  const table = goalTable(WRITE_GOALS, new Map([['SET -P 128', set]]), 2, new Map([[MEMTIER_TITLE, 'not installed']]));
   expect(table[1]).toBe('| SET -P 128 | × one process per core | 0.85× | ≥ 0.85× | 0.74× | ≥ 0.75×: **missed** |');
   expect(table[3]).toMatch(/\| 6\.0 % \| ≤ 5\.0 %: \*\*missed\*\* \|$/);
   expect(table.at(-1)).toContain('| not installed | ≥ 1.00× |');
