@@ -15,6 +15,8 @@
  *            commands was spent in untimed commands or in parsing. If it exceeds the SLOWLOG or LATENCY threshold, a
  *            quick command was slow. If the segment contained one command, that command is recorded. Otherwise the
  *            thread goes on *alert* for ALERT_MS: it times every call, in order to catch the next slow command.
+ *            A segment in which the thread was merely preempted starts no alert. On saturated cores that happens every
+ *            few seconds, and an alert costs pipelined commands an eighth of their throughput.
  *
  * A command's duration excludes time spent waiting for a latch or for another thread.
  *
@@ -46,6 +48,8 @@ import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 export const WARM_CALLS = 16;
 const ALL_BELOW_MICROS = 1000;
 const ALERT_MS = 2_000;
+/** The minimum interval between two readings of the thread's CPU time, unless a segment is slow. */
+const CPU_READING_MS = 2;
 /** A slow call is remembered until this many calls of its command were not slow. */
 export const CALLS_AFTER_SLOW = 64;
 /**
@@ -110,6 +114,7 @@ export class CommandTiming {
   private readonly spinLimits: SpinLimits;
   private readonly latching: Pick<CommandLatches, 'spinEndedMs'>;
   private readonly uptimeMs: () => number;
+  private readonly cpuMs: () => number;
   /** The shards of the most recent command, to which its duration is attributed. */
   private readonly commandShards: ReadonlyShardList;
   /** A single Int32: the id of the running timed command plus one, or 0 if there is none. */
@@ -129,6 +134,9 @@ export class CommandTiming {
   /** True if all calls are timed. It is null until `choosePeriods` has run. */
   private timesAll: boolean | null = null;
   private alertUntilMs = 0;
+  /** The last reading of the thread's CPU time, and the uptime at which the next reading is due. */
+  private lastCpuMs = Number.NEGATIVE_INFINITY;
+  private cpuDueMs = Number.NEGATIVE_INFINITY;
   /** The current segment: its start time, and the total duration of its timed commands. */
   private segmentBeganMs = 0;
   private segmentTimedMs = 0;
@@ -138,7 +146,7 @@ export class CommandTiming {
   constructor(
     commands: readonly CommandInfo[],
     deps: TimingDeps,
-    uptimeMs: () => number,
+    { uptimeMs, cpuMs }: { uptimeMs: () => number; cpuMs: () => number },
     commandShards: ReadonlyShardList,
     reports: DeferredReports,
     latching: Pick<CommandLatches, 'spinLimits' | 'spinEndedMs'>,
@@ -155,6 +163,7 @@ export class CommandTiming {
     this.commands = commands;
     this.deps = deps;
     this.uptimeMs = uptimeMs;
+    this.cpuMs = cpuMs;
     this.countdown = new Int32Array(commands.length);
     this.isSampled = new Uint8Array(commands.length);
     this.warm = new Uint8Array(commands.length).fill(WARM_CALLS);
@@ -397,7 +406,10 @@ export class CommandTiming {
     const untimedMs = now - this.segmentBeganMs - this.segmentTimedMs;
     const slowMs = this.slowerThanMicros < 0 ? Number.POSITIVE_INFINITY : this.slowerThanMicros / 1000;
     const lateMs = this.latencyThresholdMs > 0 ? this.latencyThresholdMs : Number.POSITIVE_INFINITY;
-    if (untimedMs < slowMs && untimedMs < lateMs) return now;
+    if (untimedMs < slowMs && untimedMs < lateMs) {
+      if (now >= this.cpuDueMs && calls - this.segmentCalls > 1) this.readCpu(now);
+      return now;
+    }
     // If every call was timed or no command ran, the remaining time was spent in parsing.
     if (this.timesAll || calls === this.segmentCalls) return now;
     if (calls - this.segmentCalls === 1 && id >= 0) {
@@ -405,8 +417,18 @@ export class CommandTiming {
         this.recordSlow(this.commands[id], args, untimedMs, client, 0, CALLER.client);
       return now;
     }
+    // Half of the segment suffices, because the kernel accounts CPU time late.
+    if (this.readCpu(now) < Math.min(untimedMs / 2, slowMs, lateMs)) return now;
     this.alertUntilMs = now + ALERT_MS;
     this.choosePeriods();
     return now;
+  }
+
+  /** Returns the thread's CPU time since the last reading, which includes the whole current segment. */
+  private readCpu(uptimeMs: number): number {
+    const { lastCpuMs } = this;
+    this.lastCpuMs = this.cpuMs();
+    this.cpuDueMs = uptimeMs + CPU_READING_MS;
+    return this.lastCpuMs - lastCpuMs;
   }
 }

@@ -70,6 +70,8 @@ export interface WorkerDeps {
   /** See ExecutorDeps. */
   awaitShardTime?: () => void;
   uptimeMs: () => number;
+  /** Returns the CPU time of this thread in ms. */
+  cpuMs: () => number;
   /** Schedules a call of `blocked.expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
   scheduleBlocked: (atMs: number) => void;
   awaitJournal: ExecutorDeps['awaitJournal'];
@@ -206,7 +208,7 @@ export function createWorker(deps: WorkerDeps): Engine {
   const timing = new CommandTiming(
     deps.commands.byId,
     server,
-    deps.uptimeMs,
+    deps,
     ctx.commandShards,
     reports,
     executor.latching,

@@ -2,6 +2,7 @@
 import { performance } from 'node:perf_hooks';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { isLoopbackAddress } from '../../env/addresses.ts';
+import { threadCpuMs } from '../../env/clock.ts';
 import type { LoadReport } from '../threads/routing-messages.ts';
 import type { Connection } from './connection.ts';
 import type { Transport } from './transport.ts';
@@ -88,11 +89,10 @@ export class LoadMeter {
     const { counters } = this;
     const { waitedMs } = this.transport;
     const { active, idle } = performance.eventLoopUtilization();
-    const { user, system } = process.threadCpuUsage();
     return {
       activeMs: active - waitedMs,
       idleMs: idle + waitedMs,
-      cpuMs: (user + system) / 1000,
+      cpuMs: threadCpuMs(),
       commands: counters[COUNTER.commandsProcessed],
       contended: counters[COUNTER.latchCollisions] + counters[COUNTER.forwardedCommands],
     };

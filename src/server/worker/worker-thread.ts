@@ -21,6 +21,7 @@ import { CLIENT_FLAG, ClientRecords } from '../../engine/stats/client-records.ts
 import { LatencyEvents } from '../../engine/stats/latency-events.ts';
 import { COUNTER, COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { hidesUserData, REDACTED } from '../../engine/stats/user-data.ts';
+import { threadCpuMs } from '../../env/clock.ts';
 import type { Host, Timer } from '../../env/host.ts';
 import { quickRandom32 } from '../../env/random.ts';
 import { Args } from '../../resp/args.ts';
@@ -186,6 +187,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       random32: quickRandom32,
       nowMs: wallMs,
       uptimeMs,
+      cpuMs: threadCpuMs,
       monotonicMs,
       scheduleBlocked: timerAt(host, () => {
         this.readClock();

@@ -253,6 +253,7 @@ export class InProcess {
   nowMs = 1_700_000_000_000;
   /** The clock that measures command durations. */
   uptimeMs: () => number = systemClock.uptimeMs;
+  cpuMs = (): number => this.uptimeMs();
   readonly timing: CommandTiming;
   readonly blocked: BlockedClients;
   readonly watches: Watches;
@@ -423,6 +424,7 @@ export class InProcess {
       nowMs: () => this.nowMs,
       monotonicMs: () => this.nowMs,
       uptimeMs: () => this.uptimeMs(),
+      cpuMs: () => this.cpuMs(),
       scheduleBlocked() {},
       awaitJournal() {},
       otherSinks: options.otherSinks,

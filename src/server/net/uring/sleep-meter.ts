@@ -7,11 +7,11 @@
  * callback of the same period counts as idle.
  */
 import { performance } from 'node:perf_hooks';
+import { threadCpuMs } from '../../../env/clock.ts';
 
 /** Returns the active time of this thread's event loop in which the thread has used no CPU, in ms. */
 function activeOffCpuMs(): number {
-  const { user, system } = process.threadCpuUsage();
-  return performance.eventLoopUtilization().active - (user + system) / 1000;
+  return performance.eventLoopUtilization().active - threadCpuMs();
 }
 
 /**

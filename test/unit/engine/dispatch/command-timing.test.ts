@@ -104,6 +104,27 @@ describe('timing of commands', () => {
     expect(server.run('SLOWLOG', 'LEN')).toBe(':0\r\n');
   });
 
+  it.each([
+    ['keeps sampling after a segment in which the thread was preempted', 1, 0],
+    ['times all calls after a slow segment whose CPU time is accounted late', 7, 1],
+  ])('%s', (_, segmentCpuMs, entries) => {
+    const { server } = steppingServer(0);
+    const { timing, session } = server;
+    let [now, cpuMs] = [1000, 1000];
+    server.uptimeMs = () => now;
+    server.cpuMs = () => cpuMs;
+    for (let i = 0; i < 17; i++) server.run('GET', 'k');
+    for (const [ms, usedMs] of [...Array(20).fill([3, 3]), [11, segmentCpuMs]]) {
+      timing.openSegment(0);
+      now += ms;
+      cpuMs += usedMs;
+      timing.closeSegment(2, -1, Args.of('get'), session);
+    }
+    server.uptimeMs = () => (now += 15);
+    server.run('GET', 'k');
+    expect(server.server.slowLog.length()).toBe(entries);
+  });
+
   it('logs a slow untimed call that was alone in its segment, and times all calls after a slow longer segment', () => {
     const { server } = steppingServer(0);
     let now = 1;

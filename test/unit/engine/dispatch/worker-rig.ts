@@ -287,6 +287,7 @@ export class RigWorker {
       nowMs: () => rig.nowMs,
       monotonicMs: () => rig.nowMs,
       uptimeMs: () => rig.uptimeMs(),
+      cpuMs: () => rig.uptimeMs(),
       scheduleBlocked() {},
       awaitJournal() {},
       fail: (error) => {
