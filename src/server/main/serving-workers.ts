@@ -16,10 +16,11 @@ const BUSY = 0.8;
 const RELAXED = 0.6;
 /**
  * The fraction of a core that must be available to add a worker, and to keep that worker serving. With less, the worker
- * would compete with the clients for CPU time.
+ * would compete with the clients for CPU time. Two workers that got 1.4 cores had 1.19 times the throughput of one, and
+ * with 1.2 cores they gained nothing.
  */
-const CORE_TO_JOIN = 0.6;
-const CORE_TO_STAY = 0.4;
+const CORE_TO_JOIN = 0.45;
+const CORE_TO_STAY = 0.3;
 /**
  * The utilization of the busiest latch up to which a worker is added, and from which a worker is removed. With one
  * worker at 67 % and 71 %, a second one gave 1.2 and 1.06 times the throughput. At 78 % and 86 % it gave 0.76 times.

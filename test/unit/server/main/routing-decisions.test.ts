@@ -127,6 +127,7 @@ describe('serving workers', () => {
 
   test('leave cores free for clients on the same machine', () => {
     expect(countsAfter([50, 1, 1.1], [2, 1, 3], [50, 3, 2.6], [10, 3, 1.1])).toEqual([1, 3, 3, 1]);
+    expect(countsAfter([50, 1, 1.4], [2, 1, 1.5], [50, 1.8, 1.35], [10, 1.8, 1.2])).toEqual([1, 2, 2, 1]);
   });
 });
 
