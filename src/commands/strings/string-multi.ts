@@ -2,6 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { copyArgPair } from '../../engine/api/records/record-writer.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
@@ -75,11 +76,7 @@ function effectOfShard(ctx: CommandContext, args: Args, shard: number): void {
   for (let i = 1; i < args.count; i += 2) if (shardOfArg[i] === shard) pairs++;
   const effect = ctx.effectIn(ctx.spaceOf(shard), ctx.db, 1 + 2 * pairs);
   effect.argText('MSET');
-  for (let i = 1; i < args.count; i += 2) {
-    if (shardOfArg[i] !== shard) continue;
-    effect.arg(args.buf, args.starts[i], args.ends[i]);
-    effect.arg(args.buf, args.starts[i + 1], args.ends[i + 1]);
-  }
+  for (let i = 1; i < args.count; i += 2) if (shardOfArg[i] === shard) copyArgPair(effect, args, i, i + 1);
 }
 
 export function mset(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

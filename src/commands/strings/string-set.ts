@@ -3,6 +3,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { isRoundedExpiry } from '../../engine/api/integer-arguments.ts';
+import { copyArgPair } from '../../engine/api/records/record-writer.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -87,8 +88,7 @@ export function setWithExpiry(
   if (expiry >= 0 && !isExpireFirst) ctx.signalModified(keyArg, GENERIC_EVENT.expire, 0);
   const effect = ctx.effect(keyArg, expiry === NO_EXPIRY ? 3 : expiry === KEEP_EXPIRY ? 4 : 5);
   effect.argText('SET');
-  effect.arg(args.buf, args.starts[keyArg], args.ends[keyArg]);
-  effect.arg(args.buf, args.starts[valueArg], args.ends[valueArg]);
+  copyArgPair(effect, args, keyArg, valueArg);
   if (expiry === NO_EXPIRY) return;
   if (expiry === KEEP_EXPIRY) return effect.argText('KEEPTTL');
   effect.argText('PXAT');
@@ -125,6 +125,5 @@ export function getset(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   // Journal a plain SET, because a replay does not need the old value.
   const effect = ctx.effect(1, 3);
   effect.argText('SET');
-  effect.arg(args.buf, args.starts[1], args.ends[1]);
-  effect.arg(args.buf, args.starts[2], args.ends[2]);
+  copyArgPair(effect, args, 1, 2);
 }

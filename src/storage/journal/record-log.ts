@@ -63,6 +63,12 @@ export abstract class RecordLog extends ChainAppender {
     this.lineEnd();
   }
 
+  /** Appends `count` arguments that buf[start, end) contains as RESP bulk strings. */
+  encodedArgs(buf: Buffer, start: number, end: number, count: number): void {
+    this.missingArgs -= count;
+    this.append(buf, start, end);
+  }
+
   argText(latin1: string): void {
     const length = latin1.length;
     this.missingArgs--;
