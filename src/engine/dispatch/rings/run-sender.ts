@@ -1,6 +1,7 @@
 /**
- * With `cross-shard ring`, sends each run of a sorted batch to the worker that owns its shard (rule "runs use the ticket
- * of the sender"). This worker sends a run once its ticket is served, and ends the ticket once the result has arrived.
+ * With `cross-shard ring`, sends each run of a sorted batch to the worker that owns its shard
+ * (rule "runs use the ticket of the sender"). This worker sends a run once its ticket is served, and ends the ticket
+ * once the result has arrived.
  *
  *   this worker   ticket served ──► offer ── RUN ──► claim, execute    the owner (run-server.ts)
  *                 end the ticket ◄───────── RESULT ──┘
