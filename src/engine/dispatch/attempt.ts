@@ -31,6 +31,15 @@ export interface RoutedCall {
   readonly noTouch: boolean;
 }
 
+/** The state that a waiting read keeps between its attempts. */
+export interface WaitingRead {
+  /**
+   * True once the read had shared latches and needed exclusive ones. The read gives up latch priority when it shares,
+   * so it could starve if every attempt began that way.
+   */
+  needsExclusive: boolean;
+}
+
 export interface Attempt extends Prepared {
   /**
    * If true, a BUSY result registers this thread to be woken when the command can be retried. If false, the thread
@@ -46,6 +55,7 @@ export interface Attempt extends Prepared {
   readonly confirm: (() => boolean) | null;
   /** Applies only to EXEC. A transaction that the guard rolls back writes no reply. */
   readonly guard: TransactionGuard | null;
+  readonly read: WaitingRead | null;
 }
 
 /**
@@ -56,6 +66,7 @@ export const FIRST_ATTEMPT: Attempt = {
   priority: false,
   confirm: null,
   guard: null,
+  read: null,
   build: null,
   stepsResult: undefined,
 };
@@ -66,5 +77,5 @@ export function waitingAttempt(
   confirm: Attempt['confirm'] = null,
   build: Attempt['build'] = null,
 ): Attempt {
-  return { waits: true, priority, confirm, guard: null, build, stepsResult: undefined };
+  return { waits: true, priority, confirm, guard: null, read: null, build, stepsResult: undefined };
 }

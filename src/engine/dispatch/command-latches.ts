@@ -92,7 +92,7 @@ export class CommandLatches {
     if (this.hasReadEffects) return NEEDS_LATCHES;
     if (!attempt.waits) return this.acquireSpinning(wanted, true) ? this.checkState(gateBits, attempt) : BUSY;
     // `confirm` writes the time to the shards, so it needs exclusive latches.
-    if (attempt.confirm !== null || !this.shareIfFree(wanted)) return NEEDS_LATCHES;
+    if (attempt.confirm !== null || attempt.read?.needsExclusive || !this.shareIfFree(wanted)) return NEEDS_LATCHES;
     // A read with priority shares too. As a holder it would make the reads of other workers wait and request priority.
     if (attempt.priority) this.leavePriority();
     return this.checkState(gateBits, attempt);

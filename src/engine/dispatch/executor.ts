@@ -156,6 +156,7 @@ export class Executor {
       if (!this.runAndPublish(command, args, reply, isShared, attempt)) result = NEEDS_LATCHES;
     }
     this.latched.release();
+    if (result === NEEDS_LATCHES && attempt.read !== null) attempt.read.needsExclusive = true;
     if (this.large.active && result === DONE) this.finishLarge(reply, start, command);
     return result;
   }

@@ -82,6 +82,7 @@ export class StepRun {
     if (command.spec.sharesSteps) {
       const shared = executor.latching.acquireShared(ctx.commandShards, gateBits, attempt);
       if (shared === GATE || (shared === DONE && this.sharedStep(db))) return shared;
+      if (shared === DONE && attempt.read !== null) attempt.read.needsExclusive = true;
     }
     const acquired = executor.latching.acquire(ctx.commandShards, command.isWrite, gateBits, attempt);
     if (acquired !== DONE) return acquired;

@@ -29,7 +29,7 @@ import { FLAG } from '../../api/spec/spec.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import { flagsWithScript } from '../atomic/script-flags.ts';
 import { execRefused } from '../atomic/transactions.ts';
-import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../attempt.ts';
+import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, type WaitingRead, waitingAttempt } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { type CommandStrategies, isStepped, Progress, SESSION } from '../command-strategies.ts';
 import { CALLER } from '../command-timing.ts';
@@ -46,7 +46,7 @@ import type { SteppedCopies } from './stepped-copies.ts';
 /** A waiting command runs one step of its build per attempt. */
 const ONE_STEP = (): boolean => false;
 
-interface WaitingCommand {
+interface WaitingCommand extends WaitingRead {
   readonly session: Session;
   readonly command: Command;
   readonly args: Args;
@@ -124,6 +124,7 @@ export class WaitingCommands {
       args: ownArgs,
       tracks,
       attempts: 0,
+      needsExclusive: false,
       spentMs: 0,
       isRefused: false,
       waitBeganMs: latching.beginWait(),
@@ -334,13 +335,15 @@ export class WaitingCommands {
     if (priority) this.prioritized = item;
     const began = calls.timing.beginAttempt(command);
     executor.ctx.enter(session, item.tracks);
-    const outcome = strategies.run(strategy, session, command, args, bits, waitingAttempt(priority, confirm), progress);
+    const attempt = { ...waitingAttempt(priority, confirm), read: item };
+    const outcome = strategies.run(strategy, session, command, args, bits, attempt, progress);
     executor.ctx.exit();
     const ms = calls.timing.stop(began);
     const hasProgress = progress.steps !== null || progress.build !== null || copies.isRunning(session);
     if (hasProgress || (outcome !== BUSY && outcome !== GATE)) item.spentMs += ms;
     if (outcome === GATE && isStepped(strategy)) {
       item.attempts = 0;
+      item.needsExclusive = false;
       this.slices++;
     }
     if (priority && !latchPriority.requested()) this.prioritized = null;

@@ -56,6 +56,28 @@ describe('latch priority', () => {
     latch.release();
   });
 
+  test('stays with a read that has found that it needs an exclusive latch', () => {
+    const rig = new WorkerRig({ shards: 2 });
+    const [worker] = rig.workers;
+    const client = worker.connect();
+    const latch = rig.outside.latches[1];
+    worker.send(client, 'SET', rig.keyOf(1), 'v', 'PX', 10);
+    rig.nowMs += 20;
+    latch.tryAcquire();
+    worker.send(client, 'MGET', rig.keyOf(0), rig.keyOf(1));
+    for (let i = 0; i < 12; i++) rig.poll();
+    latch.release();
+    vi.spyOn(latch, 'wantedByOther').mockReturnValueOnce(false);
+    latch.tryShare();
+    rig.poll();
+    const endPriority = vi.spyOn(worker.access.latchPriority, 'end');
+    for (let i = 0; i < 3; i++) rig.poll();
+    expect([endPriority.mock.calls.length, worker.access.latchPriority.mine()]).toEqual([0, true]);
+    latch.release();
+    rig.poll();
+    expect(client.replies.at(-1)).toBe('*2\r\n$-1\r\n$-1\r\n');
+  });
+
   test('passes to another command of the thread, or is released, when its client disconnects', () => {
     const rig = new WorkerRig({ shards: 2 });
     const [worker] = rig.workers;
