@@ -22,11 +22,13 @@ export const ORDER_ADVICE = {
   },
   blocked_clients: {
     cause: 'clients are blocked on keys of their shards',
-    nextStep: 'Give the keys on which clients block one hash tag, so that the other shards have no blocked clients.',
+    nextStep:
+      'Give the keys on which clients block one hash tag, so that the other shards have no blocked clients. If they already have one, move them to another server.',
   },
   cross_shard: {
     cause: 'they contain transactions, or commands with keys in several shards',
-    nextStep: 'Give the keys of each multi-key command the same hash tag, or pipeline single-key commands instead.',
+    nextStep:
+      'Give the keys of each multi-key command or transaction the same hash tag, or pipeline single-key commands instead.',
   },
   long_commands: {
     cause: 'they contain slow commands or have long replies',

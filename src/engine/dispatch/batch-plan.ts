@@ -59,10 +59,11 @@ export class BatchPlan {
     this.shards = new ShardList(ctx.shards);
   }
 
-  /** Selects the next batch from the commands [from, to). `mayShare` is false if reads need exclusive latches. */
-  select(pipeline: PipelineReader, from: number, to: number, mayShare: boolean): LatchMode {
-    const latchedEnd = Math.min(to, from + MAX_LATCHED_COMMANDS);
+  /** Selects the next batch from the commands [from, limit). `mayShare` is false if reads need exclusive latches. */
+  select(pipeline: PipelineReader, from: number, limit: number, mayShare: boolean): LatchMode {
+    const latchedEnd = Math.min(limit, from + MAX_LATCHED_COMMANDS);
     if (mayShare && this.selectReads(pipeline, from, latchedEnd)) return SHARED;
+    const to = Math.max(from + 1, this.firstWithWaiters(pipeline, from, limit));
     this.collect(pipeline, from, to);
     if (this.isSlow || this.hasAnyWaiters()) {
       const { isSlow } = this;
@@ -112,6 +113,12 @@ export class BatchPlan {
       if (shard < 0 || (shard !== first && (isAlone || this.hasWaiters(shard)))) break;
     }
     this.collect(pipeline, from, end);
+  }
+
+  /** Returns the index of the first single-shard command in [from, to) whose shard has blocked clients, or `to`. */
+  private firstWithWaiters({ args }: PipelineReader, from: number, to: number): number {
+    for (let i = from; i < to; i++) if (args[i].keyShard >= 0 && this.hasWaiters(args[i].keyShard)) return i;
+    return to;
   }
 
   /** Returns true if clients are blocked on keys of the shard. Without the shard's latch this is only a hint. */

@@ -31,7 +31,7 @@ describe('writes', () => {
     const pipelines = new Pipelines({ shards: 2 });
     pipelines.send([['BLPOP', `{${RIGHT}}list`, '0']], pipelines.server.connect());
     const commands = [...repeat(2, 'INCR', LEFT), ...repeat(3, 'INCR', RIGHT), ...repeat(2, 'INCR', LEFT)];
-    expect(pipelines.acquisitions(commands)).toEqual(['exclusive 0: 2', 'exclusive 1: 3', 'queued 0: 2']);
+    expect(pipelines.acquisitions(commands)).toEqual(['queued 0: 2', 'exclusive 1: 3', 'queued 0: 2']);
   });
 });
 
