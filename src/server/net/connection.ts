@@ -260,7 +260,7 @@ export class Connection implements Peer, OutputOwner {
     const isPipeline = pipeline.count > 1;
     this.endBatch(start);
     thread.dispatcher.publish();
-    thread.outbox.limitDelay(isPipeline, thread.batchClock.uptimeMs);
+    if (thread.outbox.limitDelay(isPipeline, thread.batchClock.uptimeMs)) thread.batchClock.expire();
   }
 
   /**

@@ -216,12 +216,16 @@ export class Outbox {
   /**
    * Sends the staged outputs before the turn ends, if a client without pipelining has been waiting for a bulk load.
    * Call it after each batch of commands, once the replies of the blocked clients that it has served are staged.
+   * Returns true if it may have written to files or sockets.
    */
-  limitDelay(isPipeline: boolean, uptimeMs: number): void {
+  limitDelay(isPipeline: boolean, uptimeMs: number): boolean {
     if (!isPipeline && this.stagedCount > 0) this.dueMs = Math.min(this.dueMs, uptimeMs + MAX_DELAY_MS);
-    if (!isPipeline || uptimeMs < this.dueMs || this.waitingStaged || this.drain() >= 0) return;
-    this.sendStaged();
-    this.deps.transport.flush();
+    if (!isPipeline || uptimeMs < this.dueMs || this.waitingStaged) return false;
+    if (this.drain() < 0) {
+      this.sendStaged();
+      this.deps.transport.flush();
+    }
+    return true;
   }
 
   /** Stages pushes before the output that was staged last. */

@@ -496,10 +496,10 @@ describe('the reply to a single command', () => {
   test('is sent, after its journal is written, once pipelines of the same turn have delayed it for a millisecond', () => {
     const world = new World(1);
     const sink = stageSingle(world);
-    world.outbox.limitDelay(true, 10.9);
+    expect(world.outbox.limitDelay(true, 10.9)).toBe(false);
     world.outbox.limitDelay(false, 12);
     expect(sink.sent).toBe('');
-    world.outbox.limitDelay(true, 12);
+    expect(world.outbox.limitDelay(true, 12)).toBe(true);
     expect([sink.sent, world.journals[0].undrained()]).toEqual(['+single\r\n', false]);
   });
 
