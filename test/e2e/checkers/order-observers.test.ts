@@ -24,7 +24,7 @@ describe.each(['auto', 'ring'])('with 8 workers, 16 shards and cross-shard %s', 
     server = await servers.start({ command: SKEIN, options, skeinOptions: { ...MANY_WORKERS, 'cross-shard': mode } });
   });
 
-  const race = (readers: Reader[], kind: string) => expectOrder(server.port, readers, mode === 'auto' ? kind : null);
+  const race = (readers: Reader[], kind: string) => expectOrder(server.port, readers, kind);
   const otherClients = () => commandReaders(server, ['MGET', 'a pipeline of reads']);
 
   test('a file that BGSAVE writes during the load contains no flag without its data', async () => {

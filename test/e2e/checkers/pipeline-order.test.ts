@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
+import { infoNumber } from '../../support/worker-churn.ts';
 import { commandReaders, READ_KINDS } from './order-readers.ts';
 import { expectOrder, MANY_WORKERS } from './pipeline-order.ts';
 
@@ -19,6 +20,10 @@ describe.each(['auto', 'ring'])('with 8 workers, 16 shards and cross-shard %s', 
   afterAll(() => servers.removeAll());
 
   test.each(READ_KINDS)('a client that reads with %s sees no flag before its data', async (kind) => {
-    await expectOrder(server.port, await commandReaders(server, [kind]), mode === 'auto' ? 'sorted' : null);
+    const admin = await server.connect();
+    await admin.must('CONFIG', 'RESETSTAT');
+    // On a busy machine, the senders may take back all runs of a race.
+    do await expectOrder(server.port, await commandReaders(server, [kind]), 'sorted');
+    while (mode === 'ring' && (await infoNumber(admin, 'forwarded_commands')) === 0);
   });
 });

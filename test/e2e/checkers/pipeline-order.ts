@@ -133,12 +133,11 @@ export async function batchesDuring(port: number, action: () => Promise<void>): 
 }
 
 /**
- * Runs a race that must find no violation. If `kind` is given, the INFO counter `batches_<kind>` must rise, and unless
- * that is `batches_sorted`, no batch may be sorted.
+ * Runs a race that must find no violation. The INFO counter `batches_<kind>` must rise, and unless that is
+ * `batches_sorted`, no batch may be sorted.
  */
-export async function expectOrder(port: number, readers: readonly Reader[], kind: string | null): Promise<void> {
+export async function expectOrder(port: number, readers: readonly Reader[], kind: string): Promise<void> {
   const batches = await batchesDuring(port, async () => expect(await pipelineOrderRace(port, readers)).toBe(null));
-  if (kind === null) return;
   expect(batches[kind], JSON.stringify(batches)).toBeGreaterThan(0);
   if (kind !== 'sorted') expect(batches['sorted']).toBe(0);
 }

@@ -41,7 +41,8 @@ afterEach(async () => {
 
 async function untilBatched(server: ServerProcess): Promise<void> {
   const client = await server.connect();
-  for (const field of ['batches_sorted', 'batches_in_order_cross_shard'])
+  const usesRings = String(await client.must('CONFIG', 'GET', 'cross-shard')).includes('ring');
+  for (const field of ['batches_sorted', 'batches_in_order_cross_shard', ...(usesRings ? ['forwarded_commands'] : [])])
     await waitUntil(field, async () => (await infoNumber(client, field)) >= MIN_BATCHES);
 }
 
@@ -67,29 +68,39 @@ async function killUnderLoad(server: ServerProcess, seed: number, minMs: number,
 
 describeSkein(`sorted batches and batches of MSET and DEL, with 4 workers and 16 shards (seed ${SEED})`, () => {
   test.each([
-    ['a kill', 'always', 0],
-    ['a kill', 'everysec', 0],
-    ['a power loss', 'always', 0],
-    ['a power loss', 'everysec', EVERYSEC_MS],
-  ])('%s with appendfsync %s loses no write that was acknowledged %i ms before', async (fault, appendfsync, lagMs) => {
-    const losesPower = fault === 'a power loss';
-    const start = {
-      ...(losesPower ? withNotedSyncs(directory) : { command: SKEIN }),
-      directory,
-      options: { appendonly: 'yes', appendfsync },
-      skeinOptions: { workers: 4, shards: SHARDS, 'aof-strict-everysec': lagMs > 0 ? 'yes' : 'no' },
-    };
-    let server = await servers.start(start);
-    let contents: KeyValues[] = [];
-    for (let round = 0; round < ROUNDS; round++) {
-      const { histories, killedAtMs } = await killUnderLoad(server, SEED + round, lagMs, contents);
-      if (losesPower) losePower(directory, SHARDS, dice(SEED + round));
-      else recordFaults('kills at a random moment');
-      server = await servers.start(start);
-      contents = await readBack(server, CLIENTS, BULK);
-      // Replies that were on their way during the kill count as well.
-      const durable = acknowledgedBefore(lagMs > 0 ? killedAtMs - lagMs : Number.POSITIVE_INFINITY);
-      for (const history of histories) checkRecovered(history, contents[history.client], { shards: SHARDS, durable });
-    }
-  });
+    ['auto', 'a kill', 'always', 0],
+    ['auto', 'a kill', 'everysec', 0],
+    ['auto', 'a power loss', 'always', 0],
+    ['auto', 'a power loss', 'everysec', EVERYSEC_MS],
+    ['ring', 'a kill', 'everysec', 0],
+    ['ring', 'a power loss', 'always', 0],
+  ])(
+    'cross-shard %s: %s with appendfsync %s loses no write that was acknowledged %i ms before',
+    async (mode, fault, appendfsync, lagMs) => {
+      const losesPower = fault === 'a power loss';
+      const start = {
+        ...(losesPower ? withNotedSyncs(directory) : { command: SKEIN }),
+        directory,
+        options: { appendonly: 'yes', appendfsync },
+        skeinOptions: {
+          workers: 4,
+          shards: SHARDS,
+          'cross-shard': mode,
+          'aof-strict-everysec': lagMs > 0 ? 'yes' : 'no',
+        },
+      };
+      let server = await servers.start(start);
+      let contents: KeyValues[] = [];
+      for (let round = 0; round < ROUNDS; round++) {
+        const { histories, killedAtMs } = await killUnderLoad(server, SEED + round, lagMs, contents);
+        if (losesPower) losePower(directory, SHARDS, dice(SEED + round));
+        else recordFaults('kills at a random moment');
+        server = await servers.start(start);
+        contents = await readBack(server, CLIENTS, BULK);
+        // Replies that were on their way during the kill count as well.
+        const durable = acknowledgedBefore(lagMs > 0 ? killedAtMs - lagMs : Number.POSITIVE_INFINITY);
+        for (const history of histories) checkRecovered(history, contents[history.client], { shards: SHARDS, durable });
+      }
+    },
+  );
 });

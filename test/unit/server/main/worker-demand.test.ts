@@ -33,8 +33,11 @@ test('demand recorded before the limit was lowered does not raise the worker cou
   expect(demand.count).toBe(2);
 });
 
-/** Returns the successive worker counts that the router requests while every serving worker is saturated. */
-function growthWith(connections: number, inService: number, limit: number): number[] {
+/**
+ * Returns the successive worker counts that the router requests while every serving worker is saturated. `latch` is the
+ * utilization of the only latch.
+ */
+function growthWith(connections: number, inService: number, limit: number, latch = 0): number[] {
   const owners = { inService, ofShard: new Int32Array(1) };
   let nowMs = 0;
   const router = new ConnectionRouter({
@@ -43,7 +46,7 @@ function growthWith(connections: number, inService: number, limit: number): numb
     counters: new Float64Array(100),
     uptimeMs: () => nowMs,
     coreUse: () => ({ idle: 0, own: 1 }),
-    heldMicros: () => 0,
+    heldMicros: () => 1000 * nowMs * latch,
     openConnections: () => connections,
     workerLimit: () => limit,
     isStuck: () => false,
@@ -70,6 +73,10 @@ test('the worker count doubles while all workers are saturated, up to the limit'
 
 test('all running workers get connections before another worker is started', () => {
   expect(growthWith(48, 3, 6)).toEqual([1, 3, 6]);
+});
+
+test('no worker is added while one worker nearly saturates a latch', () => {
+  expect([growthWith(48, 1, 2, 0.8), growthWith(48, 1, 2, 0.7)]).toEqual([[1], [1, 2]]);
 });
 
 test('no more workers start than there are busy connections', () => {
