@@ -163,13 +163,13 @@ export class ConnectionRouter {
       reports.reduce((total, report) => total + report[field], 0);
     const busy = sum('busy');
     const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
-    if (!sharesCores) return { busy, cores: Number.POSITIVE_INFINITY };
+    if (!sharesCores) return { busy, cores: Number.POSITIVE_INFINITY, backgroundCores: 0 };
     const { idle, own } = this.deps.coreUse(nowMs);
     // The load reports are older than this CPU reading: when a load ends, they still show busy workers while the cores
     // are already idle. Scale the reported utilization down accordingly.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
     // The CPU time of this process's other threads also counts as available. Most of it is V8's compiler, which is
     // active when a load begins and when a worker is added.
-    return { busy: busy * current, cores: own + idle };
+    return { busy: busy * current, cores: own + idle, backgroundCores: Math.max(0, own - sum('cpu')) };
   }
 }

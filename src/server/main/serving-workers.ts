@@ -19,8 +19,14 @@ const RELAXED = 0.6;
  * would compete with the clients for CPU time. Two workers that got 1.4 cores had 1.19 times the throughput of one, and
  * with 1.2 cores they gained nothing.
  */
-const CORE_TO_JOIN = 0.45;
+const CORE_TO_JOIN = 0.75;
 const CORE_TO_STAY = 0.3;
+/**
+ * A smaller fraction suffices to add a worker if it has been idle, on average over ROUNDS_FOR_IDLE_CORE busy rounds. A
+ * worker that is busy only until V8 has compiled its code does not qualify, because the compiler uses that core.
+ */
+const IDLE_CORE_TO_JOIN = 0.45;
+const ROUNDS_FOR_IDLE_CORE = 5;
 /**
  * The utilization of the busiest latch up to which a worker is added, and from which a worker is removed. With one
  * worker at 67 % and 71 %, a second one gave 1.2 and 1.06 times the throughput. At 78 % and 86 % it gave 0.76 times.
@@ -37,6 +43,8 @@ export interface Demand {
   readonly busy: number;
   /** The number of cores that the workers can use without competing with their own clients; may be Infinity. */
   readonly cores: number;
+  /** The part of `cores` that the other threads of this process use. */
+  readonly backgroundCores: number;
   /** The utilization of the busiest latch, from 0 to 1. */
   readonly latch: number;
 }
@@ -48,6 +56,8 @@ export class ServingWorkers {
   private requests: number[] = [];
   /** `Demand.latch` in the recent rounds with the current count. */
   private latches: number[] = [];
+  /** The cores that the workers used or that were idle, in the latest consecutive busy rounds. */
+  private freeCores: number[] = [];
   /** True if the last change removed a worker because of a latch. */
   private hasLeftLatch = false;
   /** The number of rounds until a worker may be removed because of a latch again. */
@@ -58,6 +68,8 @@ export class ServingWorkers {
     this.count = Math.min(this.count, max);
     // Quiet rounds say nothing about the latches of the next load.
     this.latches = demand.busy < RELAXED ? [0] : [...this.latches, demand.latch].slice(-ROUNDS_TO_SHRINK);
+    const free = demand.cores - demand.backgroundCores;
+    this.freeCores = demand.busy < this.count * BUSY ? [] : [...this.freeCores, free].slice(-ROUNDS_FOR_IDLE_CORE);
     this.roundsToStay = Math.max(0, this.roundsToStay - 1);
     const latch = this.latches.toSorted((a, b) => a - b)[this.latches.length >> 1];
     const isSettled = this.latches.length === ROUNDS_TO_SHRINK;
@@ -82,8 +94,9 @@ export class ServingWorkers {
 
   /** Returns the number of workers that this round asks for. `latch` is null if no worker may be added. */
   private request({ busy, cores }: Demand, latch: number | null): number {
-    const { count } = this;
-    const capacity = Math.floor(cores + 1 - CORE_TO_JOIN);
+    const { count, freeCores } = this;
+    const free = freeCores.reduce((sum, one) => sum + one, 0) / ROUNDS_FOR_IDLE_CORE;
+    const capacity = Math.floor(1 + Math.max(cores - CORE_TO_JOIN, free - IDLE_CORE_TO_JOIN));
     // By the utilization law, the latch would be saturated with busy / latch workers.
     if (latch !== null && busy >= count * BUSY && capacity > count)
       return Math.min(capacity, Math.max(count + 1, Math.floor(busy / latch)));

@@ -92,11 +92,11 @@ describe('moving connections between workers', () => {
 });
 
 describe('serving workers', () => {
-  /** Returns the number of serving workers after each phase. A phase is [rounds, busy, cores, latch]. */
-  function countsAfter(...phases: [number, number, number, number?][]): number[] {
+  /** Returns the number of serving workers after each phase. A phase is [rounds, busy, cores, latch, background]. */
+  function countsAfter(...phases: [number, number, number, number?, number?][]): number[] {
     const serving = new ServingWorkers();
-    return phases.map(([rounds, busy, cores, latch = 0]) => {
-      for (let i = 0; i < rounds; i++) serving.update({ busy, cores, latch }, 8);
+    return phases.map(([rounds, busy, cores, latch = 0, backgroundCores = 0]) => {
+      for (let i = 0; i < rounds; i++) serving.update({ busy, cores, latch, backgroundCores }, 8);
       return serving.count;
     });
   }
@@ -127,7 +127,11 @@ describe('serving workers', () => {
 
   test('leave cores free for clients on the same machine', () => {
     expect(countsAfter([50, 1, 1.1], [2, 1, 3], [50, 3, 2.6], [10, 3, 1.1])).toEqual([1, 3, 3, 1]);
-    expect(countsAfter([50, 1, 1.4], [2, 1, 1.5], [50, 1.8, 1.35], [10, 1.8, 1.2])).toEqual([1, 2, 2, 1]);
+  });
+
+  test('use half a core only if it stays idle, and not while the compiler or a snapshot uses it', () => {
+    expect(countsAfter([4, 1, 1.5], [2, 1, 1.5], [50, 1.8, 1.35, 0, 0.3], [10, 1.8, 1.2])).toEqual([1, 2, 2, 1]);
+    expect(countsAfter([50, 1, 1.4], [50, 1, 1.7, 0, 0.4])).toEqual([1, 1]);
   });
 });
 
