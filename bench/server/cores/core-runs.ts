@@ -1,7 +1,9 @@
 /** Starts the servers of cores.ts, and measures them under a load in alternating rounds. */
 
+import { execFileSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
 import { allowedWorkers, evidenceBetween, type ServerSample } from '../../../src/diagnosis/evidence.ts';
+import { frameText } from '../../../src/resp/request-frame.ts';
 import { SLOTS } from '../../../src/storage/keyspace/slot.ts';
 import type { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
 import type { PreparedLoad } from '../../../src/tools/tune/prepared-load.ts';
@@ -16,7 +18,7 @@ import { defaultStart } from '../../support/lineup.ts';
 import { fillByMemtier, measureByMemtier } from '../../support/memtier.ts';
 import { warmUp } from '../../support/operation-costs.ts';
 import { compilerCpuMs, cpuMs } from '../../support/process-use.ts';
-import { compactJournal, sendAll } from '../../support/server-data.ts';
+import { compactJournal } from '../../support/server-data.ts';
 import { type CoreLoad, GUIDE_WORKLOAD, prepare, prepareByNode, slotOfCommand } from './core-loads.ts';
 import type { Measured, Role, Round } from './core-results.ts';
 
@@ -37,6 +39,8 @@ const WARM_MS = 1500;
 /** memtier_benchmark has no settling time, so its runs are this many times as long as the others. */
 const MEMTIER_RUN_FACTOR = 4;
 const MEMTIER_THREADS = 2;
+/** While the other servers warm up, an idle worker would exit and lose its optimized code. */
+const KEEP_WORKERS = { 'worker-idle-time': 3600 };
 
 export interface Contender {
   readonly title: string;
@@ -137,7 +141,8 @@ export class CoreRuns {
     const options = { ...contender.options, ...load.options, 'client-output-buffer-limit': ['replica', 0, 0, 0] };
     const port = contender.role === 'cluster-ports' ? await freePorts(1 + CORES) : undefined;
     const server = await group.start({ ...defaultStart(contender, options), port });
-    await sendAll(server, data);
+    const input = Array.from(data, (words) => frameText(words)).join('');
+    execFileSync('redis-cli', ['-p', String(server.port), '--pipe'], { input });
     if (load.hasReplica) {
       await group.start(defaultStart({ command: contender.command }, { replicaof: ['127.0.0.1', server.port] }));
       await awaitReplica(server);
@@ -182,7 +187,8 @@ export class CoreRuns {
     try {
       const started: (Started & { before: ServerSample | null })[] = [];
       for (const contender of contenders) {
-        const { servers, run } = await start(group, contender);
+        const skeinOptions = { ...KEEP_WORKERS, ...contender.skeinOptions };
+        const { servers, run } = await start(group, { ...contender, skeinOptions });
         const isPeer = contender.role === 'peer';
         const runAlone = async (ms: number): Promise<Round> => {
           if (isPeer) servers[0].signal('SIGCONT');

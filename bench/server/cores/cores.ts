@@ -61,11 +61,6 @@ const JUDGED: readonly Role[] = ['default', '16 shards', 'other'];
 const USUAL: readonly Role[] = ['peer', 'one worker', 'processes', ...JUDGED];
 /** The workloads for which scaling by core count is measured. */
 const CURVES = ['GET -P 128', 'SET -P 128', 'MSET of 5 -P 16'];
-/**
- * Keeps idle workers running. On a large machine a round is so long that workers would otherwise exit and lose their
- * optimized code.
- */
-const KEEP_WORKERS = { 'worker-idle-time': 3600 };
 /** The loads of the chart, with their labels. */
 const CHARTED: Readonly<Record<string, string>> = {
   'GET -P 128': 'GET',
@@ -227,7 +222,7 @@ async function addCurve(load: CoreLoad): Promise<void> {
   const points = counts.flatMap((cores) =>
     servers.map(([title, unrestricted]): Contender => {
       const command = onCores(unrestricted, cores);
-      if (command.kind === 'skein') return { title, role: 'default', command, skeinOptions: KEEP_WORKERS };
+      if (command.kind === 'skein') return { title, role: 'default', command };
       return { title, role: 'peer', command, options: { 'io-threads': cores } };
     }),
   );
@@ -293,7 +288,7 @@ page.add(
   SETTINGS_NOTE,
   `${clients} clients send pregenerated requests, and only count the replies and check them for errors. \`-P\` is the length of their pipelines.`,
   `The figures are medians of ${rounds} rounds. A ratio is the median of the per-round ratios, so on a noisy machine it differs from the ratio of two throughputs.`,
-  'Skein is warmed up until the V8 compiler threads use at most 5 % of its CPU time.',
+  'Skein is warmed up until the V8 compiler threads use at most 5 % of its CPU time. `worker-idle-time` is raised, so that its workers do not exit while other servers are measured.',
   'Compare only within a load. A replica runs on the same cores as its master.',
 );
 const loads = [...LOADS, taggedLoad(clients)];
