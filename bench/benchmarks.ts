@@ -22,6 +22,10 @@ const WRITING: NamedRuns = {
     'throughput on all cores, compared with one worker, Redis and Valkey',
     `${INSTALL} && node bench/server/cores/cores.ts`,
   ],
+  latency: [
+    'tail latency during rewrites, mass expiry, eviction and other background work',
+    `${INSTALL} && node bench/server/latency/latency.ts`,
+  ],
   counts: ['lock acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
   rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],

@@ -120,3 +120,30 @@ export function lineChart(title: string, lines: readonly Line[], xLabel: string,
     series: lines.map(([name, data]) => ({ name, type: 'line', silent: true, symbol: 'none', data })),
   });
 }
+
+/** Draws lines on a logarithmic scale, through consecutive phases that each have the same number of values. */
+export function phaseChart(
+  title: string,
+  phases: readonly string[],
+  lines: ReadonlyMap<string, number[]>,
+  footnote: string,
+): string {
+  const splitLine = { show: true, lineStyle: { ...TEXT, opacity: 0.3 } };
+  const axisLabel = { ...TEXT, fontSize: 10, interval: 0, formatter: (phase: string) => phase.replace(' ', '\n') };
+  return draw(title, footnote, 380, {
+    grid: { left: 50, right: 20, top: TOP, bottom: BOTTOM + 20 },
+    xAxis: [
+      { type: 'category', show: false },
+      { type: 'category', position: 'bottom', data: phases, axisLabel, splitLine },
+    ],
+    yAxis: { type: 'log', axisLabel: TEXT, splitLine },
+    series: [...lines].map(([name, values]) => ({
+      name,
+      type: 'line',
+      silent: true,
+      symbol: 'none',
+      lineStyle: { width: 1.2 },
+      data: values.map((value, i) => [String(i), value]),
+    })),
+  });
+}

@@ -21,6 +21,13 @@ export function compilerCpuMs(pid: number): number {
   return cpuMs(pid, /V8Worker/);
 }
 
+/** Returns the CPU time so far of all threads, including those that have exited, and of the finished children. */
+export function cpuSecondsWithChildren(pid: number): number {
+  const fields = readFileSync(`/proc/${pid}/stat`, 'latin1').split(') ').at(-1)!.split(' ');
+  // These are utime, stime, cutime and cstime of proc_pid_stat(5), in hundredths of a second.
+  return fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks), 0) / 100;
+}
+
 export function residentMb(pid: number): number {
   return statusMb(pid, 'VmRSS');
 }
