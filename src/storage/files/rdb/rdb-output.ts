@@ -7,6 +7,7 @@
 import { DEFINITION_AUX, isDefinitionText } from '../../keyspace/definitions.ts';
 import { type Dialect, OWN_DIALECT } from '../../keyspace/rdb/dialects.ts';
 import { RDB_OPCODE } from '../../keyspace/rdb/rdb-types.ts';
+import { CompressionBackoff } from '../../types/encodings/compression-backoff.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 
@@ -42,6 +43,7 @@ export class RdbOutput {
     this.sink = sink;
     this.withChecksum = withChecksum;
     this.out.packs = packs;
+    this.out.backoff = new CompressionBackoff();
     this.out.text(dialect.signature);
   }
 

@@ -44,13 +44,12 @@ export function isWorthCompressing(from: Buffer, start: number, end: number): bo
   return false;
 }
 
-/** Compresses from[start, end) into `to`; returns the bytes written, or 0 if they do not fit. */
-export function lzfCompress(from: Buffer, start: number, end: number, to: Buffer): number {
+/** Compresses from[start, end) into to[0, limit); returns the bytes written, or 0 if they do not fit. */
+export function lzfCompress(from: Buffer, start: number, end: number, to: Buffer, limit = to.length): number {
   const bias = takePositions(end - start) - start;
   let out = 1;
   let literals = 0;
   let i = start;
-  const limit = to.length;
   while (i < end) {
     let match = 0;
     if (i + 2 < end) {

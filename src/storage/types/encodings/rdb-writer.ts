@@ -9,6 +9,7 @@
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
+import type { CompressionBackoff } from './compression-backoff.ts';
 import { Crc64 } from './crc64.ts';
 import { isWorthCompressing, lzfCompress } from './lzf.ts';
 
@@ -28,6 +29,8 @@ export class RdbWriter {
   pos = 0;
   /** Whether to compress strings over 20 bytes if that makes them shorter (rdbcompression). */
   packs = true;
+  /** Set for snapshots. Without it, as for DUMP, the encoding of a string does not depend on earlier strings. */
+  backoff: CompressionBackoff | null = null;
   private packed: Buffer = Buffer.alloc(0);
   private readonly crc = new Crc64();
   private readonly allocate: (bytes: number) => Buffer;
@@ -139,11 +142,12 @@ export class RdbWriter {
   }
 
   private packedString(bytes: Buffer, start: number, end: number): boolean {
-    if (!isWorthCompressing(bytes, start, end)) return false;
     const length = end - start;
+    if (this.backoff?.admits(length) === false || !isWorthCompressing(bytes, start, end)) return false;
     if (this.packed.length < length) this.packed = newBuffer(length + (length >> 2));
-    const packedBytes = lzfCompress(bytes, start, end, this.packed.subarray(0, length - 4));
+    const packedBytes = lzfCompress(bytes, start, end, this.packed, length - 4);
     if (packedBytes === 0) return false;
+    this.backoff?.recordSuccess(length);
     this.byte(PACKED);
     this.length(packedBytes);
     this.length(length);
