@@ -42,7 +42,7 @@ test('the goal table marks ratios below and latch shares above their goals, but 
   const table = goalTable(WRITE_GOALS, new Map([['SET -P 128', set]]), 2, new Map([[MEMTIER_TITLE, 'not installed']]));
   expect(table[1]).toBe('| SET -P 128 | × one process per core | 0.85× | ≥ 0.85× | 0.74× | ≥ 0.75×: **missed** |');
   expect(table[3]).toMatch(/\| 6\.0 % \| ≤ 5\.0 %: \*\*missed\*\* \|$/);
-  expect(table.at(-1)).toContain('| not installed | ≥ 1.00× |');
+  expect(table.find((line) => line.includes(MEMTIER_TITLE))).toContain('| not installed | ≥ 1.00× |');
   expect(table.filter((line) => line.includes('missed'))).toHaveLength(2);
 });
 
