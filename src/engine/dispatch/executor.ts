@@ -155,8 +155,8 @@ export class Executor {
       this.shown.touchCommand(command, args);
       if (!this.runAndPublish(command, args, reply, isShared, attempt)) result = NEEDS_LATCHES;
     }
-    this.latched.release();
     if (result === NEEDS_LATCHES && attempt.read !== null) attempt.read.needsExclusive = true;
+    this.latched.release();
     if (this.large.active && result === DONE) this.finishLarge(reply, start, command);
     return result;
   }
