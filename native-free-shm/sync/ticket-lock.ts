@@ -32,7 +32,7 @@ export class TicketLock {
   private ticket = 0;
   private hasTicket = false;
 
-  /** `me` is this thread's number (1..63); `doorbells` are in order of thread numbers. */
+  /** `me` is this thread's number (1..63); `doorbells` are in order of thread numbers. Other threads must poll. */
   constructor(words: Int32Array, index: number, me: number, doorbells: readonly Doorbell[]) {
     if (!(me >= 1 && me <= MAX_THREAD)) throw new RangeError(`thread number ${me} is not in 1..${MAX_THREAD}`);
     if (index < 0 || index + TICKET_LOCK_WORDS > words.length) throw new RangeError(`no ticket lock at word ${index}`);
@@ -75,6 +75,6 @@ export class TicketLock {
     Atomics.store(words, index + SLOTS + (this.ticket & SLOT_MASK), 0);
     const served = (Atomics.add(words, index + SERVED, 1) + 1) | 0;
     const next = Atomics.load(words, index + SLOTS + (served & SLOT_MASK));
-    if (next !== 0) this.doorbells[next].ring();
+    if (next !== 0) this.doorbells[next]?.ring();
   }
 }

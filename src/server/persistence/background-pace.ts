@@ -1,6 +1,7 @@
 /**
  * Throttles the background thread while it writes a snapshot, so that worker threads get CPU time and shard latches.
  */
+import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { systemClock } from '../../env/clock.ts';
 import { sleep } from '../../env/pauses.ts';
@@ -11,6 +12,11 @@ import type { SaveTask } from '../threads/background-tasks.ts';
 
 /** How long the thread sleeps before it tries again to acquire a busy latch. */
 const NAP_MS = 0.2;
+/**
+ * After this many attempts the thread requests latch priority. Workers with slow commands pass the priority to each
+ * other, and the latch is then never available without it.
+ */
+const NAPS_BEFORE_PRIORITY = 32;
 /**
  * The thread sleeps for IDLE_INTERVAL_MS after it has worked for this long. Without the sleep, the OS scheduler lets it
  * occupy a core for up to 3 ms while a worker is waiting to run; a lower thread priority does not help. WORK_MS applies
@@ -67,8 +73,16 @@ export class BackgroundPace implements SnapshotPace {
 
   readonly uptimeMs = systemClock.uptimeMs;
 
-  nap(): void {
-    this.sleep(NAP_MS);
+  awaitLatch(latch: Latch): void {
+    const { latchPriority } = this.access;
+    for (let naps = 0; naps < NAPS_BEFORE_PRIORITY; naps++) {
+      this.sleep(NAP_MS);
+      if (latch.acquireSpin()) return;
+    }
+    while (!latchPriority.request()) this.sleep(NAP_MS);
+    latchPriority.want([latch], 1);
+    while (!latch.acquireSpin()) this.sleep(NAP_MS);
+    latchPriority.end();
   }
 
   private sleep(ms: number): void {

@@ -1,6 +1,6 @@
 /**
  * Writes the keys of shards as they were at the snapshot point, while the server keeps running. It traverses each
- * shard's copy-on-write view in time slices of 50 µs under the latch, and passes the output to the sink between slices.
+ * shard's copy-on-write view in short time slices under the latch, and passes the output to the sink between slices.
  *
  * Invariant 1: while the latch is held, nothing is passed to the sink and nothing blocks.
  * Invariant 2: entries returned by the traversal, and all handles in them, belong to the snapshot and stay valid
@@ -19,8 +19,14 @@ import { RdbValueWriter } from '../keyspace/rdb/rdb-value-writer.ts';
 import type { RdbOutput } from './rdb/rdb-output.ts';
 
 const SLICE_MS = 0.05;
+/**
+ * After a long wait for the latch, a slice lasts this fraction of the wait, up to MAX_SLICE_MS. Between slow commands,
+ * slices of SLICE_MS would get about a thousandth of the time.
+ */
+const SLICE_PER_WAIT = 1 / 8;
+const MAX_SLICE_MS = 4;
 const ELEMENTS_PER_CLOCK_READ = 16;
-/** How many buckets of the copy-on-write store are freed per latch acquisition. */
+/** How many buckets of the copy-on-write store are freed between two clock readings. */
 const BUCKETS_PER_RELEASE = 32;
 /** Strings longer than this are written directly from shared memory, without being copied. */
 const COPIED_BYTES = 64 * 1024;
@@ -45,8 +51,8 @@ export interface SnapshotOutput
 /** Throttles the writing of a snapshot. */
 export interface SnapshotPace {
   uptimeMs(): number;
-  /** Sleeps briefly. Called between attempts to acquire a busy latch. */
-  nap(): void;
+  /** Blocks until this thread has acquired a latch that was busy. Without this method, the writer spins. */
+  awaitLatch?(latch: Latch): void;
   /**
    * Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end
    * the snapshot.
@@ -134,9 +140,9 @@ export class SnapshotWriter {
     if (walk.count === 0) return;
     output.selectDb(db, walk.count, shard.expiries[db]);
     for (;;) {
-      this.enterShard();
+      const sliceMs = this.enterShard();
       const begun = pace.uptimeMs();
-      const outcome = this.slice(pace.isSlow() ? begun : begun + SLICE_MS);
+      const outcome = this.slice(pace.isSlow() ? begun : begun + sliceMs);
       shard.latch.release();
       this.longestSliceMs = Math.max(this.longestSliceMs, pace.uptimeMs() - begun);
       pace.afterSlice(this.keys);
@@ -147,13 +153,13 @@ export class SnapshotWriter {
   }
 
   /**
-   * Acquires the shard's latch. Throws SnapshotOutOfMemory, without holding the latch, if the shard has discarded its
-   * copy-on-write data.
+   * Works like `take` for the shard's latch. Throws SnapshotOutOfMemory, without holding the latch, if the shard has
+   * discarded its copy-on-write data.
    */
-  private enterShard(): void {
+  private enterShard(): number {
     const { latch, snapshot } = this.shard;
-    take(latch, this.pace);
-    if (!snapshot.hasGivenUp) return;
+    const sliceMs = take(latch, this.pace);
+    if (!snapshot.hasGivenUp) return sliceMs;
     latch.release();
     throw new SnapshotOutOfMemory();
   }
@@ -222,8 +228,13 @@ export class SnapshotWriter {
   }
 }
 
-function take(latch: Latch, pace: SnapshotPace): void {
-  while (!latch.acquireSpin()) pace.nap();
+/** Acquires the latch. Returns for how long the caller may hold it, in ms. */
+function take(latch: Latch, pace: SnapshotPace): number {
+  if (latch.acquireSpin()) return SLICE_MS;
+  const beganMs = pace.uptimeMs();
+  if (pace.awaitLatch !== undefined) pace.awaitLatch(latch);
+  else while (!latch.acquireSpin());
+  return Math.min(Math.max(SLICE_PER_WAIT * (pace.uptimeMs() - beganMs), SLICE_MS), MAX_SLICE_MS);
 }
 
 /** Ends the snapshot of a shard and frees its copy-on-write data, in short latch acquisitions. */
@@ -235,8 +246,9 @@ export function releaseSnapshot(
   snapshot.end();
   latch.release();
   for (let more = true; more; ) {
-    take(latch, pace);
-    more = snapshot.clear(BUCKETS_PER_RELEASE);
+    const endMs = take(latch, pace) + pace.uptimeMs();
+    do more = snapshot.clear(BUCKETS_PER_RELEASE);
+    while (more && pace.uptimeMs() < endMs);
     latch.release();
   }
 }

@@ -34,7 +34,7 @@ import { createSharedMemory, FIRST_WORKER } from '../../storage/shard/shared-mem
 import type { StoredState } from './other-state.ts';
 
 /** Pacing that never pauses the snapshot writer, because no other thread waits for a latch. */
-const FULL_SPEED = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
+const FULL_SPEED = { uptimeMs: () => 0, afterSlice() {}, isSlow: () => false };
 
 /** Starts empty, with a random hash key. Its script runtime throws if a record tries to run a script. */
 export class OfflineData implements StoredState {

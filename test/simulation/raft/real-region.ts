@@ -160,7 +160,7 @@ export class RealRegion implements RegionData {
     const { spaces, latches, snapshots } = this.data.worker.access;
     const pieces: Buffer[] = [];
     const output = new RdbOutput({ write: (bytes) => void pieces.push(Buffer.from(bytes)) }, true, true);
-    const pace = { uptimeMs: () => 0, nap() {}, afterSlice() {}, isSlow: () => false };
+    const pace = { uptimeMs: () => 0, afterSlice() {}, isSlow: () => false };
     const writer = new SnapshotWriter(output, pace, () => false);
     for (const keyspace of this.own(spaces)) {
       const { shard, databases: length } = keyspace;

@@ -25,7 +25,7 @@ function writeSnapshot(server: InProcess, sink: RdbSink, afterSlice: () => void)
     snapshots[shard].begin();
     return { keyspace, latch: latches[shard], snapshot: snapshots[shard], roots, expiries };
   });
-  const pace = { uptimeMs: () => performance.now(), nap() {}, afterSlice, isSlow: () => true };
+  const pace = { uptimeMs: () => performance.now(), afterSlice, isSlow: () => true };
   const output = new RdbOutput(sink, true, true);
   const writer = new SnapshotWriter(output, pace, () => false);
   for (const shard of shards) writer.writeShard(shard);
