@@ -7,13 +7,14 @@
  *              between slices.
  */
 
-import type { Handle } from '../../../native-free-shm/memory/handle.ts';
+import type { Handle, HandleArray } from '../../../native-free-shm/memory/handle.ts';
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { SnapshotView } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { TableWalk } from '../../../native-free-shm/tables/table-walk.ts';
 import { CLOCK_MASK, NO_EXPIRY } from '../keyspace/entry.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
+import { prefetchEntries } from '../keyspace/prefetcher.ts';
 import { RDB_OPCODE } from '../keyspace/rdb/rdb-types.ts';
 import { RdbValueWriter } from '../keyspace/rdb/rdb-value-writer.ts';
 import type { RdbOutput } from './rdb/rdb-output.ts';
@@ -26,6 +27,8 @@ const SLICE_MS = 0.05;
 const SLICE_PER_WAIT = 1 / 8;
 const MAX_SLICE_MS = 4;
 const ELEMENTS_PER_CLOCK_READ = 16;
+/** Entries are scattered in memory. This many are prefetched together, so that their cache misses overlap. */
+const PREFETCHED_ENTRIES = 32;
 /** How many buckets of the copy-on-write store are freed between two clock readings. */
 const BUCKETS_PER_RELEASE = 32;
 /** Strings longer than this are written directly from shared memory, without being copied. */
@@ -96,6 +99,8 @@ export class SnapshotWriter {
   longestSliceMs = 0;
   /** The number of written keys that lost some data because the output's dialect cannot represent it. */
   lossyKeys = 0;
+  /** The result of `prefetchEntries`, which is stored only so that the loads are not optimized away. */
+  seen = 0;
   private readonly output: SnapshotOutput;
   private readonly pace: SnapshotPace;
   private readonly leavesOut: LeavesOut;
@@ -103,6 +108,10 @@ export class SnapshotWriter {
   private shard!: SnapshotShard;
   private db = 0;
   private walk!: TableWalk;
+  /** The entries that the walk has returned. Those from `nextIndex` up to `entryCount` are still to be written. */
+  private readonly entries = new Int32Array(PREFETCHED_ENTRIES) as HandleArray;
+  private nextIndex = 0;
+  private entryCount = 0;
   private value!: RdbValueWriter;
   /** True while a value is only partly written. */
   private inValue = false;
@@ -166,14 +175,14 @@ export class SnapshotWriter {
 
   /** Writes entries until `endMs`, or until a long string has to be written without the latch. */
   private slice(endMs: number): number {
-    const { walk, value, pace } = this;
+    const { value, pace } = this;
     let left = pace.isSlow() ? 1 : ELEMENTS_PER_CLOCK_READ;
     for (;;) {
       if (this.inValue) {
         this.inValue = value.step(ELEMENTS_PER_CLOCK_READ);
         left = 0;
       } else {
-        const entry = walk.next();
+        const entry = this.nextEntry();
         if (entry === 0) return SLICE.done;
         value.entry(entry);
         left--;
@@ -192,6 +201,20 @@ export class SnapshotWriter {
       if (pace.uptimeMs() >= endMs) return SLICE.more;
       left = ELEMENTS_PER_CLOCK_READ;
     }
+  }
+
+  /** Returns the next entry of the database, or 0 at its end. */
+  private nextEntry(): Handle {
+    const { entries, walk } = this;
+    if (this.nextIndex === this.entryCount) {
+      let count = 0;
+      while (count < PREFETCHED_ENTRIES && (entries[count] = walk.next()) !== 0) count++;
+      if (count === 0) return 0;
+      this.seen = prefetchEntries(this.shard.keyspace, entries, count);
+      this.nextIndex = 0;
+      this.entryCount = count;
+    }
+    return entries[this.nextIndex++];
   }
 
   /** Writes expiry time, usage, type and key of the entry. */

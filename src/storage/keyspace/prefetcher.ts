@@ -7,7 +7,7 @@
  * another thread is changing causes at worst a load from the wrong address.
  */
 
-import { type Handle, type HandleArray, wordIndex } from '../../../native-free-shm/memory/handle.ts';
+import { type Handle, type HandleArray, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { guessWords } from '../../../native-free-shm/memory/segment-views.ts';
 import {
   headerBytesOf,
@@ -37,6 +37,22 @@ function touchValue(words: Int32Array, at: number, meta: number): number {
   let seen = 0;
   for (let word = Math.min((bytes - 1) >> 2, MAX_TOUCHED_WORDS); word > LINE_WORDS / 2; word -= LINE_WORDS)
     seen ^= words[at + word];
+  return seen;
+}
+
+/**
+ * Prefetches the first `count` entries of a shard, with their inline strings. Returns the XOR of the loaded words,
+ * which the caller must store (see `Prefetcher.seen`).
+ */
+export function prefetchEntries({ arena }: Keyspace, entries: HandleArray, count: number): number {
+  let seen = 0;
+  for (let i = 0; i < count; i++) seen ^= arena.word(entries[i], WORD_META);
+  for (let i = 0; i < count; i++) {
+    const words = arena.i32[segmentOf(entries[i])];
+    const at = wordIndex(entries[i]);
+    const meta = words[at + WORD_META];
+    if ((meta & (NOT_STRING | LARGE)) === 0) seen ^= touchValue(words, at, meta);
+  }
   return seen;
 }
 
