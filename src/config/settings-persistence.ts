@@ -42,7 +42,7 @@ export const PERSISTENCE_SETTINGS = [
     'How to handle snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types are known; strict rejects them.',
     { implemented: true },
   ),
-  yesNo('rdb-save-incremental-fsync', 'yes', 'Call fsync after every 4 MB of a snapshot.'),
+  yesNo('rdb-save-incremental-fsync', 'yes', 'Call fsync after every 4 MB of a snapshot.', { implemented: true }),
   integer(
     'rdb-key-save-delay',
     0,
@@ -113,7 +113,9 @@ export const PERSISTENCE_SETTINGS = [
   size('auto-aof-rewrite-min-size', '64mb', 0, LONG_MAX, 'Smallest append-only file that is rewritten automatically.', {
     implemented: true,
   }),
-  yesNo('aof-rewrite-incremental-fsync', 'yes', 'Call fsync after every 4 MB of a rewritten append-only file.'),
+  yesNo('aof-rewrite-incremental-fsync', 'yes', 'Call fsync after every 4 MB of a rewritten append-only file.', {
+    implemented: true,
+  }),
   yesNo(
     'aof-load-truncated',
     'yes',

@@ -248,6 +248,8 @@ export interface ServerSettings {
   rdbchecksum?: boolean | 'yes' | 'no';
   /** How to handle snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types are known; strict rejects them. Default: relaxed. */
   'rdb-version-check'?: 'strict' | 'relaxed';
+  /** Call fsync after every 4 MB of a snapshot. Default: yes. */
+  'rdb-save-incremental-fsync'?: boolean | 'yes' | 'no';
   /** Reject writes after a failed snapshot. Default: yes. */
   'stop-writes-on-bgsave-error'?: boolean | 'yes' | 'no';
   /** Log all writes to an append-only file (AOF). Requires `dir`, and is enabled by default when `dir` is set. Default: no. */
@@ -262,6 +264,8 @@ export interface ServerSettings {
   'auto-aof-rewrite-percentage'?: number;
   /** Smallest append-only file that is rewritten automatically. Default: 67108864. */
   'auto-aof-rewrite-min-size'?: number | string;
+  /** Call fsync after every 4 MB of a rewritten append-only file. Default: yes. */
+  'aof-rewrite-incremental-fsync'?: boolean | 'yes' | 'no';
   /** If an append-only file ends in the middle of a record, load it without that record. no = refuse to start. Default: yes. */
   'aof-load-truncated'?: boolean | 'yes' | 'no';
   /** What to do if a command from the master or from a Redis AOF fails. panic = terminate the server. ignore = log the error; see replica-ignore-apply-errors. Default: ignore. */

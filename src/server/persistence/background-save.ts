@@ -120,7 +120,8 @@ class SaveRun {
   }
 
   private openFile({ directory, workingName }: SaveFile): RdbFileWriter {
-    return (this.open = new RdbFileWriter(this.files, `${directory}/${workingName}`, rdbRightsIn(directory)));
+    const path = `${directory}/${workingName}`;
+    return (this.open = new RdbFileWriter(this.files, path, rdbRightsIn(directory), this.task.syncsIncrementally));
   }
 
   private finishFile(file: RdbFileWriter, { directory, finalName }: SaveFile): void {

@@ -339,6 +339,7 @@ export class Snapshots {
       usage: this.savedUsage(),
       packs: settings.flag('rdbcompression'),
       withChecksum: settings.flag('rdbchecksum'),
+      syncsIncrementally: settings.flag(isWhole ? 'rdb-save-incremental-fsync' : 'aof-rewrite-incremental-fsync'),
       aux: [...aux(), ...(isWhole && cut.streamPosition !== null ? positionFields(cut.streamPosition) : [])],
       dialect,
     };

@@ -64,6 +64,8 @@ export interface SaveTask {
   dialect: DialectName;
   packs: boolean;
   withChecksum: boolean;
+  /** The setting rdb-save-incremental-fsync, or aof-rewrite-incremental-fsync for a base file. */
+  syncsIncrementally: boolean;
   /** Names and values of the aux fields. */
   aux: readonly (readonly [string, string])[];
 }

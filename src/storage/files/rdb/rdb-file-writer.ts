@@ -8,6 +8,12 @@ import { closeQuietly, type Files, OPEN, type Rights, removeQuietly, writeAllPar
 import { replaceOpenFile } from '../../../env/windows-files.ts';
 import type { RdbSink } from './rdb-output.ts';
 
+/**
+ * The bytes between two incremental syncs, as in Redis. A single sync of a large file occupies the disk for seconds,
+ * and writes to the AOF can block meanwhile.
+ */
+const BYTES_PER_SYNC = 4 * 1024 * 1024;
+
 /** An RdbSink that writes to a file. The caller must call either `finish` or `abandon`. */
 export class RdbFileWriter implements RdbSink {
   /** The number of bytes written so far. */
@@ -16,9 +22,12 @@ export class RdbFileWriter implements RdbSink {
   private readonly fd: number;
   private readonly path: string;
   private isOpen = true;
+  /** The size at which the next incremental sync is due, or Infinity. */
+  private nextSyncBytes: number;
 
   /** Creates the file at `path`; replaces an existing one. */
-  constructor(files: Files, path: string, rights?: Rights) {
+  constructor(files: Files, path: string, rights?: Rights, syncsIncrementally = false) {
+    this.nextSyncBytes = syncsIncrementally ? BYTES_PER_SYNC : Number.POSITIVE_INFINITY;
     this.files = files;
     this.path = path;
     files.remove(path);
@@ -28,6 +37,9 @@ export class RdbFileWriter implements RdbSink {
   write(bytes: Buffer): void {
     writeAllParts(this.files, this.fd, [bytes], this.bytes);
     this.bytes += bytes.length;
+    if (this.bytes < this.nextSyncBytes) return;
+    this.files.syncData(this.fd);
+    this.nextSyncBytes = this.bytes + BYTES_PER_SYNC;
   }
 
   /** Syncs the file and renames it to `finalPath`, which is in the same `directory`. */

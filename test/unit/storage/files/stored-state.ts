@@ -107,6 +107,7 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
     packs: true,
     dialect: 'skein',
     withChecksum: true,
+    syncsIncrementally: true,
     aux: [],
   });
   if (errorText !== '') throw new Error(errorText);

@@ -1,0 +1,25 @@
+/** The syncs of an RDB file while it is being written. */
+import { expect, test } from 'vitest';
+import { RdbFileWriter } from '../../../../../src/storage/files/rdb/rdb-file-writer.ts';
+import { MemoryFiles } from '../../journal/memory-files.ts';
+
+const MIB = Buffer.alloc(2 ** 20);
+
+test.each([
+  [true, [4, 8]],
+  [false, []],
+])('with incremental syncs set to %s, the file is synced after %j of its 10 MiB', (syncsIncrementally, expected) => {
+  const files = new MemoryFiles();
+  const file = new RdbFileWriter(files, '/data/temp.rdb', undefined, syncsIncrementally);
+  const synced: number[] = [];
+  files.onSync = () => void synced.push(file.bytes / MIB.length);
+  for (let i = 0; i < 10; i++) file.write(MIB);
+  expect(synced).toEqual(expected);
+});
+
+test('a failed incremental sync fails the write, because the final sync would not report the error again', () => {
+  const files = new MemoryFiles();
+  const file = new RdbFileWriter(files, '/data/temp.rdb', undefined, true);
+  files.failSyncs = 1;
+  expect(() => file.write(Buffer.alloc(4 * MIB.length))).toThrow('EIO');
+});
