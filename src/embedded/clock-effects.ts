@@ -49,9 +49,13 @@ export class ClockEffects implements ClockListener {
     this.host.soon(() => {
       this.isScheduled = false;
       this.host.rescheduleTimers();
-      worker.readClock();
-      worker.maintenance.run();
+      this.maintain();
     });
+  }
+
+  private maintain(): void {
+    this.worker?.readClock();
+    this.worker?.maintenance.run();
   }
 
   async afterChange(): Promise<void> {
@@ -59,6 +63,8 @@ export class ClockEffects implements ClockListener {
     await turns(2);
     let expiries = this.expiries();
     for (let idle = 0; idle < IDLE_ITERATIONS && this.hasExpiredKeys(); idle++) {
+      // Run maintenance here, because the server's own schedule pauses while clients send commands.
+      this.host.soon(() => this.maintain());
       await turns(1);
       const left = this.expiries();
       if (left !== expiries) idle = 0;

@@ -29,6 +29,8 @@ export class LoadMeter {
   private last = { activeMs: 0, idleMs: 0, cpuMs: 0, commands: 0, contended: 0 };
   /** The total duration of the batches since the last `countLoop`, and the event loop's totals at that call. */
   private batchMs = 0;
+  /** The time of background work since the last report. */
+  private backgroundMs = 0;
   private counted = { cycles: 0, activeMs: 0 };
 
   constructor(counters: Float64Array, transport: Pick<Transport, 'waitedMs' | 'waits'>) {
@@ -42,6 +44,14 @@ export class LoadMeter {
     const { traffic } = connection.session;
     if (traffic.busyMs === 0) this.active.push(connection);
     traffic.busyMs += ms + SOCKET_MS;
+  }
+
+  /**
+   * Records time spent on maintenance. Load reports leave that time out, because maintenance takes a share of the time
+   * whatever the clients need. The utilization is that of the remaining time.
+   */
+  recordBackground(ms: number): void {
+    this.backgroundMs += ms;
   }
 
   /**
@@ -69,7 +79,9 @@ export class LoadMeter {
     const now = (this.last = this.totals());
     const activeMs = now.activeMs - last.activeMs;
     const elapsedMs = activeMs + now.idleMs - last.idleMs;
-    const busy = activeMs / elapsedMs;
+    const backgroundMs = Math.min(this.backgroundMs, activeMs);
+    this.backgroundMs = 0;
+    const busy = (activeMs - backgroundMs) / Math.max(elapsedMs - backgroundMs, Number.EPSILON);
     const batchesMs = active.reduce((sum, { session }) => sum + session.traffic.busyMs, 0);
     const movable = [];
     let local = 0;

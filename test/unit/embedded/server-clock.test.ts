@@ -57,6 +57,18 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     expect([await client.dbsize(), await reply, server.clock.now()]).toEqual([0, null, YEAR_2001 + 3]);
   });
 
+  test('advance() waits for a mass expiry, although commands make the server pause its maintenance', async () => {
+    await client.eval("for i = 1, 30000 do redis.call('SET', i, 'v', 'EX', 60) end", 0);
+    let isAdvancing = true;
+    const pinging = (async () => {
+      while (isAdvancing) await waiter.ping();
+    })();
+    await server.clock.advance(61_000);
+    isAdvancing = false;
+    expect(await client.dbsize()).toBe(0);
+    await pinging;
+  });
+
   test('continues from the time that was set, and returns to the system time after reset()', async () => {
     await server.clock.freeze();
     await server.clock.set(YEAR_2001);
