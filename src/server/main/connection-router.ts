@@ -28,8 +28,11 @@ const REPORT_VALID_MS = 2.5 * ROUND_MS;
 const IDLE: LoadReport = { busy: 0, cpu: 0, isContended: false, active: 0, local: 0, movable: [] };
 /** Below this total utilization one worker is sufficient, so the machine's idle cores are not measured. */
 const LIGHT_LOAD = 0.3;
+/** Below this total utilization, clients would hardly notice that a worker has to share its core. */
+const NOTICEABLE_LOAD = 0.05;
 /** A connection is light if another connection has this many times its load. */
 const LIGHT_FACTOR = 10;
+const UNLIMITED = Number.POSITIVE_INFINITY;
 
 export interface ConnectionRouterDeps {
   settings: SettingsStore;
@@ -38,6 +41,8 @@ export interface ConnectionRouterDeps {
   counters: Float64Array;
   uptimeMs: () => number;
   coreUse: (uptimeMs: number) => CoreUse;
+  /** Returns true while other threads of the server write a snapshot. */
+  hasBackgroundJob: () => boolean;
   /** See ShardLoads. */
   heldMicros: (shard: number) => number;
   openConnections: () => number;
@@ -54,6 +59,8 @@ export interface ConnectionRouterDeps {
 export class ConnectionRouter {
   /** True if this version of Node.js can move open connections between threads. Set at startup. */
   canMove = false;
+  /** True if the last round found a noticeable load. */
+  isServing = false;
   private readonly deps: ConnectionRouterDeps;
   private readonly needed = new ServingWorkers();
   /** The latest report of each worker. */
@@ -113,6 +120,7 @@ export class ConnectionRouter {
       return latest === undefined || nowMs - latest.atMs > REPORT_VALID_MS ? IDLE : latest.report;
     });
     const demand = { ...this.demandOf(reports, nowMs), latch: this.busiestLatch(reports, nowMs) };
+    this.isServing = demand.busy >= NOTICEABLE_LOAD;
     this.needed.update(demand, this.ceilingOf(reports));
     if (nowMs < this.settledMs || reports.every((report) => report === IDLE)) return;
     const moves = planMoves(
@@ -156,20 +164,25 @@ export class ConnectionRouter {
   /**
    * Returns the workers' total utilization and the number of cores available to them. The cores are limited only if
    * most clients run on this machine, because a worker that competes with its own clients for a core lowers throughput.
-   * No cores are reserved for unrelated programs.
+   * No cores are reserved for unrelated programs. A background job keeps the cores that it uses, wherever the clients
+   * run.
    */
   private demandOf(reports: readonly LoadReport[], nowMs: number): Omit<Demand, 'latch'> {
     const sum = (field: 'busy' | 'cpu' | 'active' | 'local'): number =>
       reports.reduce((total, report) => total + report[field], 0);
     const busy = sum('busy');
     const sharesCores = busy > LIGHT_LOAD && sum('local') * 2 > sum('active');
-    if (!sharesCores) return { busy, cores: Number.POSITIVE_INFINITY, backgroundCores: 0 };
+    const hasJob = this.deps.hasBackgroundJob();
+    const unlimited = { busy, cores: UNLIMITED, backgroundCores: 0, spareCores: UNLIMITED };
+    if (!sharesCores && !hasJob) return unlimited;
     const { idle, own } = this.deps.coreUse(nowMs);
+    const spareCores = hasJob ? idle : UNLIMITED;
+    if (!sharesCores) return { ...unlimited, spareCores };
     // The load reports are older than this CPU reading: when a load ends, they still show busy workers while the cores
     // are already idle. Scale the reported utilization down accordingly.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
     // The CPU time of this process's other threads also counts as available. Most of it is V8's compiler, which is
     // active when a load begins and when a worker is added.
-    return { busy: busy * current, cores: own + idle, backgroundCores: Math.max(0, own - sum('cpu')) };
+    return { busy: busy * current, cores: own + idle, backgroundCores: Math.max(0, own - sum('cpu')), spareCores };
   }
 }

@@ -45,6 +45,8 @@ export interface Demand {
   readonly cores: number;
   /** The part of `cores` that the other threads of this process use. */
   readonly backgroundCores: number;
+  /** The cores that added workers may use: the idle cores during a background job, otherwise Infinity. */
+  readonly spareCores: number;
   /** The utilization of the busiest latch, from 0 to 1. */
   readonly latch: number;
 }
@@ -93,10 +95,11 @@ export class ServingWorkers {
   }
 
   /** Returns the number of workers that this round asks for. `latch` is null if no worker may be added. */
-  private request({ busy, cores }: Demand, latch: number | null): number {
+  private request({ busy, cores, spareCores }: Demand, latch: number | null): number {
     const { count, freeCores } = this;
     const free = freeCores.reduce((sum, one) => sum + one, 0) / ROUNDS_FOR_IDLE_CORE;
-    const capacity = Math.floor(1 + Math.max(cores - CORE_TO_JOIN, free - IDLE_CORE_TO_JOIN));
+    const usable = Math.max(cores - CORE_TO_JOIN, free - IDLE_CORE_TO_JOIN);
+    const capacity = Math.floor(1 + Math.min(usable, count + spareCores - CORE_TO_JOIN));
     // By the utilization law, the latch would be saturated with busy / latch workers.
     if (latch !== null && busy >= count * BUSY && capacity > count)
       return Math.min(capacity, Math.max(count + 1, Math.floor(busy / latch)));

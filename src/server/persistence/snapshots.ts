@@ -82,6 +82,8 @@ export interface SnapshotDeps {
    * Returns true if the process is near the memory limit of its container. No helper threads are started in that case.
    */
   isMemoryShort: () => boolean;
+  /** Returns true while clients keep the workers busy for a noticeable part of the time. */
+  isServing: () => boolean;
   /** Returns the total number of data changes made by all workers. */
   changes: () => number;
   /**
@@ -356,12 +358,14 @@ export class Snapshots {
 
   /**
    * Returns how many helper threads to use for this number of files. Each helper takes the place of a worker that is
-   * not in service, so the server uses no more cores or memory than the `workers` setting allows.
+   * not in service, so the server uses no more cores or memory than the `workers` setting allows. While clients are
+   * served, so does the background thread: it could otherwise only take its core from a worker.
    */
   private helpersFor(files: number): number {
-    const { settings, shared, access, thread, isMemoryShort } = this.deps;
+    const { settings, shared, access, thread, isMemoryShort, isServing } = this.deps;
     if (isMemoryShort()) return 0;
-    const unusedWorkers = Math.max(workerRange(settings, shared.maxWorkers).max - access.owners.inService, 0);
+    const usedCores = access.owners.inService + (isServing() ? 1 : 0);
+    const unusedWorkers = Math.max(workerRange(settings, shared.maxWorkers).max - usedCores, 0);
     const useful = Math.min(files - 1, MAX_WRITERS - 1, Math.floor(access.liveBytes() / BYTES_PER_HELPER));
     return Math.min(useful, unusedWorkers, MAX_THREAD - thread);
   }

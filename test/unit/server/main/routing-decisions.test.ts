@@ -96,7 +96,7 @@ describe('serving workers', () => {
   function countsAfter(...phases: [number, number, number, number?, number?][]): number[] {
     const serving = new ServingWorkers();
     return phases.map(([rounds, busy, cores, latch = 0, backgroundCores = 0]) => {
-      for (let i = 0; i < rounds; i++) serving.update({ busy, cores, latch, backgroundCores }, 8);
+      for (let i = 0; i < rounds; i++) serving.update({ busy, cores, latch, backgroundCores, spareCores: Infinity }, 8);
       return serving.count;
     });
   }

@@ -46,6 +46,7 @@ function growthWith(connections: number, inService: number, limit: number, latch
     counters: new Float64Array(100),
     uptimeMs: () => nowMs,
     coreUse: () => ({ idle: 0, own: 1 }),
+    hasBackgroundJob: () => false,
     heldMicros: () => 1000 * nowMs * latch,
     openConnections: () => connections,
     workerLimit: () => limit,
@@ -96,6 +97,7 @@ function mostServing(cores: number, busyRounds: number): number {
     counters: new Float64Array(100),
     uptimeMs: () => round * 100,
     coreUse: () => (isBusy() ? { idle: cores - 1.6, own: 1 } : { idle: cores, own: 0 }),
+    hasBackgroundJob: () => false,
     heldMicros: () => 0,
     openConnections: () => 50,
     workerLimit: () => 2,
@@ -114,4 +116,37 @@ function mostServing(cores: number, busyRounds: number): number {
 
 test('a worker is added only if local clients leave a core free, and not during a short pause in their load', () => {
   expect([mostServing(3, 10), mostServing(2, 10), mostServing(2, 6)]).toEqual([2, 1, 1]);
+});
+
+/** Runs a router for five rounds, in which one worker has the utilization `busy` and `idle` of four cores are idle. */
+function routerAfter({ busy = 1, idle = 0, local = 0, hasJob = true }): ConnectionRouter {
+  let nowMs = 0;
+  const router = new ConnectionRouter({
+    settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
+    owners: { inService: 4, ofShard: new Int32Array(1) },
+    counters: new Float64Array(100),
+    uptimeMs: () => nowMs,
+    coreUse: () => ({ idle, own: 4 - idle }),
+    hasBackgroundJob: () => hasJob,
+    heldMicros: () => 0,
+    openConnections: () => 50,
+    workerLimit: () => 4,
+    isStuck: () => false,
+    send() {},
+  });
+  router.canMove = true;
+  for (; nowMs < 500; nowMs += 100) {
+    router.recordReport(0, { busy, cpu: busy, isContended: false, active: 50, local, movable: [] });
+    router.tick();
+  }
+  return router;
+}
+
+test.each([0, 50])('during a snapshot, workers are added only for idle cores (%i local clients)', (local) => {
+  const serving = (idle: number, hasJob: boolean) => routerAfter({ idle, local, hasJob }).serving;
+  expect([serving(0.5, false), serving(0.5, true), serving(1, true), serving(2, true)]).toEqual([4, 1, 2, 3]);
+});
+
+test('a client that only polls does not count as a load', () => {
+  expect([routerAfter({ busy: 0.01 }).isServing, routerAfter({ busy: 0.2 }).isServing]).toEqual([false, true]);
 });
