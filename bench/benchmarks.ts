@@ -26,6 +26,10 @@ const WRITING: NamedRuns = {
     'tail latency during rewrites, mass expiry, eviction and other background work',
     `${INSTALL} && node bench/server/latency/latency.ts`,
   ],
+  hour: [
+    'tail latency and memory during an hour with rewrites, a replica and expiring keys',
+    'node bench/server/latency/hour.ts',
+  ],
   counts: ['lock acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
   rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],

@@ -21,10 +21,14 @@ const KEY_HEAD = `$${2 + KEY_DIGITS}\r\nk:`;
 const GET_HEAD = `*2\r\n$3\r\nGET\r\n${KEY_HEAD}`;
 const SET_HEAD = `*3\r\n$3\r\nSET\r\n${KEY_HEAD}`;
 const SET_TAIL = `\r\n$${VALUE_BYTES}\r\n${VALUE}\r\n`;
+/** The expiring keys are `e:` and a number. Their time to live is a minute. */
+const EXPIRING_HEAD = `*5\r\n$3\r\nSET\r\n${KEY_HEAD.replace('k:', 'e:')}`;
+const EXPIRING_TAIL = `${SET_TAIL}$2\r\nEX\r\n$2\r\n60\r\n`;
 
 /** The connections of the load. They stay open between runs, like those of an application. */
 export class OpenLoop {
   private readonly perMs: number;
+  private readonly expiringShare: number;
   private readonly sockets: net.Socket[];
   /** For each connection, the number of the command that its next reply answers. Command n uses connection n mod 16. */
   private awaited: number[] = [];
@@ -33,8 +37,9 @@ export class OpenLoop {
   private seconds: Float64Array[] = [];
   private failure: Error | null = null;
 
-  private constructor(port: number, perSecond: number) {
+  private constructor(port: number, perSecond: number, expiringShare: number) {
     this.perMs = perSecond / 1000;
+    this.expiringShare = expiringShare;
     const buffer = Buffer.alloc(1 << 16);
     this.sockets = Array.from({ length: CONNECTIONS }, (_, connection) => {
       const counter = new ReplyCounter();
@@ -50,8 +55,9 @@ export class OpenLoop {
     });
   }
 
-  static async connect(port: number, perSecond: number): Promise<OpenLoop> {
-    const load = new OpenLoop(port, perSecond);
+  /** `expiringShare` is the fraction of all commands, up to 0.5, that set an expiring key. */
+  static async connect(port: number, perSecond: number, expiringShare = 0): Promise<OpenLoop> {
+    const load = new OpenLoop(port, perSecond, expiringShare);
     await Promise.all(load.sockets.map((socket) => once(socket, 'connect')));
     return load;
   }
@@ -87,7 +93,9 @@ export class OpenLoop {
       let text = '';
       for (let n = first; n < due; n += CONNECTIONS) {
         const key = String(Math.floor(Math.random() * keys)).padStart(KEY_DIGITS, '0');
-        text += Math.random() < 0.5 ? `${GET_HEAD}${key}\r\n` : SET_HEAD + key + SET_TAIL;
+        const choice = Math.random();
+        if (choice < this.expiringShare) text += EXPIRING_HEAD + key + EXPIRING_TAIL;
+        else text += choice < 0.5 ? SET_HEAD + key + SET_TAIL : `${GET_HEAD}${key}\r\n`;
       }
       this.sockets[first % CONNECTIONS].write(text, 'latin1');
     }

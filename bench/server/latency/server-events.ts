@@ -43,7 +43,7 @@ export async function infoNumber(client: RespClient, section: string, field: str
   return Number(infoFields(String(await client.must('INFO', section))).get(field));
 }
 
-async function pollUntil(what: string, isDone: () => Promise<boolean>): Promise<void> {
+export async function pollUntil(what: string, isDone: () => Promise<boolean>): Promise<void> {
   for (const deadlineMs = performance.now() + EVENT_TIMEOUT_MS; !(await isDone()); await sleep(POLL_MS))
     if (performance.now() > deadlineMs) throw new Error(`timed out waiting for ${what}`);
 }
