@@ -46,10 +46,14 @@ export class ShardMaintenance {
    * True if the last tick left a latch closed to shared readers (`Latch.isClosed`). The next tick should then run soon.
    */
   hasClosedLatch = false;
+  /** True if a busy latch kept the last tick from continuing a shard's work. The next tick should then run soon. */
+  wasInterrupted = false;
   private readonly deps: ShardMaintenanceDeps;
   private readonly executor: Executor;
   /** The shard that this tick begins with. */
   private first = 0;
+  /** The shards whose latest slice has left work. */
+  private readonly unfinished = new Set<number>();
 
   constructor(deps: ShardMaintenanceDeps) {
     this.deps = deps;
@@ -66,7 +70,7 @@ export class ShardMaintenance {
     const { latches } = this.executor.latched;
     const beganMs = uptimeMs();
     let more = false;
-    this.hasClosedLatch = false;
+    this.hasClosedLatch = this.wasInterrupted = false;
     // Rotate the starting shard, because a single shard can use up the time budget of a tick.
     const shards = latches.length;
     this.first = (this.first + 1) % shards;
@@ -76,7 +80,7 @@ export class ShardMaintenance {
       if (!isAhead && !owns(shard) && !isAbandoned(shard)) continue;
       const endMs = beganMs + (isAhead ? AHEAD_BUDGET_MS : TICK_BUDGET_MS);
       let again = true;
-      while (again && uptimeMs() < endMs) again = this.slice(shard, nowMs);
+      while (again && uptimeMs() < endMs) again = this.trySlice(shard, nowMs);
       more = more || again;
       this.hasClosedLatch ||= latches[shard].isClosed;
     }
@@ -105,14 +109,26 @@ export class ShardMaintenance {
 
   /**
    * Runs one slice of maintenance on a shard. Returns true if work remains, and false if none does or the latch is
-   * busy.
+   * busy. It spins for the latch only if work is known to remain.
    */
+  private trySlice(shard: number, nowMs: number): boolean {
+    // Keys must not expire before all records are replayed: a later record can remove the expiry time.
+    if ((this.deps.process[PROCESS.state] & STATE.loading) !== 0) return false;
+    const isUnfinished = this.unfinished.has(shard);
+    if (!this.executor.latching.tryShard(shard, isUnfinished)) {
+      this.wasInterrupted ||= isUnfinished;
+      return false;
+    }
+    const hasMore = this.slice(shard, nowMs);
+    if (hasMore) this.unfinished.add(shard);
+    else this.unfinished.delete(shard);
+    return hasMore;
+  }
+
+  /** Does the work of `trySlice` under the shard's latch, and releases the latch. */
   private slice(shard: number, nowMs: number): boolean {
     const { headers, process } = this.deps;
-    const { ctx, latching, latched, time } = this.executor;
-    // Keys must not expire before all records are replayed: a later record can remove the expiry time.
-    if ((process[PROCESS.state] & STATE.loading) !== 0) return false;
-    if (!latching.tryShard(shard)) return false;
+    const { ctx, latched, time } = this.executor;
     // Skip the shard until its blocked clients are served: the key that they are about to receive must not expire.
     if (ctx.isSettling(shard)) {
       latched.release();

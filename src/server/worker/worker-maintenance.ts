@@ -74,7 +74,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     worker.loadMeter.recordBackground(host.clock.uptimeMs() - beganMs);
     const hasClients = counters[COUNTER.commandsProcessed] !== commandsBefore;
     commandsBefore = counters[COUNTER.commandsProcessed];
-    if (!hasMore && shards.hasClosedLatch) runSoon();
+    if (!hasMore && (shards.hasClosedLatch || shards.wasInterrupted)) runSoon();
     if (!hasMore || scheduled) return;
     scheduled = true;
     // A prompt host serves tests, which expect keys to be gone in the iteration in which a fake timer has advanced.

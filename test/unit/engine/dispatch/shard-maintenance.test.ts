@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
 import { lifetimeOf } from '../../../../src/storage/shard/lifetimes.ts';
+import { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
 import { type RigWorker, WorkerRig } from './worker-rig.ts';
 
 const SHARDS = 3;
@@ -48,6 +49,26 @@ test('ticks that run out of time rotate through all shards', () => {
   );
   for (let tick = 0; tick < SHARDS; tick++) expect(it.maintenance.tick(it.rig.nowMs)).toBe(true);
   for (const count of counts(it)) expect(count).toBeLessThan(KEYS);
+});
+
+test('a busy latch asks for an early retry only if its shard has unfinished work', () => {
+  const it = setup(
+    0.4,
+    (shard) => shard === 0,
+    () => false,
+  );
+  const thread = it.worker.access.doorbells.length;
+  const [latch] = new ShardAccess(it.rig.shared, thread, thread).latches;
+  const tickWhileLatched = (): boolean[] => {
+    expect(latch.tryAcquire()).toBe(true);
+    const outcome = [it.maintenance.tick(it.rig.nowMs), it.maintenance.wasInterrupted];
+    latch.release();
+    return outcome;
+  };
+  expect(it.maintenance.tick(it.rig.nowMs)).toBe(true);
+  expect(tickWhileLatched()).toEqual([false, true]);
+  while (it.maintenance.tick(it.rig.nowMs));
+  expect([counts(it)[0], ...tickWhileLatched()]).toEqual([0, false, false]);
 });
 
 test('with enough time, one tick deletes all expired keys', () => {
