@@ -73,16 +73,18 @@ export class BackgroundPace implements SnapshotPace {
 
   readonly uptimeMs = systemClock.uptimeMs;
 
-  awaitLatch(latch: Latch): void {
+  awaitLatch(latch: Latch): number {
     const { latchPriority } = this.access;
-    for (let naps = 0; naps < NAPS_BEFORE_PRIORITY; naps++) {
+    let naps = 0;
+    while (naps++ < NAPS_BEFORE_PRIORITY) {
       this.sleep(NAP_MS);
-      if (latch.acquireSpin()) return;
+      if (latch.acquireSpin()) return naps * NAP_MS;
     }
-    while (!latchPriority.request()) this.sleep(NAP_MS);
+    for (; !latchPriority.request(); naps++) this.sleep(NAP_MS);
     latchPriority.want([latch], 1);
-    while (!latch.acquireSpin()) this.sleep(NAP_MS);
+    for (; !latch.acquireSpin(); naps++) this.sleep(NAP_MS);
     latchPriority.end();
+    return naps * NAP_MS;
   }
 
   private sleep(ms: number): void {

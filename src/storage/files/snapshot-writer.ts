@@ -54,8 +54,11 @@ export interface SnapshotOutput
 /** Throttles the writing of a snapshot. */
 export interface SnapshotPace {
   uptimeMs(): number;
-  /** Blocks until this thread has acquired a latch that was busy. Without this method, the writer spins. */
-  awaitLatch?(latch: Latch): void;
+  /**
+   * Blocks until this thread has acquired a latch that was busy. Returns for how many ms the latch was seen to be busy,
+   * which excludes any time that the thread waited for a core. Without this method, the writer spins.
+   */
+  awaitLatch?(latch: Latch): number;
   /**
    * Called between slices, without a latch, with the number of keys written. May sleep. Throws SnapshotStopped to end
    * the snapshot.
@@ -253,11 +256,10 @@ export class SnapshotWriter {
 
 /** Acquires the latch. Returns for how long the caller may hold it, in ms. */
 function take(latch: Latch, pace: SnapshotPace): number {
-  if (latch.acquireSpin()) return SLICE_MS;
-  const beganMs = pace.uptimeMs();
-  if (pace.awaitLatch !== undefined) pace.awaitLatch(latch);
-  else while (!latch.acquireSpin());
-  return Math.min(Math.max(SLICE_PER_WAIT * (pace.uptimeMs() - beganMs), SLICE_MS), MAX_SLICE_MS);
+  while (!latch.acquireSpin())
+    if (pace.awaitLatch !== undefined)
+      return Math.min(Math.max(SLICE_PER_WAIT * pace.awaitLatch(latch), SLICE_MS), MAX_SLICE_MS);
+  return SLICE_MS;
 }
 
 /** Ends the snapshot of a shard and frees its copy-on-write data, in short latch acquisitions. */

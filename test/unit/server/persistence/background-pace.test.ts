@@ -18,6 +18,7 @@ test('the writer acquires a latch that a worker always wants with priority', () 
     if (worker.latchPriority.request()) worker.latchPriority.want(worker.latches, 1);
     return 'timed-out';
   });
-  pace.awaitLatch(writer.latches[0]);
+  // No time passes in the mocked sleeps, so a wait of several milliseconds can only have been counted in sleeps.
+  expect(pace.awaitLatch(writer.latches[0])).toBeCloseTo(0.2 * sleep.mock.calls.length, 0);
   expect([writer.latches[0].held(), worker.latchPriority.mine()]).toEqual([true, true]);
 });
