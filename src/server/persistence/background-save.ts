@@ -114,14 +114,15 @@ class SaveRun {
   }
 
   private writeFile(target: SaveFile): void {
-    const file = this.openFile(target);
+    // Waiting for the disk prolongs the snapshot, so the syncs stop before copy-on-write memory makes writes wait.
+    const file = this.openFile(target, () => this.task.syncsIncrementally && this.access.snapshotMemory.hasCapacity());
     this.write(target.shards, this.beginFile(target.shards, file));
     this.finishFile(file, target);
   }
 
-  private openFile({ directory, workingName }: SaveFile): RdbFileWriter {
+  private openFile({ directory, workingName }: SaveFile, maySync?: () => boolean): RdbFileWriter {
     const path = `${directory}/${workingName}`;
-    return (this.open = new RdbFileWriter(this.files, path, rdbRightsIn(directory), this.task.syncsIncrementally));
+    return (this.open = new RdbFileWriter(this.files, path, rdbRightsIn(directory), maySync));
   }
 
   private finishFile(file: RdbFileWriter, { directory, finalName }: SaveFile): void {

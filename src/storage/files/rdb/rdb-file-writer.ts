@@ -22,12 +22,12 @@ export class RdbFileWriter implements RdbSink {
   private readonly fd: number;
   private readonly path: string;
   private isOpen = true;
-  /** The size at which the next incremental sync is due, or Infinity. */
-  private nextSyncBytes: number;
+  private readonly maySync: () => boolean;
+  private syncedBytes = 0;
 
-  /** Creates the file at `path`; replaces an existing one. */
-  constructor(files: Files, path: string, rights?: Rights, syncsIncrementally = false) {
-    this.nextSyncBytes = syncsIncrementally ? BYTES_PER_SYNC : Number.POSITIVE_INFINITY;
+  /** Creates the file at `path`; replaces an existing one. An incremental sync waits until `maySync` returns true. */
+  constructor(files: Files, path: string, rights?: Rights, maySync = (): boolean => false) {
+    this.maySync = maySync;
     this.files = files;
     this.path = path;
     files.remove(path);
@@ -37,9 +37,9 @@ export class RdbFileWriter implements RdbSink {
   write(bytes: Buffer): void {
     writeAllParts(this.files, this.fd, [bytes], this.bytes);
     this.bytes += bytes.length;
-    if (this.bytes < this.nextSyncBytes) return;
+    if (this.bytes - this.syncedBytes < BYTES_PER_SYNC || !this.maySync()) return;
     this.files.syncData(this.fd);
-    this.nextSyncBytes = this.bytes + BYTES_PER_SYNC;
+    this.syncedBytes = this.bytes;
   }
 
   /** Syncs the file and renames it to `finalPath`, which is in the same `directory`. */

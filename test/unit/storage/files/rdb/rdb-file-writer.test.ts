@@ -6,11 +6,17 @@ import { MemoryFiles } from '../../journal/memory-files.ts';
 const MIB = Buffer.alloc(2 ** 20);
 
 test.each([
-  [true, [4, 8]],
-  [false, []],
-])('with incremental syncs set to %s, the file is synced after %j of its 10 MiB', (syncsIncrementally, expected) => {
+  [0, [4, 8]],
+  [5, [5, 9]],
+  [11, []],
+])('if syncs are allowed from %i MiB on, the file is synced after %j of its 10 MiB', (first, expected) => {
   const files = new MemoryFiles();
-  const file = new RdbFileWriter(files, '/data/temp.rdb', undefined, syncsIncrementally);
+  const file: RdbFileWriter = new RdbFileWriter(
+    files,
+    '/data/temp.rdb',
+    undefined,
+    () => file.bytes >= first * MIB.length,
+  );
   const synced: number[] = [];
   files.onSync = () => void synced.push(file.bytes / MIB.length);
   for (let i = 0; i < 10; i++) file.write(MIB);
@@ -19,7 +25,7 @@ test.each([
 
 test('a failed incremental sync fails the write, because the final sync would not report the error again', () => {
   const files = new MemoryFiles();
-  const file = new RdbFileWriter(files, '/data/temp.rdb', undefined, true);
+  const file = new RdbFileWriter(files, '/data/temp.rdb', undefined, () => true);
   files.failSyncs = 1;
   expect(() => file.write(Buffer.alloc(4 * MIB.length))).toThrow('EIO');
 });
