@@ -176,13 +176,13 @@ export class ConnectionRouter {
     const unlimited = { busy, cores: UNLIMITED, backgroundCores: 0, spareCores: UNLIMITED };
     if (!sharesCores && !hasJob) return unlimited;
     const { idle, own } = this.deps.coreUse(nowMs);
-    const spareCores = hasJob ? idle : UNLIMITED;
-    if (!sharesCores) return { ...unlimited, spareCores };
+    if (!sharesCores) return { ...unlimited, spareCores: Math.max(idle, this.deps.workerLimit() - own) };
     // The load reports are older than this CPU reading: when a load ends, they still show busy workers while the cores
     // are already idle. Scale the reported utilization down accordingly.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
     // The CPU time of this process's other threads also counts as available. Most of it is V8's compiler, which is
     // active when a load begins and when a worker is added.
+    const spareCores = hasJob ? idle : UNLIMITED;
     return { busy: busy * current, cores: own + idle, backgroundCores: Math.max(0, own - sum('cpu')), spareCores };
   }
 }

@@ -45,7 +45,7 @@ export interface Demand {
   readonly cores: number;
   /** The part of `cores` that the other threads of this process use. */
   readonly backgroundCores: number;
-  /** The cores that added workers may use: the idle cores during a background job, otherwise Infinity. */
+  /** The cores that a background job leaves for added workers, or Infinity without such a job. */
   readonly spareCores: number;
   /** The utilization of the busiest latch, from 0 to 1. */
   readonly latch: number;

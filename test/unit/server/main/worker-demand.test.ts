@@ -119,14 +119,14 @@ test('a worker is added only if local clients leave a core free, and not during 
 });
 
 /** Runs a router for five rounds, in which one worker has the utilization `busy` and `idle` of four cores are idle. */
-function routerAfter({ busy = 1, idle = 0, local = 0, hasJob = true }): ConnectionRouter {
+function routerAfter({ busy = 1, idle = 0, others = 0, local = 0, hasJob = true }): ConnectionRouter {
   let nowMs = 0;
   const router = new ConnectionRouter({
     settings: { text: (name: string) => (name === 'cross-shard' ? 'auto' : 'slot') } as unknown as SettingsStore,
     owners: { inService: 4, ofShard: new Int32Array(1) },
     counters: new Float64Array(100),
     uptimeMs: () => nowMs,
-    coreUse: () => ({ idle, own: 4 - idle }),
+    coreUse: () => ({ idle, own: 4 - idle - others }),
     hasBackgroundJob: () => hasJob,
     heldMicros: () => 0,
     openConnections: () => 50,
@@ -145,6 +145,10 @@ function routerAfter({ busy = 1, idle = 0, local = 0, hasJob = true }): Connecti
 test.each([0, 50])('during a snapshot, workers are added only for idle cores (%i local clients)', (local) => {
   const serving = (idle: number, hasJob: boolean) => routerAfter({ idle, local, hasJob }).serving;
   expect([serving(0.5, false), serving(0.5, true), serving(1, true), serving(2, true)]).toEqual([4, 1, 2, 3]);
+});
+
+test('during a snapshot, unrelated programs do not keep workers from serving remote clients', () => {
+  expect(routerAfter({ others: 2 }).serving).toBe(3);
 });
 
 test('a client that only polls does not count as a load', () => {
