@@ -24,7 +24,7 @@ import {
   wrongArity,
 } from './set-access.ts';
 import { distanceTo, type SearchRequest, type SimilaritySearch } from './similarity-search.ts';
-import { DEFAULT_EF, decode, embedding, encode, project, type Shape } from './stored-vector.ts';
+import { DEFAULT_EF, embedding, encode, project, type Shape } from './stored-vector.ts';
 import { ELEMENT } from './vector-sets.ts';
 
 const DEFAULT_COUNT = 10;
@@ -157,26 +157,27 @@ export const vlinksSteps: CommandSpec['steps'] = (ctx, _args, isLatchContended) 
 
 /** Replies with the element's neighbors in each layer, highest layer first. */
 function replyLinks(
-  { sets, root }: OpenSet,
+  set: OpenSet,
   graph: OpenGraph,
   element: Handle,
   withScores: boolean,
   reply: ReplyWriter,
 ): void {
+  const { sets, root } = set;
   const shape = sets.shape(root);
   const row = sets.arena.word(element, ELEMENT.row);
-  const own = new Float64Array(shape.dimensions);
-  decode(shape, sets.stored(root, element), 0, own);
+  const own = withScores ? new Float64Array(shape.dimensions) : null;
+  if (own !== null) sets.decodeElement(root, shape, element, own);
   reply.array(graph.levelOf(row) + 1);
   for (let layer = graph.levelOf(row); layer >= 0; layer--) {
     // Removes duplicates, because two threads can add the same link concurrently.
-    const links = new Set(graph.linksOf(row, layer));
-    if (withScores) reply.map(links.size);
-    else reply.array(links.size);
+    const links = graph.linksOf(row, layer).filter((link, i, all) => all.indexOf(link) === i);
+    if (withScores) reply.map(links.length);
+    else reply.array(links.length);
     for (const link of links) {
       const other = sets.elementOfRow(root, rowOfLink(link));
       sets.replyName(root, other, reply);
-      if (withScores) reply.double(1 - distanceTo(own, shape, sets.stored(root, other)) / 2);
+      if (own !== null) reply.double(1 - distanceTo(own, set, shape, other) / 2);
     }
   }
 }

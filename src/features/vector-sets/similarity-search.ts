@@ -3,6 +3,7 @@
  * between the steps.
  */
 
+import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import { product } from '../vectors/distances.ts';
 import { Nearest } from '../vectors/nearest.ts';
@@ -49,12 +50,12 @@ export interface Similar {
 const bytesOf = ({ name, attributes }: Similar): number => HIT_BYTES + name.length + (attributes?.length ?? 0);
 
 /**
- * Returns the cosine distance between a decoded query and a stored vector. The result is rounded to float32, as in
+ * Returns the cosine distance between a decoded query and an element. The result is rounded to float32, as in
  * Redis, so that the order of summation does not break ties between equal vectors.
  */
-export function distanceTo(query: Float64Array, shape: Shape, stored: Buffer): number {
+export function distanceTo(query: Float64Array, { sets, root }: OpenSet, shape: Shape, element: Handle): number {
   const unit = scratchVector(query.length);
-  decode(shape, stored, 0, unit);
+  sets.decodeElement(root, shape, element, unit);
   return Math.min(MAX_DISTANCE, Math.max(0, Math.fround(1 - Math.fround(product(query, unit)))));
 }
 
@@ -128,9 +129,9 @@ export class SimilaritySearch implements SearchVisitor {
     const isWanted = filter === null || filter.matches(attributes as string);
     const nanos = filter === null ? (attributes?.length ?? 0) : NANOS.filter + filter.work;
     if (!isWanted) return nanos;
-    const distance = distanceTo(this.query, this.shape, sets.stored(root, element));
+    const distance = distanceTo(this.query, this.set, this.shape, element);
     if (distance > this.best.limit) return nanos;
-    const name = sets.name(root, element).toString('latin1');
+    const name = sets.nameText(root, element);
     if (name !== without) this.keep({ name, distance, attributes: withAttributes ? attributes : null });
     return nanos + NANOS.hit + name.length;
   }

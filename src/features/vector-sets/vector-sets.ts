@@ -127,8 +127,9 @@ export class VectorSets implements ValueKind, TieBreak {
 
   /** Returns the element with this name, or 0. */
   find(root: Handle, name: Buffer): Handle {
-    const isFound = this.seek(root, name, false) && this.name(root, this.tree.entry()).equals(name);
-    return isFound ? this.tree.entry() : 0;
+    return this.withProbe(root, name, (names, key) =>
+      this.tree.seek(names, key, false) && this.compare(this.tree.entry()) === 0 ? this.tree.entry() : 0,
+    );
   }
 
   /**
@@ -183,6 +184,24 @@ export class VectorSets implements ValueKind, TieBreak {
   attributes(element: Handle): Buffer | null {
     const block = this.arena.word(element, ELEMENT.attributes);
     return block === 0 ? null : this.bytes(block, ATTRIBUTES_HEADER_BYTES, this.arena.word(block, 0));
+  }
+
+  /**
+   * Dequantizes an element's stored vector into `unit`, as `decode` does. Reads the arena in place, because creating
+   * the views of `stored` takes longer than computing a distance.
+   */
+  decodeElement(root: Handle, shape: Shape, element: Handle, unit: Float64Array): void {
+    const buf = this.arena.buf[segmentOf(element)];
+    const at = byteIndex(element) + ELEMENT_HEADER_BYTES;
+    if (shape.quantization !== 'int8') decode(shape, buf, at, unit);
+    else
+      this.rows.dequantize(this.arena.word(root, ROOT.rows), this.arena.word(element, ELEMENT.row), stepOf(buf, at), unit);
+  }
+
+  /** Returns the name of an element as latin1 text, without creating a view. */
+  nameText(root: Handle, element: Handle): string {
+    const start = byteIndex(element) + ELEMENT_HEADER_BYTES + this.arena.word(root, ROOT.storedBytes);
+    return this.arena.buf[segmentOf(element)].toString('latin1', start, start + this.arena.word(element, ELEMENT.nameBytes));
   }
 
   /** Replies with the name of an element. Avoids creating a Buffer view, which would take longer than the copy. */

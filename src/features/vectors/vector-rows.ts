@@ -177,6 +177,14 @@ export class VectorRows {
     return this.arena.buf[segmentOf(block)].subarray(start, start + dimensions);
   }
 
+  /** Fills `vector` with the codes of a row, multiplied by `step`. Unlike `codes`, it creates no view. */
+  dequantize(root: Handle, row: number, step: number, vector: Float64Array): void {
+    const block = this.block(root, Math.floor(row / rowsPerBlockFor(vector.length)));
+    const buf = this.arena.buf[segmentOf(block)];
+    const start = byteIndex(block) + this.offsetOf(root, row) + ROW.codes;
+    for (let i = 0; i < vector.length; i++) vector[i] = ((buf[start + i] << 24) >> 24) * step;
+  }
+
   /** Copies the fingerprint of a row that is present to `out[2 * row]` and `out[2 * row + 1]`. */
   copyFingerprint(root: Handle, row: number, out: Int32Array): void {
     const dimensions = this.dimensions(root);
