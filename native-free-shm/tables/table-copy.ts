@@ -4,7 +4,7 @@
  * cache misses (group prefetching, Chen et al., 2004).
  */
 import type { Arena } from '../memory/arena.ts';
-import { type Handle, type HandleArray, segmentOf, wordIndex } from '../memory/handle.ts';
+import { byteIndex, type Handle, type HandleArray, segmentOf, wordIndex } from '../memory/handle.ts';
 import type { HashTable } from './hash-table.ts';
 
 const BATCH_ENTRIES = 64;
@@ -18,7 +18,12 @@ export function copyBlock(from: Arena, block: Handle, to: Arena): Handle {
   const bytes = from.blockBytes(block);
   const copy = to.allocate(bytes);
   if (bytes > MAX_LOOP_BYTES) {
-    from.bytesOf(block, bytes).copy(to.bytesOf(copy, bytes));
+    from.buf[segmentOf(block)].copy(
+      to.buf[segmentOf(copy)],
+      byteIndex(copy),
+      byteIndex(block),
+      byteIndex(block) + bytes,
+    );
     return copy;
   }
   const source = from.i32[segmentOf(block)];
