@@ -38,6 +38,12 @@ export interface CommandSpec extends CommandFacts {
   /** True if the steps and `run` only read the command's single key, so they may run under a shared latch. */
   sharesSteps?: boolean;
   /**
+   * For a command with `sharesSteps`: returns false if `run` is quick without the steps. The command then runs at once,
+   * instead of parking its client for an event loop turn. The function is called under the shared latch, and must not
+   * throw.
+   */
+  needsSteps?: (ctx: CommandContext) => boolean;
+  /**
    * The command stores the value of key argument 1 under key argument 2. If the value is large and changes its shard,
    * it is copied in steps before `run` (SteppedCopy). `replaces` returns true if a destination is overwritten.
    */

@@ -119,10 +119,23 @@ export class CommandStrategies {
     if (strategy === MODE) return transactions.modes.run(session, command, args, reply, gateBits, attempt);
     const call = { command, args, db, noTouch };
     if (strategy === COPY) return copies.execute(session, call, gateBits, attempt, progress);
-    if (progress === null) return GATE;
+    if (progress === null) return this.runWithoutSteps(call, gateBits, attempt);
     return strategy === STEPS
       ? this.runSteps(call, gateBits, attempt, progress)
       : this.runBuild(call, gateBits, attempt, progress);
+  }
+
+  /** Runs a read if CommandSpec.needsSteps returns false and its latch can be shared. Otherwise returns GATE. */
+  private runWithoutSteps(call: RoutedCall, gateBits: number, attempt: Attempt): ExecutionResult {
+    const { executor, reply } = this;
+    const { command, args, db, noTouch } = call;
+    const { needsSteps } = command.spec;
+    if (needsSteps === undefined) return GATE;
+    if (executor.latching.acquireShared(executor.ctx.commandShards, gateBits, attempt) !== DONE) return GATE;
+    if (executor.sharedReads.begin(args, reply, db, noTouch) && !needsSteps(executor.ctx))
+      return executor.runLatched(command, args, reply, db, noTouch, attempt, true) === DONE ? DONE : GATE;
+    executor.latched.release();
+    return GATE;
   }
 
   private runBuild(call: RoutedCall, gateBits: number, attempt: Attempt, progress: Progress): ExecutionResult {

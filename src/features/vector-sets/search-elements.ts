@@ -10,7 +10,7 @@ import { rowOfLink } from '../vectors/graph-layout.ts';
 import type { OpenGraph } from '../vectors/open-graph.ts';
 import { EXACT } from '../vectors/vector-search.ts';
 import { Filter, MAX_FILTER_BYTES } from './filter.ts';
-import { finishedSearch, searchSteps } from './search-steps.ts';
+import { finishedSearch, peekSet, searchSteps } from './search-steps.ts';
 import {
   dimensionMismatch,
   findElement,
@@ -149,20 +149,19 @@ function readNeighbors({ args }: CommandContext, set: OpenSet): SearchRequest {
   };
 }
 
+/** Returns true if the element of VLINKS exists but is not linked, so that its neighbors must be searched. */
+function isUnlinked({ args }: CommandContext, set: OpenSet | null): boolean {
+  const element = findElement(set, args, 2);
+  return set !== null && element !== 0 && graphWith(set, element) === null;
+}
+
+export const vlinksNeedsSteps: CommandSpec['needsSteps'] = (ctx) => isUnlinked(ctx, peekSet(ctx));
+
 export const vlinksSteps: CommandSpec['steps'] = (ctx, _args, isLatchContended) =>
-  searchSteps(ctx, isLatchContended, (_, set) => {
-    const element = findElement(set, ctx.args, 2);
-    return element === 0 || graphWith(set, element) !== null ? null : readNeighbors(ctx, set);
-  });
+  searchSteps(ctx, isLatchContended, (_, set) => (isUnlinked(ctx, set) ? readNeighbors(ctx, set) : null));
 
 /** Replies with the element's neighbors in each layer, highest layer first. */
-function replyLinks(
-  set: OpenSet,
-  graph: OpenGraph,
-  element: Handle,
-  withScores: boolean,
-  reply: ReplyWriter,
-): void {
+function replyLinks(set: OpenSet, graph: OpenGraph, element: Handle, withScores: boolean, reply: ReplyWriter): void {
   const { sets, root } = set;
   const shape = sets.shape(root);
   const row = sets.arena.word(element, ELEMENT.row);

@@ -39,7 +39,7 @@ const changesOf = ({ sets, root }: OpenSet): number => sets.arena.word(root, ROO
  * Returns the vector set at the command's key, or null. A step of a read command must not write records, so an expired
  * key is treated as missing and the handler deletes it.
  */
-function peekSet(ctx: CommandContext): OpenSet | null {
+export function peekSet(ctx: CommandContext): OpenSet | null {
   const { args } = ctx;
   const ks = (ctx.ks = ctx.spaces[ctx.shardOfArg[1]]);
   const entry = ks.find(ctx.db, ctx.hashes[1], args.buf, args.starts[1], args.ends[1]);

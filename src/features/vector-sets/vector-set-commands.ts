@@ -21,7 +21,7 @@ import {
 } from '../../engine/api/spec-parts.ts';
 import { vadd, vrem, vsetattr } from './change-elements.ts';
 import { vcard, vdim, vemb, vgetattr, vinfo, vismember, vrandmember, vrange } from './read-elements.ts';
-import { vlinks, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';
+import { vlinks, vlinksNeedsSteps, vlinksSteps, vsim, vsimSteps } from './search-elements.ts';
 
 declare module '../../engine/api/spec/spec.ts' {
   interface FeatureCommandGroups {
@@ -108,6 +108,7 @@ export const VECTOR_SET_COMMANDS: CommandSpec[] = [
     summary: 'Returns the neighbors of an element in each layer of the HNSW graph.',
     complexity: 'O(M) for M links; O(D * N) for one of N elements of D dimensions that is not in the graph',
     steps: vlinksSteps,
+    needsSteps: vlinksNeedsSteps,
     sharesSteps: true,
     runsOnClientThread: true,
   }),

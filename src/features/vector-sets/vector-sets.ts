@@ -195,13 +195,22 @@ export class VectorSets implements ValueKind, TieBreak {
     const at = byteIndex(element) + ELEMENT_HEADER_BYTES;
     if (shape.quantization !== 'int8') decode(shape, buf, at, unit);
     else
-      this.rows.dequantize(this.arena.word(root, ROOT.rows), this.arena.word(element, ELEMENT.row), stepOf(buf, at), unit);
+      this.rows.dequantize(
+        this.arena.word(root, ROOT.rows),
+        this.arena.word(element, ELEMENT.row),
+        stepOf(buf, at),
+        unit,
+      );
   }
 
   /** Returns the name of an element as latin1 text, without creating a view. */
   nameText(root: Handle, element: Handle): string {
     const start = byteIndex(element) + ELEMENT_HEADER_BYTES + this.arena.word(root, ROOT.storedBytes);
-    return this.arena.buf[segmentOf(element)].toString('latin1', start, start + this.arena.word(element, ELEMENT.nameBytes));
+    return this.arena.buf[segmentOf(element)].toString(
+      'latin1',
+      start,
+      start + this.arena.word(element, ELEMENT.nameBytes),
+    );
   }
 
   /** Replies with the name of an element. Avoids creating a Buffer view, which would take longer than the copy. */

@@ -94,6 +94,22 @@ describe('a vector set', () => {
     expect((server.call('VLINKS', 'v', 'e7') as string[][]).at(-1)).toEqual(all[7].at(-1)!.slice(1));
   });
 
+  test('runs VLINKS in steps only for an element that is not linked', () => {
+    const { server, ks, add } = filled(1100, 'EF', 30);
+    linkAll(ks.arena);
+    add(1100, 1101);
+    const acquisitions = (element: string): number => {
+      const before = server.server.counters.sum('latchHolds');
+      expect((server.call('VLINKS', 'v', element) as string[][]).at(-1)!.length).toBeGreaterThan(0);
+      return server.server.counters.sum('latchHolds') - before;
+    };
+    expect(acquisitions('e7')).toBe(1);
+    expect(acquisitions('e1100')).toBeGreaterThan(2);
+    server.call('PEXPIRE', 'v', 10);
+    server.nowMs += 11;
+    expect([server.call('VLINKS', 'v', 'e7'), server.call('DBSIZE')]).toEqual([null, 1]);
+  });
+
   test('counts its graph as its own memory, and releases it', () => {
     const { server, ks, usedBytes } = filled(1024);
     const before = usedBytes();
