@@ -100,4 +100,6 @@ export function* sweepData(keys: number): Generator<Command> {
     yield ['VADD', 'vectors', 'VALUES', 8, ...range(8, random), n, 'SETATTR', '{"year":2000}'];
   }
   yield ['GEOADD', 'geo', 10.5, 50.5, 'center'];
+  // With the default number of keys, Skein builds an HNSW graph for this set, but not for `vectors`.
+  for (let key = 0; key < 2 * keys; key++) yield ['VADD', 'graph', 'VALUES', 8, ...range(8, random), keyNumber(key)];
 }

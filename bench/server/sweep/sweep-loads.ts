@@ -253,6 +253,7 @@ export const SUBSETS: Readonly<Record<string, readonly string[]>> = {
     'VISMEMBER vectors #',
     'VEMB vectors #',
     'VLINKS vectors #',
+    'VLINKS graph #',
     'VRANDMEMBER vectors 10',
     'VRANGE vectors - + 10',
     'VGETATTR vectors #',
@@ -285,3 +286,37 @@ export const WITHOUT_LOAD: Readonly<Record<string, readonly string[]>> = {
   'They are for debugging': ['debug', 'pfdebug'],
   'It needs an LFU policy, which is not the default': ['object|freq'],
 };
+
+const RESULT_RECORD =
+  'If the keys are in several shards, the AOF record contains the result instead of the command, because each shard has its own AOF.';
+
+/**
+ * The profiled causes of the workloads that can need more than four times the CPU time of Redis. The result page shows
+ * a cause if its workload has exceeded that ratio in the run.
+ */
+export const CAUSES: ReadonlyMap<string, string> = new Map([
+  [
+    'VLINKS vectors #',
+    'A set of up to 1,024 elements has no HNSW graph, because a scan answers its queries faster. So VLINKS searches for the nearest elements, whereas Redis reads the links that VADD has computed. `VLINKS graph #` uses a set that has a graph.',
+  ],
+  [
+    'PFMERGE merged dense0 dense1',
+    `Half of the time goes to merging the registers, four at a time; Redis uses AVX2 instructions. ${RESULT_RECORD} Here that is 12 KB to copy, checksum and write.`,
+  ],
+  [
+    'BITOP AND o:# b:# b:#',
+    `${RESULT_RECORD} Copying, checksumming and writing these 16 KB takes more than half of the time.`,
+  ],
+  [
+    'RENAME h:@ new:@ ; RENAME new:@ h:@',
+    `${RESULT_RECORD} The value is also copied to the other shard's memory, whereas Redis moves a pointer.`,
+  ],
+  [
+    'COPY pending:@ new:@ ; XACKDEL new:@ group IDS 3 1-0 2-0 3-0 ; DEL new:@',
+    `COPY serializes and deserializes a stream with its consumer groups. ${RESULT_RECORD} That serializes the stream a second time.`,
+  ],
+  [
+    'INFO',
+    'Each call reads the resident memory from the kernel, which Redis does ten times a second, and adds up the statistics of all shards. The remaining time is spread over formatting the fields.',
+  ],
+]);

@@ -3,6 +3,7 @@ import { sumOf } from '../../../src/tools/tune/workload.ts';
 import type { ServerSpec } from '../../support/lineup.ts';
 import { type Costs, ratioCell } from '../../support/operation-costs.ts';
 import { fixed, tableHead, tableLine } from '../../support/run-options.ts';
+import { CAUSES } from './sweep-loads.ts';
 
 export interface SweepRow {
   readonly template: string;
@@ -11,6 +12,8 @@ export interface SweepRow {
 }
 
 const CLIFF_RATIO = 2;
+/** A workload above this CPU ratio needs an entry in CAUSES. */
+export const EXPLAINED_RATIO = 4;
 
 function geometricMean(values: readonly number[]): number {
   return Math.exp(sumOf(values.map(Math.log)) / values.length);
@@ -25,18 +28,29 @@ export function loadLine(specs: readonly ServerSpec[], { template, costs }: Swee
   return tableLine([...ratios, fixed(costs[0]?.cpuMicros, 1), writes, holds, `\`${template}\``]);
 }
 
-/**
- * Returns the table of all workloads, sorted by the worst CPU ratio of the working tree's build, which is the first
- * Skein in `specs`.
- */
-export function loadTable(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
+/** Returns the worst CPU ratio of the working tree's build, which is the first Skein in `specs`. */
+function worstRatio(specs: readonly ServerSpec[], { costs }: SweepRow): number {
   const tree = specs.find(({ command }) => command.kind === 'skein')?.command;
-  const worst = ({ costs }: SweepRow): number =>
-    Math.max(...costs.map((own, i) => (specs[i].command === tree ? (own?.cpuRatio ?? 0) : 0)));
+  return Math.max(...costs.map((own, i) => (specs[i].command === tree ? (own?.cpuRatio ?? 0) : 0)));
+}
+
+function worstFirst(specs: readonly ServerSpec[], rows: readonly SweepRow[]): SweepRow[] {
+  return rows.toSorted((a, b) => worstRatio(specs, b) - worstRatio(specs, a));
+}
+
+/** Returns a list item for each workload above EXPLAINED_RATIO, with its entry in CAUSES or a note that it has none. */
+export function causeList(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
+  return worstFirst(specs, rows)
+    .filter((row) => worstRatio(specs, row) > EXPLAINED_RATIO)
+    .map(({ template }) => `- \`${template}\`: ${CAUSES.get(template) ?? '**No cause is known.**'}`);
+}
+
+/** Returns the table of all workloads, worst first. */
+export function loadTable(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
   const [base, ...others] = specs.map(({ name }) => name);
   return [
     tableHead([...others, `${base}, µs`, 'write calls per operation', 'lock acquisitions per command', 'operation']),
-    ...rows.toSorted((a, b) => worst(b) - worst(a)).map((row) => loadLine(specs, row)),
+    ...worstFirst(specs, rows).map((row) => loadLine(specs, row)),
   ];
 }
 

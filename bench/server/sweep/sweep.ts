@@ -20,7 +20,7 @@ import { compactJournal, sendAll } from '../../support/server-data.ts';
 import { operationSource, parseTemplate } from './load-template.ts';
 import { sweepData } from './sweep-data.ts';
 import { SUBSETS, WITHOUT_LOAD } from './sweep-loads.ts';
-import { loadLine, loadTable, meanTable, type SweepRow } from './sweep-tables.ts';
+import { causeList, EXPLAINED_RATIO, loadLine, loadTable, meanTable, type SweepRow } from './sweep-tables.ts';
 
 const CLIENTS = 8;
 const PIPELINE = 16;
@@ -115,6 +115,8 @@ await withServers(specs, {}, async (started) => {
 }).finally(() => generator.close());
 
 const about = `CPU time per operation, relative to ${specs[0].name}. A dash means that the server does not support a command. The counts are given for each Skein.`;
+const causes = causeList(specs, rows);
+if (causes.length > 0) page.add('', `## Causes of the ratios above ${EXPLAINED_RATIO}`, '', ...causes);
 page.add('', '## Workloads, worst first', '', about, '', ...loadTable(specs, rows));
 page.add('', '## Means', '', ...meanTable(specs, rows));
 const overview = rows.filter(({ template }) => SUBSETS['overview'].includes(template));

@@ -2,10 +2,13 @@
 import { expect, test } from 'vitest';
 import { operationSource, parseTemplate } from '../../../../bench/server/sweep/load-template.ts';
 import { sweepData } from '../../../../bench/server/sweep/sweep-data.ts';
-import { SUBSETS, WITHOUT_LOAD } from '../../../../bench/server/sweep/sweep-loads.ts';
+import { CAUSES, SUBSETS, WITHOUT_LOAD } from '../../../../bench/server/sweep/sweep-loads.ts';
+import { causeList, type SweepRow } from '../../../../bench/server/sweep/sweep-tables.ts';
+import type { Costs } from '../../../../bench/support/operation-costs.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { frameOf } from '../../../../src/resp/request-frame.ts';
 import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
+import { SKEIN, STOCK } from '../../../support/server-command.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 const TEMPLATES = Object.values(SUBSETS).flat();
@@ -124,4 +127,18 @@ test('the workload check detects errors, commands without effect, and changes of
 test('the placeholder @ expands to different numbers for different clients', () => {
   const drawn = [0, 1, 2].flatMap((client) => Array.from({ length: 4 }, operationSource('@', 12, client, 3)));
   expect(drawn.map(Number).sort((a, b) => a - b)).toEqual([...Array(12).keys()]);
+});
+
+test('each stated cause belongs to a workload', () => {
+  expect([...CAUSES.keys()].filter((template) => !TEMPLATES.includes(template))).toEqual([]);
+});
+
+test('the result page lists the workloads above four times the CPU time of Redis, with or without a cause', () => {
+  const specs = [STOCK, SKEIN, SKEIN].map((command) => ({ name: command.kind, command }));
+  const row = (template: string, ...ratios: number[]): SweepRow => ({
+    template,
+    costs: [1, ...ratios].map((cpuRatio) => ({ cpuRatio }) as Costs),
+  });
+  const rows = [row('INFO', 2, 5), row('VLINKS vectors #', 3, 4), row('GET k:#', 6, 1)];
+  expect(causeList(specs, rows)).toEqual(['- `GET k:#`: **No cause is known.**', `- \`INFO\`: ${CAUSES.get('INFO')}`]);
 });
