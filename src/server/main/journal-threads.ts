@@ -76,8 +76,8 @@ export class JournalThreads {
   }
 
   /**
-   * Starts the journal thread if needed, and the sync lanes (helper threads) once several files need to be synced in
-   * parallel.
+   * Starts the journal thread if needed, and the sync lanes (helper threads) once a group commit has requested
+   * them.
    */
   tick(): void {
     const { journal } = this.deps.memory;

@@ -41,6 +41,11 @@ import { SyncLanes } from './sync-lanes.ts';
  * their other clients.
  */
 const FAST_SYNC_MS = 1;
+/**
+ * A once-per-second round that syncs for longer than this requests the sync lanes. No client waits for such a round,
+ * but its duration adds to the age of unsynced records, which must stay well below the 2 s of `aof-strict-everysec`.
+ */
+const SLOW_ROUND_MS = 500;
 
 export interface GroupCommitDeps {
   memory: JournalMemory;
@@ -106,7 +111,7 @@ export class GroupCommit {
    * blocked during the round. If the disk becomes slow, only one worker is blocked, once.
    */
   runIfFast(): void {
-    const last = this.f64[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs];
+    const last = this.lastSyncMs();
     if (last === 0 || last > FAST_SYNC_MS || this.control.state !== 0 || !this.take()) return;
     this.waits.begin('always');
     this.finish(false, false);
@@ -139,6 +144,10 @@ export class GroupCommit {
     this.lanes.wakeAll();
   }
 
+  private lastSyncMs(): number {
+    return this.f64[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs];
+  }
+
   private take(): boolean {
     return Atomics.compareExchange(this.i32, GLOBAL.round, 0, 1) === 0;
   }
@@ -169,6 +178,7 @@ export class GroupCommit {
       for (const words of this.words) if (isOnlyLogged(words) && !dirty.includes(words.shard)) dirty.push(words.shard);
     if (!this.sync(dirty, isLogged ? [this.commitLog.fd] : undefined)) return false;
     if (!isLogged) this.commitLog.rewind();
+    if (!isLogged && dirty.length > 1 && (!due || this.lastSyncMs() > SLOW_ROUND_MS)) this.lanes.request();
     for (const shard of dirty) this.publish(shard, isLogged);
     return true;
   }

@@ -2,7 +2,7 @@
  * Syncs several files in parallel. The thread that runs the group commit syncs one file itself and assigns the others
  * to *lanes*: dedicated threads that only call fsync. (The libuv thread pool is not used, because an fsync would queue
  * behind other work there.) Without lanes, the files are synced sequentially. The acceptor starts the lanes only when a
- * group commit first needs them, because many servers never do.
+ * group commit requests them, because each lane takes about 8 MB and many servers never need one.
  *
  *   words of a lane   doorbell (16) │ task: 0 none, 1 + file descriptor │ result: 0 running, 1 done, < 0 errno
  *
@@ -42,7 +42,7 @@ export class SyncLanes {
     for (let next = 0; next < fds.length; ) {
       const first = next++;
       const left = fds.length - next;
-      const assigned = left === 0 ? 0 : Math.min(this.running(), left);
+      const assigned = left === 0 ? 0 : Math.min(Atomics.load(this.i32, GLOBAL.lanesRunning), left);
       for (let lane = 0; lane < assigned; lane++) this.assign(lane, fds[next + lane]);
       const own = syncOne(this.files, fds[first]);
       if (own < 0) failed = this.fail(first, own);
@@ -56,11 +56,9 @@ export class SyncLanes {
     return failed;
   }
 
-  /** Returns the number of running lanes. If they have not been started, it asks the acceptor to start them. */
-  private running(): number {
-    const running = Atomics.load(this.i32, GLOBAL.lanesRunning);
-    if (running < this.bells.length) Atomics.store(this.i32, GLOBAL.lanesWanted, 1);
-    return running;
+  /** Asks the acceptor to start the lanes, unless they are running. */
+  request(): void {
+    if (Atomics.load(this.i32, GLOBAL.lanesRunning) < this.bells.length) Atomics.store(this.i32, GLOBAL.lanesWanted, 1);
   }
 
   /** Wakes the lanes, which exit if GLOBAL.stop says that the journal thread has finished. */

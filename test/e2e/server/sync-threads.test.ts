@@ -15,7 +15,7 @@ afterEach(() => servers.removeAll());
 const nameOf = (pid: number) => (thread: string) => readFileSync(`/proc/${pid}/task/${thread}/comm`, 'utf8').trim();
 
 test.skipIf(serverUnderTest().kind === 'stock' || process.platform !== 'linux')(
-  'sync threads start only when several files need a sync at the same time',
+  'sync threads start only when clients wait for the sync of several files',
   async () => {
     const server = await startShape(servers, SHAPES[0], { options: { appendonly: 'yes', appendfsync: 'always' } });
     const threads = () => readdirSync(`/proc/${server.pid}/task`).map(nameOf(server.pid)).sort();

@@ -40,7 +40,7 @@ beforeEach(() => {
     syncs++;
     nowMs += syncMs / SHARDS;
   };
-  const memory = createJournalMemory(SHARDS, { blockBytes: 256, chainBytes: 64 * 1024 });
+  const memory = createJournalMemory(SHARDS, { blockBytes: 256, chainBytes: 64 * 1024, lanes: 1 });
   words = new Int32Array(memory.control);
   for (let shard = 0; shard < SHARDS; shard++) {
     const fd = files.open(`${shard}`, OPEN.create);
@@ -135,4 +135,16 @@ test('a failed sync on a worker stops all syncs, and wakes the journal thread', 
   expect(syncs).toBe(0);
   expect(areSafe()).toBe(false);
   expect(round.isRunning()).toBe(false);
+});
+
+test.each([
+  { kind: 'a fast once-per-second round', due: true, ms: 100, wanted: 0 },
+  { kind: 'a slow once-per-second round', due: true, ms: 600, wanted: 1 },
+  { kind: 'a fast round that a client waits for', due: false, ms: 0.25, wanted: 1 },
+])('$kind over several files sets the request for sync lanes to $wanted', ({ due, ms, wanted }) => {
+  syncMs = ms;
+  append();
+  expect(round.run(due, false)).toBe(true);
+  expect(syncs).toBe(SHARDS);
+  expect(words[GLOBAL.lanesWanted]).toBe(wanted);
 });

@@ -1,24 +1,22 @@
-/**
- * Sync lanes are requested only when several files could be synced in parallel. Syncs do not wait for the lanes to
- * start.
- */
+/** Sync lanes start only on request. Syncs do not wait for the lanes to start. */
 import { expect, test } from 'vitest';
 import { OPEN } from '../../../../src/env/files.ts';
 import { createJournalMemory } from '../../../../src/storage/journal/journal-memory.ts';
 import { SyncLanes, takeLaneRequest } from '../../../../src/storage/journal/sync-lanes.ts';
 import { MemoryFiles } from './memory-files.ts';
 
-test('parallel sync lanes are requested only once, and only when several files are synced together', () => {
+test('files are synced without lanes, and a request for lanes is taken only once', () => {
   const files = new MemoryFiles();
   files.makeDirectory('/');
   const fds = ['/a', '/b', '/c'].map((path) => files.open(path, OPEN.create));
   const memory = createJournalMemory(3, { lanes: 2 });
   const lanes = new SyncLanes(memory, files);
-  expect(lanes.sync([fds[0]])).toBe(-1);
-  expect(takeLaneRequest(memory)).toBe(false);
   expect(lanes.sync(fds)).toBe(-1);
+  expect(takeLaneRequest(memory)).toBe(false);
+  lanes.request();
   expect(lanes.sync(fds)).toBe(-1);
   expect(takeLaneRequest(memory)).toBe(true);
+  lanes.request();
   expect(takeLaneRequest(memory)).toBe(false);
 });
 
