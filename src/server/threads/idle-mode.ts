@@ -20,6 +20,12 @@ const QUIET_MS = 2000;
  * so a short-lived server skips it.
  */
 const TRIM_AFTER_MS = 20_000;
+/**
+ * Garbage is also collected after a workload of this many commands, once no command has arrived for TRIM_QUIET_MS.
+ * Smaller workloads and shorter pauses do not justify a collection, which blocks the thread for tens of milliseconds.
+ */
+const TRIM_AFTER_COMMANDS = 100_000;
+const TRIM_QUIET_MS = 5000;
 
 /** Decides when one thread enters idle mode. */
 export class IdleMode {
@@ -31,6 +37,7 @@ export class IdleMode {
   private commands = -1;
   private sinceMs = 0;
   private hasTrimmed = false;
+  private commandsAtTrim = 0;
 
   constructor(host: Pick<Host, 'trimMemory'>, access: ShardAccess, thread: number, counters: ServerCounters) {
     this.host = host;
@@ -56,14 +63,25 @@ export class IdleMode {
     // Check the count again, because a concurrent command may not have seen the idle flag
     // (rule "register, then check again").
     if (counters.sum('commandsProcessed') !== commands) return false;
-    // Collect garbage once: startup leaves a third of the heap as garbage, which V8 would keep until it needs the
-    // space.
-    if (!this.hasTrimmed && uptimeMs >= TRIM_AFTER_MS) {
-      this.hasTrimmed = true;
-      this.host.trimMemory();
-    }
+    this.trimIfDue(uptimeMs);
     access.heartbeats.markIdle(this.thread);
     return true;
+  }
+
+  /**
+   * Collects garbage after startup and after a workload. Both leave a third of the heap as garbage, which V8 would keep
+   * until it needs the space, and the JIT compiler leaves free memory in the C library's heap.
+   */
+  private trimIfDue(uptimeMs: number): void {
+    // CONFIG RESETSTAT resets the total.
+    if (this.commands < this.commandsAtTrim) this.commandsAtTrim = 0;
+    const followsStartup = !this.hasTrimmed && uptimeMs >= TRIM_AFTER_MS;
+    const followsWorkload =
+      this.commands - this.commandsAtTrim >= TRIM_AFTER_COMMANDS && uptimeMs - this.sinceMs >= TRIM_QUIET_MS;
+    if (!followsStartup && !followsWorkload) return;
+    this.hasTrimmed = true;
+    this.commandsAtTrim = this.commands;
+    this.host.trimMemory();
   }
 }
 
