@@ -151,6 +151,8 @@ export class CopyOnWriteStore implements CaptureSink {
     if (!more) {
       this.words[0] = 0;
       this.counts[0] = 0;
+      // Return the empty slabs that the store keeps for reuse, because the next snapshot may be hours away.
+      this.store.returnFreePages();
     }
     this.updateGauge();
     return more;

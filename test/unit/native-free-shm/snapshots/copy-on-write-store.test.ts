@@ -130,6 +130,18 @@ describe('a snapshot', () => {
     expect(numbers.snapshot.keptBytes() - empty).toBeGreaterThan(oneCopy + ENTRY_BYTES);
   });
 
+  test('returns all its pages to the pool when it is cleared', () => {
+    const numbers = new NumberTable();
+    const { snapshot } = numbers;
+    numbers.set(1, 1);
+    snapshot.begin();
+    numbers.set(1, 2);
+    snapshot.end();
+    expect(snapshot.store.holdsPages).toBe(true);
+    while (snapshot.clear(100));
+    expect(snapshot.store.holdsPages).toBe(false);
+  });
+
   test('cannot begin twice', () => {
     const numbers = new NumberTable();
     numbers.snapshot.begin();
