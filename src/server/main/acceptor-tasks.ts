@@ -10,6 +10,7 @@ import { ROUND_MS } from '../net/load-meter.ts';
 import { TlsReload } from '../net/tls/tls-reload.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
 import { WATCH_EVERY_MS } from '../persistence/directory-watch.ts';
+import { unusedThreadTask } from '../persistence/unused-thread.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { Acceptor } from './acceptor.ts';
 import { dialectWarnings } from './dialect-warnings.ts';
@@ -52,6 +53,14 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'end the process if a shard is half changed', everyMs: 100, run: () => shutdown.checkShards() },
     { name: 'end with the shell of npm start', everyMs: 100, run: () => shutdown.checkParent() },
     { name: 'take snapshots at save points, rewrite journals', everyMs: 100, run: () => saving.tick() },
+    unusedThreadTask({
+      host: acceptor.host,
+      thread: acceptor.snapshots.background,
+      // A durability provider starts the thread ahead of its snapshots, and relies on the thread being ready.
+      isNeeded: () => acceptor.snapshots.running || acceptor.memory.journal.hasDurabilityProvider,
+      dataBytes: () => access.liveBytes(),
+      changes: () => counters.sum('changes'),
+    }),
     { name: 'route connections', everyMs: ROUND_MS, run: () => acceptor.router.tick() },
     {
       name: 'prefault pages, and return unused ones',

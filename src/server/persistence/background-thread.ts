@@ -1,10 +1,10 @@
 /**
  * The acceptor's interface to the background thread and its helper threads. Their tasks run in workers/background.ts.
  *
- * Once started, the background thread is kept alive, so a snapshot that has begun can always be completed, and by code
- * that is already JIT-compiled. The helpers are a second pool that exists only for one snapshot or sync. Both pools
- * have a fixed size, because piscina cannot fail an individual task when the OS refuses to create a thread for it, and
- * such a refusal must not terminate the server.
+ * Once started, the background thread is kept alive until `stop`, so a snapshot that has begun can always be completed,
+ * and by code that is already JIT-compiled. The helpers are a second pool that exists only for one snapshot or sync.
+ * Both pools have a fixed size, because piscina cannot fail an individual task when the OS refuses to create a thread
+ * for it, and such a refusal must not terminate the server.
  *
  * Invariant 1: a pool gets work only after all its threads have responded. Without helpers the work just takes longer.
  * Invariant 2: a task runs for every file of a snapshot, even after a failure, because only the task releases the
@@ -31,11 +31,14 @@ const EMPTY_TASK: TaskRequest = { name: 'runSync', task: { fds: [], directories:
 
 /** Runs snapshot writes and fsync calls on threads that do not serve clients. */
 export class BackgroundThread {
+  /** The number of calls of `start`, which precedes every task of the thread. */
+  uses = 0;
   private readonly host: Host;
   private readonly log: Log;
   private started: Promise<Pool> | null = null;
   private readonly pools = new Set<Pool>();
   private isSaving = false;
+  private runningSyncs = 0;
 
   constructor(host: Host, log: Log) {
     this.host = host;
@@ -48,11 +51,24 @@ export class BackgroundThread {
    * refuses to create the thread; the next call tries again.
    */
   start(): Promise<Pool> {
+    this.uses++;
     this.started ??= this.open(1).catch((error: Error) => {
       this.started = null;
       throw Object.assign(new Error(`the background thread cannot start: ${error.message}`), { syscall: 'thread' });
     });
     return this.started;
+  }
+
+  /**
+   * Terminates the thread, and resolves to true once it has exited. Resolves to false if there is no thread, or if a
+   * sync is running. Must not be called during a snapshot. The next task starts a new thread.
+   */
+  async stop(): Promise<boolean> {
+    const { started } = this;
+    if (started === null || this.runningSyncs > 0) return false;
+    this.started = null;
+    await this.close(await started);
+    return true;
   }
 
   /**
@@ -94,8 +110,13 @@ export class BackgroundThread {
    */
   async sync(task: SyncTask, mayGetHelper: boolean): Promise<SyncResult> {
     const run = (pool: Pool) => pool.run({ name: 'runSync', task }) as Promise<SyncResult>;
-    const helped = this.isSaving && mayGetHelper ? await this.withHelpers(1, run) : null;
-    return helped ?? run(await this.start());
+    this.runningSyncs++;
+    try {
+      const helped = this.isSaving && mayGetHelper ? await this.withHelpers(1, run) : null;
+      return helped ?? (await run(await this.start()));
+    } finally {
+      this.runningSyncs--;
+    }
   }
 
   /**

@@ -135,7 +135,7 @@ export class Snapshots {
   /** The monotonic time of the last failed save. */
   lastFailureMs = Number.NEGATIVE_INFINITY;
   private readonly deps: SnapshotDeps;
-  private readonly background: BackgroundThread;
+  readonly background: BackgroundThread;
   /**
    * The monotonic time at which the last successful save began. Before the first save it is the server's start time.
    */

@@ -165,6 +165,22 @@ describeSkein('helper threads', () => {
     expect(server.log()).toContain('failed while idle');
   });
 
+  test('an unused background thread exits, and the next rewrite starts a new one', async () => {
+    const soon: Plant = { file: 'src/server/persistence/unused-thread.ts', text: 'MS = 5000', replacement: 'MS = 1' };
+    const logsExit: Plant = {
+      file: 'src/server/persistence/unused-thread.ts',
+      text: 'host.trimMemory();',
+      replacement: "console.log('the thread has exited');",
+    };
+    const { server, client, outcome, expectKept } = await start([soon, logsExit]);
+    for (const exits of [1, 2]) {
+      await client.must('BGREWRITEAOF');
+      expect(await outcome()).toBe('ok');
+      await waitUntil('the exit', () => server.log().split('the thread has exited').length > exits);
+    }
+    await expectKept(() => server.kill());
+  });
+
   test('are not started near the memory limit of a container', async () => {
     const near: Plant = {
       file: 'src/server/main/container-watch.ts',
