@@ -3,6 +3,7 @@
 import { takeSegmentsFromLibc } from '../native-free-shm/memory/pool-segments.ts';
 import { informationWanted } from '../src/config/settings-parser.ts';
 import type { SettingName } from '../src/config/settings-table.ts';
+import { releaseCompileCache } from '../src/env/compile-cache.ts';
 import { favourInlining } from '../src/env/compiler.ts';
 import { processHost } from '../src/env/host.ts';
 import { needsHugePagesFromLibc } from '../src/env/huge-pages.ts';
@@ -38,4 +39,5 @@ export async function startServer(args: readonly string[]): Promise<void> {
   ]);
   if (needsHugePagesFromLibc()) takeSegmentsFromLibc();
   await new Acceptor(await prepareFeatures(FEATURES, start, processHost), workers, processHost).run();
+  releaseCompileCache();
 }

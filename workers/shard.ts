@@ -1,5 +1,6 @@
 /** A worker thread: connections and commands. See src/server/worker/worker-thread.ts. */
 import { parentPort, receiveMessageOnPort } from 'node:worker_threads';
+import { releaseCompileCache } from '../src/env/compile-cache.ts';
 import { processHost } from '../src/env/host.ts';
 import { findModulesByPath } from '../src/env/source-modules.ts';
 import type { ThreadStart } from '../src/server/threads/thread-messages.ts';
@@ -7,6 +8,7 @@ import type { ThreadStart } from '../src/server/threads/thread-messages.ts';
 findModulesByPath(import.meta.filename);
 const { WorkerThread } = await import('../src/server/worker/worker-thread.ts');
 const { FEATURES } = await import('../src/features/list.ts');
+releaseCompileCache();
 const port = parentPort!;
 const takeMessage = () => receiveMessageOnPort(port)?.message;
 // The thread starts before the shared memory exists, and receives it in this message. A message that arrives before

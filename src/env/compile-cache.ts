@@ -4,6 +4,7 @@
  * never used: any user could create that path first.
  */
 import { existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
+import nodeModule from 'node:module';
 import { dirname, isAbsolute, join } from 'node:path';
 
 const WRITABLE_BY_OTHERS = 0o022;
@@ -29,6 +30,14 @@ export function privateCompileCache(env: NodeJS.ProcessEnv, user = process.geteu
     // Containers and services often have no home directory, or a read-only one.
     return null;
   }
+}
+
+/**
+ * Frees this thread's in-memory copy of the cached code, about 2 MB, and writes any new entries to the directory. By
+ * default Node.js does both only when the thread exits. Call it after the thread has loaded its modules.
+ */
+export function releaseCompileCache(): void {
+  nodeModule.flushCompileCache();
 }
 
 /**

@@ -1,5 +1,5 @@
 /** A failed startup prints one line with the reason, exits with status 1 and changes no files. */
-import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, globSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
@@ -23,6 +23,13 @@ describeSkein('a server that cannot re-execute itself', () => {
       /Skein could not re-execute itself and continues without its startup tuning: .*EACCES/,
     );
     expect(await (await server.connect()).call('PING')).toBe('PONG');
+  });
+});
+
+describeSkein('the compile cache', () => {
+  test('is written while the server runs, so that a killed server also leaves a cache', async () => {
+    const server = await servers.start({ command, env: { NODE_COMPILE_CACHE: 'code-cache' } });
+    await waitUntil('a cache file', () => globSync('code-cache/*/*', { cwd: server.directory }).length > 0);
   });
 });
 
