@@ -1,8 +1,10 @@
 /** Runs maintenance on a worker's own shards, and on shards whose owner is stuck (rule "stuck workers"). */
+import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { ActiveDefrag } from '../../engine/dispatch/memory/active-defrag.ts';
 import { ShardMaintenance } from '../../engine/dispatch/shard-maintenance.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import type { Journal } from '../../storage/journal/journal.ts';
+import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
 import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -54,6 +56,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     trimLogs(shard) {
       access.snapshots[shard].store.trim();
       durability.journals[shard].trim();
+      if (process[PROCESS.idle] !== 0) releaseIfEmpty(access.spaces[shard].arena, durability.journals[shard]);
     },
   });
   let scheduled = false;
@@ -100,6 +103,16 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     if (shards.hasClosedLatch) run();
   };
   return { run, runSoon, reopenLatches, idleMs };
+}
+
+/**
+ * Returns the slabs and the journal block that an empty shard keeps for reuse to the pool. These pages are scattered
+ * over the pool, and Linux's khugepaged would make a whole huge page resident around each of them.
+ */
+function releaseIfEmpty(arena: Arena, journal: Journal): void {
+  if (arena.liveBlocks() > 0) return;
+  arena.returnFreePages();
+  journal.releaseWritten();
 }
 
 /** Returns the task that defragments the worker's own shards. */

@@ -5,6 +5,7 @@
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { afterEach, expect, test } from 'vitest';
+import { type Plant, planted } from '../../support/planted-server.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -46,6 +47,27 @@ test('pages freed by one shard are reused by others, and the journal releases it
     'the journal is short again',
     async () => (await infoNumber(client, 'mem_logs_and_snapshots')) < 8 * MIB,
   );
+});
+
+test('empty shards of an idle server return the pages that they keep for reuse, and still accept writes', async () => {
+  // The INFO commands of this test would prevent idle mode.
+  const alwaysIdle: Plant = {
+    file: 'src/server/worker/worker-maintenance.ts',
+    text: 'process[PROCESS.idle] !== 0',
+    replacement: 'true',
+  };
+  const skeinOptions = { workers: 2, shards: 8 };
+  const server = await servers.start({ ...planted([alwaysIdle]), options: { appendonly: 'yes' }, skeinOptions });
+  const client = await server.connect();
+  const setAll = (count: number) => client.pipeline(Array.from({ length: count }, (_, n) => ['SET', `k${n}`, n]));
+  await setAll(200);
+  expect(await infoNumber(client, 'mem_logs_and_snapshots')).toBeGreaterThan(MIB);
+  await client.must('FLUSHALL');
+  await waitUntil('the pages are free', async () => (await infoNumber(client, 'mem_logs_and_snapshots')) === 0);
+  await setAll(100);
+  await server.kill();
+  const again = servers.add(await server.restart());
+  expect(await (await again.connect()).must('DBSIZE')).toBe(100);
 });
 
 test('overwriting a huge value repeatedly uses memory for about two copies, and replays correctly', async () => {
