@@ -67,6 +67,7 @@ const BENCHMARKS: NamedRuns = {
   report: ['a single report for this machine, including scaling by core count', `${INSTALL} && node bench/report.ts`],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   'library-pairs': ['is the library slower than in earlier commits?', 'node bench/server/library/library-pairs.ts'],
+  'beside-bulk': ['the latency of single commands beside a bulk load', 'node bench/server/cores/beside-bulk.ts'],
   persistence: ['the cost of durability and snapshots, and the load time', 'node bench/server/persistence.ts'],
   pools: [
     'the speedup from thread pools for an AOF rewrite, skein check and skein migrate',
