@@ -23,9 +23,10 @@ const TRIM_AFTER_MS = 20_000;
 /**
  * Garbage is also collected after a workload of this many commands, once no command has arrived for TRIM_QUIET_MS.
  * Smaller workloads and shorter pauses do not justify a collection, which blocks the thread for tens of milliseconds.
+ * With a pause of five seconds, the next burst of BullMQ jobs took 5 % more CPU time.
  */
 const TRIM_AFTER_COMMANDS = 100_000;
-const TRIM_QUIET_MS = 5000;
+const TRIM_QUIET_MS = 60_000;
 
 /** Decides when one thread enters idle mode. */
 export class IdleMode {

@@ -27,14 +27,16 @@ test('startup garbage is collected once, after 20 seconds', () => {
 
 test('garbage is collected once after each large workload, but not in a short pause', () => {
   const idleAfter = simulate();
-  expect(idleAfter(100_000, 4)).toBe(0);
-  expect(idleAfter(200_000, 7)).toBe(1);
+  expect(idleAfter(0, 30)).toBe(1);
+  expect(idleAfter(100_000, 50)).toBe(0);
+  expect(idleAfter(200_000, 70)).toBe(1);
   expect(idleAfter(250_000, 100)).toBe(0);
   expect(idleAfter(300_000, 100)).toBe(1);
 });
 
 test('workloads are still noticed after CONFIG RESETSTAT', () => {
   const idleAfter = simulate();
+  expect(idleAfter(0, 30)).toBe(1);
   expect(idleAfter(1_000_000, 100)).toBe(1);
   expect(idleAfter(0, 100)).toBe(0);
   expect(idleAfter(100_000, 100)).toBe(1);
