@@ -26,10 +26,6 @@ const WRITING: NamedRuns = {
     'tail latency during rewrites, mass expiry, eviction and other background work',
     `${INSTALL} && node bench/server/latency/latency.ts`,
   ],
-  hour: [
-    'tail latency and memory during an hour with rewrites, a replica and expiring keys',
-    'node bench/server/latency/hour.ts',
-  ],
   counts: ['lock acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
   rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],
@@ -67,6 +63,10 @@ const BENCHMARKS: NamedRuns = {
   report: ['a single report for this machine, including scaling by core count', `${INSTALL} && node bench/report.ts`],
   pairs: ['is this tree slower than a commit? 20 alternating pairs', 'node bench/server/commit-pairs.ts'],
   'library-pairs': ['is the library slower than in earlier commits?', 'node bench/server/library/library-pairs.ts'],
+  hour: [
+    'tail latency and memory during an hour with rewrites, a replica and expiring keys',
+    'node bench/server/latency/hour.ts',
+  ],
   'beside-bulk': ['the latency of single commands beside a bulk load', 'node bench/server/cores/beside-bulk.ts'],
   persistence: ['the cost of durability and snapshots, and the load time', 'node bench/server/persistence.ts'],
   pools: [

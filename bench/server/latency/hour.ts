@@ -11,7 +11,7 @@ import type { RespClient } from '../../../test/support/resp-client.ts';
 import { ServerGroup, type ServerProcess } from '../../../test/support/server-process.ts';
 import { defaultStart } from '../../support/lineup.ts';
 import { residentMb } from '../../support/process-use.ts';
-import { conditions, fillGuide } from '../../support/result-page.ts';
+import { conditions } from '../../support/result-page.ts';
 import {
   bundledSkein,
   fixed,
@@ -101,9 +101,7 @@ try {
   if (!(await hasLink())) throw new Error('the replica has lost its link');
   const after = await readCounts(client);
   const counts = [...COUNTED.values()].map((name, i) => `${(after[i] - before[i]).toLocaleString('en')} ${name}`);
-  const lines = [conditions(), '', ...tableOf(seconds, await memory), '', `The run had ${counts.join(', ')}.`];
-  print(...lines);
-  fillGuide('latency.md', new Map([['hour', lines.join('\n')]]));
+  print(conditions(), '', ...tableOf(seconds, await memory), '', `The run had ${counts.join(', ')}.`);
 } finally {
   await servers.removeAll();
 }
