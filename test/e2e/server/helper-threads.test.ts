@@ -26,6 +26,13 @@ const ANY_SIZE: Plant = {
   replacement: 'BYTES_PER_HELPER = 1',
 };
 
+/** Fixes whether the server counts as serving clients, which otherwise depends on how long the setup took. */
+const serving = (isServing: boolean): Plant => ({
+  file: 'src/server/main/acceptor.ts',
+  text: 'this.router.isServing',
+  replacement: String(isServing),
+});
+
 /**
  * Starts a server with three workers, two of them spare. Without plants, it is filled with enough data for one helper
  * thread.
@@ -91,8 +98,13 @@ describeSkein('helper threads', () => {
     });
   });
 
+  test('leave a core for the background thread while clients are served', async () => {
+    const { holdRewrite } = await start([ANY_SIZE, serving(true)]);
+    await holdRewrite(2);
+  });
+
   test.each(['SIGKILL', 'SIGTERM'] as const)('%s in a rewrite with three threads loses no data', async (signal) => {
-    const { server, files, holdRewrite, expectKept } = await start([ANY_SIZE]);
+    const { server, files, holdRewrite, expectKept } = await start([ANY_SIZE, serving(false)]);
     await holdRewrite(3);
     await expectKept(async () => {
       server.signal(signal);
@@ -144,7 +156,7 @@ describeSkein('helper threads', () => {
       text: 'const result = new SaveRun(',
       replacement: 'if (task.writer === 2) process.exit(7); const result = new SaveRun(',
     };
-    const { server, client, delay, expectKept } = await start([ANY_SIZE, dies]);
+    const { server, client, delay, expectKept } = await start([ANY_SIZE, serving(false), dies]);
     await delay(FOR_EVER_MICROS);
     await expectKept(async () => {
       await client.must('BGREWRITEAOF');
