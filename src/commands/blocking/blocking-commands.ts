@@ -50,6 +50,7 @@ function blockingPopSpec(
     complexity,
     history: FRACTIONS,
     arguments: [KEYS, TIMEOUT],
+    timeout: { unitMs: 1000, find: (args) => args.count - 1 },
     runsOnClientThread: true,
     handsOut: true,
     run,
@@ -69,6 +70,7 @@ function blockingMultiPopSpec(
     summary,
     complexity,
     arguments: [TIMEOUT, integer('numkeys'), KEYS, where, COUNT_OPTION],
+    timeout: { unitMs: 1000, find: () => 1 },
     runsOnClientThread: true,
     handsOut: true,
     run,
@@ -82,10 +84,12 @@ function blockingMoveSpec(
   args: CommandDocArgument[],
   run: DataHandler,
 ): CommandSpec {
+  const timeoutAt = 1 + args.indexOf(TIMEOUT);
   return listCommand(name, since, arity, ['write', 'denyoom', 'blocking'], MOVE_KEYS, {
     summary: 'Moves an element from one list to another. Blocks until an element is available.',
     complexity: 'O(1)',
     arguments: args,
+    timeout: { unitMs: 1000, find: () => timeoutAt },
     runsOnClientThread: true,
     needsAllKeys: true,
     run,

@@ -24,7 +24,7 @@ import { STREAM_GROUP_COMMANDS } from './stream-group-commands.ts';
 import { xcfgset, xidmprecord } from './stream-producer-ids.ts';
 import { xdel, xlen, xrange, xsetid } from './stream-range.ts';
 import { isReadReady, xread } from './stream-read.ts';
-import { findStreamKeys, STREAM_KEYS } from './stream-read-request.ts';
+import { findStreamKeys, findStreamTimeout, STREAM_KEYS } from './stream-read-request.ts';
 import { IDS, REFERENCES } from './stream-spec-parts.ts';
 
 const command = commandFamily('stream', 'stream');
@@ -152,6 +152,7 @@ export const STREAM_COMMANDS: CommandSpec[] = [
     summary: 'Returns the stream entries after the given IDs. Optionally blocks until an entry is available.',
     complexity: 'O(N) for N returned entries',
     findKeys: (args, out) => findStreamKeys(args, false, out),
+    timeout: { unitMs: 1, find: (args) => findStreamTimeout(args, false) },
     arguments: [
       COUNT_OPTION,
       option('BLOCK', integer('milliseconds')),

@@ -34,7 +34,7 @@ import { isGroupReady, xreadgroup } from './stream-group-read.ts';
 import { XINFO_HELP, xinfoConsumers, xinfoGroups, xinfoStream } from './stream-info.ts';
 import { xnack } from './stream-nack.ts';
 import { xack, xpending } from './stream-pending-list.ts';
-import { findStreamKeys, STREAM_KEYS } from './stream-read-request.ts';
+import { findStreamKeys, findStreamTimeout, STREAM_KEYS } from './stream-read-request.ts';
 import { IDS, REFERENCES } from './stream-spec-parts.ts';
 
 const command = commandFamily('stream', 'stream');
@@ -129,6 +129,7 @@ export const STREAM_GROUP_COMMANDS: CommandSpec[] = [
     summary: 'Returns new or pending entries for a consumer in a group. Optionally blocks until an entry is available.',
     complexity: 'O(N log(M)) for N returned and M pending entries',
     findKeys: (args, out) => findStreamKeys(args, true, out),
+    timeout: { unitMs: 1, find: (args) => findStreamTimeout(args, true) },
     arguments: [
       { ...block('group-block', GROUP, CONSUMER), token: 'GROUP' },
       COUNT_OPTION,

@@ -123,3 +123,8 @@ export function findStreamKeys(args: Args, isGroup: boolean, out: Int32Array): n
   for (let i = 0; i < request.keys; i++) out[i] = request.firstKey + i;
   return request.keys;
 }
+
+/** Returns the argument index of the BLOCK timeout, or 0 if there is none or the arguments are invalid. */
+export function findStreamTimeout(args: Args, isGroup: boolean): number {
+  return request.parse(args, isGroup) === null ? request.blockAt : 0;
+}

@@ -210,6 +210,11 @@ export interface CommandFacts {
    */
   needsAllKeys?: true;
   /**
+   * The timeout of a command that waits for keys: its unit in ms, and a function that returns the index of its
+   * argument, or 0 if there is none (blocking-timeout.ts).
+   */
+  timeout?: { unitMs: 1 | 1000; find(args: Args): number };
+  /**
    * The command never runs in a pipeline batch or on another thread, because it reads or modifies the client's session
    * (CommandContext.session).
    */
