@@ -50,8 +50,8 @@ export interface RegionOutcome {
 }
 
 /**
- * A worker's step in a mode change. `flush` finishes the running batches. `fail` fails all replies and blocked clients
- * that wait for the shards. `empty` removes the shards' keys, and is sent only to worker 0.
+ * A worker's step in a mode change. `flush` finishes the running batches. `fail` ends all waits of replies and blocked
+ * clients for the shards. `empty` removes the shards' keys, and is sent only to worker 0.
  */
 export type RegionStep = 'flush' | 'fail' | 'empty';
 

@@ -23,9 +23,11 @@ const BEFORE: Record<string, readonly string[]> = {
   served: ['BLPOP queue 0'],
   moved: ['BLMOVE b a LEFT LEFT 0'],
   unserved: ['BLPOP never 0'],
+  // The hash tag puts the stream in a shard with uncommitted writes.
+  streamReader: ['XREAD BLOCK 0 STREAMS {kept}stream $'],
   logReader: ['CLIENT CONSISTENCY LOG'],
 };
-const BLOCKED = { served: 'UNKNOWN', moved: 'UNKNOWN', unserved: 'UNBLOCKED' };
+const BLOCKED = { served: 'UNKNOWN', moved: 'UNKNOWN', unserved: 'CLUSTERDOWN', streamReader: 'UNBLOCKED' };
 
 /** Maps each connection to the pipeline that it sends after the leader has lost its followers. */
 const LONELY: Record<string, readonly Step[]> = {
@@ -98,7 +100,7 @@ async function checkHeldOutput(group: RaftGroup, leader: ServerProcess): Promise
   };
   await group.until('blocked clients', async () => {
     const isReady =
-      /blocked_clients:3/.test(String(await ask(leader, 'INFO', 'clients'))) && subscriber.pushes.length === 2;
+      /blocked_clients:4/.test(String(await ask(leader, 'INFO', 'clients'))) && subscriber.pushes.length === 2;
     return isReady || !(await leads());
   });
   await Promise.all(group.others(leader).map((node) => node.kill()));

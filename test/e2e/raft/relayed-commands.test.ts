@@ -5,7 +5,7 @@ import { proofOf, STEP } from '../../../src/features/raft/proxy/link-protocol.ts
 import { MAX_TEXT_BYTES } from '../../../src/resp/args.ts';
 import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';
-import { ReplyError } from '../../support/reply-reader.ts';
+import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
@@ -147,16 +147,23 @@ test('neither a passwordless follower nor a forged link bypasses the password of
   expect([...replies.slice(1), relayed]).toEqual([/^NOTMEMBER/, /^NOTMEMBER/, /^NOAUTH/, /^NOPERM/].map(errorLike));
 });
 
-test('protected mode checks the client address of a relay link, and a follower does not relay it again', async () => {
+/** Opens a relay link as a member of an earlier version, and returns the replies to `adopt` and to the commands. */
+async function adopt(node: ServerProcess, addr: string, commands = words('GET a; PING')): Promise<Reply[]> {
   const secret = /"secret":"(\w+)"/.exec(String(await ask(leader, 'CLUSTER', 'RAFT-JOIN')))![1];
-  const adopt = async (node: ServerProcess, addr: string) => {
-    const link = await group.connect(node);
-    const fields = { addr, user: 'default', passwords: [], name: '', resp: 2, db: 0, readMode: 0, tracking: null };
-    const state = Buffer.from(JSON.stringify(fields)).toString('base64');
-    const nonce = String(await link.call(STEP, 'challenge'));
-    const proof = proofOf(secret, nonce, Number((await raftInfo(node))['raft_node_id']), state);
-    return link.pipeline([[STEP, 'adopt', proof, state], ['GET', 'a'], ['PING']]);
-  };
+  const link = await group.connect(node);
+  const fields = { addr, user: 'default', passwords: [], name: '', resp: 2, db: 0, readMode: 0, tracking: null };
+  const state = Buffer.from(JSON.stringify(fields)).toString('base64');
+  const nonce = String(await link.call(STEP, 'challenge'));
+  const proof = proofOf(secret, nonce, Number((await raftInfo(node))['raft_node_id']), state);
+  return link.pipeline([[STEP, 'adopt', proof, state], ...commands]);
+}
+
+test('a member of an earlier version is not asked to resend a blocking XREAD', async () => {
+  const replies = await adopt(follower, '127.0.0.1:5', words('XREAD BLOCK 0 STREAMS s $; BLPOP list 0'));
+  expect(replies).toEqual(['OK', errorLike(/^UNBLOCKED/), errorLike(/^NOTLEADER/)]);
+});
+
+test('protected mode checks the client address of a relay link, and a follower does not relay it again', async () => {
   await group.configure('protected-mode', 'yes');
   expect((await adopt(leader, '192.0.2.1:5'))[0]).toEqual(errorLike(/^DENIED/));
   expect(await adopt(leader, '127.0.0.1:5')).toEqual(['OK', null, 'PONG']);

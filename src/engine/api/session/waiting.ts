@@ -39,6 +39,8 @@ export interface BlockedCommand {
    * only for its timeout.
    */
   readonly awaited: AwaitedJournals | null;
+  /** The time from which the timeout in `args` counts, in monotonic ms. With `runsAgain`, that is `deadlineMs`. */
+  readonly sinceMs: number;
   /** The time at which the timeout expires, in monotonic ms, or Infinity. */
   deadlineMs: number;
   /** Its index in the deadline queue, or -1 if it is not queued. */

@@ -30,6 +30,7 @@ import { areSynced } from '../../api/records/journal-positions.ts';
 import type { Operation } from '../../api/records/operation.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../../api/session/waiting.ts';
+import { afterWaiting } from '../../api/spec/blocking-timeout.ts';
 import { CLIENT_FLAG, type ClientRecords } from '../../stats/client-records.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { CALLER } from '../command-timing.ts';
@@ -228,7 +229,8 @@ export class BlockedClients implements WaitingClients {
     awaited: AwaitedJournals | null,
     runsAgain = false,
   ): void {
-    const deadlineMs = timeoutMs === 0 ? NEVER_MS : this.nowMs() + timeoutMs;
+    const nowMs = this.nowMs();
+    const deadlineMs = timeoutMs === 0 ? NEVER_MS : nowMs + timeoutMs;
     const command = this.answers!.executor.commands.byId[session.lastCommand];
     const blocked = {
       session,
@@ -239,6 +241,7 @@ export class BlockedClients implements WaitingClients {
       timedOut,
       runsAgain,
       awaited,
+      sinceMs: runsAgain ? deadlineMs : nowMs,
       deadlineMs,
       heapIndex: -1,
     };
@@ -274,7 +277,7 @@ export class BlockedClients implements WaitingClients {
     this.reschedule();
   }
 
-  /** Runs the command again. The client stays parked meanwhile, and may block anew. */
+  /** Runs the command again with the rest of its timeout. The client stays parked meanwhile, and may block anew. */
   private runAgain(blocked: BlockedCommand): void {
     const { session, command, args } = blocked;
     this.deadlines.remove(blocked);
@@ -282,7 +285,7 @@ export class BlockedClients implements WaitingClients {
     session.blocked = null;
     if (session.peer === null) return;
     this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
-    this.answers!.runAgain(session, withHandlers(command), args);
+    this.answers!.runAgain(session, withHandlers(command), afterWaiting(command, args, this.nowMs() - blocked.sinceMs));
   }
 
   /** Unblocks the clients whose awaited journal positions are now durable. */
@@ -400,14 +403,15 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Unblocks, with an error, the clients that wait on shards that this node no longer serves. Returns false if another
-   * thread has claimed such a client and its SERVED message is still outstanding.
+   * Runs the commands of the clients that wait on these shards again, so that the placement can send them to the node
+   * that serves the shards now. Returns false if another thread has claimed such a client and its SERVED message is
+   * still outstanding.
    */
-  endInShards(isInside: (shard: number) => boolean): boolean {
+  retryInShards(isInside: (shard: number) => boolean): boolean {
     let hasEnded = true;
     for (const blocked of [...this.blocked.values()]) {
       if (!blocked.requests.some(({ shard }) => isInside(shard))) continue;
-      if (this.claim(blocked)) this.answer(blocked, (to) => to.error(ROLE_CHANGED), NO_COMMAND);
+      if (this.claim(blocked)) this.runAgain(blocked);
       else hasEnded = false;
     }
     return hasEnded;

@@ -245,16 +245,19 @@ export class ReadyKeys {
     const command = executor.commands.byId[who.rowId];
     queues.loadArgs(request, args);
     executor.router.route(command, args, who.db);
-    const refusal = command.isWrite && !ctx.leads(shard) ? ROLE_CHANGED : this.refuse(command);
-    if (refusal !== null) ctx.commandShards.setOne(shard);
+    // If this node may no longer change the shard, the client's own thread sends the command to the node that may.
+    const isMisplaced = command.isWrite && !ctx.leads(shard);
+    const refusal = isMisplaced ? null : this.refuse(command);
+    if (isMisplaced || refusal !== null) ctx.commandShards.setOne(shard);
     else if (!this.latchFor(command)) return UNSETTLED;
     this.begin();
     reply.rewind(0);
     reply.max = executor.memory.maxReplyBytes;
     reply.resp = (who.options & REQUEST_OPTION.resp3) !== 0 ? 3 : 2;
     const isReady = command.spec.isReady;
-    const waitsForTime = executor.time.isOperationAhead && executor.time.waitsForTime(command.isWrite, ctx.nowMs);
-    if (refusal === null && !waitsForTime && isReady !== undefined && !isReady(ctx, args)) {
+    const cannotRun =
+      isMisplaced || (executor.time.isOperationAhead && executor.time.waitsForTime(command.isWrite, ctx.nowMs));
+    if (refusal === null && !cannotRun && isReady !== undefined && !isReady(ctx, args)) {
       // `isReady` may have removed expired keys.
       executor.publishBackground();
       return SKIPPED;
@@ -265,7 +268,7 @@ export class ReadyKeys {
     }
     const began = this.uptimeMs();
     const mustWait =
-      waitsForTime || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.blocksCommand(command, args));
+      cannotRun || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.blocksCommand(command, args));
     if (refusal !== null) reply.error(refusal);
     else if (mustWait) executor.publishBackground();
     else this.run(command);

@@ -5,7 +5,7 @@
  *      ▲            ▲            │            │
  *      └────────────┴──────── deposed ◄───────┘
  *
- * Invariant 1: a region stays `deposed` until every worker has failed all replies and blocked clients that wait for it.
+ * Invariant 1: a region stays `deposed` until every worker has ended all waits of replies and blocked clients.
  *              Only then do its durable positions skip the uncommitted records
  *              (rule "a deposed leader answers exactly").
  */

@@ -1,11 +1,13 @@
 /** What a worker does when a region changes its mode (region-tasks.ts). */
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { ROLE_CHANGED } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import { pause } from '../../../env/pauses.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { OPEN_PARTS, SHARD } from '../../../storage/shard/shared-memory.ts';
+import { raftClient } from '../raft-client.ts';
 import type { RegionStep } from '../region-messages.ts';
 import type { DataReplies } from './data-replies.ts';
 
@@ -20,22 +22,30 @@ export const REGION_STEPS: Record<RegionStep, Step> = {
 };
 
 /**
- * Fails all blocked clients and pending replies that wait for the shards. Afterwards this worker holds no reply or push
- * that exposes an uncommitted change to these shards.
+ * Fails all pending replies that wait for the shards, and dispatches the commands of their blocked clients again.
+ * Afterwards this worker holds no reply or push that exposes an uncommitted change to these shards.
  */
 async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
   const isInside = (shard: number): boolean => shard >= first && shard < end;
   worker.readClock();
   clients.breakWatches(isInside);
+  const isUncommitted = (shard: number): boolean =>
+    isInside(shard) && durability.journals[shard].head() > durability.journals[shard].durable();
+  // XREAD may have resolved `$` to an entry that is now lost, and would skip the next leader's entries up to that ID.
+  blocked.endRefused(({ session, command, requests }) => {
+    const mayHaveLostId = !command.isWrite && !raftClient(session).linkResolvesLastIds;
+    return mayHaveLostId && requests.some(({ shard }) => isUncommitted(shard)) ? ROLE_CHANGED : null;
+  });
   // Keep polling: another worker may have served a blocked client of this worker, and that reply is still in transit.
-  while (!blocked.endInShards(isInside)) {
+  while (!blocked.retryInShards(isInside)) {
     await pause(POLL_MS);
     dispatcher.poll();
   }
+  // Dispatch those commands now: a leader that is shutting down may close its relay links right after this step.
+  dispatcher.poll();
   pushes.catchUp();
-  if (durability.journals.some((journal) => isInside(journal.shard) && journal.head() > journal.durable()))
-    clients.dropPushesOf(isInside);
+  if (durability.journals.some(({ shard }) => isUncommitted(shard))) clients.dropPushesOf(isInside);
   (executor.batch.replies as DataReplies).failures++;
   outbox.flushNow();
   outbox.release();

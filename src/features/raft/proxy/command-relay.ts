@@ -9,12 +9,14 @@ import { areSynced, endPositions } from '../../../engine/api/records/journal-pos
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { ANSWERED, type DispatchResult, LATER, PARKED, RUN } from '../../../engine/api/session/verdict.ts';
+import { timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { isPaused, isPostponed, isWellFormed } from '../../../engine/dispatch/gate.ts';
+import { ROLE_CHANGED } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
-import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
 import { NOBODY } from '../core/raft-types.ts';
 import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
@@ -264,7 +266,10 @@ export class CommandRelay implements Relay {
   ): typeof RUN | DispatchResult {
     const leader = leaderOf(this.raft, region);
     const leadsSoon = leader?.id === ownId(this.raft);
-    if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
+    if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon)
+      return this.mayResend(session, command, args)
+        ? this.refuseLink(session)
+        : this.refuse(session, command, ROLE_CHANGED);
     const client = this.clientOf(session);
     if (!leadsSoon && this.catchesUp(session, client, command, region)) return client.park(args, POLL_MS);
     const slot = this.regions.redirects ? this.regions.slotOf(session, command, args) : -1;
@@ -273,7 +278,20 @@ export class CommandRelay implements Relay {
     if (slot >= 0) return this.refuse(session, command, `MOVED ${slot} ${leader.host}:${leader.port}`);
     const refusal = this.forwardingError(session, command);
     if (refusal !== null) return client.isBusy ? client.park(args) : this.refuse(session, command, refusal);
+    // A shutdown is about to close this client, so an element that the leader would pop for the client could be lost.
+    if (timeoutIndex(command, args) !== 0 && Atomics.load(this.worker.access.process, PROCESS.stopping) !== 0)
+      return client.parkForLeader(command, args, RETRY_MS);
+    return this.forward(session, command, args, region);
+  }
+
+  /** Returns false if the member at the other end of a link would resend a blocked XREAD with `$`, and skip entries. */
+  private mayResend(session: Session, command: CommandInfo, args: Args): boolean {
+    return raftClient(session).linkResolvesLastIds || command.isWrite || timeoutIndex(command, args) === 0;
+  }
+
+  private forward(session: Session, command: CommandInfo, args: Args, region: number): DispatchResult {
     const { reply, counters } = this.worker;
+    const client = this.clientOf(session);
     const route = this.routes[command.id];
     if (route === ROUTE.both) {
       const start = reply.pos;
@@ -325,7 +343,7 @@ export class CommandRelay implements Relay {
     const nowMs = session.server.uptimeMs();
     if (client.isBusy) return client.park(args);
     if (nowMs >= client.failsUntilMs) {
-      if (this.mayWait(session, 'raft-wait')) return client.park(args, RETRY_MS, isPostponed(command.flagBits, 0));
+      if (this.mayWait(session, 'raft-wait')) return client.parkForLeader(command, args, RETRY_MS);
       client.failsUntilMs = nowMs + PIPELINE_FAILS_MS;
     }
     return this.refuse(session, command, NO_LEADER);

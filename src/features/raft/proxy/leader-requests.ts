@@ -5,17 +5,20 @@
  *              (rule "a write is passed on once").
  *
  * Invariant 2: each request gets exactly one reply, in order. No request is resent after a later write may have
- *              executed. Only after `endInput` may the last requests get no reply.
+ *              executed. Only after `endInput` or `disconnect` may the last requests get no reply.
  *
  * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
  *              to complete.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
+import { afterWaiting } from '../../../engine/api/spec/blocking-timeout.ts';
 import type { Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';
 import { isReachable, leaderOf, ownId } from '../group-view.ts';
+import { raftClient } from '../raft-client.ts';
 import { stateOf } from './link-protocol.ts';
 import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
 import { filterInvalidation } from './relayed-invalidations.ts';
@@ -31,6 +34,7 @@ export const SNAPSHOT_LOST =
 export const WATCH_LOST = 'TRYAGAIN The watched keys were lost with their leader';
 const UNKNOWN = 'UNKNOWN The leader was lost before it replied. The command may or may not have taken effect';
 const TRY_AGAIN = 'TRYAGAIN The leader was lost before it replied. The command had no effect';
+const UNKNOWN_CODE = '-UNKNOWN ';
 const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
 const RETRY_MS = 25;
@@ -40,6 +44,8 @@ const MIN_GRACE_MS = 1000;
  * The shorter grace period, for replies already in transit, once Raft has lost its own connection to the former leader.
  */
 const UNREACHABLE_GRACE_MS = 100;
+/** A blocking command whose link ends after this long is taken to have been blocked, rather than rejected. */
+const MIN_BLOCKED_MS = 250;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
 const NEVER = Number.POSITIVE_INFINITY;
 const PUSH = 62;
@@ -66,6 +72,11 @@ export class LeaderRequests implements LinkEvents {
   transaction: { readonly commands: number; readonly db: number } | null = null;
   /** True if the last request is the step has-snapshot. */
   asksForSnapshot = false;
+  /**
+   * If set, the last request is a query of this node, and this function receives its reply instead of the client. An
+   * error reply goes to the client.
+   */
+  takeQueryReply: ((reply: Buffer) => void) | null = null;
   private readonly worker: WorkerThread;
   private readonly session: Session;
   private readonly onProgress: () => void;
@@ -90,6 +101,8 @@ export class LeaderRequests implements LinkEvents {
   private retryMs = 0;
   /** The uptime in ms since which a former leader is silent, unreachable and replaced. */
   private goneMs = NEVER;
+  /** If the oldest request has a timeout: the uptime in ms from which that timeout counts. */
+  private timeoutSinceMs = 0;
   /** The pending output range, so that adjacent replies are passed to the client in one write. */
   private out: Buffer | null = null;
   private outStart = 0;
@@ -109,7 +122,34 @@ export class LeaderRequests implements LinkEvents {
 
   /** True if the next command depends on a reply. */
   get awaitsState(): boolean {
-    return this.asksForSnapshot || (this.transaction !== null && this.transaction.db >= 0);
+    const { asksForSnapshot, takeQueryReply, transaction } = this;
+    return asksForSnapshot || takeQueryReply !== null || (transaction !== null && transaction.db >= 0);
+  }
+
+  /** Completes the request that has been written to the queue, and schedules it. `bits` are its REQUEST bits. */
+  add(bits: number): void {
+    this.queue.add(bits);
+    if (this.queue.count === 1) this.startTimeout();
+    this.schedule();
+  }
+
+  /** True if the oldest request waits for keys. */
+  private get hasTimeout(): boolean {
+    return this.queue.blocking > 0 && (this.queue.bitsOf(0) & REQUEST.hasTimeout) !== 0;
+  }
+
+  /** Starts the timeout of the oldest request. As on a single server, a timeout starts after the previous reply. */
+  private startTimeout(): void {
+    if (this.queue.blocking > 0) this.timeoutSinceMs = this.worker.server.uptimeMs();
+  }
+
+  /** Shortens the timeout of the oldest request by the time that it has spent waiting, here or at a former leader. */
+  private keepDeadline(): void {
+    const { commands, server } = this.worker;
+    const waitedMs = server.uptimeMs() - this.timeoutSinceMs;
+    if (waitedMs < RETRY_MS) return;
+    this.queue.changeFirstCommand((args) => afterWaiting(commands.lookup(args)!, args, waitedMs));
+    this.timeoutSinceMs += waitedMs;
   }
 
   /** Schedules the processing of the queue for after the current batch. */
@@ -185,6 +225,7 @@ export class LeaderRequests implements LinkEvents {
       if (!link.isReady) return;
       this.isLinkUsed = true;
       try {
+        if (queue.sent === 0 && this.hasTimeout) this.keepDeadline();
         return link.send(queue.takeUnsent());
       } catch (error) {
         return this.closeOutOfMemory(error);
@@ -214,7 +255,13 @@ export class LeaderRequests implements LinkEvents {
     if (buf[start] === PUSH && this.hasBroadcast) return this.deliverReadable(buf.subarray(start, end));
     if (buf[start] === PUSH || this.queue.sent === 0) return this.deliver(buf, start, end);
     if (this.transaction !== null && this.queuedReplies++ < this.transaction.commands) return;
-    this.answer(buf, start, end);
+    const { queue } = this;
+    // A deposed leader has served a blocked write without committing it.
+    const isUnknown = this.hasTimeout && buf.toString('latin1', start, start + UNKNOWN_CODE.length) === UNKNOWN_CODE;
+    if (isUnknown && queue.countToLastWrite(queue.sent) === 1) this.disconnect();
+    else if (this.takeQueryReply !== null && queue.count === 1 && buf[start] !== MINUS)
+      this.answerQuery(buf.subarray(start, end));
+    else this.answer(buf, start, end);
   }
 
   received(): void {
@@ -231,12 +278,17 @@ export class LeaderRequests implements LinkEvents {
     if (this.hasInputEnded && queue.sent > 0 && !ranNothing) this.discardAll();
     // Fail all requests up to the last write that may have executed. Reads before that write cannot be retried, because
     // they could see its effect.
-    let lost = ranNothing ? 0 : queue.sent;
-    while (lost > 0 && (queue.bitsOf(lost - 1) & REQUEST.writes) === 0) lost--;
+    let lost = queue.countToLastWrite(ranNothing ? 0 : queue.sent);
+    // The time that a command was blocked at a leader does not count towards raft-wait.
+    if (queue.sent > 0 && this.hasTimeout && this.worker.server.uptimeMs() - this.timeoutSinceMs > MIN_BLOCKED_MS)
+      this.stalledMs = NEVER;
     this.closeLink();
     if (isLinkUsed && session.tracking?.redirect === 0 && session.resp === 3)
       this.deliver(Buffer.from(INVALIDATE_ALL), 0, INVALIDATE_ALL.length);
-    for (; lost > 0; lost--) this.fail((queue.bitsOf(0) & REQUEST.writes) === 0 ? TRY_AGAIN : UNKNOWN);
+    for (; lost > 0; lost--) {
+      if (lost === 1 && this.hasTimeout) return this.disconnect();
+      this.fail((queue.bitsOf(0) & REQUEST.writes) === 0 ? TRY_AGAIN : UNKNOWN);
+    }
     if (queue.count > 0 && (queue.bitsOf(0) & REQUEST.watched) !== 0) {
       if ((queue.bitsOf(0) & REQUEST.once) !== 0) this.fail(WATCH_LOST);
       else this.answerText(session.resp === 3 ? '_' : '*-1');
@@ -252,11 +304,41 @@ export class LeaderRequests implements LinkEvents {
     this.schedule();
   }
 
+  /**
+   * Closes the client after the replies so far, instead of failing its blocked write: queue libraries reconnect after a
+   * disconnect, but some exit after an error. No later write may have executed, because the client may resend it.
+   */
+  private disconnect(): void {
+    this.closeLink();
+    this.flush();
+    this.discardAll();
+    raftClient(this.session).relayed?.endInput();
+    this.session.peer?.endAfterOutput();
+  }
+
   // ---- replies
+
+  private answerQuery(reply: Buffer): void {
+    const take = this.takeQueryReply!;
+    this.takeQueryReply = null;
+    this.stalledMs = NEVER;
+    this.queue.shift();
+    // The command that follows the query would block, so a disconnect cancels the command.
+    if (this.hasInputEnded) return;
+    const { timeoutSinceMs } = this;
+    try {
+      take(reply);
+    } catch (error) {
+      this.closeOutOfMemory(error);
+    }
+    this.timeoutSinceMs = timeoutSinceMs;
+  }
 
   private answer(buf: Buffer, start: number, end: number): void {
     const { queue, transaction } = this;
     if ((queue.shift() & REQUEST.silent) === 0) this.deliver(buf, start, end);
+    if (queue.count === 0) this.takeQueryReply = null;
+    this.startTimeout();
     this.stalledMs = NEVER;
     this.transaction = null;
     this.queuedReplies = 0;

@@ -30,6 +30,8 @@ export interface LinkedState {
    * True if the client was authenticated as its user by its TLS certificate. Earlier versions do not send this field.
    */
   readonly isCertified?: boolean;
+  /** True if the client's node resolves the `$` of XREAD (last-id-query.ts). Earlier versions omit this field. */
+  readonly resolvesLastIds?: boolean;
   readonly name: string;
   readonly resp: 2 | 3;
   readonly db: number;
@@ -68,6 +70,7 @@ export function stateOf(session: Session): LinkedState {
     name: session.name.slice(0, LONGEST_NAME),
     passwords: passwordMarks(session.server.features.raft!.node.read()?.secret ?? '', user.passwords),
     isCertified: session.certifiedUser === user,
+    resolvesLastIds: true,
     readMode: readMode >= READ_MODE.stale ? READ_MODE.standard : readMode,
     tracking: resp === 3 && tracking?.redirect === 0 ? tracking : null,
   };

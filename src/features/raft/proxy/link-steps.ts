@@ -92,6 +92,7 @@ function takeState(session: Session, state: LinkedState): void {
   session.db = state.db;
   session.noTouch = state.noTouch;
   raftClient(session).readMode = state.readMode;
+  raftClient(session).linkResolvesLastIds = state.resolvesLastIds === true;
   setClientName(session, state.name);
   clients.setUser(record, session.user.name, session.user.number);
   clients.setResp(record, state.resp);

@@ -4,8 +4,10 @@ import { databaseAfter } from '../../../engine/api/session/permission.ts';
 import { REPLY_MODE } from '../../../engine/api/session/reply-mode.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { PARKED } from '../../../engine/api/session/verdict.ts';
+import { afterWaiting, timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
+import { isPostponed } from '../../../engine/dispatch/gate.ts';
 import { refuseInExec } from '../../../engine/dispatch/rights.ts';
 import type { Timer } from '../../../env/host.ts';
 import { Args } from '../../../resp/args.ts';
@@ -13,6 +15,7 @@ import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { raftClient } from '../raft-client.ts';
 import type { Relayed } from '../relayed.ts';
 import { ROUTE } from './command-routes.ts';
+import { LastIdQuery } from './last-id-query.ts';
 import { LeaderRequests } from './leader-requests.ts';
 import { STEP } from './link-protocol.ts';
 import { REQUEST } from './request-queue.ts';
@@ -46,6 +49,8 @@ export class RelayedClient implements Relayed {
   /** The command that waits, or is being tried again. */
   private parked: Args | null = null;
   private isParked = false;
+  /** If the parked command waits for a leader: the command, and the uptime in ms at which it was parked. */
+  private leaderWait: { readonly command: CommandInfo; readonly sinceMs: number } | null = null;
   /** The reply of SUBSCRIBE, withheld until the other members have confirmed the subscription. */
   private held: Buffer | null = null;
   private finalErrorReply: Buffer | null = null;
@@ -107,15 +112,21 @@ export class RelayedClient implements Relayed {
 
   /**
    * Parks a command. It is dispatched again when outstanding requests complete, when the group changes, or after
-   * `retryMs`. See Session.park for `isPostponed`.
+   * `retryMs`. `postpones` is the argument of Session.park.
    */
-  park(args: Args, retryMs = 0, isPostponed = false): typeof PARKED {
-    this.session.park(isPostponed);
+  park(args: Args, retryMs = 0, postpones = false): typeof PARKED {
+    this.session.park(postpones);
     // A command that is being retried has already been copied.
     if (args !== this.parked) this.parked = args.copyOwned();
     this.isParked = true;
     if (retryMs > 0) this.timer = this.worker.host.after(retryMs, this.continue);
     return PARKED;
+  }
+
+  /** Works like `park` for a command that waits for a leader. The wait counts towards the command's timeout. */
+  parkForLeader(command: CommandInfo, args: Args, retryMs: number): typeof PARKED {
+    this.leaderWait = { command, sinceMs: this.worker.server.uptimeMs() };
+    return this.park(args, retryMs, isPostponed(command.flagBits, 0));
   }
 
   holdUntilSubscribed(reply: Buffer): typeof PARKED {
@@ -155,8 +166,12 @@ export class RelayedClient implements Relayed {
   };
 
   private dispatchParked(): void {
-    const { dispatcher } = this.worker;
+    const { dispatcher, server } = this.worker;
+    const { leaderWait } = this;
     this.timer?.close();
+    this.leaderWait = null;
+    if (leaderWait !== null)
+      this.parked = afterWaiting(leaderWait.command, this.parked!, server.uptimeMs() - leaderWait.sinceMs);
     this.isParked = this.session.parked = false;
     dispatcher.dispatchAgain(this.session, this.parked!);
     if (!this.isParked) this.parked = null;
@@ -190,21 +205,30 @@ export class RelayedClient implements Relayed {
   send(command: CommandInfo, route: number, args: Args, region: number): void {
     const { session, requests } = this;
     const { queue } = requests;
+    const query = LastIdQuery.before(command, args);
+    const caching = session.tracking?.caching ?? null;
     if (queue.count === 0) requests.region = region;
     let bits = session.onceNumber === 0 ? 0 : REQUEST.once;
     this.writeSteps(command);
-    bits |= command.runsTransaction ? this.writeTransaction() : bitsOf(command);
-    queue.writeCommand(args);
+    bits |= command.runsTransaction ? this.writeTransaction() : bitsOf(command, args);
+    queue.writeCommand(query?.args ?? args);
     if (session.replyMode !== REPLY_MODE.on) bits |= REQUEST.silent;
     if (session.replyMode === REPLY_MODE.skipping) session.replyMode = REPLY_MODE.on;
-    queue.add(bits);
+    requests.add(query === null ? bits : bits & ~REQUEST.hasTimeout);
+    if (query !== null) requests.takeQueryReply = (reply) => this.sendResolved(query.resolve(reply), bits, caching);
     if (route === ROUTE.watch && requests.watch === 'none') requests.watch = 'open';
     if (route === ROUTE.snapshot || (command.runsTransaction && requests.snapshot === 'open')) {
       queue.writeStrings([STEP, 'has-snapshot']);
-      queue.add(REQUEST.silent);
+      requests.add(REQUEST.silent);
       requests.asksForSnapshot = true;
     }
-    requests.schedule();
+  }
+
+  /** Forwards the command for which a LastIdQuery has been answered. `caching` is its CLIENT CACHING choice. */
+  private sendResolved(args: Args, bits: number, caching: boolean | null): void {
+    this.writeCaching(caching);
+    this.requests.queue.writeCommand(args);
+    this.requests.add(bits);
   }
 
   /**
@@ -222,9 +246,13 @@ export class RelayedClient implements Relayed {
       queue.writeStrings([STEP, 'once', session.onceName, String(session.onceNumber)]);
       session.onceNumber = 0;
     }
-    if (tracking === null || tracking.caching === null) return;
-    queue.writeStrings([STEP, 'caching', tracking.caching ? 'yes' : 'no']);
+    if (tracking === null) return;
+    this.writeCaching(tracking.caching);
     tracking.caching = null;
+  }
+
+  private writeCaching(caching: boolean | null): void {
+    if (caching !== null) this.requests.queue.writeStrings([STEP, 'caching', caching ? 'yes' : 'no']);
   }
 
   /**
@@ -264,7 +292,7 @@ export class RelayedClient implements Relayed {
         continue;
       }
       requests.queue.writeCommand(args);
-      bits |= bitsOf(command) & REQUEST.writes;
+      bits |= bitsOf(command, args) & REQUEST.writes;
       db = databaseAfter(session, command, args, db);
     }
     requests.transaction = { commands: multi.count, db };
@@ -275,10 +303,13 @@ export class RelayedClient implements Relayed {
 }
 
 /**
- * Returns a command's REQUEST bits. A blocking read is marked like a write so that it is never resent: XREAD would
- * resolve `$` to a later entry and skip the entries in between.
+ * Returns a command's REQUEST bits. WAIT, WAITAOF and FEED READ are marked like writes so that they are not resent,
+ * because they refer to the state of one leader.
  */
-function bitsOf({ flagBits, spec }: CommandInfo): number {
-  if ((flagBits & FLAG.blocking) !== 0) return REQUEST.writes | REQUEST.blocks;
-  return (flagBits & CHANGES) !== 0 || spec.name === 'kill' ? REQUEST.writes : 0;
+function bitsOf(command: CommandInfo, args: Args): number {
+  const { flagBits, spec } = command;
+  const writes = (flagBits & CHANGES) !== 0 || spec.name === 'kill' ? REQUEST.writes : 0;
+  if ((flagBits & FLAG.blocking) === 0) return writes;
+  if (spec.timeout === undefined) return REQUEST.writes | REQUEST.blocks;
+  return writes | REQUEST.blocks | (timeoutIndex(command, args) === 0 ? 0 : REQUEST.hasTimeout);
 }

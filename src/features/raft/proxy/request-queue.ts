@@ -4,8 +4,9 @@
  */
 
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
-import type { Args } from '../../../resp/args.ts';
+import { Args } from '../../../resp/args.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
+import { RequestReader } from '../../../resp/request-reader.ts';
 import type { InputBuffers } from '../../../server/net/input-buffers.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 
@@ -19,6 +20,8 @@ export const REQUEST = {
   /** The request is an EXEC that depends on a WATCH made on the current link. */
   watched: 8,
   once: 16,
+  /** The request is a command that waits for keys, and has a timeout argument. */
+  hasTimeout: 32,
 } as const;
 
 const KEPT_BYTES = 4096;
@@ -54,6 +57,13 @@ export class RequestQueue {
     return this.bits[this.first + request];
   }
 
+  /** Returns how many of the oldest `count` requests there are up to and including the last one that may write. */
+  countToLastWrite(count: number): number {
+    let left = count;
+    while (left > 0 && (this.bitsOf(left - 1) & REQUEST.writes) === 0) left--;
+    return left;
+  }
+
   writeCommand(args: Args): void {
     if (args.frameStart >= 0) return this.write(args.buf, args.frameStart, args.frameEnd);
     this.writeText(`*${args.count}\r\n`);
@@ -84,6 +94,26 @@ export class RequestQueue {
     this.bits.push(bits);
     this.openBytes = 0;
     if ((bits & REQUEST.blocks) !== 0) this.blocking++;
+  }
+
+  /** Replaces the command of the oldest request with the result of `change`. No request may be sent or incomplete. */
+  changeFirstCommand(change: (args: Args) => Args): void {
+    const { frames, lengths, first } = this;
+    const all = copyOf(frames.buf!, frames.start, frames.end);
+    const length = lengths[first];
+    const reader = new RequestReader();
+    reader.maxBulkBytes = length;
+    const args = new Args();
+    // The command is the last frame of the request, after its steps.
+    let commandAt = 0;
+    for (let next = 0; next >= 0 && next < length; next = reader.read(all, commandAt, length, args)) commandAt = next;
+    const changed = change(args);
+    frames.drop();
+    this.write(all, 0, commandAt);
+    this.writeCommand(changed);
+    lengths[first] = this.openBytes;
+    this.write(all, length, all.length);
+    this.openBytes = 0;
   }
 
   /** Returns a copy of the unsent requests, which count as sent from now on. */

@@ -165,7 +165,8 @@ describe('a node that is not the leader', () => {
     leader.send('RPUSH', A, 'x');
     node.apply(leader.cut());
     node.rig.poll();
-    expect(blocked.replies[0]).toMatch(/^-UNBLOCKED/);
+    // The command is dispatched again. Without a relay, that ends with an error.
+    expect(blocked.replies[0]).toMatch(/^-CLUSTERDOWN/);
     node.setMode(MODE.leading);
     expect([node.send('LLEN', A), node.send('MULTI'), node.send('EXEC')]).toEqual([':1\r\n', '+OK\r\n', '*-1\r\n']);
   });
