@@ -1,19 +1,43 @@
 /** Reads the resource usage of a process from Linux's /proc. */
 import { readdirSync, readFileSync } from 'node:fs';
 
-/** Returns the CPU time so far of the live threads whose names match `names`, by default of all. */
-export function cpuMs(pid: number, names = /^/): number {
-  let nanoseconds = 0;
+/** Calls `visit` for each live thread, with a function that reads a file of the thread's directory. */
+function forEachThread(pid: number, visit: (read: (file: string) => string, id: string) => void): void {
   for (const id of readdirSync(`/proc/${pid}/task`)) {
-    const read = (file: string): string => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'latin1');
     try {
-      if (names.test(read('comm'))) nanoseconds += Number.parseInt(read('schedstat'), 10);
+      visit((file) => readFileSync(`/proc/${pid}/task/${id}/${file}`, 'latin1'), id);
     } catch (error) {
       // Ignore a thread that has exited since the directory was read.
       if (!['ENOENT', 'ESRCH'].includes((error as NodeJS.ErrnoException).code!)) throw error;
     }
   }
+}
+
+/** Returns the CPU time so far of the live threads whose names match `names`, by default of all. */
+export function cpuMs(pid: number, names = /^/): number {
+  let nanoseconds = 0;
+  forEachThread(pid, (read) => {
+    if (names.test(read('comm'))) nanoseconds += Number.parseInt(read('schedstat'), 10);
+  });
   return nanoseconds / 1e6;
+}
+
+/** Describes the threads that are runnable or in an uninterruptible wait. Only root may see a wait's system call. */
+export function activeThreads(pid: number): string[] {
+  const threads: string[] = [];
+  forEachThread(pid, (read, id) => {
+    const [, name, state] = /\((.*)\) (.)/.exec(read('stat'))!;
+    if (state === 'R') threads.push(`${name} ${id} is runnable`);
+    if (state !== 'D') return;
+    const call = process.getuid?.() === 0 ? /_sys_(\w+)/.exec(read('stack')) : null;
+    threads.push(`${name} ${id} waits in ${read('wchan')}${call === null ? '' : ` (${call[1]})`}`);
+  });
+  return threads;
+}
+
+/** Returns the time so far for which the hypervisor has withheld this machine's cores, with a resolution of 10 ms. */
+export function stolenMs(): number {
+  return 10 * Number(readFileSync('/proc/stat', 'latin1').split(/ +/, 9)[8]);
 }
 
 /** Returns the CPU time so far of V8's background threads, which run the optimizing compilers and parts of the GC. */

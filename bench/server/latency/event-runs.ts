@@ -94,7 +94,7 @@ export async function runEvents(spec: ServerSpec, plan: LatencyPlan): Promise<Ev
   try {
     const context = { server, client: await server.connect(), keys: plan.keys };
     await createKeys(context);
-    const load = await OpenLoop.connect(server.port, plan.perSecond);
+    const load = await OpenLoop.connect(server, plan.perSecond);
     const results: EventResult[] = [];
     for (const event of plan.events) {
       await saveAhead(context, event.prepare === undefined ? 2 * plan.seconds : SAVE_INTERVAL_SECONDS);

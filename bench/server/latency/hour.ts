@@ -94,7 +94,7 @@ try {
   await awaitSnapshots(client);
 
   const before = await readCounts(client);
-  const load = await OpenLoop.connect(server.port, perSecond, EXPIRING_SHARE);
+  const load = await OpenLoop.connect(server, perSecond, EXPIRING_SHARE);
   const memory = sampleMemory([server, replica]);
   const seconds = await load.runDuring(keys, () => memory);
   load.close();

@@ -8,6 +8,8 @@ import net from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ReplyCounter } from '../../../src/tools/tune/reply-counter.ts';
 import { addTime, newBuckets, timeAt } from '../../../src/tools/tune/time-buckets.ts';
+import type { ServerProcess } from '../../../test/support/server-process.ts';
+import { StallLog } from './stall-log.ts';
 
 export const CONNECTIONS = 16;
 export const VALUE_BYTES = 200;
@@ -27,6 +29,7 @@ const EXPIRING_TAIL = `${SET_TAIL}$2\r\nEX\r\n$2\r\n60\r\n`;
 
 /** The connections of the load. They stay open between runs, like those of an application. */
 export class OpenLoop {
+  private readonly pid: number;
   private readonly perMs: number;
   private readonly expiringShare: number;
   private readonly sockets: net.Socket[];
@@ -37,7 +40,8 @@ export class OpenLoop {
   private seconds: Float64Array[] = [];
   private failure: Error | null = null;
 
-  private constructor(port: number, perSecond: number, expiringShare: number) {
+  private constructor({ port, pid }: Pick<ServerProcess, 'port' | 'pid'>, perSecond: number, expiringShare: number) {
+    this.pid = pid;
     this.perMs = perSecond / 1000;
     this.expiringShare = expiringShare;
     const buffer = Buffer.alloc(1 << 16);
@@ -56,8 +60,12 @@ export class OpenLoop {
   }
 
   /** `expiringShare` is the fraction of all commands, up to 0.5, that set an expiring key. */
-  static async connect(port: number, perSecond: number, expiringShare = 0): Promise<OpenLoop> {
-    const load = new OpenLoop(port, perSecond, expiringShare);
+  static async connect(
+    server: Pick<ServerProcess, 'port' | 'pid'>,
+    perSecond: number,
+    expiringShare = 0,
+  ): Promise<OpenLoop> {
+    const load = new OpenLoop(server, perSecond, expiringShare);
     await Promise.all(load.sockets.map((socket) => once(socket, 'connect')));
     return load;
   }
@@ -71,7 +79,12 @@ export class OpenLoop {
     this.sent = 0;
     this.seconds = [];
     this.beganMs = performance.now();
-    const timer = setInterval(() => this.sendDue(keys), 1);
+    const stalls = new StallLog(this.pid);
+    const timer = setInterval(() => {
+      const nowMs = performance.now() - this.beganMs;
+      stalls.tick(nowMs, nowMs - Math.min(...this.awaited) / this.perMs);
+      this.sendDue(keys);
+    }, 1);
     await action().finally(() => clearInterval(timer));
     this.sendDue(keys);
     const deadlineMs = performance.now() + LAST_REPLY_TIMEOUT_MS;

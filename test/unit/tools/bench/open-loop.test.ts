@@ -22,7 +22,7 @@ async function runAgainstStall(reply: string) {
     });
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const load = await OpenLoop.connect((server.address() as net.AddressInfo).port, 1000);
+  const load = await OpenLoop.connect({ port: (server.address() as net.AddressInfo).port, pid: process.pid }, 1000);
   onTestFinished(() => {
     load.close();
     server.close();
