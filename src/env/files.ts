@@ -386,25 +386,34 @@ export async function replaceFileInPool(path: string, content: Buffer, permissio
 }
 
 /**
- * Unlinks a file immediately, and frees its disk blocks in libuv's thread pool by closing the last descriptor there,
- * because freeing them is slow for a large file. Throws synchronously like `systemFiles.remove`. The promise never
- * rejects.
+ * Keeps a file open, so that removing or replacing it frees no disk blocks. Freeing them is slow for a large file, and
+ * can wait for the disk even for a small one (the mount option `discard`). Returns a function that closes the file in
+ * libuv's thread pool; its promise never rejects. Windows cannot replace an open file, so there it has no effect.
+ */
+export function retainBlocks(path: string): () => Promise<void> {
+  try {
+    if (IS_WINDOWS) return async () => {};
+    const fd = fs.openSync(path, 'r');
+    return () => new Promise((resolve) => fs.close(fd, () => resolve()));
+  } catch {
+    // If the file cannot be opened, its blocks are freed synchronously.
+    return async () => {};
+  }
+}
+
+/**
+ * Unlinks a file immediately, and frees its disk blocks in the background. Throws synchronously like
+ * `systemFiles.remove`. The promise never rejects.
  */
 export function removeInBackground(path: string): Promise<void> {
-  const { promise, resolve } = Promise.withResolvers<void>();
-  let fd = -1;
-  try {
-    if (!IS_WINDOWS) fd = fs.openSync(path, 'r');
-  } catch {
-    // If the file cannot be opened, the unlink below frees its blocks synchronously.
-  }
+  const release = retainBlocks(path);
   try {
     systemFiles.remove(path);
-  } finally {
-    if (fd >= 0) fs.close(fd, () => resolve());
-    else resolve();
+  } catch (error) {
+    void release();
+    throw error;
   }
-  return promise;
+  return release();
 }
 
 /** Works like `systemFiles.syncDirectory` in the thread pool. */

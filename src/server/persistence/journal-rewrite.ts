@@ -27,6 +27,7 @@ import {
   OPEN,
   removeInBackground,
   removeQuietly,
+  retainBlocks,
   systemFiles,
   writeAllParts,
 } from '../../env/files.ts';
@@ -233,8 +234,10 @@ class Rewrite {
       );
       return rotated !== null;
     };
+    const releaseManifests = this.retainManifests();
     const cut = await snapshots
       .cut(() => this.blocking(rotate))
+      .finally(releaseManifests)
       .catch((error) => {
         this.forgetIncrements();
         throw error;
@@ -244,6 +247,17 @@ class Rewrite {
     const isSynced = await this.syncRotated(control, done);
     this.forgetIncrements(done.rotated);
     return { cut, isWhole: isSynced && done.rotated === memory.shards };
+  }
+
+  /**
+   * Keeps the current manifests open until the returned function is called. Otherwise each rename under the latches
+   * would free a disk block, and all clients could wait for a busy disk.
+   */
+  private retainManifests(): () => void {
+    const releases = this.directories.map((directory) => retainBlocks(`${directory}/${this.manifest}`));
+    return () => {
+      for (const release of releases) void release();
+    };
   }
 
   /** Creates the new, empty increments, and temporary manifests that list them. */
