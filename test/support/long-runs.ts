@@ -164,6 +164,10 @@ const LONG_RUNS: NamedRuns = {
     'over 100,000 random commands while leaders change and nodes restart',
     `RAFT_STEPS=480 ${vitest('e2e/raft/random-entries')}`,
   ],
+  'raft-failovers': [
+    'checks ordinary clients through RAFT_CHANGES (500) leader changes, also with planted faults',
+    `RAFT_PLANTS=1 RAFT_CHANGES=\${RAFT_CHANGES:-500} ${vitest('e2e/raft/failover/leader-changes')}`,
+  ],
   'raft-deposals': [
     'deposes a running leader, also with planted faults',
     'RAFT_PLANTS=1 vitest run test/e2e/raft/deposed-leader',

@@ -180,7 +180,7 @@ export class Executor {
     if (isShared) return this.sharedReads.run(command, args, reply, prepared);
     const start = reply.pos;
     this.runCommand(command, args, reply, prepared);
-    if (this.publish()) this.batch.markWrite(command, start);
+    if (this.publishRequest(reply, start)) this.batch.markWrite(command, start);
     return true;
   }
 
@@ -268,6 +268,16 @@ export class Executor {
     } catch (error) {
       this.poison(error);
     }
+  }
+
+  /** Works like `publish` for a client's request. See `ReplyLedger.beforePublish` for the parameters. */
+  publishRequest(reply: ReplyWriter, start: number, replyTag = ''): boolean {
+    try {
+      this.batch.replies?.beforePublish(this.ctx, reply, start, replyTag);
+    } catch (error) {
+      this.poison(error);
+    }
+    return this.publish();
   }
 
   /** Returns a number that changes whenever this thread changes the memory of the command's shards. */

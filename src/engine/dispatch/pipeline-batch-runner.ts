@@ -166,6 +166,7 @@ export class PipelineBatchRunner {
         break;
       }
       this.lastReplyAt = start;
+      executor.batch.replies?.recordRequest(session, args, 0);
       if (ctx.large.active || !batchedCalls.endCall(command, args, reply, start, began)) {
         this.openCallBegan = began;
         return i + 1;
@@ -203,9 +204,10 @@ export class PipelineBatchRunner {
    * `admittedBit` is IS_ADMITTED or 0.
    */
   runExclusive(command: Command, args: Args, admittedBit: number): boolean {
-    const { executor, ctx } = this;
-    executor.runCommand(command, args, this.reply, NOTHING_PREPARED, admittedBit | this.journalBit);
-    if (!this.publishesOnce) return executor.publish();
+    const { executor, ctx, reply } = this;
+    const start = reply.pos;
+    executor.runCommand(command, args, reply, NOTHING_PREPARED, admittedBit | this.journalBit);
+    if (!this.publishesOnce) return executor.publishRequest(reply, start);
     if (ctx.dirty === 0 && !ctx.hasExplicitEffects) return false;
     const { ids, count } = ctx.commandShards;
     for (let i = 0; i < count; i++) if (ctx.records.isWanted(ids[i])) return true;

@@ -21,6 +21,12 @@ import { inSlices } from './long-work.ts';
 
 const TRIES_PER_NAP = 64;
 
+/** A log entry, and the position at which it ends in the journal of each shard of its region. */
+export interface CutEntry {
+  readonly index: number;
+  readonly ends: number[];
+}
+
 /** Builds the log entries of one region from the journals of its shards, without taking a latch. */
 export class EntryCutter {
   private readonly first: number;
@@ -29,7 +35,7 @@ export class EntryCutter {
   private readonly words: JournalWords[] = [];
   private readonly chains: ChainReader[] = [];
   private readonly headLows: Int32Array;
-  private readonly uncommitted = new Denque<{ index: number; ends: number[] }>();
+  readonly uncommitted = new Denque<CutEntry>();
   private hasFence = false;
 
   /** A new EntryCutter is created each time the node becomes leader. */

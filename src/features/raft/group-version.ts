@@ -14,9 +14,11 @@ import type { Members } from './core/raft-types.ts';
 /** The version assumed for a peer that announces no version. */
 export const FIRST_VERSION = 1;
 /** The highest group version that this release supports. */
-export const OWN_VERSION = 6;
+export const OWN_VERSION = 7;
 /** From this version on, a log may contain values in parts (src/engine/api/records/part-records.ts). */
 export const VERSION_WITH_PARTS = 6;
+/** From this version on, a log may contain receipts (failover/receipt-record.ts). */
+export const VERSION_WITH_RECEIPTS = 7;
 
 /** Returns the version of a group, given the members of its region 0. */
 export function versionOf(members: Members): number {

@@ -93,6 +93,9 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
   const ofRegions = regions.map((region) => regionFields(raft, region, uptimeMs()));
   for (const [name, value] of Object.entries(groupFields(raft, ofRegions))) fields.add(`raft_${name}`, value);
   fields.add('raft_relayed_commands', counters.sum('relayedCommands'));
+  fields.add('raft_resent_requests', counters.sum('resentRequests'));
+  fields.add('raft_recovered_replies', counters.sum('recoveredReplies'));
+  fields.add('raft_unknown_outcomes', counters.sum('unknownOutcomes'));
   const descriptions = regions.map(({ description }) => description.read());
   fields.add(
     'raft_repairs',

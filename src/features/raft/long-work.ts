@@ -25,3 +25,8 @@ export function inSlices(bytes: number, work: (start: number, end: number) => vo
     work(start, Math.min(start + SLICE_BYTES, bytes));
   }
 }
+
+/** For work with steps of its own: calls the `betweenSlices` callback if the step [start, end) has left a slice. */
+export function afterProgress(start: number, end: number): void {
+  if (Math.floor(start / SLICE_BYTES) !== Math.floor(end / SLICE_BYTES)) onSliceBoundary();
+}

@@ -3,6 +3,7 @@
 import type { User } from '../../engine/acl/user.ts';
 import { ClientState } from '../../engine/api/session/client-state.ts';
 import type { Session } from '../../engine/api/session/session.ts';
+import { ReceiptWriter } from './failover/receipt-writer.ts';
 import { READ_MODE } from './raft-memory.ts';
 import { LINK_STATE, outputLimitError, type Relayed } from './relayed.ts';
 
@@ -31,6 +32,10 @@ export class RaftClient extends ClientState {
    */
   lastWriteShard = -1;
   lastWritePosition = 0;
+  /** By shard: the journal position of the last write whose reply CLIENT REPLY has suppressed. */
+  silentWrites: number[] | null = null;
+  /** The position of the running request in the worker's RequestRing, or -1. */
+  requestAt = -1;
   /** The state of the commands relayed to other members, or null if nothing is relayed. */
   relayed: Relayed | null = null;
   /**
@@ -46,6 +51,15 @@ export class RaftClient extends ClientState {
    * the session's `scriptUser`.
    */
   linkRights: { readonly text: string; readonly user: User } | null = null;
+  /** For a relay link whose member has asked for receipts. The text carries the writer to another worker. */
+  receipts: ReceiptWriter | null = null;
+  private packedReceipts = '';
+
+  /** Takes over the plain fields of a connection that has moved from another worker. */
+  restore(fields: unknown): void {
+    Object.assign(this, fields, { requestAt: -1 });
+    if (this.packedReceipts !== '') this.receipts = new ReceiptWriter(JSON.parse(this.packedReceipts));
+  }
 
   override get isProxied(): boolean {
     return this.relayed !== null;
@@ -98,6 +112,7 @@ export class RaftClient extends ClientState {
   }
 
   override close(): void {
+    if (this.receipts !== null) this.packedReceipts = JSON.stringify(this.receipts.options);
     this.relayed?.end();
   }
 }

@@ -5,6 +5,7 @@
  *   words          for each region: the status as Float64; then its MODE, and its TICKET counters, each on a cache line
  *                  of its own; the followers' ids
  *   descriptions   JSON for each region
+ *   receiptLinks   Int32: the number of this node's relay links that expect receipts
  *
  * Invariant 1: a region's mode changes under all latches, together with the generation of the state word
  *              (rule "decide under the latch"). The only exception is a log entry that fails to apply: it sets the mode
@@ -25,7 +26,7 @@ export const MODE = {
   loading: 0,
   /** The in-memory data reflects only committed log entries. */
   following: 1,
-  /** The node has lost leadership. Workers replace the replies that await a commit with errors. */
+  /** The node has lost leadership. Workers stop waiting for the commit of their replies. */
   deposed: 2,
   /** The node is leader, but commands wait for a leadership transfer or a split to finish. */
   paused: 3,
@@ -107,6 +108,7 @@ export interface RaftMemory {
   layout: SharedArrayBuffer;
   words: SharedArrayBuffer;
   descriptions: SharedArrayBuffer[];
+  receiptLinks: SharedArrayBuffer;
 }
 
 /** Creates the shared memory, with capacity for one region per shard. Region 0 has all shards at first. */
@@ -115,7 +117,8 @@ export function createRaftMemory(shards: number): RaftMemory {
   new Int32Array(layout)[0] = 1;
   const descriptions = Array.from({ length: shards }, () => createGrowingMemory(DESCRIPTION_BYTES));
   const node = createGrowingMemory(DESCRIPTION_BYTES);
-  const memory = { node, layout, words: new SharedArrayBuffer(shards * REGION_BYTES), descriptions };
+  const words = new SharedArrayBuffer(shards * REGION_BYTES);
+  const memory = { node, layout, words, descriptions, receiptLinks: new SharedArrayBuffer(4) };
   for (const region of new SharedRaftState(memory).regions) region.forgetData();
   return memory;
 }
@@ -268,11 +271,13 @@ export class SharedRaftState {
   readonly regions: readonly SharedRegionState[];
   readonly regionOfShard: Int32Array;
   readonly node: SharedJson<RaftNodeInfo>;
+  readonly receiptLinks: Int32Array;
   private readonly layout: Int32Array;
 
   constructor(memory: RaftMemory) {
     this.regions = memory.descriptions.map((_, number) => new SharedRegionState(memory, number));
     this.node = new SharedJson(memory.node);
+    this.receiptLinks = new Int32Array(memory.receiptLinks);
     this.layout = new Int32Array(memory.layout);
     this.regionOfShard = this.layout.subarray(1);
   }
@@ -280,6 +285,13 @@ export class SharedRaftState {
   /** The highest region number plus 1. */
   get count(): number {
     return this.layout[0];
+  }
+
+  /** A number that grows with each split, because a new region has a higher number than its parent. */
+  get layoutVersion(): number {
+    let sum = 0;
+    if (this.count > 1) for (const region of this.regionOfShard) sum += region;
+    return sum;
   }
 
   regionOf(shard: number): SharedRegionState {

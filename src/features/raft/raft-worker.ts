@@ -27,7 +27,8 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
   const raft = new SharedRaftState(worker.start.features.raft!);
   const placement = new RaftPlacement(raft, worker.engine);
   const relay = (placement.relay = new CommandRelay(worker, placement.gate));
-  worker.outbox.commitWait = quorumWaits(worker, raft);
+  const waits = (worker.outbox.commitWait = quorumWaits(worker, raft));
+  waits.recover = (sink, output) => relay.recover(sink, output, waits);
   worker.server.userKeeper = {
     change(session, change, onError) {
       const { number, text } = session.user;
@@ -43,6 +44,8 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
     'apply-from': ({ port }) => {
       entries = new EntryQueue(worker, port);
     },
+    receipts: (report) => relay.inbox.receive(report),
+    'deposal-outcome': ({ firstShard, ends }) => placement.ledger.deposals.resolve(firstShard, ends),
     'region-step': async ({ step, shards }) => {
       await REGION_STEPS[step](worker, shards);
       control.send({ kind: 'region-stepped' });
@@ -64,7 +67,7 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
       relay.markChanges();
       entries?.continue();
     },
-    restoreClient: (session, states) => void Object.assign(raftClient(session), states.raft),
+    restoreClient: (session, states) => raftClient(session).restore(states.raft),
   };
 }
 

@@ -21,7 +21,32 @@ export type RegionTask =
   | { kind: 'discard' }
   /** Starts the snapshot thread ahead of an expected `save`. */
   | { kind: 'prepare' }
-  | { kind: 'save'; path: string; isUrgent: boolean };
+  | { kind: 'save'; path: string; isUrgent: boolean }
+  /** Passes a message on to all workers. */
+  | { kind: 'broadcast'; message: LogReport };
+
+/** The committed receipts of one relay link. */
+export interface ReceiptBatch {
+  readonly link: string;
+  /** The number of the last reply that the receipts cover. */
+  readonly last: number;
+  /** The concatenated records. */
+  readonly records: Uint8Array;
+}
+
+/** What the Raft thread has learned from a region's committed log entries (failover/README.md). */
+export type LogReport =
+  /**
+   * New receipts for this node's relay links. All receipts of terms before `term` have now been reported. `hasGap` is
+   * true if a snapshot has replaced log entries that may have contained some.
+   */
+  | { kind: 'receipts'; region: number; term: number; hasGap: boolean; batches: ReceiptBatch[] }
+  /**
+   * The outcome of the writes that were uncommitted when this node was deposed. `ends` has, for each shard from
+   * `firstShard` on, the journal position up to which they were committed after all. It is empty if none was, and null
+   * if that is unknown.
+   */
+  | { kind: 'deposal-outcome'; firstShard: number; ends: number[] | null };
 
 export interface RegionRequest {
   id: number;
@@ -56,6 +81,7 @@ export interface RegionOutcome {
 export type RegionStep = 'flush' | 'fail' | 'empty';
 
 export type RegionToWorker =
+  | LogReport
   /** Gives worker 0 the port on which ApplyRequests arrive. */
   | { kind: 'apply-from'; port: MessagePort }
   /** The worker answers with `region-stepped`. */

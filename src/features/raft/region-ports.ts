@@ -4,6 +4,7 @@
  */
 
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
+import type { RaftLog } from './core/raft-log.ts';
 import type {
   LogEntry,
   Members,
@@ -131,6 +132,11 @@ export interface RegionData {
   cut(index: number): Uint8Array | null;
   /** Notifies the leader's state machine that the log entries returned by `cut` are committed up to `index`. */
   committed(index: number): void;
+  /**
+   * Lets the state machine read newly committed log entries in any role, even while it has no data. The driver calls it
+   * before it compacts the log or evicts log entries from memory.
+   */
+  observeLog?(log: RaftLog): void;
   /**
    * Pauses or resumes the leader's writes. After a pause has called `done`, no record is published, not even for an
    * expiry, so one more cut collects all remaining records.

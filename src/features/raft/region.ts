@@ -281,6 +281,7 @@ export class Region implements DriverContext {
     driver.releaseReplies();
     if (driver.serves) this.serve(core.leadership!);
     this.tasks.step(nowMs);
+    this.data.observeLog?.(core.log);
     this.snapshots.step(nowMs);
     if (core.leadership) this.transmit(nowMs);
     // Step the state machine before the log writer, because a split needs the store to be idle between two writes.
@@ -291,6 +292,7 @@ export class Region implements DriverContext {
     const hasConfirmed = driver.serves && this.reads.collect(core.leadership!);
     if (hasConfirmed || core.log.committed > committed) this.wake();
     this.transmit(nowMs);
+    this.data.observeLog?.(core.log);
     this.releaseEntries();
   }
 

@@ -35,3 +35,8 @@ export interface Relayed {
 export function outputLimitError(nonce: string): string {
   return `OUTPUTLIMIT ${nonce}`;
 }
+
+/** Returns the final error on a relay link whose leader was deposed. Only the log has the outcome of its requests. */
+export function deposedError(nonce: string): string {
+  return `DEPOSED ${nonce}`;
+}

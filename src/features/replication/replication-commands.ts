@@ -60,6 +60,7 @@ export const REPLICATION_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     arguments: [integer('numreplicas'), integer('timeout')],
     tips: ['request_policy:all_shards', 'response_policy:agg_min'],
+    timeout: { unitMs: 1, find: () => 2 },
     session: wait,
   }),
   waiter('waitaof', '7.2.0', 4, ['blocking'], [], {
@@ -67,6 +68,7 @@ export const REPLICATION_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     arguments: [integer('numlocal'), integer('numreplicas'), integer('timeout')],
     tips: ['request_policy:all_shards', 'response_policy:agg_min'],
+    timeout: { unitMs: 1, find: () => 3 },
     session: waitaof,
   }),
 ];

@@ -5,7 +5,7 @@
  */
 
 import type { Journal } from '../../storage/journal/journal.ts';
-import type { HeldOutput } from './outbox.ts';
+import type { HeldOutput, OutputSink } from './outbox.ts';
 
 export interface CommitWait {
   /**
@@ -26,8 +26,8 @@ export interface CommitWait {
   readonly mayLose: boolean;
   /** Returns true if one of the positions will never be committed. */
   areLost(positions: readonly number[]): boolean;
-  /** Returns the bytes of an output whose positions are lost, with its uncommitted replies replaced by errors. */
-  withoutLost(output: HeldOutput): Buffer;
+  /** Called for an output whose positions are lost. Must lead to `replaceHeld`, now or later. */
+  onLost(sink: OutputSink, output: HeldOutput): void;
 }
 
 /**
@@ -67,7 +67,5 @@ export class JournalWait implements CommitWait {
     return false;
   }
 
-  withoutLost({ bytes }: HeldOutput): Buffer {
-    return bytes;
-  }
+  onLost(): void {}
 }

@@ -63,6 +63,10 @@ export class ConnectionOutput implements OutputSink {
     this.limits = limits;
   }
 
+  get session(): Session {
+    return this.owner.session;
+  }
+
   /** The total size of the output that the kernel has not accepted yet. */
   get bytes(): number {
     return this.writer.pendingBytes + this.owedBytes + this.pushes.bytes;

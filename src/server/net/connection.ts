@@ -69,7 +69,7 @@ export class Connection implements Peer, OutputOwner {
   /** True if the connection closes as soon as its output has been sent. */
   private ending = false;
   /** True once the client has closed its sending side (EOF), or the socket has closed. */
-  private inputEnded = false;
+  inputEnded = false;
   private resuming = false;
   private resumeScheduled = false;
   /** True while the output is backed up (see ConnectionOutput.isBackedUp). */
@@ -244,6 +244,7 @@ export class Connection implements Peer, OutputOwner {
     // running input.
     if (thread.clientRecords.killWanted(session.record)) return this.close();
     const start = thread.reply.pos;
+    thread.executor.batch.replies?.beginBatch(session, start);
     this.hasBacklog = false;
     this.timer.begin();
     const pipeline = thread.pipeline.take();
@@ -369,6 +370,7 @@ export class Connection implements Peer, OutputOwner {
       pos = this.runInScript(buf, end, args);
     });
     if (answer === null) return this.closeOverOutput();
+    thread.executor.batch.replies?.recordOutput(session, answer, 0, answer.length);
     if (answer.length > 0) output.send(answer, 0, answer.length);
     if (this.ending) return this.endIfDone();
     if (pos === end || this.closed) return;
@@ -406,6 +408,7 @@ export class Connection implements Peer, OutputOwner {
       reply.rewind(start);
       this.closeOverOutput();
     }
+    this.thread.executor.batch.replies?.recordOutput(this.session, reply.buf, start, reply.pos);
     // Other clients may cache the same keys, so send their invalidation messages before this reply.
     const pushesFirst = this.session.tracking !== null && pushes.isGathered;
     outbox.endBatch(this.output, start, isLate, pushesFirst ? pushes : null);

@@ -22,6 +22,7 @@
 
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { OperationContext } from '../../engine/api/operation-context.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
 import { withErrors } from '../../engine/dispatch/replies/written-replies.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
@@ -33,6 +34,8 @@ import type { Transport } from './transport.ts';
 
 /** The outbox's interface to a connection, through which it sends the connection's output. */
 export interface OutputSink {
+  /** The session of a client connection. */
+  readonly session?: Session;
   /** Writes buf[start, end) to the socket. Returns true if the buffer may be reused. */
   send(buf: Buffer, start: number, end: number): boolean;
   /** The total size of the connection's staged and held outputs. */
@@ -126,6 +129,14 @@ const MAX_STAGED_BYTES = 128 * 1024;
 /** The reply to a single command waits this long at most for the pipelines of other clients in the same turn. */
 const MAX_DELAY_MS = 1;
 
+/** Replaces the bytes of a held output, which then waits for no commit. The next `Outbox.release` sends it. */
+export function replaceHeld(sink: OutputSink, output: HeldOutput, bytes: Buffer): void {
+  sink.owedBytes += bytes.length - output.bytes.length;
+  output.bytes = bytes;
+  output.positions = NO_POSITIONS;
+  output.ledgerEntries = NO_LEDGER_ENTRIES;
+}
+
 /**
  * Collects the output of a worker's connections, and sends it once the changes that it reflects are written or durable,
  * as the sync policies require.
@@ -196,8 +207,8 @@ export class Outbox {
     const wrote = batch.wrote;
     const writtenFrom = batch.written.endBatch();
     const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
-    const ledgerEntries =
-      batch.replies === null || positions === NO_POSITIONS ? NO_LEDGER_ENTRIES : batch.replies.copyOffsets();
+    const isRecorded = batch.replies !== null && (positions !== NO_POSITIONS || sink.owedBytes > 0);
+    const ledgerEntries = isRecorded ? batch.replies!.copyOffsets() : NO_LEDGER_ENTRIES;
     batch.replies?.endBatch();
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
@@ -509,16 +520,10 @@ export class Outbox {
     if (this.commitWait.mayLose) this.answerLost(this.commitWait);
   };
 
-  /** Replaces the replies whose commit has failed with errors. */
+  /** Passes the outputs whose commit has failed to `commitWait`. */
   private answerLost(commitWait: CommitWait): void {
     for (const sink of this.holders) {
-      for (const output of sink.heldOutputs) {
-        if (!commitWait.areLost(output.positions)) continue;
-        const before = output.bytes.length;
-        output.bytes = commitWait.withoutLost(output);
-        output.positions = NO_POSITIONS;
-        sink.owedBytes += output.bytes.length - before;
-      }
+      for (const output of sink.heldOutputs) if (commitWait.areLost(output.positions)) commitWait.onLost(sink, output);
     }
     this.releaseDurable();
   }
@@ -536,11 +541,8 @@ export class Outbox {
           sink.close();
           continue;
         }
-        const before = output.bytes.length;
-        output.bytes = withErrors(output.bytes, output.start, output.written, this.deps.unsaved);
-        output.positions = NO_POSITIONS;
+        replaceHeld(sink, output, withErrors(output.bytes, output.start, output.written, this.deps.unsaved));
         output.wrote = false;
-        sink.owedBytes += output.bytes.length - before;
       }
     }
     this.releaseDurable();

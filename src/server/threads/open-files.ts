@@ -10,7 +10,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 export const MAX_REFUSED = 32;
 /** The number of file descriptors that are reserved for the server. */
 const RESERVED = 32 + MAX_REFUSED;
-/** A rewrite opens the new increment, the new base and the old manifest of each shard, at most two at a time. */
+/** A rewrite opens the new increment of each shard, and first its old manifest and later its new base. */
 const RESERVED_PER_SHARD = 2;
 /** The number of file descriptors that a thread's event loop and its io_uring need. */
 const FILES_PER_WORKER = 7;

@@ -266,8 +266,11 @@ export class WorkerClients {
   /** Closes the connections that are subscribed to channels which their ACL user may no longer access. */
   closeUnentitled(): void {
     this.deps.server.users.sync();
-    for (const connection of this.connections.values())
-      if (!mayKeepSubscriptions(connection.session)) connection.close();
+    this.closeIf((session) => !mayKeepSubscriptions(session));
+  }
+
+  closeIf(mustClose: (session: Session) => boolean): void {
+    for (const connection of this.connections.values()) if (mustClose(connection.session)) connection.close();
   }
 
   /**

@@ -5,7 +5,7 @@
  *
  *   request   word 0 first waiter │ 1 index of the client's claim word │ 2 the client's ticket │ 3 its worker
  *             4 command id │ 5 database │ 6 options │ 7 client record │ 8..9 session id, low and high
- *             10 argument count │ argument lengths │ argument bytes
+ *             10 argument count │ 11 length of the reply tag │ argument lengths │ reply tag │ argument bytes
  *   waiter    word 0 entry │ 1 next │ 2 previous │ 3 request │ 4 next waiter of the request │ 5 kind
  *             6 is queued │ 7 unused
  *
@@ -42,7 +42,7 @@ import { INTEREST, SHARD } from './shared-memory.ts';
 export const WAITER_KIND = { list: 1, sortedSet: 2, stream: 3, group: 4 } as const;
 export const REQUEST_OPTION = { resp3: 1, noTouch: 2, tracks: 4 } as const;
 
-const HEADER_WORDS = 11;
+const HEADER_WORDS = 12;
 const WAITER_BYTES = 32;
 const READY = 1;
 const ONE_GROUP_WAITER = 2;
@@ -60,6 +60,7 @@ const RECORD = 7;
 const ID_LOW = 8;
 const ID_HIGH = 9;
 const ARGC = 10;
+const TAG_BYTES = 11;
 
 // Word indexes within a waiter.
 const ENTRY = 0 as HandleField;
@@ -82,6 +83,8 @@ export interface WaiterRequest {
   options: number;
   record: number;
   sessionId: number;
+  /** Identifies the reply for the thread that serves the client. It is latin1, and usually empty. */
+  replyTag: string;
 }
 
 /**
@@ -121,7 +124,8 @@ export class WaiterQueues {
   /** Creates a request. Returns 0 if the arena is full. */
   request(details: WaiterRequest, args: Args): Handle {
     const { table, arena } = this;
-    let bytes = (HEADER_WORDS + args.count) * 4;
+    const { replyTag } = details;
+    let bytes = (HEADER_WORDS + args.count) * 4 + replyTag.length;
     for (let i = 0; i < args.count; i++) bytes += args.length(i);
     if (!arena.reserve(bytes, Math.max(bytes, LARGEST_BLOCK_BYTES))) return 0;
     const h = arena.allocate(bytes);
@@ -136,8 +140,10 @@ export class WaiterQueues {
     table.arena.setWord(h, ID_LOW, (details.sessionId % TWO_32) | 0);
     table.arena.setWord(h, ID_HIGH, Math.floor(details.sessionId / TWO_32));
     table.arena.setWord(h, ARGC, args.count);
+    table.arena.setWord(h, TAG_BYTES, replyTag.length);
     const to = arena.buf[segmentOf(h)];
     let at = byteIndex(h) + (HEADER_WORDS + args.count) * 4;
+    for (let i = 0; i < replyTag.length; i++) to[at++] = replyTag.charCodeAt(i);
     for (let i = 0; i < args.count; i++) {
       table.arena.setWord(h, HEADER_WORDS + i, args.length(i));
       copyInto(to, at, args.buf, args.starts[i], args.length(i));
@@ -295,6 +301,9 @@ export class WaiterQueues {
     details.options = table.arena.word(request, OPTIONS);
     details.record = table.arena.word(request, RECORD);
     details.sessionId = table.arena.word(request, ID_HIGH) * TWO_32 + (table.arena.word(request, ID_LOW) >>> 0);
+    const tagAt = byteIndex(request) + (HEADER_WORDS + table.arena.word(request, ARGC)) * 4;
+    const tagEnd = tagAt + table.arena.word(request, TAG_BYTES);
+    details.replyTag = tagEnd === tagAt ? '' : this.arena.buf[segmentOf(request)].toString('latin1', tagAt, tagEnd);
   }
 
   /** Points `args` to the request's arguments in the arena, valid until the request is dropped. */
@@ -306,7 +315,7 @@ export class WaiterQueues {
     args.count = count;
     args.frameStart = args.frameEnd = -1;
     args.located = 0;
-    let at = byteIndex(request) + (HEADER_WORDS + count) * 4;
+    let at = byteIndex(request) + (HEADER_WORDS + count) * 4 + table.arena.word(request, TAG_BYTES);
     for (let i = 0; i < count; i++) {
       args.starts[i] = at;
       at += table.arena.word(request, HEADER_WORDS + i);

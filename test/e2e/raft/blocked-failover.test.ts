@@ -131,20 +131,44 @@ test('they continue when the leader shuts down', async () => {
   expect(await popped).toEqual(['jobs', 'x']);
 });
 
-test('if the leader is killed, a read continues, and a pop is disconnected unless a write follows it', async () => {
-  const [reader, popper, writer] = await Promise.all([1, 2, 3].map(() => group.connect(follower)));
-  const read = reader.call('XREAD', 'BLOCK', 0, 'STREAMS', 's', '$');
+test('they continue when the leader is killed', async () => {
+  await ask(leader, 'XGROUP', 'CREATE', 'f', 'g', '$', 'MKSTREAM');
+  const calls = blockingCalls('');
+  const replies = calls.map(async ([blocked], i) =>
+    (await group.connect(follower)).pipeline([blocked.split(' '), ['INCR', `after${i}`]]),
+  );
+  await untilBlocked(leader, calls.length);
+  await leader.kill();
+  for (const [, write] of calls) await ask(third, ...write.split(' '));
+  expect(await Promise.all(replies)).toEqual(calls.map(([, , reply]) => [reply, 1]));
+});
+
+test('if only its link breaks, a pop is disconnected unless a write follows it', async () => {
+  const [popper, writer] = await Promise.all([1, 2].map(() => group.connect(follower)));
   const popped = Promise.allSettled(popper.pipelineEach([['BRPOP', 'jobs', 0], ['PING'], ['INCR', 'n']]));
   const written = writer.pipeline([
     ['BRPOP', 'jobs', 0],
     ['INCR', 'n'],
   ]);
-  await untilBlocked(leader, 3);
-  await leader.kill();
+  await untilBlocked(leader, 2);
+  await ask(leader, 'CLIENT', 'KILL', 'LIB-NAME', 'skein-relay');
   await popper.closed;
   expect((await popped).map(({ status }) => status)).toEqual(['rejected', 'rejected', 'rejected']);
   expect(await written).toEqual([errorLike(/^UNKNOWN/), errorLike(/^UNKNOWN/)]);
-  await ask(third, 'XADD', 's', 2, 'f', 'new');
-  expect(await read).toEqual([['s', [ENTRY]]]);
   expect(await ask(third, 'GET', 'n')).toBeNull();
+});
+
+test('WAIT continues at the new leader', async () => {
+  await third.kill();
+  const replies = [leader, follower].map(async (node) =>
+    (await group.connect(node)).pipeline([
+      ['SET', 'a', 1],
+      ['WAIT', 2, 0],
+    ]),
+  );
+  await untilBlocked(leader, 2);
+  await group.moveLeaderTo(follower);
+  await untilBlocked(follower, 2);
+  await group.restart(third);
+  for (const reply of replies) expect(await reply).toEqual(['OK', 2]);
 });

@@ -32,7 +32,7 @@ const FAULTS: [name: string, finding: string, Plant][] = [
     'replies of served',
     {
       file: 'src/features/raft/data/data-replies.ts',
-      text: 'open.length > 1 ? WIDE_WRITE : shard',
+      text: 'shard < 0 ? READ : shard',
       replacement: 'READ',
     },
   ],

@@ -18,7 +18,7 @@ const PRESENT = planted([]);
 const earlierMain = process.env['EARLIER_SKEIN'];
 const EARLIER = earlierMain
   ? { ...PRESENT, command: { ...SKEIN, args: [earlierMain] } }
-  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 6', replacement: 'OWN_VERSION = 1' }]);
+  : planted([{ file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 7', replacement: 'OWN_VERSION = 1' }]);
 const OPTIONS = { ...PATIENT, 'raft-election-timeout': 1500 };
 
 /** Returns a DUMP payload that starts like a value of the module type `id`, but has no valid checksum. */
@@ -62,15 +62,15 @@ test('the group version rises when the last member is upgraded, and older releas
   const firstId = (await raftInfo(first))['raft_node_id'];
   await group.until('the older member', async () => (await raftInfo(second))['raft_older_members'] === firstId);
   expect(await ask(first, 'SET', 'a', 1)).toBe('OK');
-  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '6' });
+  expect(await raftInfo(second)).toMatchObject({ raft_group_version: '1', raft_node_version: '7' });
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toEqual(errorLike(/^TRYAGAIN .*until the group has version 2/));
   expect(await raftInfo(second)).toMatchObject({ raft_election_timeout_ms: '1500' });
   await expectOnlyOlderWrites(second);
 
   await first.kill();
   const upgraded = await group.restart(first, PRESENT);
-  await group.until('version 6', async () =>
-    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '6'),
+  await group.until('version 7', async () =>
+    (await Promise.all(group.running.map(raftInfo))).every((info) => info['raft_group_version'] === '7'),
   );
   expect(await ask(upgraded, 'GET', 'a')).toBe('1');
   expect(await ask(second, 'ACL', 'SETUSER', 'ann')).toBe('OK');
@@ -81,17 +81,17 @@ test('the group version rises when the last member is upgraded, and older releas
   const skeinOptions = { ...CALM, 'raft-join': `127.0.0.1:${second.port}`, 'raft-port': await freePort() };
   const joiner = await ServerProcess.spawn({ ...EARLIER, skeinOptions });
   try {
-    await group.until('the refusal', () => /the group has version 6, but node \d+ knows only/.test(joiner.log()));
+    await group.until('the refusal', () => /the group has version 7, but node \d+ knows only/.test(joiner.log()));
   } finally {
     await joiner.remove();
   }
   expect(await raftInfo(second)).toMatchObject({ raft_voters: '2', raft_learners: '0' });
   await upgraded.kill();
-  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 6');
+  await expect(group.restart(upgraded, EARLIER)).rejects.toThrow('it has format 7');
 });
 
 test('with a member of version 3, only commands that need a later group version get TRYAGAIN', async () => {
-  const plant = { file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 6', replacement: 'OWN_VERSION = 3' };
+  const plant = { file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 7', replacement: 'OWN_VERSION = 3' };
   const first = await group.add(OPTIONS, planted([plant]));
   const second = await group.add(OPTIONS);
   await group.untilVoters(2);
@@ -108,6 +108,30 @@ test('with a member of version 3, only commands that need a later group version 
   expect(await create('LANGUAGE english SCHEMA language TAG')).toBe('OK');
   await first.kill();
   await group.restart(first, PRESENT);
-  await group.until('version 6', async () => (await raftInfo(second))['raft_group_version'] === '6');
+  await group.until('version 7', async () => (await raftInfo(second))['raft_group_version'] === '7');
   expect(await ask(second, 'FT.SUGADD', 'words', 'a', 1)).toBe(1);
+});
+
+test('requests are forwarded to and from members without receipts, and get receipts after the upgrade', async () => {
+  const plant = { file: 'src/features/raft/group-version.ts', text: 'OWN_VERSION = 7', replacement: 'OWN_VERSION = 6' };
+  const old = await group.add(OPTIONS, earlierMain ? EARLIER : planted([plant]));
+  const [second, third] = [await group.add(OPTIONS), await group.add(OPTIONS)];
+  await group.untilVoters(3);
+  const popped = [old, third].map(async (node) => (await node.connect()).call('BRPOP', 'jobs', 0));
+  await group.until('blocked', async () => String(await ask(old, 'INFO', 'clients')).includes('blocked_clients:2'));
+  await group.takeOver(second);
+  const client = await third.connect();
+  expect([await client.call('INCR', 'n'), await ask(old, 'INCR', 'n')]).toEqual([1, 2]);
+  await ask(old, 'LPUSH', 'jobs', 'x', 'x');
+  for (const reply of popped) expect(await reply).toEqual(['jobs', 'x']);
+  await group.untilApplied();
+  expect(await raftInfo(old)).toMatchObject({ raft_repairs: '0' });
+
+  await old.kill();
+  await group.restart(old, PRESENT);
+  await group.until('version 7', async () => (await raftInfo(third))['raft_group_version'] === '7');
+  expect(await client.call('INCR', 'n')).toBe(3);
+  second.signal('SIGSTOP');
+  expect(await client.call('INCR', 'n')).toBe(4);
+  await second.kill();
 });

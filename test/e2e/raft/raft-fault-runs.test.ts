@@ -64,7 +64,7 @@ const SLOW: PlantedFault[] = [
   [
     'a write that a follower passes on twice',
     ['reset connections', 'kill -9'],
-    { file: 'src/features/raft/proxy/leader-requests.ts', text: 'ranNothing ? 0 : queue.sent', replacement: '0' },
+    { file: 'src/features/raft/proxy/leader-requests.ts', text: 'ranNothing || queue.sent === 0', replacement: 'true' },
   ],
   [
     'a follower that ignores the token',

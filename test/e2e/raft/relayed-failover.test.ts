@@ -107,7 +107,7 @@ test('an open MULTI continues on the new leader; WATCH and snapshots fail', asyn
     ).toEqual([errorLike(/^SNAPSHOT/), 'OK', 'new']);
 });
 
-test('with a frozen leader, in-flight writes get UNKNOWN and are not retried, and clients then recover', async () => {
+test('with a frozen leader, in-flight writes run once at the next leader', async () => {
   const [client, own] = [await group.connect(follower), await group.connect(leader)];
   await client.must('SET', 'n', 1);
   leader.signal('SIGSTOP');
@@ -117,10 +117,10 @@ test('with a frozen leader, in-flight writes get UNKNOWN and are not retried, an
       ['INCR', 'n'],
       ['GET', 'n'],
     ]),
-  ).toEqual([errorLike(/^TRYAGAIN/), errorLike(/^UNKNOWN/), '1']);
+  ).toEqual(['1', 2, '2']);
   leader.signal('SIGCONT');
   await group.roles();
-  expect([await client.call('INCR', 'n'), await own.call('INCR', 'n')]).toEqual([2, 3]);
+  expect([await client.call('INCR', 'n'), await own.call('INCR', 'n')]).toEqual([3, 4]);
 });
 
 test('an isolated follower enforces the staleness limit, and other commands wait for a leader', async () => {

@@ -43,6 +43,14 @@ export class JournalSink extends RecordSink {
     return ctx.rules?.hasNone ? this.filter.start(ctx, ks, db, argc) : this.append(ctx, ks, db, argc);
   }
 
+  override get stagedShard(): number {
+    return this.openCount === 0 ? -1 : this.open[0].shard;
+  }
+
+  override startMetadata(ctx: Operation, shard: number, argc: number): RecordWriter {
+    return this.append(ctx, ctx.spaces[shard], ctx.db, argc);
+  }
+
   /** Writes to the journal without checking durability rules. */
   private append(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
     const journal = this.journals[ks.shard];

@@ -34,6 +34,16 @@ export abstract class RecordSink {
   /** Discards the records of an operation that was rolled back, such as a script that is restarted. */
   abstract discard(): void;
 
+  /** A shard whose journal has staged records of the running operation, or -1. */
+  get stagedShard(): number {
+    return -1;
+  }
+
+  /** Starts a record that changes no data, for the durability provider. Only the journals accept such a record. */
+  startMetadata(_ctx: Operation, _shard: number, _argc: number): RecordWriter {
+    return NO_WRITER;
+  }
+
   /**
    * Returns true if this sink wants records of this shard. If not, none of the methods below that start or take records
    * is called for it.

@@ -93,6 +93,19 @@ export class Records {
     return fanOut.writer;
   }
 
+  get stagedShard(): number {
+    for (const { stagedShard } of this.withoutStream) if (stagedShard >= 0) return stagedShard;
+    return -1;
+  }
+
+  startMetadata(ctx: Operation, shard: number, argc: number): RecordWriter {
+    for (const sink of this.withoutStream) {
+      const writer = sink.startMetadata(ctx, shard, argc);
+      if (writer !== NO_WRITER) return writer;
+    }
+    return NO_WRITER;
+  }
+
   startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
     this.fanOut.clear();
     for (const sink of this.sinks) this.fanOut.add(sink.startForAll(ctx, db, argc));

@@ -91,6 +91,8 @@ export interface ServerContext extends InfoSource {
 
 /** What a session can do with its connection. */
 export interface Peer extends PushPeer {
+  /** True once a network client has closed its sending side. */
+  readonly inputEnded?: boolean;
   /** Sends the reply of a parked command and reads the next commands. */
   complete(replyBytes: Buffer): void;
   /**

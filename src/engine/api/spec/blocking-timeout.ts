@@ -7,7 +7,7 @@ import type { CommandInfo } from './command-info.ts';
 const MAX_SHORTENED_MS = 2 ** 40;
 const MAX_TIMEOUT_BYTES = 64;
 
-/** Returns the index of the timeout argument, or 0 if the command does not wait for keys with these arguments. */
+/** Returns the index of the timeout argument, or 0 if the command does not block with these arguments. */
 export function timeoutIndex({ spec }: CommandInfo, args: Args): number {
   return spec.timeout?.find(args) ?? 0;
 }

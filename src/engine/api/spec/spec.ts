@@ -210,8 +210,8 @@ export interface CommandFacts {
    */
   needsAllKeys?: true;
   /**
-   * The timeout of a command that waits for keys: its unit in ms, and a function that returns the index of its
-   * argument, or 0 if there is none (blocking-timeout.ts).
+   * The timeout of a command that may be run again while it is blocked: its unit in ms, and a function that returns
+   * the index of its argument, or 0 if there is none (blocking-timeout.ts).
    */
   timeout?: { unitMs: 1 | 1000; find(args: Args): number };
   /**

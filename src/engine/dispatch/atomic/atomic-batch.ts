@@ -249,7 +249,7 @@ export class AtomicBatch {
     const { executor } = this;
     // The shards of the EXEC or script itself are those of all its commands.
     this.ctx.commandShards.copy(this.latched.shards);
-    const journalled = executor.publish();
+    const journalled = executor.publishRequest(reply, mark);
     if (journalled) executor.batch.wrote = true;
     if (journalled) executor.batch.replies?.markWrite(command);
     this.messages?.release();

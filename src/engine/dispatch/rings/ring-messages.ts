@@ -4,7 +4,8 @@
  *   RUN       the commands of one shard in a sorted batch, for the shard's owner (run-sender.ts). See `RUN`
  *   RESULT    their replies. See `RESULT`
  *   SERVED    f64 session id | i32 ticket | u32 kind | i32 shard whose request was dropped, -1: none | u32 count,
- *             bit 31: the command changed data | f64 ms that the command ran | u32 shards[count] | reply bytes
+ *             bit 31: the command changed data | f64 ms that the command ran | f64 record end | i32 record shard |
+ *             u32 shards[count] | reply bytes
  *
  * SERVED unblocks a blocked client (rule "serve before release"). The sender has already taken the client's claim word.
  *
@@ -56,7 +57,7 @@ export const TRUNCATED = -1;
  */
 export const SERVED_KIND = { reply: 0, timeout: 1, error: 2, again: 3 } as const;
 
-const SERVED_HEADER_BYTES = 32;
+const SERVED_HEADER_BYTES = 44;
 const WROTE = 1 << 31;
 
 /** A SERVED message. */
@@ -70,6 +71,9 @@ export interface Served {
   /** The shard from whose waiter queues the sender has already removed the client's request completely, or -1. */
   droppedShard: number;
   wrote: boolean;
+  /** The arguments of `ReplyLedger.recordServed`. They are valid only if there is a ledger. */
+  recordShard: number;
+  recordEnd: number;
   /** Running time of the command. */
   ranMs: number;
   shards: readonly number[];
@@ -86,6 +90,8 @@ export function encodeServed(served: Served): Buffer {
   out.writeInt32LE(served.droppedShard, 16);
   out.writeUInt32LE((served.wrote ? shards.length | WROTE : shards.length) >>> 0, 20);
   out.writeDoubleLE(served.ranMs, 24);
+  out.writeDoubleLE(served.recordEnd, 32);
+  out.writeInt32LE(served.recordShard, 40);
   for (let i = 0; i < shards.length; i++) out.writeUInt32LE(shards[i], SERVED_HEADER_BYTES + i * 4);
   reply.copy(out, SERVED_HEADER_BYTES + shards.length * 4);
   return out;
@@ -104,6 +110,8 @@ export function decodeServed(worker: number, buf: Buffer, start: number, end: nu
     droppedShard: buf.readInt32LE(start + 16),
     wrote: (counted & WROTE) !== 0,
     ranMs: buf.readDoubleLE(start + 24),
+    recordEnd: buf.readDoubleLE(start + 32),
+    recordShard: buf.readInt32LE(start + 40),
     shards,
     reply: Buffer.from(buf.subarray(start + SERVED_HEADER_BYTES + count * 4, end)),
   };

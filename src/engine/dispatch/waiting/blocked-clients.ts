@@ -60,8 +60,10 @@ export interface BlockedAnswers {
   runAgain(session: Session, command: Command, args: Args): void;
 }
 
+type CommandOutcome = Pick<Served, 'shards' | 'wrote' | 'recordShard' | 'recordEnd' | 'ranMs'>;
+
 /** The result for a client that was unblocked without running its command, for example by a timeout. */
-const NO_COMMAND: Pick<Served, 'shards' | 'wrote' | 'ranMs'> = { shards: [], wrote: false, ranMs: 0 };
+const NO_COMMAND: CommandOutcome = { shards: [], wrote: false, recordShard: -1, recordEnd: 0, ranMs: 0 };
 
 const nothing = (reply: ReplyWriter): void => reply.nullArray();
 
@@ -169,6 +171,7 @@ export class BlockedClients implements WaitingClients {
       (noTouch ? REQUEST_OPTION.noTouch : 0) |
       (ctx.reads !== null && ctx.reads.readerWorker >= 0 ? REQUEST_OPTION.tracks : 0);
     const index = this.clients.claimIndex(record);
+    const { executor, reply } = this.answers!;
     return {
       claimIndex: index,
       ticket,
@@ -178,6 +181,7 @@ export class BlockedClients implements WaitingClients {
       options,
       record,
       sessionId: id,
+      replyTag: executor.batch.replies?.replyTagOf(session, reply) ?? '',
     };
   }
 
@@ -377,17 +381,7 @@ export class BlockedClients implements WaitingClients {
     const kind = withError ? SERVED_KIND.error : SERVED_KIND.timeout;
     const worker = clients.workerOf(record);
     const reply = Buffer.alloc(0);
-    this.outgoing.push({
-      worker,
-      sessionId: id,
-      ticket,
-      kind,
-      droppedShard: -1,
-      wrote: false,
-      ranMs: 0,
-      shards: [],
-      reply,
-    });
+    this.outgoing.push({ ...NO_COMMAND, worker, sessionId: id, ticket, kind, droppedShard: -1, reply });
     return true;
   }
 
@@ -403,14 +397,14 @@ export class BlockedClients implements WaitingClients {
   }
 
   /**
-   * Runs the commands of the clients that wait on these shards again, so that the placement can send them to the node
-   * that serves the shards now. Returns false if another thread has claimed such a client and its SERVED message is
+   * Runs the blocked commands that `isAffected` selects again, so that the placement can send them to the node
+   * that serves their shards now. Returns false if another thread has claimed such a client and its SERVED message is
    * still outstanding.
    */
-  retryInShards(isInside: (shard: number) => boolean): boolean {
+  retry(isAffected: (blocked: BlockedCommand) => boolean): boolean {
     let hasEnded = true;
     for (const blocked of [...this.blocked.values()]) {
-      if (!blocked.requests.some(({ shard }) => isInside(shard))) continue;
+      if (!isAffected(blocked)) continue;
       if (this.claim(blocked)) this.runAgain(blocked);
       else hasEnded = false;
     }
@@ -456,7 +450,7 @@ export class BlockedClients implements WaitingClients {
   private answer(
     blocked: BlockedCommand,
     write: (reply: ReplyWriter) => void,
-    { shards, wrote, ranMs }: Pick<Served, 'shards' | 'wrote' | 'ranMs'>,
+    { shards, wrote, recordShard, recordEnd, ranMs }: CommandOutcome,
   ): void {
     const { session, command, args } = blocked;
     const { executor, reply, calls, replies } = this.answers!;
@@ -474,7 +468,8 @@ export class BlockedClients implements WaitingClients {
     }
     const start = reply.mark();
     if (wrote) executor.batch.markWrite(command, start);
-    if (wrote) executor.batch.replies?.recordServed(session, shards);
+    if (wrote) executor.batch.replies?.recordServed(recordShard, recordEnd);
+    executor.batch.replies?.recordRequest(session, args, this.nowMs() - blocked.sinceMs);
     const kept = reply.resp;
     reply.resp = session.resp;
     try {

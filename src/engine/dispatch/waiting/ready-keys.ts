@@ -97,6 +97,7 @@ export class ReadyKeys {
     options: 0,
     record: 0,
     sessionId: 0,
+    replyTag: '',
   };
 
   constructor(parts: {
@@ -269,9 +270,10 @@ export class ReadyKeys {
     const began = this.uptimeMs();
     const mustWait =
       cannotRun || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.blocksCommand(command, args));
+    let isRecorded = false;
     if (refusal !== null) reply.error(refusal);
     else if (mustWait) executor.publishBackground();
-    else this.run(command);
+    else isRecorded = this.run(command);
     const ranMs = this.uptimeMs() - began;
     const own: number[] = [];
     for (let i = 0; i < ctx.commandShards.count; i++) own.push(ctx.commandShards.ids[i]);
@@ -283,6 +285,8 @@ export class ReadyKeys {
       kind: mustWait && refusal === null ? SERVED_KIND.again : SERVED_KIND.reply,
       droppedShard: isGone ? shard : -1,
       wrote: command.isWrite && refusal === null,
+      recordShard: isRecorded ? ctx.keyChanges.lastShard : -1,
+      recordEnd: ctx.keyChanges.lastEnd,
       ranMs,
       shards: own,
       // A truncated reply is sent as an empty reply.
@@ -337,11 +341,14 @@ export class ReadyKeys {
     ctx.reads?.beginRemote(who.record, who.worker, (who.options & REQUEST_OPTION.tracks) !== 0);
   }
 
-  private run(command: Command): void {
+  /** Runs the client's command. Returns true if it has written records to a journal. */
+  private run(command: Command): boolean {
     const { executor, args, reply } = this;
     executor.runCommand(command, args, reply, NOTHING_PREPARED);
-    if (executor.publish()) executor.batch.wrote = true;
+    const isRecorded = executor.publishRequest(reply, 0, this.who.replyTag);
+    if (isRecorded) executor.batch.wrote = true;
     if (executor.large.active) executor.finishLarge(reply, 0, command);
+    return isRecorded;
   }
 
   // ---- settling

@@ -59,4 +59,22 @@ export function addRaftMetrics(metrics: MetricText, { features: { raft }, counte
     'Commands forwarded to a leader.',
     counters.sum('relayedCommands'),
   );
+  metrics.single(
+    'skein_raft_resent_requests_total',
+    'counter',
+    'Requests that had no effect at one leader and were sent again.',
+    counters.sum('resentRequests'),
+  );
+  metrics.single(
+    'skein_raft_recovered_replies_total',
+    'counter',
+    'Replies that a lost leader did not deliver, and that the log has supplied or confirmed.',
+    counters.sum('recoveredReplies'),
+  );
+  metrics.single(
+    'skein_raft_unknown_outcomes_total',
+    'counter',
+    'Requests whose outcome could not be learned after their leader was lost.',
+    counters.sum('unknownOutcomes'),
+  );
 }

@@ -5,6 +5,7 @@
 
 import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
+import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WaitOptions, waitOptions } from '../../replication/wait.ts';
@@ -17,6 +18,19 @@ const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last wri
  * Raft thread.
  */
 const NEVER_DURABLE = [0, Number.POSITIVE_INFINITY];
+
+/**
+ * Returns true if a WAIT may run again at the next leader, where it covers that leader's whole log. That log can lack
+ * the connection's last write if there are several regions, or if a durability rule acknowledges uncommitted writes.
+ */
+export function mayRepeatWait({ server }: Session): boolean {
+  return server.features.raft!.count === 1 && server.settings.text('durability-rule') === '';
+}
+
+/** Returns true if a blocked command is a WAIT or WAITAOF that continues at the next leader. */
+export function waitsAcrossLeaders({ awaited, session }: BlockedCommand): boolean {
+  return awaited?.positions === NEVER_DURABLE && mayRepeatWait(session);
+}
 
 /** Counts the nodes that have persisted a connection's last write. */
 class WriteAcks {
@@ -82,7 +96,8 @@ function waitForCopies(
     }
     to.integer(count());
   };
-  const areDurable = (): boolean => copies.isDeposed || (count() >= replicas && copies.local >= (local ?? 0));
+  const areDurable = (): boolean =>
+    copies.isDeposed ? !mayRepeatWait(session) : count() >= replicas && copies.local >= (local ?? 0);
   if (areDurable() || session.isExecuting) return answer(reply);
   if (stream.isOpen && stream.replicas.all().length > 0) stream.requestAck(offset);
   session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions: NEVER_DURABLE, areDurable }, reply);

@@ -11,8 +11,10 @@ import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { FIRST_WORKER, PROCESS } from '../../../storage/shard/shared-memory.ts';
+import type { RaftLog } from '../core/raft-log.ts';
 import type { LogEntry } from '../core/raft-types.ts';
 import { EntryCutter } from '../entry-cutter.ts';
+import { LogObserver } from '../failover/log-observer.ts';
 import { inSlices } from '../long-work.ts';
 import { type RegionDescription, SharedRaftState, type SharedRegionState, STATUS, TICKET } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts';
@@ -42,7 +44,7 @@ export class DataLink {
   readonly ports: DataPorts;
   /** The number of new regions whose shards the workers still attribute to the parent region. */
   openingRegions = 0;
-  private readonly raft: SharedRaftState;
+  readonly raft: SharedRaftState;
   /** The doorbells, indexed by thread number. */
   private readonly doorbells: Doorbell[];
   private readonly expected = new Map<number, (outcome: RegionOutcome) => void>();
@@ -123,6 +125,9 @@ class LinkedRegion implements RegionData {
   private shards: ShardRange;
   /** Null while the state machine is not leading. */
   private cutter: EntryCutter | null = null;
+  /** The last term in which the state machine was leading. */
+  private ledTerm = 0;
+  private readonly observer: LogObserver;
   private description: RegionDescription | null = null;
   /**
    * The callback of a pending pause. It runs once the last reads are confirmed, so that a planned leadership transfer
@@ -137,6 +142,9 @@ class LinkedRegion implements RegionData {
     this.link = link;
     this.words = words;
     this.shards = shards;
+    this.observer = new LogObserver(link.raft, words.number, (message) =>
+      this.ask({ kind: 'broadcast', message }, () => {}),
+    );
     link.openingRegions++;
     this.ask({ kind: 'open' }, () => link.openingRegions--);
   }
@@ -200,6 +208,10 @@ class LinkedRegion implements RegionData {
     if (this.cutter?.commit(index)) this.link.wakeWaiters();
   }
 
+  observeLog(log: RaftLog): void {
+    this.observer.observe(log, systemClock.uptimeMs());
+  }
+
   pauseWrites(isPaused: boolean, done: () => void): void {
     this.ask({ kind: isPaused ? 'pause' : 'resume' }, () => {
       if (isPaused && !this.areReadsConfirmed) this.endPause = done;
@@ -208,8 +220,12 @@ class LinkedRegion implements RegionData {
   }
 
   depose(done: (needsRebuild: boolean) => void): void {
+    const deposal = { term: this.ledTerm, firstShard: this.shards.first, entries: this.cutter!.uncommitted.toArray() };
     this.cutter = null;
-    this.ask({ kind: 'depose' }, ({ needsRebuild }) => done(needsRebuild === true));
+    this.ask({ kind: 'depose' }, ({ needsRebuild }) => {
+      if (needsRebuild) this.observer.watch(deposal);
+      done(needsRebuild === true);
+    });
   }
 
   save(path: string, begun: () => void, done: Done, isUrgent: boolean): void {
@@ -237,6 +253,7 @@ class LinkedRegion implements RegionData {
     const { role, disk, members, failure, repairs } = status;
     const isDescribed =
       last?.role === role && last.disk === disk && last.members === members && last.failure === failure;
+    if (status.serves) this.ledTerm = status.term;
     const hasNewLeader = words.status[STATUS.leader] !== status.leader;
     const hasConfirmed =
       words.confirmedTicket(TICKET.index) !== status.indexReadsConfirmed ||

@@ -2,22 +2,37 @@
  * Records which replies of the running batch expose data and which acknowledge a write. If the leader is deposed before
  * it has sent them, each reply is resolved individually (rule "a deposed leader answers exactly").
  *
- *   marks    start in the reply buffer, shard, journal position after the write │ start, READ, 0 │ start, PUSHES, end │ …     ascending by start
+ * Each reply has a *mark* of four numbers. The marks ascend by `start`, the offset in the reply buffer. `request` is
+ * the position of the request in the RequestRing.
+ *
+ *   a write    start, shard, a journal position within its records, request
+ *   a read     start, READ, a shard that it has read, request
+ *   pushes     start, PUSHES, end, NOT_KEPT
  */
+
 import type { OperationContext } from '../../../engine/api/operation-context.ts';
-import type { Session } from '../../../engine/api/session/session.ts';
+import type { ServerContext, Session } from '../../../engine/api/session/session.ts';
 import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
+import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import type { ReplyLedger } from '../../../engine/dispatch/replies/reply-ledger.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { Deposals } from '../failover/deposals.ts';
+import { writeEmptyReceipt, writeServedReceipt } from '../failover/receipt-writer.ts';
+import { NOT_KEPT, RequestRing } from '../failover/request-ring.ts';
+import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
+import { groupVersion } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState } from '../raft-memory.ts';
+import { LINK_STATE } from '../relayed.ts';
 
-export const MARK_WORDS = 3;
+export const MARK_WORDS = 4;
 /**
  * Sentinel values for the shard field of a mark. WIDE_WRITE marks a write whose commit cannot be determined from a
  * single journal position.
  */
 export const READ = -1;
-const WIDE_WRITE = -2;
+export const WIDE_WRITE = -2;
 export const PUSHES = -3;
 
 export const UNKNOWN_OUTCOME = Buffer.from(
@@ -46,6 +61,9 @@ export class DataReplies implements ReplyLedger {
    */
   readonly ledIn: Float64Array;
   readonly provedIn: Float64Array;
+  readonly requests = new RequestRing();
+  readonly deposals: Deposals;
+  private readonly server: ServerContext;
   private readonly raft: SharedRaftState;
   private readonly ctx: OperationContext;
   private readonly marks: number[] = [];
@@ -53,8 +71,13 @@ export class DataReplies implements ReplyLedger {
   /** The shard and position of the running command's write, or READ. */
   private shard = READ;
   private position = 0;
+  /** The same for the records that the last request had staged. */
+  private stagedShard = READ;
+  private stagedPosition = 0;
 
-  constructor(raft: SharedRaftState, ctx: OperationContext) {
+  constructor(raft: SharedRaftState, { ctx, server }: Pick<Engine, 'ctx' | 'server'>) {
+    this.server = server;
+    this.deposals = new Deposals(server.journals);
     this.raft = raft;
     this.ctx = ctx;
     this.ledIn = new Float64Array(raft.regionOfShard.length);
@@ -69,29 +92,70 @@ export class DataReplies implements ReplyLedger {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
+  beginBatch({ states }: Session, start: number): void {
+    states.raft?.receipts?.beginBatch(start);
+  }
+
+  recordOutput({ states }: Session, buf: Buffer, start: number, end: number): void {
+    states.raft?.receipts?.endOutput(buf, start, end);
+  }
+
+  /** Works like `recordRequest` for any command that has arrived. Only a data command that runs now is kept. */
+  recordArrival(session: Session, command: CommandInfo, args: Args): void {
+    if (command.usesData && command.runsTransaction === (session.multi !== null)) this.recordRequest(session, args, 0);
+    else raftClient(session).requestAt = NOT_KEPT;
+  }
+
+  /** Keeps the request of a leader's own client. The member at the other end of a relay link keeps its own copy. */
+  recordRequest(session: Session, args: Args, waitedMs: number): void {
+    const { raft } = this;
+    const client = raftClient(session);
+    const isKept = client.linkState === LINK_STATE.none && (raft.count > 1 || raft.regions[0].mode >= MODE.deposed);
+    client.requestAt = isKept ? this.requests.add(session, args, this.ctx.monotonicMs - waitedMs) : NOT_KEPT;
+  }
+
+  replyTagOf({ states }: Session, reply: ReplyWriter): string {
+    return states.raft?.receipts?.tagOfNext(reply) ?? '';
+  }
+
+  /** Notes where the request's records are, and adds a receipt to the records of a relay link. */
+  beforePublish(ctx: OperationContext, reply: ReplyWriter, start: number, replyTag: string): void {
+    const { session } = ctx;
+    let shard = ctx.records.stagedShard;
+    if (ctx.servesWaiter) {
+      if (shard >= 0 && replyTag !== '') writeServedReceipt(ctx, shard, replyTag, reply);
+      return;
+    }
+    const receipts = session?.states.raft?.receipts ?? null;
+    const isBlocked = session !== null && session.blocked !== null;
+    // The thread that serves a blocked write cannot log the replies before that write, so they are logged now. A
+    // request that only publishes messages needs a record too, because it must not run twice.
+    if (shard < 0 && (isBlocked ? ctx.writes && receipts?.hasUnlogged : this.hasMessages)) {
+      shard = [...ctx.commandShards].find((one) => ctx.mayUse(one) && ctx.leads(one)) ?? -1;
+      if (shard >= 0 && receipts === null) writeEmptyReceipt(ctx, shard);
+    }
+    if (shard >= 0) receipts?.write(ctx, shard, this.raft.regionOfShard[shard], reply, start);
+    this.stagedShard = shard < 0 || isBlocked ? READ : shard;
+    // The position must be taken now: the blocked clients that this request serves may end up in the next log entry.
+    if (shard >= 0) this.stagedPosition = this.server.journals[shard].latchedHead() + 1;
+  }
+
+  /** True if the running transaction or script has published messages, and the log may contain receipts. */
+  private get hasMessages(): boolean {
+    return this.server.pushes.transactionMessages.bytes > 0 && groupVersion(this.raft) >= VERSION_WITH_RECEIPTS;
+  }
+
   /**
    * Records that the running command has just published records. Tracking one of their shards is enough, because a
    * transaction is never split across log entries.
    */
   markWrite(command: CommandInfo): void {
-    const isWide = this.raft.count > 1 && command.reach === REACH.all;
-    const { lastShard, lastEnd } = this.ctx.keyChanges;
-    this.markWriteAt(isWide ? WIDE_WRITE : lastShard, lastEnd);
+    this.shard = this.raft.count > 1 && command.reach === REACH.all ? WIDE_WRITE : this.stagedShard;
+    this.position = this.stagedPosition;
   }
 
-  /**
-   * Records the write of a blocked client that another command has served in one of these shards. The journal head is
-   * used as the position, because it is at or after that write.
-   */
-  recordServed({ server }: Session, shards: readonly number[]): void {
-    const { journals } = server;
-    const open = shards.filter((shard) => journals[shard].durable() < journals[shard].head());
-    const shard = open[0] ?? shards[0];
-    this.markWriteAt(open.length > 1 ? WIDE_WRITE : shard, journals[shard].head());
-  }
-
-  private markWriteAt(shard: number, position: number): void {
-    this.shard = shard;
+  recordServed(shard: number, position: number): void {
+    this.shard = shard < 0 ? READ : shard;
     this.position = position;
   }
 
@@ -100,9 +164,12 @@ export class DataReplies implements ReplyLedger {
     const { shard, position } = this;
     this.shard = READ;
     this.readMode = Math.min(this.readMode, session.states.raft?.readMode || this.standardMode);
-    if (end > start) this.addMark(start, shard, position);
-    if (shard < 0) return;
     const client = raftClient(session);
+    if (end > start)
+      this.addMark(start, shard, shard === READ ? this.ctx.commandShards.ids[0] : position, client.requestAt);
+    client.requestAt = NOT_KEPT;
+    if (shard < 0) return;
+    if (end === start) (client.silentWrites ??= [])[shard] = position;
     client.lastWriteShard = shard;
     client.lastWritePosition = position;
     // The commit of this write proves that the node was still leader after the batch arrived. This does not apply with
@@ -119,11 +186,12 @@ export class DataReplies implements ReplyLedger {
     this.addMark(start, PUSHES, end);
   }
 
-  private addMark(start: number, shard: number, position: number): void {
+  private addMark(start: number, shard: number, position: number, request = NOT_KEPT): void {
     const { marks, count } = this;
     marks[count] = start;
     marks[count + 1] = shard;
     marks[count + 2] = position;
+    marks[count + 3] = request;
     this.count = count + MARK_WORDS;
   }
 

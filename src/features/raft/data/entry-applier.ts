@@ -23,6 +23,7 @@ import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.t
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { OPEN_PARTS, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
+import { isReceipt } from '../failover/receipt-record.ts';
 
 /**
  * A shard's time may run ahead of the local clock by at most this much to follow the leader's clock. Otherwise one
@@ -197,6 +198,7 @@ export class EntryApplier {
         const command = pipeline.commands[i];
         const args = pipeline.args[i];
         if (command?.fullName === 'select' && args.count === 2) db = Number(args.text(1));
+        else if (command === null && isReceipt(args)) continue;
         else if (command === null && isPartRecord(args)) this.runPartRecord(args, shard, db, start + at);
         else this.run(command, args, shard, db, start + at);
       }

@@ -9,12 +9,12 @@
 import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { CommitWait } from '../../../server/net/commit-wait.ts';
-import type { HeldOutput } from '../../../server/net/outbox.ts';
+import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS, TICKET } from '../raft-memory.ts';
 import { type DataReplies, MARK_WORDS, PUSHES, READ, UNKNOWN_OUTCOME } from './data-replies.ts';
 
-const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader changed. The command had no effect\r\n');
+export const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader changed. The command had no effect\r\n');
 const UNBLOCKED = '-UNBLOCKED ';
 const NOTHING = Buffer.alloc(0);
 
@@ -35,7 +35,9 @@ export class QuorumWaits implements CommitWait {
    * about twenty commands, so fewer and larger commits raise throughput by a sixth.
    */
   readonly quietMs = 0.06;
-  private readonly replies: DataReplies;
+  /** Returns true if it takes over a lost output. Otherwise the uncommitted replies fail immediately. */
+  recover: (sink: OutputSink, output: HeldOutput) => boolean = () => false;
+  readonly replies: DataReplies;
   private readonly deps: QuorumWaitsDeps;
   private hasNewTickets = false;
 
@@ -95,23 +97,56 @@ export class QuorumWaits implements CommitWait {
     return false;
   }
 
-  /** Replaces uncommitted replies with errors after a change of leader. */
-  withoutLost({ bytes, start, ledgerEntries, positions }: HeldOutput): Buffer {
-    const isCommitted = positions.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, positions[i + 1]));
-    const pieces: Buffer[] = [];
-    let kept = 0;
-    for (let i = 0; i < ledgerEntries.length; i += MARK_WORDS) {
-      const [at, shard, position] = [ledgerEntries[i] - start, ledgerEntries[i + 1], ledgerEntries[i + 2]];
-      if (shard >= 0 && this.isMet(shard, position)) continue;
-      if ((shard === PUSHES && isCommitted) || (shard === READ && isUnblocked(bytes, at))) continue;
-      const error = shard === PUSHES ? NOTHING : shard === READ ? TRY_AGAIN : UNKNOWN_OUTCOME;
-      if (error !== NOTHING) this.deps.countError(error);
-      pieces.push(bytes.subarray(kept, at), error);
-      kept = shard === PUSHES ? position - start : replyEnd(bytes, at);
-    }
-    pieces.push(bytes.subarray(kept));
-    return Buffer.concat(pieces);
+  onLost(sink: OutputSink, output: HeldOutput): void {
+    if (!this.recover(sink, output)) replaceHeld(sink, output, this.withoutLost(output));
   }
+
+  /** Returns true if the journal positions among `positions` are committed, whatever the state of the tickets. */
+  areCommitted(positions: readonly number[]): boolean {
+    return positions.every((shard, i) => i % 2 === 1 || shard < 0 || this.isMet(shard, positions[i + 1]));
+  }
+
+  /** Replaces uncommitted replies with errors after a change of leader. */
+  withoutLost(output: HeldOutput): Buffer {
+    const marks = output.ledgerEntries;
+    return replaceReplies(output, this.areCommitted(output.positions), (mark) => {
+      const shard = marks[mark + 1];
+      if (shard >= 0 && this.isMet(shard, marks[mark + 2])) return null;
+      const error = shard === READ ? TRY_AGAIN : UNKNOWN_OUTCOME;
+      this.deps.countError(error);
+      return error;
+    });
+  }
+}
+
+/** Returns true if the mark at this index of `ledgerEntries` belongs to a reply that exposes or changes data. */
+export function isDataReply({ bytes, start, ledgerEntries }: HeldOutput, mark: number): boolean {
+  const shard = ledgerEntries[mark + 1];
+  return shard !== PUSHES && !(shard === READ && isUnblocked(bytes, ledgerEntries[mark] - start));
+}
+
+/**
+ * Returns the bytes of a lost output. `replace` gets the index of each mark with `isDataReply`, and returns a new reply
+ * or null. The pushes are dropped, unless the changes that they reveal are committed.
+ */
+export function replaceReplies(
+  output: HeldOutput,
+  isCommitted: boolean,
+  replace: (mark: number) => Buffer | null,
+): Buffer {
+  const { bytes, start, ledgerEntries } = output;
+  const pieces: Buffer[] = [];
+  let kept = 0;
+  for (let i = 0; i < ledgerEntries.length; i += MARK_WORDS) {
+    const [at, shard, position] = [ledgerEntries[i] - start, ledgerEntries[i + 1], ledgerEntries[i + 2]];
+    if (shard === PUSHES && isCommitted) continue;
+    const replacement = shard === PUSHES ? NOTHING : isDataReply(output, i) ? replace(i) : null;
+    if (replacement === null) continue;
+    pieces.push(bytes.subarray(kept, at), replacement);
+    kept = shard === PUSHES ? position - start : replyEnd(bytes, at);
+  }
+  pieces.push(bytes.subarray(kept));
+  return Buffer.concat(pieces);
 }
 
 /**

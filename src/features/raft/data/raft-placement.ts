@@ -51,13 +51,14 @@ export class RaftPlacement extends Placement {
     this.raft = engine.server.features.raft = raft;
     this.engine = engine;
     this.gate = new RegionGate(raft, engine.executor);
-    this.ledger = new DataReplies(raft, engine.ctx);
+    this.ledger = new DataReplies(raft, engine);
     engine.usePlacement(this);
     engine.useLedger(this.ledger);
   }
 
   arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult {
     const verdict = this.relay === null ? RUN : this.relay.take(session, command, args, bits);
+    if (verdict === RUN && command !== null) this.ledger.recordArrival(session, command, args);
     // While STATE.asksPlacement is clear, this node leads all shards and `admit` is not called, so check the group
     // version here.
     const isAdmitted = verdict === RUN && (bits & STATE.asksPlacement) === 0 && command !== null;
@@ -83,11 +84,14 @@ export class RaftPlacement extends Placement {
   }
 
   resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY {
+    const client = session.states.raft;
+    if (client?.isBusy || client?.receipts?.isOutdated(this.raft)) return RETRY;
     return (bits & STATE.asksPlacement) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
   }
 
   beginBatch({ states: { raft } }: Session): boolean {
-    return raft === undefined || (raft.relayed === null && raft.linkState !== LINK_STATE.refused);
+    if (raft === undefined) return true;
+    return raft.relayed === null && raft.linkState !== LINK_STATE.refused && !raft.receipts?.isOutdated(this.raft);
   }
 
   override admitsBatch(_session: Session, command: CommandInfo): boolean {

@@ -94,6 +94,7 @@ export class RegionTasks {
       if (order.kind === 'load') await this.load(order, order.path);
       else if (order.kind === 'discard') await this.empty(order);
       else if (order.kind === 'space') await this.changes(() => this.setGroupFull(order.region, order.isGroupFull));
+      else if (order.kind === 'broadcast') this.acceptor.supervisor.broadcast(order.message);
       else if (order.kind === 'prepare') await this.acceptor.snapshots.prepare();
       else await this.changes(() => this[order.kind as 'open' | 'lead' | 'pause' | 'resume'](order));
       return {};

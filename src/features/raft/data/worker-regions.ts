@@ -7,6 +7,7 @@ import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { OPEN_PARTS, SHARD } from '../../../storage/shard/shared-memory.ts';
+import { waitsAcrossLeaders } from '../commands/quorum-wait.ts';
 import { raftClient } from '../raft-client.ts';
 import type { RegionStep } from '../region-messages.ts';
 import type { DataReplies } from './data-replies.ts';
@@ -22,14 +23,20 @@ export const REGION_STEPS: Record<RegionStep, Step> = {
 };
 
 /**
- * Fails all pending replies that wait for the shards, and dispatches the commands of their blocked clients again.
- * Afterwards this worker holds no reply or push that exposes an uncommitted change to these shards.
+ * Ends the waits of all replies for a commit in the shards, and dispatches the commands of their blocked clients again.
+ * Afterwards this worker sends no reply or push that exposes an uncommitted change to these shards.
  */
 async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
   const isInside = (shard: number): boolean => shard >= first && shard < end;
+  const ledger = executor.batch.replies as DataReplies;
+  ledger.deposals.record({ first, end });
   worker.readClock();
   clients.breakWatches(isInside);
+  // A write without a reply is not resent, so later replies, and above all WAIT, must not suggest that it took effect.
+  const mayBeLost = (position: number, shard: number): boolean =>
+    isInside(shard) && position > durability.journals[shard].durable();
+  clients.closeIf(({ states }) => states.raft?.silentWrites?.some(mayBeLost) === true);
   const isUncommitted = (shard: number): boolean =>
     isInside(shard) && durability.journals[shard].head() > durability.journals[shard].durable();
   // XREAD may have resolved `$` to an entry that is now lost, and would skip the next leader's entries up to that ID.
@@ -38,7 +45,7 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
     return mayHaveLostId && requests.some(({ shard }) => isUncommitted(shard)) ? ROLE_CHANGED : null;
   });
   // Keep polling: another worker may have served a blocked client of this worker, and that reply is still in transit.
-  while (!blocked.retryInShards(isInside)) {
+  while (!blocked.retry((one) => one.requests.some(({ shard }) => isInside(shard)) || waitsAcrossLeaders(one))) {
     await pause(POLL_MS);
     dispatcher.poll();
   }
@@ -46,7 +53,7 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
   dispatcher.poll();
   pushes.catchUp();
   if (durability.journals.some(({ shard }) => isUncommitted(shard))) clients.dropPushesOf(isInside);
-  (executor.batch.replies as DataReplies).failures++;
+  ledger.failures++;
   outbox.flushNow();
   outbox.release();
 }

@@ -2,6 +2,7 @@
 
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
+import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
 import { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
@@ -74,20 +75,21 @@ export class CommandRegions {
 
   /** Returns the slot of the first key of a command or transaction, or -1 if it has none. */
   slotOf({ multi }: Session, command: CommandInfo, args: Args): number {
-    if (multi === null) return this.firstSlot(command, args);
+    const { router } = this.worker.executor;
+    if (multi === null) return firstSlot(router, command, args);
     const queued = new Args();
     let at = 0;
     for (const one of multi.commands) {
       at = multi.load(at, queued);
-      const slot = this.firstSlot(one, queued);
+      const slot = firstSlot(router, one, queued);
       if (slot >= 0) return slot;
     }
     return -1;
   }
+}
 
-  private firstSlot(command: CommandInfo, args: Args): number {
-    const { router } = this.worker.executor;
-    if (!command.usesData || router.keysOf(command, args) <= 0) return -1;
-    return slotOf(args.buf, args.starts[router.keyArgs[0]], args.ends[router.keyArgs[0]]);
-  }
+/** Returns the slot of the first key of a well-formed command, or -1 if it has none. */
+export function firstSlot(router: ShardRouter, command: CommandInfo, args: Args): number {
+  if (!command.usesData || router.keysOf(command, args) <= 0) return -1;
+  return slotOf(args.buf, args.starts[router.keyArgs[0]], args.ends[router.keyArgs[0]]);
 }

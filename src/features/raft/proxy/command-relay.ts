@@ -15,23 +15,28 @@ import { isPaused, isPostponed, isWellFormed } from '../../../engine/dispatch/ga
 import { ROLE_CHANGED } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
+import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { PROCESS, STATE } from '../../../storage/shard/shared-memory.ts';
 import { NOBODY } from '../core/raft-types.ts';
+import type { QuorumWaits } from '../data/quorum-waits.ts';
 import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
+import { ReceiptInbox } from '../failover/receipt-inbox.ts';
 import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
-import { LINK_STATE } from '../relayed.ts';
+import { deposedError, LINK_STATE } from '../relayed.ts';
 import { CommandRegions } from './command-regions.ts';
 import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { GroupChanges } from './group-changes.ts';
 import { NO_LEADER, SNAPSHOT_LOST, WATCH_LOST } from './leader-requests.ts';
 import { LeaderTunnel } from './leader-tunnel.ts';
 import { notLeaderError, STEP } from './link-protocol.ts';
-import { runStep } from './link-steps.ts';
-import { CHANGES, RelayedClient } from './relayed-client.ts';
+import { runAck, runStep } from './link-steps.ts';
+import { OutputRecovery } from './output-recovery.ts';
+import { RelayedClient } from './relayed-client.ts';
+import { CHANGES } from './request-writer.ts';
 
 const ONLY_AT_LEADER = 'ERR This command needs the leader and cannot be forwarded: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
@@ -45,6 +50,7 @@ const PIPELINE_FAILS_MS = 20;
  * members.
  */
 export class CommandRelay implements Relay {
+  readonly inbox: ReceiptInbox;
   private readonly worker: WorkerThread;
   private readonly raft: SharedRaftState;
   /** The ROUTE of each command, indexed by Command.id. */
@@ -57,6 +63,7 @@ export class CommandRelay implements Relay {
   constructor(worker: WorkerThread, gate: RegionGate) {
     this.worker = worker;
     this.raft = worker.server.features.raft!;
+    this.inbox = new ReceiptInbox(this.raft);
     this.routes = Uint8Array.from(worker.commands.byId, routeOf);
     this.regions = new CommandRegions(worker, gate);
     this.changes = new GroupChanges(worker);
@@ -84,11 +91,29 @@ export class CommandRelay implements Relay {
   }
 
   private clientOf(session: Session): RelayedClient {
-    return this.clients.get(session) ?? new RelayedClient(this.worker, session, this.clients);
+    return this.clients.get(session) ?? new RelayedClient(this.worker, session, this.clients, this.inbox);
+  }
+
+  /** See QuorumWaits.recover. */
+  recover(sink: OutputSink, output: HeldOutput, waits: QuorumWaits): boolean {
+    const { session } = sink;
+    if (session === undefined || session.peer === null) return false;
+    const state = raftClient(session);
+    if (state.linkState === LINK_STATE.none) {
+      const client = this.clientOf(session);
+      client.recovery ??= new OutputRecovery({ worker: this.worker, session, sink, waits, client });
+      client.recovery.add(output);
+      return true;
+    }
+    if (state.receipts === null) return false;
+    state.linkState = LINK_STATE.refused;
+    replaceHeld(sink, output, Buffer.from(`-${deposedError(state.linkNonce)}\r\n`));
+    return true;
   }
 
   take(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult {
-    const { relayed, linkState } = raftClient(session);
+    const { relayed, linkState, receipts } = raftClient(session);
+    if (receipts?.isOutdated(this.raft)) return this.refuseLink(session);
     const isUsual = (bits & STATE.asksPlacement) === 0 && relayed === null && linkState !== LINK_STATE.refused;
     if (isUsual && command !== null && this.routes[command.id] < ROUTE.subscribe) return RUN;
     // Never forward a replica's commands: the dispatcher rejects all of them except REPLCONF.
@@ -129,6 +154,7 @@ export class CommandRelay implements Relay {
     const { reply, executor } = this.worker;
     if (raftClient(session).linkState === LINK_STATE.refused) return this.refuseLink(session);
     if (command === null && !client?.isBusy && args.equalsIgnoreCase(0, STEP)) {
+      if (runAck(session, args)) return ANSWERED;
       if (executor.ctx.inScript) return LATER;
       runStep(session, args, reply);
       return ANSWERED;
@@ -273,7 +299,9 @@ export class CommandRelay implements Relay {
     const client = this.clientOf(session);
     if (!leadsSoon && this.catchesUp(session, client, command, region)) return client.park(args, POLL_MS);
     const slot = this.regions.redirects ? this.regions.slotOf(session, command, args) : -1;
-    if (leader === null || leadsSoon || (slot >= 0 && !this.hasLeader(region)))
+    // Until this node has stepped down, it may hold earlier requests of this client that must be resent first.
+    const isSteppingDown = this.raft.regions[region].mode >= MODE.deposed;
+    if (leader === null || leadsSoon || isSteppingDown || (slot >= 0 && !this.hasLeader(region)))
       return this.awaitLeader(session, command, args);
     if (slot >= 0) return this.refuse(session, command, `MOVED ${slot} ${leader.host}:${leader.port}`);
     const refusal = this.forwardingError(session, command);
@@ -302,7 +330,7 @@ export class CommandRelay implements Relay {
     session.lastCommand = command.id;
     raftClient(session).hasUsedOtherNode ||= route === ROUTE.data || command.isWrite;
     try {
-      client.send(command, route, args, region);
+      client.writer.send(command, route, args, region);
       return ANSWERED;
     } catch (error) {
       client.requests.closeOutOfMemory(error);

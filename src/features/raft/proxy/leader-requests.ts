@@ -1,28 +1,32 @@
 /**
  * Forwards one client's requests to the leader and returns the replies, across leader changes.
  *
- * Invariant 1: a request that may write is resent only if the member has confirmed that it did not execute the request
+ * Invariant 1: a request that may write is resent only if the leader or the log has shown that it had no effect
  *              (rule "a write is passed on once").
  *
- * Invariant 2: each request gets exactly one reply, in order. No request is resent after a later write may have
- *              executed. Only after `endInput` or `disconnect` may the last requests get no reply.
+ * Invariant 2: each request gets exactly one reply, in order. No request is resent after a later write in its
+ *              region may have taken effect. Only after `endInput` or `disconnect` may requests get no reply.
  *
  * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
  *              to complete.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { afterWaiting } from '../../../engine/api/spec/blocking-timeout.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
-import { MINUS } from '../../../resp/ascii.ts';
+import { frameText } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';
+import type { LinkReceipts, ReceiptInbox } from '../failover/receipt-inbox.ts';
 import { isReachable, leaderOf, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
-import { stateOf } from './link-protocol.ts';
-import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
+import { type LinkedState, STEP, stateOf } from './link-protocol.ts';
+import { LinkScripts } from './link-scripts.ts';
+import { BROKEN, FIRST_ADOPT_REPLY, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
 import { filterInvalidation } from './relayed-invalidations.ts';
-import { REQUEST, RequestQueue } from './request-queue.ts';
+import { REQUEST, type RequestExtras, RequestQueue } from './request-queue.ts';
+import { UnansweredRequests } from './unanswered-requests.ts';
 
 export const NO_LEADER = 'CLUSTERDOWN The group has no leader that this node can reach';
 export const SNAPSHOT_LOST =
@@ -32,8 +36,6 @@ export const SNAPSHOT_LOST =
  * attempt has executed.
  */
 export const WATCH_LOST = 'TRYAGAIN The watched keys were lost with their leader';
-const UNKNOWN = 'UNKNOWN The leader was lost before it replied. The command may or may not have taken effect';
-const TRY_AGAIN = 'TRYAGAIN The leader was lost before it replied. The command had no effect';
 const UNKNOWN_CODE = '-UNKNOWN ';
 const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
@@ -47,11 +49,13 @@ const UNREACHABLE_GRACE_MS = 100;
 /** A blocking command whose link ends after this long is taken to have been blocked, rather than rejected. */
 const MIN_BLOCKED_MS = 250;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
+/** Replies beyond this size are acknowledged even without a further request, so that the leader frees its copies. */
+const IDLE_ACK_BYTES = 32 << 10;
 const NEVER = Number.POSITIVE_INFINITY;
 const PUSH = 62;
 
 /** The status of session state (a WATCH or a snapshot) that exists only on the leader. */
-type Held = 'none' | 'open' | 'lost';
+type Held = 'none' | 'requested' | 'open' | 'lost';
 
 /**
  * The forwarded requests of one client. Uses at most one link, opened on demand. Requests that find no leader within
@@ -59,37 +63,34 @@ type Held = 'none' | 'open' | 'lost';
  */
 export class LeaderRequests implements LinkEvents {
   readonly queue: RequestQueue;
+  readonly scripts = new LinkScripts();
   /** The requests go to the leader of this region. */
   region = 0;
   watch: Held = 'none';
   snapshot: Held = 'none';
   /** True if a local command has run since the session state was last sent on the link. */
   mayHaveChanged = false;
-  /**
-   * Describes the first request if it is a transaction: the number of commands for which the client has already
-   * received QUEUED, and the database that it selects (-1 if none).
-   */
-  transaction: { readonly commands: number; readonly db: number } | null = null;
-  /** True if the last request is the step has-snapshot. */
-  asksForSnapshot = false;
-  /**
-   * If set, the last request is a query of this node, and this function receives its reply instead of the client. An
-   * error reply goes to the client.
-   */
-  takeQueryReply: ((reply: Buffer) => void) | null = null;
   private readonly worker: WorkerThread;
   private readonly session: Session;
   private readonly onProgress: () => void;
   private link: MemberLink | null = null;
+  private readonly inbox: ReceiptInbox;
+  /** The receipts of the link, or of `unanswered`. Null if the group's version has no receipts. */
+  private receipts: LinkReceipts | null = null;
+  /** Set while the outcome of the requests that were sent on a broken link is being determined. */
+  private unanswered: UnansweredRequests | null = null;
+  /** The `layoutVersion` in which the regions of the queued requests were determined. */
+  private layoutVersion = 0;
   private lastTried = NOBODY;
   private isLinkUsed = false;
-  private hasInputEnded = false;
+  hasInputEnded = false;
   /**
    * True if the link may deliver invalidations for BCAST tracking, even if the client has since changed its tracking
    * mode.
    */
   private hasBroadcast = false;
   private queuedReplies = 0;
+  private unacknowledgedBytes = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
   /**
@@ -109,7 +110,8 @@ export class LeaderRequests implements LinkEvents {
   private outEnd = 0;
 
   /** `onProgress` is called whenever requests may have completed. */
-  constructor(worker: WorkerThread, session: Session, onProgress: () => void) {
+  constructor(worker: WorkerThread, session: Session, inbox: ReceiptInbox, onProgress: () => void) {
+    this.inbox = inbox;
     this.worker = worker;
     this.session = session;
     this.onProgress = onProgress;
@@ -120,20 +122,29 @@ export class LeaderRequests implements LinkEvents {
     return this.link !== null;
   }
 
-  /** True if the next command depends on a reply. */
-  get awaitsState(): boolean {
-    const { asksForSnapshot, takeQueryReply, transaction } = this;
-    return asksForSnapshot || takeQueryReply !== null || (transaction !== null && transaction.db >= 0);
-  }
-
   /** Completes the request that has been written to the queue, and schedules it. `bits` are its REQUEST bits. */
-  add(bits: number): void {
-    this.queue.add(bits);
+  add(bits: number, region: number, extras: RequestExtras | null = null): void {
+    if (this.queue.count === 0) this.region = region;
+    this.checkLayout();
+    this.queue.add(bits, region, extras);
     if (this.queue.count === 1) this.startTimeout();
     this.schedule();
   }
 
-  /** True if the oldest request waits for keys. */
+  /** After a split, a queued request may run in another region than the one whose log would be checked. */
+  private checkLayout(): void {
+    const { layoutVersion } = this.worker.server.features.raft!;
+    if (layoutVersion !== this.layoutVersion) this.queue.markUnlogged(this.queue.count);
+    this.layoutVersion = layoutVersion;
+  }
+
+  /** Makes the next request send the session state, because a request has changed that state on the leader. */
+  forgetState(): void {
+    this.link?.forgetState();
+    this.mayHaveChanged = true;
+  }
+
+  /** True if the oldest request is a blocking command with a timeout argument. */
   private get hasTimeout(): boolean {
     return this.queue.blocking > 0 && (this.queue.bitsOf(0) & REQUEST.hasTimeout) !== 0;
   }
@@ -174,13 +185,15 @@ export class LeaderRequests implements LinkEvents {
     const raft = this.worker.server.features.raft!;
     this.isScheduled = false;
     if (this.session.peer === null) return;
+    if (this.unanswered !== null && !this.settle(this.unanswered)) return this.retryLater();
     // A blocking command that still waits for a leader is blocked, so the disconnect cancels the command.
     if (this.hasInputEnded && queue.sent === 0 && queue.blocking > 0 && (queue.bitsOf(0) & REQUEST.blocks) !== 0)
       this.discardAll();
+    if (queue.sent === 0 && queue.count > 0) this.region = queue.regionOf(0);
     const leader = leaderOf(raft, this.region);
     if (this.link !== null && this.link.member.id !== leader?.id) this.leaveFormer(leader);
     else this.silentMs = NEVER;
-    if (queue.count > queue.sent) this.send(leader);
+    if (queue.hasUnsent) this.send(leader);
     // Close an idle link to this node itself, which was opened for requests that were pending when this node became
     // leader.
     else if (queue.count === 0 && this.link?.member.id === ownId(raft)) this.ended(BROKEN);
@@ -219,18 +232,7 @@ export class LeaderRequests implements LinkEvents {
   private send(leader: Member | null): void {
     const { queue, link, session, worker } = this;
     this.hasBroadcast ||= session.tracking?.broadcast === true;
-    if (link?.isReady && link.member.id === leader?.id) {
-      if (this.mayHaveChanged) link.update(stateOf(session));
-      this.mayHaveChanged = false;
-      if (!link.isReady) return;
-      this.isLinkUsed = true;
-      try {
-        if (queue.sent === 0 && this.hasTimeout) this.keepDeadline();
-        return link.send(queue.takeUnsent());
-      } catch (error) {
-        return this.closeOutOfMemory(error);
-      }
-    }
+    if (link?.isReady && link.member.id === leader?.id) return this.sendOn(link);
     if (queue.sent > 0) return;
     const nowMs = worker.server.uptimeMs();
     // Do not apply raft-wait during a handshake. The handshake has its own timeout, so a short raft-wait cannot abort
@@ -242,7 +244,42 @@ export class LeaderRequests implements LinkEvents {
     if (leader === null || nowMs < this.retryMs) return this.retryLater();
     this.lastTried = leader.id;
     this.retryMs = nowMs + RETRY_MS;
-    this.link = new MemberLink(worker, leader, session, stateOf(session), this);
+    this.expectReceipts(FIRST_ADOPT_REPLY);
+    this.link = new MemberLink(worker, leader, session, this.state, this);
+  }
+
+  private sendOn(link: MemberLink): void {
+    const { queue } = this;
+    // The group's version may have risen since the link was opened.
+    if (this.receipts === null && queue.sent === 0 && this.expectReceipts(link.replies)) this.mayHaveChanged = true;
+    if (this.mayHaveChanged) link.update(this.state);
+    this.mayHaveChanged = false;
+    if (!link.isReady) return;
+    this.isLinkUsed = true;
+    try {
+      if (queue.sent === 0 && this.hasTimeout) this.keepDeadline();
+      if (this.receipts !== null) this.scripts.sendOn(link, this.session);
+      link.send(queue.takeUnsent(this.takeAck(link)));
+    } catch (error) {
+      this.closeOutOfMemory(error);
+    }
+  }
+
+  /** Returns the step that acknowledges the replies so far, or '' if none is needed. */
+  private takeAck(link: MemberLink): string {
+    if (this.receipts === null) return '';
+    this.unacknowledgedBytes = 0;
+    return frameText([STEP, 'ack', link.replies]);
+  }
+
+  /** Returns false if the group's version has no receipts. `firstReply` is the number of the next reply to `adopt`. */
+  private expectReceipts(firstReply: number): boolean {
+    this.receipts = this.inbox.open(firstReply, () => this.queue.markUnlogged(this.queue.sent));
+    return this.receipts !== null;
+  }
+
+  private get state(): LinkedState {
+    return { ...stateOf(this.session), receipts: this.receipts?.options };
   }
 
   // ---- LinkEvents
@@ -254,18 +291,22 @@ export class LeaderRequests implements LinkEvents {
   reply(buf: Buffer, start: number, end: number): void {
     if (buf[start] === PUSH && this.hasBroadcast) return this.deliverReadable(buf.subarray(start, end));
     if (buf[start] === PUSH || this.queue.sent === 0) return this.deliver(buf, start, end);
-    if (this.transaction !== null && this.queuedReplies++ < this.transaction.commands) return;
-    const { queue } = this;
-    // A deposed leader has served a blocked write without committing it.
-    const isUnknown = this.hasTimeout && buf.toString('latin1', start, start + UNKNOWN_CODE.length) === UNKNOWN_CODE;
-    if (isUnknown && queue.countToLastWrite(queue.sent) === 1) this.disconnect();
-    else if (this.takeQueryReply !== null && queue.count === 1 && buf[start] !== MINUS)
-      this.answerQuery(buf.subarray(start, end));
-    else this.answer(buf, start, end);
+    this.unacknowledgedBytes += end - start;
+    if (this.queuedReplies++ < (this.queue.extrasOf(0)?.queued ?? 0)) return;
+    this.answer(buf, start, end);
+    if (this.queue.sent > 0 || this.queue.count === 0) return;
+    this.answerKnown();
+    this.schedule();
   }
 
   received(): void {
+    const { link, receipts } = this;
     this.silentMs = NEVER;
+    if (link !== null && receipts !== null) {
+      receipts.acknowledge(link.replies);
+      if (this.queue.count === 0 && this.unacknowledgedBytes > IDLE_ACK_BYTES && !this.hasInputEnded)
+        link.send(Buffer.from(this.takeAck(link)));
+    }
     this.flush();
     this.applyBackpressure();
     if (this.link?.member.id === ownId(this.worker.server.features.raft!)) this.schedule();
@@ -273,35 +314,59 @@ export class LeaderRequests implements LinkEvents {
   }
 
   ended({ ranNothing, refusal }: LinkEnd): void {
-    const { queue, session, isLinkUsed } = this;
+    const { queue, worker, link } = this;
+    const nowMs = worker.server.uptimeMs();
     // The leader closes a half-closed link when a command is blocked, so the remaining requests must not be resent.
-    if (this.hasInputEnded && queue.sent > 0 && !ranNothing) this.discardAll();
-    // Fail all requests up to the last write that may have executed. Reads before that write cannot be retried, because
-    // they could see its effect.
-    let lost = queue.countToLastWrite(ranNothing ? 0 : queue.sent);
+    if (this.hasInputEnded && queue.sent > 0 && queue.blocking > 0 && !ranNothing) this.discardAll();
     // The time that a command was blocked at a leader does not count towards raft-wait.
-    if (queue.sent > 0 && this.hasTimeout && this.worker.server.uptimeMs() - this.timeoutSinceMs > MIN_BLOCKED_MS)
-      this.stalledMs = NEVER;
-    this.closeLink();
-    if (isLinkUsed && session.tracking?.redirect === 0 && session.resp === 3)
-      this.deliver(Buffer.from(INVALIDATE_ALL), 0, INVALIDATE_ALL.length);
-    for (; lost > 0; lost--) {
-      if (lost === 1 && this.hasTimeout) return this.disconnect();
-      this.fail((queue.bitsOf(0) & REQUEST.writes) === 0 ? TRY_AGAIN : UNKNOWN);
+    if (queue.sent > 0 && this.hasTimeout && nowMs - this.timeoutSinceMs > MIN_BLOCKED_MS) this.stalledMs = NEVER;
+    this.invalidateCache();
+    if (ranNothing || queue.sent === 0) this.prepareResend(refusal);
+    else {
+      const times = { endedMs: nowMs, silentSinceMs: Math.min(this.silentMs, nowMs) };
+      this.unanswered = new UnansweredRequests(worker, queue, this.receipts, link!.replies - this.queuedReplies, times);
+      link!.close();
+      this.link = null;
     }
+    this.flush();
+    this.schedule();
+  }
+
+  /** Flushes the client-side cache, because only the link's leader knew which keys the client has read. */
+  private invalidateCache(): void {
+    const { tracking, resp } = this.session;
+    if (this.isLinkUsed && tracking?.redirect === 0 && resp === 3)
+      this.deliver(Buffer.from(INVALIDATE_ALL), 0, INVALIDATE_ALL.length);
+  }
+
+  /** Answers the requests of a broken link that must not be resent. Returns false if their outcome is not known yet. */
+  private settle(unanswered: UnansweredRequests): boolean {
+    this.checkLayout();
+    if (!unanswered.settle()) return false;
+    // A recovered reply may contain a value for which no invalidation will arrive.
+    if (this.answerKnown()) this.invalidateCache();
+    this.prepareResend(null);
+    this.flush();
+    return true;
+  }
+
+  /** Closes the link, and fails the requests that depend on its state. Fails all requests if there is a `refusal`. */
+  private prepareResend(refusal: string | null): void {
+    const { queue } = this;
+    if (this.isLinkUsed && this.watch === 'open') this.watch = 'lost';
     if (queue.count > 0 && (queue.bitsOf(0) & REQUEST.watched) !== 0) {
       if ((queue.bitsOf(0) & REQUEST.once) !== 0) this.fail(WATCH_LOST);
-      else this.answerText(session.resp === 3 ? '_' : '*-1');
+      else this.answerText(this.session.resp === 3 ? '_' : '*-1');
     }
-    if (isLinkUsed && this.watch === 'open') this.watch = 'lost';
+    this.answerKnown();
     // If has-snapshot got no answer, a snapshot may have been opened.
-    if (this.snapshot === 'open' || (this.asksForSnapshot && queue.count === 1)) {
+    if (this.snapshot === 'open' || (this.snapshot === 'requested' && queue.count === 1)) {
       this.snapshot = 'lost';
       this.failAll(SNAPSHOT_LOST);
     }
     if (refusal !== null) this.failAll(refusal);
-    this.flush();
-    this.schedule();
+    this.worker.counters[COUNTER.resentRequests] += queue.sent;
+    this.closeLink();
   }
 
   /**
@@ -318,40 +383,29 @@ export class LeaderRequests implements LinkEvents {
 
   // ---- replies
 
-  private answerQuery(reply: Buffer): void {
-    const take = this.takeQueryReply!;
-    this.takeQueryReply = null;
-    this.stalledMs = NEVER;
-    this.queue.shift();
-    // The command that follows the query would block, so a disconnect cancels the command.
-    if (this.hasInputEnded) return;
-    const { timeoutSinceMs } = this;
-    try {
-      take(reply);
-    } catch (error) {
-      this.closeOutOfMemory(error);
-    }
-    this.timeoutSinceMs = timeoutSinceMs;
+  /** Answers the oldest requests, as far as their replies are known. Returns true if there were any. */
+  private answerKnown(): boolean {
+    const { queue } = this;
+    const { count } = queue;
+    for (let reply = queue.extrasOf(0)?.reply; reply !== undefined; reply = queue.extrasOf(0)?.reply)
+      this.answer(reply, 0, reply.length);
+    return queue.count < count;
   }
 
   private answer(buf: Buffer, start: number, end: number): void {
-    const { queue, transaction } = this;
+    const { queue } = this;
+    const onReply = queue.extrasOf(0)?.onReply;
+    const isUnknown = this.hasTimeout && buf.toString('latin1', start, start + UNKNOWN_CODE.length) === UNKNOWN_CODE;
+    if (isUnknown && onReply === undefined && queue.countToLast(REQUEST.writes) === 1) return this.disconnect();
     if ((queue.shift() & REQUEST.silent) === 0) this.deliver(buf, start, end);
-    if (queue.count === 0) this.takeQueryReply = null;
     this.startTimeout();
     this.stalledMs = NEVER;
-    this.transaction = null;
     this.queuedReplies = 0;
-    if (transaction !== null && transaction.db >= 0) {
-      if (/^\*\d/.test(buf.toString('latin1', start, start + 2))) this.session.db = transaction.db;
-      this.link?.forgetState();
-      this.mayHaveChanged = true;
+    try {
+      onReply?.(buf.subarray(start, end));
+    } catch (error) {
+      this.closeOutOfMemory(error);
     }
-    if (!this.asksForSnapshot || queue.count > 0) return;
-    const answer = buf.toString('latin1', start, start + 2);
-    this.asksForSnapshot = false;
-    if (answer === ':1') this.snapshot = 'open';
-    else if (answer === ':0' && this.snapshot === 'open') this.snapshot = 'none';
   }
 
   private answerText(line: string): Buffer {
@@ -367,7 +421,7 @@ export class LeaderRequests implements LinkEvents {
 
   private failAll(error: string): void {
     if (this.watch === 'open') this.watch = 'lost';
-    while (this.queue.count > 0) this.fail(error);
+    for (this.answerKnown(); this.queue.count > 0; this.answerKnown()) this.fail(error);
     this.flush();
   }
 
@@ -375,7 +429,8 @@ export class LeaderRequests implements LinkEvents {
     while (this.queue.count > 0) this.queue.shift();
   }
 
-  private deliver(buf: Buffer, start: number, end: number): void {
+  /** Passes a reply or push on to the client. The bytes must stay valid until the current event has been handled. */
+  deliver(buf: Buffer, start: number, end: number): void {
     if (buf !== this.out || start !== this.outEnd) {
       this.flush();
       this.out = buf;
@@ -425,7 +480,9 @@ export class LeaderRequests implements LinkEvents {
 
   closeLink(): void {
     this.link?.close();
-    this.link = null;
+    this.receipts?.close();
+    this.scripts.markUnsent();
+    this.link = this.receipts = this.unanswered = null;
     this.isLinkUsed = this.hasBroadcast = false;
     this.queuedReplies = 0;
     this.silentMs = NEVER;

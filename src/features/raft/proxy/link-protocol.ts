@@ -8,11 +8,14 @@
  *   SKEIN-RELAY rejected error       +QUEUED. Replaces a queued command that the client may no longer run on its own node.
  *   SKEIN-RELAY multi | unwatch | once name number | caching yes-or-no | rights rules-or-empty
  *                                    No reply. They cannot fail, so the next command never runs without them.
+ *   SKEIN-RELAY ack count            No reply. The member has received this many replies, so they need no receipt.
+ *   SKEIN-RELAY script source        No reply. Caches a script for an EVALSHA that follows.
  */
 import { createHmac } from 'node:crypto';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { TrackingOptions } from '../../../engine/pubsub/tracking-clients.ts';
 import type { NodeId } from '../core/raft-types.ts';
+import type { ReceiptOptions } from '../failover/receipt-writer.ts';
 import { raftClient } from '../raft-client.ts';
 import { READ_MODE } from '../raft-memory.ts';
 
@@ -32,6 +35,8 @@ export interface LinkedState {
   readonly isCertified?: boolean;
   /** True if the client's node resolves the `$` of XREAD (last-id-query.ts). Earlier versions omit this field. */
   readonly resolvesLastIds?: boolean;
+  /** Asks the leader to log the link's replies. Only from VERSION_WITH_RECEIPTS on. */
+  readonly receipts?: ReceiptOptions | undefined;
   readonly name: string;
   readonly resp: 2 | 3;
   readonly db: number;

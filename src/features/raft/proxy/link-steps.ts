@@ -9,12 +9,23 @@ import { isLocal } from '../../../engine/api/session/local-client.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { randomHex } from '../../../env/random.ts';
 import { Args } from '../../../resp/args.ts';
+import { parseInteger } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { ReceiptWriter } from '../failover/receipt-writer.ts';
 import { raftClient } from '../raft-client.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { type LinkedState, passwordMarks, proofOf } from './link-protocol.ts';
+import { cacheScript } from './link-scripts.ts';
 
 const NO_MEMBER = 'NOTMEMBER Only members of the group may pass on a client';
+
+/** Runs the step `ack`, and returns false for any other step. This step is also allowed during a slow script. */
+export function runAck(session: Session, args: Args): boolean {
+  const { receipts } = raftClient(session);
+  if (receipts === null || args.count !== 3 || !args.equalsIgnoreCase(1, 'ack')) return false;
+  receipts.acknowledge(parseInteger(args.buf, args.starts[2], args.ends[2]));
+  return true;
+}
 
 export function runStep(session: Session, args: Args, reply: ReplyWriter): void {
   const step = args.count > 1 ? args.text(1) : '';
@@ -24,6 +35,7 @@ export function runStep(session: Session, args: Args, reply: ReplyWriter): void 
   else if (raftClient(session).linkState === LINK_STATE.none) reply.error(NO_MEMBER);
   else if (step === 'multi') session.beginMulti();
   else if (step === 'rejected' && args.count === 3) queueRejection(session, args.text(2), reply);
+  else if (step === 'script' && args.count === 3) cacheScript(session, args, 2);
   else if (step === 'rights') takeRights(session, args.text(2));
   else if (step === 'unwatch') session.server.watches.end(session);
   else if (step === 'has-snapshot') reply.integer(+(session.readView !== null));
@@ -60,6 +72,8 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
   const refusal = refusalOf(session, state, node.secret);
   if (refusal !== null) return reply.error(refusal);
   takeState(session, state);
+  if (state.receipts !== undefined && raftClient(session).receipts === null)
+    (raftClient(session).receipts = new ReceiptWriter(state.receipts)).beginBatch(reply.pos);
   reply.resp = session.resp;
   if (takeTracking(session, state)) reply.ok();
   else reply.error(NO_CAPACITY_FOR_PREFIXES);

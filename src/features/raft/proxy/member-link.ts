@@ -11,9 +11,11 @@ import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { Member } from '../core/raft-types.ts';
-import { outputLimitError } from '../relayed.ts';
+import { deposedError, outputLimitError } from '../relayed.ts';
 import { type LinkedState, notLeaderError, proofOf, STEP } from './link-protocol.ts';
 
+/** The number of the reply to the first step `adopt`, which follows the reply to `challenge`. */
+export const FIRST_ADOPT_REPLY = 1;
 const HANDSHAKE_MS = 5000;
 const KEEP_ALIVE_MS = 5000;
 const PUSH = 62;
@@ -45,6 +47,8 @@ export interface LinkEvents {
  */
 export class MemberLink {
   readonly member: Member;
+  /** The number of replies received so far, without pushes. */
+  replies = 0;
   private phase: 'challenge' | 'adopt' | 'ready' | 'closed' = 'challenge';
   private readonly worker: WorkerThread;
   private readonly events: LinkEvents;
@@ -183,9 +187,11 @@ export class MemberLink {
 
   private onReply(buf: Buffer, start: number, end: number): void {
     const error = buf[start] === MINUS ? buf.toString('latin1', start + 1, end - 2) : null;
-    if (error !== null && error === notLeaderError(this.nonce)) this.end({ ranNothing: true, refusal: null });
-    else if (error !== null && error === outputLimitError(this.nonce)) this.closeClient();
-    else if (this.isReady || buf[start] === PUSH) this.events.reply(buf, start, end);
+    if (error !== null && error === notLeaderError(this.nonce)) return this.end({ ranNothing: true, refusal: null });
+    if (error !== null && error === deposedError(this.nonce)) return this.end(BROKEN);
+    if (error !== null && error === outputLimitError(this.nonce)) return void this.closeClient();
+    if (buf[start] !== PUSH) this.replies++;
+    if (this.isReady || buf[start] === PUSH) this.events.reply(buf, start, end);
     // NOTMEMBER can be retried: a member that is starting does not know its id yet.
     else if (error !== null) this.end({ ranNothing: true, refusal: error.startsWith('NOTMEMBER') ? null : error });
     else if (this.phase === 'challenge') {

@@ -3,6 +3,7 @@
  * transaction.
  */
 
+import { newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import { Args } from '../../../resp/args.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
@@ -12,7 +13,7 @@ import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 
 /** Bits that describe a request. */
 export const REQUEST = {
-  /** The request must not run twice. */
+  /** The request may change data, so it must not run twice. */
   writes: 1,
   /** The client does not get its reply. */
   silent: 2,
@@ -20,9 +21,24 @@ export const REQUEST = {
   /** The request is an EXEC that depends on a WATCH made on the current link. */
   watched: 8,
   once: 16,
-  /** The request is a command that waits for keys, and has a timeout argument. */
+  /** The request is a blocking command with a timeout argument. */
   hasTimeout: 32,
+  /** The request must not run twice, and may have had an effect even if the log has no receipt for it. */
+  unlogged: 64,
+  /** The request may use other regions than `regionOf` returns. */
+  anyRegion: 128,
 } as const;
+const REGION_SHIFT = 8;
+
+/** What only some requests have. */
+export interface RequestExtras {
+  /** The number of QUEUED replies that precede the reply. The client has already received them. */
+  readonly queued?: number;
+  /** Called with the reply after the request has left the queue. The bytes are valid only during the call. */
+  readonly onReply?: ((reply: Buffer) => void) | undefined;
+  /** The reply, if it is already known. Such a request is never sent again. */
+  readonly reply?: Buffer;
+}
 
 const KEPT_BYTES = 4096;
 const MAX_UNUSED_ENTRIES = 1024;
@@ -33,9 +49,12 @@ export class RequestQueue {
   sent = 0;
   /** The number of requests that may block. */
   blocking = 0;
+  /** The number of requests with `onReply`. */
+  callbacks = 0;
   private readonly frames: UnparsedInput;
   private readonly lengths: number[] = [];
   private readonly bits: number[] = [];
+  private readonly extras: (RequestExtras | null)[] = [];
   private first = 0;
   private sentBytes = 0;
   /** The length so far of the request that is being written. */
@@ -57,11 +76,29 @@ export class RequestQueue {
     return this.bits[this.first + request];
   }
 
-  /** Returns how many of the oldest `count` requests there are up to and including the last one that may write. */
-  countToLastWrite(count: number): number {
-    let left = count;
-    while (left > 0 && (this.bitsOf(left - 1) & REQUEST.writes) === 0) left--;
+  regionOf(request: number): number {
+    return this.bitsOf(request) >>> REGION_SHIFT;
+  }
+
+  extrasOf(request: number): RequestExtras | null {
+    return this.extras[this.first + request] ?? null;
+  }
+
+  setReply(request: number, reply: Buffer): void {
+    this.extras[this.first + request] = { ...this.extrasOf(request), reply };
+  }
+
+  /** Returns the number of sent requests up to and including the last one that has one of these bits. */
+  countToLast(bits: number): number {
+    let left = this.sent;
+    while (left > 0 && (this.bitsOf(left - 1) & bits) === 0) left--;
     return left;
+  }
+
+  /** Records that a missing receipt proves nothing about the oldest `count` requests. */
+  markUnlogged(count: number): void {
+    for (let i = this.first; i < this.first + count; i++)
+      this.bits[i] |= REQUEST.anyRegion | ((this.bits[i] & REQUEST.writes) === 0 ? 0 : REQUEST.unlogged);
   }
 
   writeCommand(args: Args): void {
@@ -89,9 +126,11 @@ export class RequestQueue {
   }
 
   /** Completes a request, which consists of everything written since the previous call. */
-  add(bits: number): void {
+  add(bits: number, region: number, extras: RequestExtras | null): void {
     this.lengths.push(this.openBytes);
-    this.bits.push(bits);
+    this.bits.push(bits | (region << REGION_SHIFT));
+    this.extras.push(extras);
+    if (extras?.onReply !== undefined) this.callbacks++;
     this.openBytes = 0;
     if ((bits & REQUEST.blocks) !== 0) this.blocking++;
   }
@@ -116,12 +155,22 @@ export class RequestQueue {
     this.openBytes = 0;
   }
 
-  /** Returns a copy of the unsent requests, which count as sent from now on. */
-  takeUnsent(): Buffer {
-    const { buf, start, end } = this.frames;
-    const unsent = copyOf(buf!, start + this.sentBytes, end);
-    this.sent = this.count;
-    this.sentBytes = this.bytes;
+  /** True if `takeUnsent` would return a request. */
+  get hasUnsent(): boolean {
+    return this.sent < this.count && this.extrasOf(this.sent)?.reply === undefined;
+  }
+
+  /**
+   * Returns `prefix` (latin1) and a copy of the unsent requests, up to the first whose reply is known. They count as
+   * sent from now on.
+   */
+  takeUnsent(prefix: string): Buffer {
+    const { buf, start } = this.frames;
+    const from = start + this.sentBytes;
+    while (this.hasUnsent) this.sentBytes += this.lengths[this.first + this.sent++];
+    const length = start + this.sentBytes - from;
+    const unsent = newPooledBuffer(prefix.length + length);
+    buf!.copy(unsent, unsent.write(prefix, 'latin1'), from, from + length);
     return unsent;
   }
 
@@ -133,6 +182,8 @@ export class RequestQueue {
   shift(): number {
     const { frames, lengths } = this;
     const length = lengths[this.first];
+    if (this.extrasOf(0)?.onReply !== undefined) this.callbacks--;
+    this.extras[this.first] = null;
     const bits = this.bits[this.first++];
     frames.start += length;
     if ((bits & REQUEST.blocks) !== 0) this.blocking--;
@@ -143,6 +194,7 @@ export class RequestQueue {
     if (this.first > MAX_UNUSED_ENTRIES && this.first > this.count) {
       lengths.splice(0, this.first);
       this.bits.splice(0, this.first);
+      this.extras.splice(0, this.first);
       this.first = 0;
     }
     if (frames.bytes === 0 && frames.freeBytes > KEPT_BYTES) frames.drop();

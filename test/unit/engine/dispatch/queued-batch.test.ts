@@ -519,6 +519,11 @@ describe('a batch keeps program order, and INFO counts why', () => {
   const ledger: ReplyLedger = {
     failures: 0,
     unknownOutcome: Buffer.alloc(0),
+    beginBatch() {},
+    recordRequest() {},
+    replyTagOf: () => '',
+    beforePublish() {},
+    recordOutput() {},
     recordUse() {},
     markWrite() {},
     recordServed() {},

@@ -1,0 +1,273 @@
+/**
+ * Completes the replies that a deposed leader was holding for one of its own clients. The outputs stay in the outbox
+ * meanwhile, and the client's later commands wait.
+ *
+ *   wait for the outcome of the writes ──► keep the committed replies, resend the other requests ──► release the outputs
+ */
+import type { Session } from '../../../engine/api/session/session.ts';
+import { afterWaiting, timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
+import { FLAG } from '../../../engine/api/spec/spec.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { MARK_WORDS, READ, UNKNOWN_OUTCOME, WIDE_WRITE } from '../data/data-replies.ts';
+import { isDataReply, type QuorumWaits, replaceReplies, TRY_AGAIN } from '../data/quorum-waits.ts';
+import type { WriteOutcome } from '../failover/deposals.ts';
+import type { KeptRequest } from '../failover/request-ring.ts';
+import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
+import { groupVersion, leaderOf, openRegions } from '../group-view.ts';
+import { raftClient } from '../raft-client.ts';
+import { MODE } from '../raft-memory.ts';
+import { firstSlot } from './command-regions.ts';
+import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
+import { LastIdQuery } from './last-id-query.ts';
+import type { LeaderRequests } from './leader-requests.ts';
+import type { Call, RequestWriter } from './request-writer.ts';
+
+const POLL_MS = 10;
+const ALL_REGIONS = -1;
+/** Positions that are never committed, so that the outbox keeps holding an output. */
+const NEVER_COMMITTED = [0, Number.POSITIVE_INFINITY];
+
+export interface OutputRecoveryDeps {
+  readonly worker: WorkerThread;
+  readonly session: Session;
+  readonly sink: OutputSink;
+  readonly waits: QuorumWaits;
+  /** `continue` must call `advance`. */
+  readonly client: { readonly requests: LeaderRequests; readonly writer: RequestWriter; continue(): void };
+}
+
+interface LostOutput {
+  /** See `replaceReplies`. */
+  readonly isCommitted: boolean;
+  /** The new replies, by the index of their mark. Null until the outcomes have been decided. */
+  replies: Map<number, Buffer> | null;
+}
+
+/** A reply in a held output. */
+interface Mark {
+  readonly output: HeldOutput;
+  readonly index: number;
+  readonly region: number;
+  readonly outcome: WriteOutcome | 'read';
+}
+
+/** Recovers the lost outputs of one connection. */
+export class OutputRecovery {
+  private readonly deps: OutputRecoveryDeps;
+  private readonly lost = new Map<HeldOutput, LostOutput>();
+  private readonly deadlineMs: number;
+  /** The requests that must be resent, newest first. */
+  private readonly resends: Mark[] = [];
+  /** The resent requests that have no reply yet. */
+  private readonly resent = new Set<Mark>();
+  /** True once a write could not be resent. Later requests fail too, so that the client can retry them in order. */
+  private hasFailedWrite = false;
+  private isPolling = false;
+
+  constructor(deps: OutputRecoveryDeps) {
+    this.deps = deps;
+    this.deadlineMs = deps.worker.server.uptimeMs() + deps.worker.settings.number('raft-wait');
+  }
+
+  /** Takes over a lost output, unless it has been added before. */
+  add(output: HeldOutput): void {
+    if (this.lost.has(output)) return;
+    this.lost.set(output, { isCommitted: this.deps.waits.areCommitted(output.positions), replies: null });
+    output.positions = NEVER_COMMITTED;
+    this.pollLater();
+  }
+
+  /** Does what can be done now. Returns true once all outputs have been released. Must not run during a batch. */
+  advance(): boolean {
+    const { worker, sink, client } = this.deps;
+    const isLate = worker.server.uptimeMs() > this.deadlineMs;
+    if (this.resent.size > 0 && client.requests.queue.count > 0) return false;
+    // Requests are discarded without a reply only after the client's input has ended.
+    if (this.resent.size > 0) return this.disconnect();
+    if (this.lost.values().some(({ replies }) => replies === null) && !this.decide(isLate)) return this.pollLater();
+    if (!this.resendNext(isLate)) return this.pollLater();
+    if (this.resent.size > 0 || sink.closed) return false;
+    for (const [output, { isCommitted, replies }] of this.lost)
+      replaceHeld(
+        sink,
+        output,
+        replaceReplies(output, isCommitted, (mark) => replies!.get(mark) ?? null),
+      );
+    this.lost.clear();
+    worker.outbox.release();
+    return this.lost.size === 0;
+  }
+
+  private pollLater(): false {
+    const { worker, client } = this.deps;
+    if (this.isPolling) return false;
+    this.isPolling = true;
+    worker.host.after(POLL_MS, () => {
+      this.isPolling = false;
+      client.continue();
+    });
+    return false;
+  }
+
+  private disconnect(): false {
+    this.deps.sink.close();
+    return false;
+  }
+
+  /** Returns the replies of all held outputs. Even an output that is not lost may contain a later write. */
+  private *marks(): Generator<Mark> {
+    const { sink, waits, worker } = this.deps;
+    const { regionOfShard } = worker.server.features.raft!;
+    for (const output of sink.heldOutputs) {
+      for (let index = 0; index < output.ledgerEntries.length; index += MARK_WORDS) {
+        if (!isDataReply(output, index)) continue;
+        const [, shard, position] = output.ledgerEntries.slice(index, index + MARK_WORDS);
+        if (shard === READ) yield { output, index, region: regionOfShard[position], outcome: 'read' };
+        else if (shard === WIDE_WRITE) yield { output, index, region: ALL_REGIONS, outcome: 'unknown' };
+        else
+          yield {
+            output,
+            index,
+            region: regionOfShard[shard],
+            outcome: waits.replies.deposals.outcomeOf(shard, position),
+          };
+      }
+    }
+  }
+
+  /** Decides for each lost reply whether it stays, fails or is replaced. Returns false if it is too early for that. */
+  private decide(isLate: boolean): boolean {
+    const raft = this.deps.worker.server.features.raft!;
+    // Further outputs can be lost until all workers have handled the deposal.
+    if (openRegions(raft).some(({ mode }) => mode === MODE.deposed)) return false;
+    if (!isLate && this.marks().some(({ outcome }) => outcome === 'pending')) return false;
+    const undecided = new Set(this.lost.keys().filter((output) => this.lost.get(output)!.replies === null));
+    for (const output of undecided) this.lost.get(output)!.replies = new Map();
+    // By region: true if a later write has been committed, and false if it may have been.
+    const later = new Map<number, boolean>();
+    const resends: Mark[] = [];
+    for (const mark of [...this.marks()].reverse()) {
+      const { outcome, region } = mark;
+      if (undecided.has(mark.output) && this.mustResend(mark, later)) resends.push(mark);
+      if (outcome === 'committed') later.set(region, true);
+      else if (outcome !== 'read' && outcome !== 'lost' && !later.has(region)) later.set(region, false);
+    }
+    for (const mark of resends.concat(this.resends.splice(0))) this.resends.push(mark);
+    return true;
+  }
+
+  /**
+   * Returns true if a request must be resent. Otherwise keeps or fails its reply. The commit of a later write in the
+   * same region confirms a read, and no request may run again after such a write.
+   */
+  private mustResend(mark: Mark, later: ReadonlyMap<number, boolean>): boolean {
+    const { outcome, region } = mark;
+    const hasOneRegion = outcome !== 'read' || this.readsOneRegion(mark);
+    const isConfirmed = outcome === 'read' && hasOneRegion && later.get(region) === true;
+    const isOvertaken = hasOneRegion ? later.has(region) || later.has(ALL_REGIONS) : later.size > 0;
+    if (outcome === 'committed' || isConfirmed) this.deps.worker.counters[COUNTER.recoveredReplies]++;
+    else if (outcome === 'pending' || outcome === 'unknown') this.failUnknown(mark);
+    else if (isOvertaken) this.fail(mark, TRY_AGAIN);
+    else return true;
+    return false;
+  }
+
+  /** Returns true if a read is known to have used only the region of its mark. */
+  private readsOneRegion(mark: Mark): boolean {
+    const { server, commands } = this.deps.worker;
+    if (server.features.raft!.count === 1) return true;
+    const args = this.requestOf(mark)?.commands.at(-1);
+    const command = args === undefined ? null : commands.lookup(args);
+    return command?.oneKey === true && command.spec.timeout === undefined;
+  }
+
+  /** Resends the oldest requests, as far as they have one leader. Returns false if they must wait. */
+  private resendNext(isLate: boolean): boolean {
+    const { worker, client, session } = this.deps;
+    const { requests } = client;
+    const raft = worker.server.features.raft!;
+    for (let mark = this.resends.at(-1); mark !== undefined && session.peer !== null; mark = this.resends.at(-1)) {
+      // Nobody would receive a popped element for a client that has left, and it may have retried its write elsewhere.
+      const request = session.peer.inputEnded || this.hasFailedWrite ? null : this.requestOf(mark);
+      const region = request === null ? 0 : this.regionOf(request);
+      const leader = leaderOf(raft, region);
+      const mayFollow = this.resent.size > 0 ? leader === leaderOf(raft, requests.region) : requests.queue.count === 0;
+      const isReady = leader !== null && mayFollow;
+      if (request !== null && !isReady && (!isLate || this.resent.size > 0)) return false;
+      this.resends.pop();
+      if (request !== null && isReady && this.resend(mark, request, region)) continue;
+      this.fail(mark, TRY_AGAIN);
+      this.hasFailedWrite ||= mark.outcome === 'lost';
+    }
+    return true;
+  }
+
+  /** Returns the region of the first key of a request, or 0. */
+  private regionOf(request: KeptRequest): number {
+    const { commands, executor, server } = this.deps.worker;
+    for (const args of request.commands) {
+      const slot = firstSlot(executor.router, commands.lookup(args)!, args);
+      if (slot >= 0) return server.features.raft!.regionOfShard[executor.ctx.shardOfSlot[slot]];
+    }
+    return 0;
+  }
+
+  /** Returns false if no other node can run the request. */
+  private resend(mark: Mark, { commands, beganMs, hasWatch }: KeptRequest, region: number): boolean {
+    const { worker, client, session } = this.deps;
+    const calls = commands.map((args): Call => [worker.commands.lookup(args)!, args]);
+    const [last, args] = calls.pop()!;
+    // The deposal has broken the watch, so the reply to WATCH may stay, and EXEC fails.
+    const isAborted = last.runsTransaction && hasWatch;
+    if (isAborted) this.setReply(mark, Buffer.from(session.resp === 3 ? '_\r\n' : '*-1\r\n'));
+    if (isAborted || routeOf(last) === ROUTE.watch) return true;
+    const isPortable =
+      routeOf(last) === ROUTE.data && calls.every(([one]) => mayForwardInTransaction(one, routeOf(one)));
+    if (!isPortable || LastIdQuery.before(last, args) !== null) return false;
+    calls.push([last, afterWaiting(last, args, worker.server.monotonicMs() - beganMs)]);
+    // Without receipts, a request that has only published messages looks like a read.
+    const mayHavePublished = calls.some(([{ flagBits }]) => (flagBits & FLAG.may_replicate) !== 0);
+    if (
+      mark.outcome === 'read' &&
+      mayHavePublished &&
+      groupVersion(worker.server.features.raft!) < VERSION_WITH_RECEIPTS
+    )
+      return false;
+    worker.counters[COUNTER.resentRequests]++;
+    raftClient(session).hasUsedOtherNode = true;
+    this.resent.add(mark);
+    try {
+      client.writer.resend(calls, region, (reply) => {
+        this.setReply(mark, Buffer.from(reply));
+        this.resent.delete(mark);
+      });
+    } catch (error) {
+      client.requests.closeOutOfMemory(error);
+    }
+    return true;
+  }
+
+  private requestOf({ output, index }: Mark): KeptRequest | null {
+    return this.deps.waits.replies.requests.read(this.deps.session, output.ledgerEntries[index + 3]);
+  }
+
+  /** Fails a write with UNKNOWN. If it is a blocking pop and the only held reply, closes the connection instead. */
+  private failUnknown(mark: Mark): void {
+    const { worker } = this.deps;
+    worker.counters[COUNTER.unknownOutcomes]++;
+    const args = this.marks().drop(1).next().done ? this.requestOf(mark)?.commands.at(-1) : undefined;
+    if (args !== undefined && timeoutIndex(worker.commands.lookup(args)!, args) !== 0) this.disconnect();
+    else this.fail(mark, UNKNOWN_OUTCOME);
+  }
+
+  private fail(mark: Mark, error: Buffer): void {
+    this.deps.worker.server.errorStats.count(error, 1, error.length);
+    this.setReply(mark, error);
+  }
+
+  private setReply({ output, index }: Mark, reply: Buffer): void {
+    this.lost.get(output)!.replies!.set(index, reply);
+  }
+}
