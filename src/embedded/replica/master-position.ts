@@ -26,7 +26,11 @@ export function positionOfInfo(info: string): MasterPosition {
     previousId: field('master_replid2'),
     // `second_repl_offset` is the 1-based position of the first byte that differs.
     previousOffset: Number(field('second_repl_offset')) - 1,
-    follows: field('role') === 'master' ? null : `${field('master_host')} ${field('master_port')}`,
+    // A Raft follower can report the role `master` (raft-follower-role), but always names its leader.
+    follows:
+      field('role') === 'master' && field('master_host') === ''
+        ? null
+        : `${field('master_host')} ${field('master_port')}`,
   };
 }
 

@@ -19,6 +19,7 @@ import {
   votesEverywhere,
 } from './group-view.ts';
 import { MODE, type SharedRaftState, type SharedRegionState, STATUS } from './raft-memory.ts';
+import { followerReportsMaster } from './raft-settings.ts';
 
 const MODE_NAMES = Object.keys(MODE);
 /** The states in which a region's data is unavailable, most severe first. */
@@ -120,14 +121,15 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
 /**
  * Writes INFO replication for a member, because Sentinel clients check the role. The offsets are log indexes of region
  * 0. A leader with an open replication stream reports the stream's offsets instead, so that they can be compared with
- * the offsets of its replicas.
+ * the offsets of its replicas. A follower has the `master_host` fields whichever role it reports, so that tools can
+ * find the leader.
  */
 export function memberReplication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream } = source;
   const raft = source.features.raft!;
   const { status } = raft.regions[0];
   const leads = leadsAny(raft, ownId(raft));
-  fields.add('role', leads ? 'master' : 'slave');
+  fields.add('role', leads || followerReportsMaster(source.settings) ? 'master' : 'slave');
   if (!leads) {
     const leader = leaderOf(raft);
     fields.add('master_host', leader?.host ?? '?');

@@ -56,6 +56,14 @@ export function redirectsByMoved(settings: SettingsStore): boolean {
   return settings.flag('raft') && settings.text('raft-redirect') === 'moved';
 }
 
+/**
+ * Returns true if a follower reports the role `master`. A follower that replies with MOVED never does, because it
+ * accepts no writes.
+ */
+export function followerReportsMaster(settings: SettingsStore): boolean {
+  return settings.text('raft-follower-role') === 'master' && !redirectsByMoved(settings);
+}
+
 export const RAFT_SETTINGS = [
   yesNo(
     'raft',
@@ -98,6 +106,13 @@ export const RAFT_SETTINGS = [
     ['proxy', 'moved'],
     'proxy',
     'Whether a follower forwards commands to the leader (proxy) or replies with MOVED (moved).',
+    ANY_TIME,
+  ),
+  choice(
+    'raft-follower-role',
+    ['replica', 'master'],
+    'replica',
+    'The role that a forwarding follower reports in INFO and ROLE. Use master for clients that refuse a replica, such as Valkey GLIDE.',
     ANY_TIME,
   ),
   integer(

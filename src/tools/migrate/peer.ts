@@ -50,7 +50,8 @@ export class Peer {
   static async open(role: Peer['role'], endpoint: Endpoint, secrets: readonly string[]): Promise<Peer> {
     const first = await Peer.connect(role, endpoint, secrets);
     const { facts } = first;
-    if (!first.isRaft || facts.get('role') === 'master') return first;
+    // The role does not identify the leader, because of `raft-follower-role master`.
+    if (!first.isRaft || !facts.has('master_host')) return first;
     first.close();
     if (facts.get('master_link_status') !== 'up')
       throw new MigrateError(`The Raft group of the ${role} has no leader.`);

@@ -1,6 +1,7 @@
 /** Tests clients that are connected to a follower while the leader does not change. */
 
-import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { positionOfInfo } from '../../../src/embedded/replica/master-position.ts';
 import { proofOf, STEP } from '../../../src/features/raft/proxy/link-protocol.ts';
 import { MAX_TEXT_BYTES } from '../../../src/resp/args.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -277,6 +278,20 @@ test('REST commands and metrics work on a follower', async () => {
   expect(await (await at('/', ['INCR', 'n'])).json()).toEqual({ result: 1 });
   expect(await (await at('/multi-exec', words('INCR n; GET n'))).json()).toEqual([{ result: 2 }, { result: '2' }]);
   expect(await (await at('/metrics')).text()).toContain('skein_raft_has_leader{region="0"} 1');
+});
+
+test('with raft-follower-role master, a forwarding follower reports that role and still names its leader', async () => {
+  onTestFinished(() => group.configure('raft-follower-role', 'replica', 'raft-redirect', 'proxy'));
+  const roles = () => client.pipeline(words('INFO replication; ROLE'));
+  const asReplica = [expect.stringContaining('role:slave'), expect.arrayContaining(['slave', leader.port])];
+  expect(await roles()).toEqual(asReplica);
+  await group.configure('raft-follower-role', 'master');
+  const [info, role] = await roles();
+  expect(info).toContain('role:master');
+  expect(role).toEqual(['master', expect.any(Number), []]);
+  expect(positionOfInfo(String(info)).follows).toBe(`127.0.0.1 ${leader.port}`);
+  await group.configure('raft-redirect', 'moved');
+  expect(await roles()).toEqual(asReplica);
 });
 
 test('raft-redirect moved replies with the slot and the address of the leader', async () => {

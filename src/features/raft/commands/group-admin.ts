@@ -6,6 +6,7 @@ import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { followersOf, isReachable, leaderOf, leadsAny, membersOf, nodeName, ownId } from '../group-view.ts';
 import { type SharedRaftState, STATUS } from '../raft-memory.ts';
+import { followerReportsMaster } from '../raft-settings.ts';
 
 export type RaftHandler = (raft: SharedRaftState, session: Session, args: Args, reply: ReplyWriter) => void;
 
@@ -54,7 +55,8 @@ export function memberRole({ server }: Session, _args: Args, reply: ReplyWriter)
   const { replication: stream } = server;
   const raft = server.features.raft!;
   const { status } = raft.regions[0];
-  if (!leadsAny(raft, ownId(raft))) {
+  const leads = leadsAny(raft, ownId(raft));
+  if (!leads && !followerReportsMaster(server.settings)) {
     const leader = leaderOf(raft);
     reply.array(5);
     reply.bulkText('slave');
@@ -63,7 +65,7 @@ export function memberRole({ server }: Session, _args: Args, reply: ReplyWriter)
     reply.bulkText(leader === null ? 'connect' : 'connected');
     return reply.integer(status[STATUS.applied]);
   }
-  const followers = followersOf(raft).filter(({ id }) => isReachable(raft, id));
+  const followers = leads ? followersOf(raft).filter(({ id }) => isReachable(raft, id)) : [];
   const replicas = stream.replicas.all().filter(({ isOnline }) => isOnline);
   reply.array(3);
   reply.bulkText('master');
