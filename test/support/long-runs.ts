@@ -180,6 +180,11 @@ const LONG_RUNS: NamedRuns = {
     'as root: 200 fault injection runs of 30 s each, with real processes',
     'node test/e2e/raft/fault-runs/many-fault-runs.ts',
   ],
+  'raft-clients': [
+    'as root: Celery, Sidekiq, BullMQ and four client libraries through each kind of leader change; prints a table',
+    'node test/support/own-packages.ts test/e2e/raft/real-clients && ' +
+      'unshare --net --pid --fork --kill-child --mount-proc node test/e2e/raft/real-clients/client-matrix.ts',
+  ],
   'raft-operator-faults': [
     'as root: 100 runs with operator errors, RAFT_PARALLEL (3) at a time',
     'node test/e2e/raft/operator-runs/many-operator-runs.ts',

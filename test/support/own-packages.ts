@@ -13,7 +13,7 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 
 export const FRAMEWORKS = 'test/e2e/frameworks';
 export const TOOLCHAINS = 'test/e2e/toolchains';
-export const WITH_OWN_PACKAGES = [FRAMEWORKS, TOOLCHAINS, 'test/knip', 'bench', 'docs'];
+export const WITH_OWN_PACKAGES = [FRAMEWORKS, TOOLCHAINS, 'test/e2e/raft/real-clients', 'test/knip', 'bench', 'docs'];
 
 /**
  * Runs `npm ci` in a project directory, unless the packages of its lockfile are already installed. Throws if npm fails.
