@@ -5,7 +5,7 @@
  *
  * A cell fails if a program exits or stalls, reports an error, or if an operation does not run exactly once. If the
  * client's own member has stopped, errors and extra operations are only reported, because libraries resend unanswered
- * commands on a new connection.
+ * commands on a new connection. Missed pub/sub messages are always only reported, because they are not in the log.
  */
 import { BridgedGroup } from './bridged-group.ts';
 import { type Client, installedClients } from './client-list.ts';
@@ -17,8 +17,9 @@ function hasFailed({ errors, surplus, failures }: Outcome, { disconnects }: Scen
   return failures.length > 0 || (errors.length + surplus > 0 && !disconnects);
 }
 
-function cellText({ pauseMs, errors, surplus, failures }: Outcome): string {
+function cellText({ pauseMs, errors, surplus, missedMessages, failures }: Outcome): string {
   const counts = errors.length > 0 ? [`errors: ${errors.length}`] : [];
+  if (missedMessages > 0) counts.push(`missed messages: ${missedMessages}`);
   if (surplus > 0) counts.push(`extra operations: ${surplus}`);
   return [`${(pauseMs / 1000).toFixed(1)} s`, ...counts, ...failures].join(', ');
 }

@@ -23,6 +23,8 @@ export interface Outcome {
   readonly errors: readonly string[];
   /** The number of repeated jobs, or of increments beyond the acknowledged ones. */
   readonly surplus: number;
+  /** The number of pub/sub messages for which the producer has waited in vain. */
+  readonly missedMessages: number;
   /** Exits, stalls, and lost operations. */
   readonly failures: readonly string[];
   readonly log: string;
@@ -115,6 +117,7 @@ export class ClientRun {
       pauseMs,
       errors,
       surplus,
+      missedMessages: log.filter((line) => line === 'missed message').length,
       failures: [...this.failures],
       log: log.join('\n'),
     };

@@ -3,6 +3,7 @@ import os
 import sys
 
 from celery import Celery
+from celery.exceptions import TimeoutError
 from paced import HOST, repeat
 
 app = Celery("jobs", broker=f"redis://{HOST}", backend=f"redis://{HOST}")
@@ -15,7 +16,19 @@ def job(number):
     return number
 
 
+def run_job(number):
+    result = job.delay(number)
+    try:
+        return result.get(timeout=5)
+    except TimeoutError:
+        if not result.ready():
+            raise
+        # The result is stored, but the message that announces it has not arrived.
+        print("missed message", flush=True)
+        return result.result
+
+
 if sys.argv[1] == "worker":
     app.worker_main(["worker"])
 else:
-    repeat(lambda number: job.delay(number).get(timeout=20))
+    repeat(run_job)
