@@ -280,6 +280,18 @@ test('REST commands and metrics work on a follower', async () => {
   expect(await (await at('/metrics')).text()).toContain('skein_raft_has_leader{region="0"} 1');
 });
 
+test('a subscription that follows the end of the last one needs no new link to the leader', async () => {
+  const linkFor = async (channel: string) => {
+    await client.must('SUBSCRIBE', channel);
+    const list = String(await ask(leader, 'CLIENT', 'LIST', 'TYPE', 'pubsub'));
+    await client.must('UNSUBSCRIBE', channel);
+    return Math.max(...Array.from(list.matchAll(/^id=(\d+)/gm), ([, id]) => Number(id)));
+  };
+  const first = await linkFor('a');
+  expect([first > 0, await linkFor('b')]).toEqual([true, first]);
+  await group.until('no subscriber', async () => (await ask(leader, 'PUBLISH', 'b', 'x')) === 0);
+});
+
 test('with raft-follower-role master, a forwarding follower reports that role and still names its leader', async () => {
   onTestFinished(() => group.configure('raft-follower-role', 'replica', 'raft-redirect', 'proxy'));
   const roles = () => client.pipeline(words('INFO replication; ROLE'));

@@ -85,6 +85,7 @@ export class CommandRelay implements Relay {
   /** Reconnects subscribers to members that are reachable again, and releases the relay state of idle clients. */
   sweep(hasChanged = false): void {
     for (const client of this.clients.values()) {
+      client.closeExpiredLinks();
       client.subscriptions?.connect();
       if (hasChanged || (client.subscriptions === null && !client.requests.hasLink)) client.requests.schedule();
     }

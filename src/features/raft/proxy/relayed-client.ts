@@ -183,11 +183,15 @@ export class RelayedClient implements Relayed {
   }
 
   recordSubscription(topic: number, name: string, isOn: boolean): void {
-    if (this.session.isSubscriber) {
+    this.closeExpiredLinks();
+    if (this.session.isSubscriber)
       this.subscriptions ??= new SubscriptionLinks(this.worker, this.session, this.continue);
-      return this.subscriptions.change(topic, name, isOn);
-    }
-    this.subscriptions?.close();
+    this.subscriptions?.change(topic, name, isOn);
+  }
+
+  closeExpiredLinks(): void {
+    if (this.subscriptions?.isExpired !== true) return;
+    this.subscriptions.close();
     this.subscriptions = null;
   }
 

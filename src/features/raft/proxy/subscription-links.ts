@@ -22,6 +22,11 @@ const MESSAGE_HEAD = /^>\d\r\n\$\d\r\n([ps]?)message\r\n\$(\d+)\r\n/;
 const LONGEST_HEAD = 32;
 const RETRY_MS = 200;
 const REFUSED_RETRY_MS = 5000;
+/**
+ * Links stay open for this long after the last subscription. Celery subscribes for each task without waiting for the
+ * reply, so its task could finish before a new link has completed its handshake.
+ */
+const LINGER_MS = 30_000;
 const ARRAY = 42;
 
 interface Mirror {
@@ -43,6 +48,9 @@ export class SubscriptionLinks {
   private readonly raft: SharedRaftState;
   private readonly session: Session;
   private readonly onProgress: () => void;
+  private readonly user: Session['user'];
+  /** The uptime in ms at which the last subscription ended, or null while there is one. */
+  private idleSinceMs: number | null = null;
   private readonly mirrors = new Map<NodeId, Mirror>();
 
   constructor(worker: WorkerThread, session: Session, onProgress: () => void) {
@@ -50,6 +58,7 @@ export class SubscriptionLinks {
     this.raft = worker.server.features.raft!;
     this.session = session;
     this.onProgress = onProgress;
+    this.user = session.user;
     this.connect();
   }
 
@@ -63,7 +72,19 @@ export class SubscriptionLinks {
     return true;
   }
 
+  /** True if the links carry no subscription and must not be used for another. */
+  get isExpired(): boolean {
+    if (this.idleSinceMs === null) return false;
+    const isUsable =
+      this.session.user === this.user &&
+      this.mirrors.entries().every(([id, { link }]) => link !== null || !leadsAny(this.raft, id));
+    return !isUsable || this.worker.server.uptimeMs() - this.idleSinceMs > LINGER_MS;
+  }
+
   change(topic: number, name: string, isOn: boolean): void {
+    // A client without subscriptions has missed nothing.
+    if (this.idleSinceMs !== null) for (const mirror of this.mirrors.values()) mirror.hasGap &&= mirror.link === null;
+    this.idleSinceMs = this.session.isSubscriber ? null : this.worker.server.uptimeMs();
     for (const mirror of this.mirrors.values()) if (mirror.link?.isReady) send(mirror, topic, [name], isOn);
   }
 
@@ -90,9 +111,9 @@ export class SubscriptionLinks {
     const { session, raft } = this;
     return {
       ready: () => {
-        if (mirror.hasGap && leadsAny(raft, member.id)) return session.peer?.close();
+        if (mirror.hasGap && leadsAny(raft, member.id) && session.isSubscriber) return session.peer?.close();
         mirror.hasGap = false;
-        for (const [topic, names] of session.subscriptions!.byTopic.entries())
+        for (const [topic, names] of session.subscriptions?.byTopic.entries() ?? [])
           send(mirror, topic, [...names.keys()], true);
       },
       reply: (buf, start, end) => {
@@ -115,7 +136,7 @@ export class SubscriptionLinks {
     const nameAt = start + head[0].length;
     const name = buf.toString('latin1', nameAt, nameAt + Number(head[2]));
     // The client may have unsubscribed while the message was on its way.
-    if (!session.subscriptions!.byTopic[PREFIXES.indexOf(head[1])].has(name)) return true;
+    if (!session.subscriptions?.byTopic[PREFIXES.indexOf(head[1])].has(name)) return true;
     if (session.resp === 2) buf[start] = ARRAY;
     session.peer?.push(buf, start, end, -1);
     return true;
@@ -129,7 +150,7 @@ export class SubscriptionLinks {
     mirror.hasGap = true;
     mirror.retryMs = worker.server.uptimeMs() + (refusal === null ? RETRY_MS : REFUSED_RETRY_MS);
     session.peer?.flushPushes();
-    if (refusal === null || !leadsAny(this.raft, member.id)) return this.onProgress();
+    if (refusal === null || !leadsAny(this.raft, member.id) || !session.isSubscriber) return this.onProgress();
     const line = Buffer.from(`-${refusal}\r\n`, 'latin1');
     session.peer?.passOn(line, 0, line.length);
     session.peer?.endAfterOutput();
