@@ -35,6 +35,7 @@ import type { CallStatistics } from './call-statistics.ts';
 import type { Executor } from './executor.ts';
 import { HAS_JOURNAL_SPACE } from './memory/write-reservation.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
+import type { ReplyLedger } from './replies/reply-ledger.ts';
 
 const WAITERS = INTEREST.waiters;
 const NO_OPEN_CALL = -1;
@@ -120,11 +121,10 @@ export class PipelineBatchRunner {
 
   /** Prepares for the commands of a batch, after `ctx.begin`. */
   setUp(mode: BatchMode, gateBits: number): void {
-    const { ctx, plan } = this;
+    const { plan } = this;
     const { spinLimits } = this.executor.latching;
     const isShared = mode === SHARED;
-    const isObserved =
-      ctx.listening !== 0 || ctx.records.isStreaming || ctx.rules !== null || this.executor.batch.replies !== null;
+    const isObserved = this.hasObservers || this.executor.batch.replies !== null;
     // Records in several journals are published as one transaction, which only cross-shard commands are worth.
     this.publishesOnce = !isShared && !isObserved && (mode === SORTED || plan.isCrossShard || plan.shards.count === 1);
     this.isShared = isShared;
@@ -132,6 +132,18 @@ export class PipelineBatchRunner {
     this.maxTimedMs = isShared || mode === EXCLUSIVE ? spinLimits.holderMs : spinLimits.ticketWorkMs;
     this.needsExclusive = false;
     this.batchedCalls.beginBatch(isShared);
+  }
+
+  /** True if listeners, the change stream or durability rules need each command as an operation of its own. */
+  private get hasObservers(): boolean {
+    const { ctx } = this;
+    return ctx.listening !== 0 || ctx.records.isStreaming || ctx.rules !== null;
+  }
+
+  /** Returns true if the plan has only writes, and the ledger lets them publish their records together. */
+  private joinsWrites(ledger: ReplyLedger, session: Session, commands: PipelineReader['commands']): boolean {
+    for (let i = this.plan.from; i < this.plan.end; i++) if (!commands[i]!.isWrite) return false;
+    return !this.hasObservers && ledger.joinWrites(session, this.reply.pos);
   }
 
   /** Must be called once the latches for the next commands are in the LatchSet. */
@@ -152,6 +164,8 @@ export class PipelineBatchRunner {
   run(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
     const { executor, ctx, reply, batchedCalls } = this;
     const { end } = this.plan;
+    const { replies } = executor.batch;
+    if (replies !== null) this.publishesOnce = this.joinsWrites(replies, session, commands);
     let i = this.plan.from;
     for (let continues = true; continues && i < end; i++) {
       const command = commands[i]!;
@@ -166,12 +180,12 @@ export class PipelineBatchRunner {
         break;
       }
       this.lastReplyAt = start;
-      executor.batch.replies?.recordRequest(session, args, 0);
+      replies?.recordRequest(session, args, 0);
       if (ctx.large.active || !batchedCalls.endCall(command, args, reply, start, began)) {
         this.openCallBegan = began;
         return i + 1;
       }
-      executor.batch.replies?.add(session, start, reply.pos);
+      replies?.add(session, start, reply.pos);
       const shard = ctx.commandShards.ids[0];
       continues =
         !this.latches[shard].isContended() &&
@@ -225,7 +239,7 @@ export class PipelineBatchRunner {
 
   /** Publishes the staged records. It must be called before the latches are released. */
   endHold(): void {
-    if (this.publishesOnce) this.executor.publish();
+    if (this.publishesOnce) this.executor.publishRequest(this.reply, this.lastReplyAt);
     this.batchedCalls.endHold();
   }
 

@@ -21,6 +21,11 @@ export interface ReplyLedger {
    * time for which the command was blocked.
    */
   recordRequest(session: Session, args: Args, waitedMs: number): void;
+  /**
+   * Returns true if the consecutive writes whose replies will begin at `start` may publish their records together. The
+   * next `beforePublish` is then for all of them, and gets the start of the last reply.
+   */
+  joinWrites(session: Session, start: number): boolean;
   /** Records that the running command uses `shard`. Called under the shard's latch. */
   recordUse(shard: number): void;
   /** Returns the `replyTag` for a client that is about to block. The tag is latin1, and valid on any thread. */

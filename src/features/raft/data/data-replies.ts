@@ -74,6 +74,8 @@ export class DataReplies implements ReplyLedger {
   /** The same for the records that the last request had staged. */
   private stagedShard = READ;
   private stagedPosition = 0;
+  /** From `joinWrites` until `beforePublish`: the start of the first reply. Otherwise -1. */
+  private joinedAt = -1;
 
   constructor(raft: SharedRaftState, { ctx, server }: Pick<Engine, 'ctx' | 'server'>) {
     this.server = server;
@@ -114,6 +116,12 @@ export class DataReplies implements ReplyLedger {
     client.requestAt = isKept ? this.requests.add(session, args, this.ctx.monotonicMs - waitedMs) : NOT_KEPT;
   }
 
+  /** Joins the writes of a relay link, so that they share one receipt. A receipt is as large as a short write. */
+  joinWrites({ states }: Session, start: number): boolean {
+    this.joinedAt = this.raft.count === 1 && states.raft?.receipts ? start : -1;
+    return this.joinedAt >= 0;
+  }
+
   replyTagOf({ states }: Session, reply: ReplyWriter): string {
     return states.raft?.receipts?.tagOfNext(reply) ?? '';
   }
@@ -134,9 +142,15 @@ export class DataReplies implements ReplyLedger {
       shard = [...ctx.commandShards].find((one) => ctx.mayUse(one) && ctx.leads(one)) ?? -1;
       if (shard >= 0 && receipts === null) writeEmptyReceipt(ctx, shard);
     }
-    if (shard >= 0) receipts?.write(ctx, shard, this.raft.regionOfShard[shard], reply, start);
-    this.stagedShard = shard < 0 || isBlocked ? READ : shard;
-    // The position must be taken now: the blocked clients that this request serves may end up in the next log entry.
+    const firstAt = this.joinedAt < 0 ? start : this.joinedAt;
+    this.joinedAt = -1;
+    if (shard >= 0) receipts?.write(ctx, shard, this.raft.regionOfShard[shard], reply, firstAt, start);
+    this.noteStaged(isBlocked ? -1 : shard);
+  }
+
+  /** Must run before publishing: the blocked clients that a request serves may end up in the next log entry. */
+  private noteStaged(shard: number): void {
+    this.stagedShard = shard >= 0 ? shard : READ;
     if (shard >= 0) this.stagedPosition = this.server.journals[shard].latchedHead() + 1;
   }
 
@@ -150,6 +164,7 @@ export class DataReplies implements ReplyLedger {
    * transaction is never split across log entries.
    */
   markWrite(command: CommandInfo): void {
+    if (this.joinedAt >= 0) this.noteStaged(this.ctx.records.stagedShard);
     this.shard = this.raft.count > 1 && command.reach === REACH.all ? WIDE_WRITE : this.stagedShard;
     this.position = this.stagedPosition;
   }

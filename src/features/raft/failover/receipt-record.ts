@@ -18,6 +18,12 @@ export const RECEIPT = 'RECEIPT';
 /** Replaces the last number if the leader could not count the replies, because it has discarded some. */
 export const UNCOUNTED = -1;
 
+const NO_BYTES = Buffer.alloc(0);
+// These are reused, because V8 discards code that was optimized for a class once its last instance is collected.
+const reader = new RequestReader();
+const parsed = new Args();
+reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
+
 /** Returns how the ids of a member's links begin. */
 export function linkPrefix(member: NodeId): string {
   return `${member}:`;
@@ -38,14 +44,15 @@ export function numberAt({ buf, starts, ends }: Args, i: number): number {
  * records are malformed.
  */
 export function forEachReceipt(records: Buffer, visit: (args: Args, start: number, end: number) => void): boolean {
-  const reader = new RequestReader();
-  const args = new Args();
-  reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
-  for (let at = 0, next = 0; at < records.length; at = next) {
-    next = reader.read(records, at, records.length, args);
-    if (next < 0) return false;
-    if (isReceipt(args)) visit(args, at, next);
+  let next = 0;
+  for (let at = 0; at < records.length; at = next) {
+    next = reader.read(records, at, records.length, parsed);
+    if (next < 0) break;
+    if (isReceipt(parsed)) visit(parsed, at, next);
     afterProgress(at, next);
   }
-  return true;
+  reader.forget();
+  parsed.buf = NO_BYTES;
+  parsed.shrink(0);
+  return next >= 0;
 }

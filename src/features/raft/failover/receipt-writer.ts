@@ -43,6 +43,8 @@ interface Run {
   readonly first: number;
   readonly end: number;
   readonly bytes: Buffer;
+  /** True if the requests have records. A receipt without their replies would claim that they had no effect. */
+  readonly hasWrites: boolean;
 }
 
 /**
@@ -98,7 +100,7 @@ export class ReceiptWriter {
 
   /** Counts the link's output buf[start, end), except for what the running batch has already counted. */
   endOutput(buf: Buffer, start: number, end: number): void {
-    this.count(buf, Math.max(start, this.counted), end);
+    this.count(buf, Math.max(start, this.counted), end, false);
     this.counted = NO_BATCH;
   }
 
@@ -107,36 +109,43 @@ export class ReceiptWriter {
     return `${this.link} ${this.numberAt(reply, reply.pos)}`;
   }
 
-  /** Stages the receipt of the running request, whose reply begins at `start`, in a latched shard of `region`. */
-  write(ctx: OperationContext, shard: number, region: number, reply: ReplyWriter, start: number): void {
-    const number = this.numberAt(reply, start);
+  /**
+   * Stages a receipt in a latched shard of `region`. The replies of the running requests begin at `firstAt`, and the
+   * last of them at `start`.
+   */
+  write(
+    ctx: OperationContext,
+    shard: number,
+    region: number,
+    reply: ReplyWriter,
+    firstAt: number,
+    start: number,
+  ): void {
+    const first = this.numberAt(reply, firstAt);
     const from = this.loggedTo[region] ?? 0;
-    let first = this.runs.length;
-    while (first > 0 && this.runs[first - 1].first >= from) first--;
-    stageReceipt(
-      ctx,
-      shard,
-      this.link,
-      first === this.runs.length ? NO_RUNS : this.runs.slice(first),
-      number,
-      reply,
-      start,
-    );
+    let runs =
+      this.runs.length === 0 ? NO_RUNS : this.runs.slice(this.runs.findLastIndex((run) => run.first < from) + 1);
+    let number = first;
+    if (firstAt < start) {
+      number = this.numberAt(reply, start, true);
+      runs = [...runs, { first, end: number, bytes: reply.buf.subarray(firstAt, start), hasWrites: true }];
+    }
+    stageReceipt(ctx, shard, this.link, runs, number, reply, start);
     this.loggedTo[region] = number;
     if (reply.pos > start) this.lastLogged = number;
   }
 
-  /** Returns the number of the reply that begins at offset `at`. */
-  private numberAt(reply: ReplyWriter, at: number): number {
+  /** Returns the number of the reply that begins at `at`. The replies before it are kept unless `areLogged`. */
+  private numberAt(reply: ReplyWriter, at: number, areLogged = false): number {
     if (reply.isTruncated) return UNCOUNTED;
     // A command that has waited runs outside a batch, after all earlier output has been counted.
     if (this.counted === NO_BATCH) return this.nextReply;
-    this.count(reply.buf, this.counted, at);
+    this.count(reply.buf, this.counted, at, areLogged);
     this.counted = at;
     return this.nextReply;
   }
 
-  private count(buf: Buffer, start: number, end: number): void {
+  private count(buf: Buffer, start: number, end: number, areLogged: boolean): void {
     let runAt = start;
     let first = this.nextReply;
     for (let at = start, next = start; at < end; at = next) {
@@ -145,7 +154,7 @@ export class ReceiptWriter {
       if (next < 0) this.nextReply = UNCOUNTED;
       if (this.nextReply === UNCOUNTED) return;
       const isPush = buf[at] === PUSH;
-      const isSkipped = isPush || this.nextReply === this.lastLogged || next - at > MAX_READ_REPLY_BYTES;
+      const isSkipped = areLogged || isPush || this.nextReply === this.lastLogged || next - at > MAX_READ_REPLY_BYTES;
       if (isSkipped) this.keepRun(first, buf, runAt, at);
       if (!isPush) this.nextReply++;
       if (!isSkipped) continue;
@@ -158,7 +167,7 @@ export class ReceiptWriter {
   private keepRun(first: number, buf: Buffer, start: number, end: number): void {
     if (end <= start || !canAllocateBuffers(end - start)) return;
     this.runBytes += end - start;
-    this.runs.push({ first, end: this.nextReply, bytes: copyOf(buf, start, end) });
+    this.runs.push({ first, end: this.nextReply, bytes: copyOf(buf, start, end), hasWrites: false });
     while (this.runBytes > MAX_UNLOGGED_BYTES || this.runs.length > MAX_RUNS) this.dropRun();
   }
 
@@ -194,7 +203,7 @@ function stageReceipt(
   for (const run of runs) bytes += run.bytes.length + RUN_OVERHEAD_BYTES;
   const fits = bytes <= UNRESERVED_BYTES || ctx.records.journals.hasCapacity(shard, bytes + UNRESERVED_BYTES, false);
   if (fits && isShort && ctx.large.pinned > 0 && !tryAllocate(() => ctx.large.finish(reply))) reply.truncate(1);
-  const loggedRuns = fits ? runs : NO_RUNS;
+  const loggedRuns = fits && number !== UNCOUNTED ? runs : NO_RUNS;
   const record = ctx.records.startMetadata(ctx, shard, 4 + 2 * loggedRuns.length);
   record.argText(RECEIPT);
   record.argText(link);
@@ -202,7 +211,7 @@ function stageReceipt(
     record.argNumber(run.first);
     record.arg(run.bytes, 0, run.bytes.length);
   }
-  record.argNumber(number);
+  record.argNumber(!fits && runs.at(-1)?.hasWrites ? UNCOUNTED : number);
   if (replyBytes === 0 || (fits && isShort && !reply.isTruncated)) record.arg(reply.buf, start, reply.pos);
   else record.argText(NOT_LOGGED);
 }

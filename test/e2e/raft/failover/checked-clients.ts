@@ -80,12 +80,15 @@ export class CheckedClients {
   }
 }
 
-/** Pipelines increments between reads and writes without effect, whose replies would change if they ran again later. */
+/**
+ * Pipelines increments between requests without effect, whose replies would change if they ran again later. Every other
+ * pipeline has no GET, so that its writes share a receipt.
+ */
 async function count(client: Redis, round: number): Promise<void> {
   const sent: Promise<unknown>[] = [];
   const expected: unknown[] = [];
   for (let n = (round - 1) * PIPELINED_ROUNDS + 1; n <= round * PIPELINED_ROUNDS; n++) {
-    sent.push(client.incr('n'), client.get('n'), client.set('n', 0, 'NX', 'GET'));
+    sent.push(client.incr('n'), round % 2 === 0 ? client.get('n') : client.getex('n'), client.set('n', 0, 'NX', 'GET'));
     expected.push(n, String(n), String(n));
   }
   assert.deepEqual(await Promise.all(sent), expected);

@@ -68,6 +68,15 @@ describe.each(['follower', 'leader'])('a client of the %s gets the original repl
     expect(await ask(follower, 'MGET', 'n', 'm')).toEqual(['2000', '2000']);
   });
 
+  test('of writes that run in batches', async () => {
+    const rounds = Array.from({ length: 5000 }, (_, i) => i);
+    const replies = await runUnconfirmed(
+      member(),
+      rounds.map((i) => ['INCR', `n${i % 50}`]),
+    );
+    expect(replies).toEqual(rounds.map((i) => Math.floor(i / 50) + 1));
+  });
+
   test('of a transaction with a large value, and of the pop that it serves', async () => {
     const large = 'x'.repeat(70_000);
     await ask(leader, 'SET', 'large', large);

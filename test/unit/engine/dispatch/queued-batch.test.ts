@@ -524,6 +524,7 @@ describe('a batch keeps program order, and INFO counts why', () => {
     replyTagOf: () => '',
     beforePublish() {},
     recordOutput() {},
+    joinWrites: () => false,
     recordUse() {},
     markWrite() {},
     recordServed() {},
