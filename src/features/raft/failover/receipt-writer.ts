@@ -23,8 +23,9 @@ const MAX_RUNS = 1024;
 /** A receipt up to this size fits into the space that a journal always keeps free. */
 const UNRESERVED_BYTES = 256;
 const RUN_OVERHEAD_BYTES = 40;
-const NOT_LOGGED =
-  '-NOREPLY The command took effect, but its reply was too large to survive the loss of the leader\r\n';
+const NOT_LOGGED = '-NOREPLY The command has run, but its reply was too large to survive the loss of the leader\r\n';
+/** An incomplete reply tells the member that the outcome of its unanswered writes is unknown. */
+const INCOMPLETE = '*1\r\n';
 const NO_BATCH = -1;
 const NO_RUNS: readonly Run[] = [];
 const PUSH = 62;
@@ -211,7 +212,7 @@ function stageReceipt(
     record.argNumber(run.first);
     record.arg(run.bytes, 0, run.bytes.length);
   }
-  record.argNumber(!fits && runs.at(-1)?.hasWrites ? UNCOUNTED : number);
+  record.argNumber(number);
   if (replyBytes === 0 || (fits && isShort && !reply.isTruncated)) record.arg(reply.buf, start, reply.pos);
-  else record.argText(NOT_LOGGED);
+  else record.argText(!fits && runs.at(-1)?.hasWrites ? INCOMPLETE : NOT_LOGGED);
 }

@@ -24,7 +24,8 @@ const RETRY_MS = 200;
 const REFUSED_RETRY_MS = 5000;
 /**
  * Links stay open for this long after the last subscription. Celery subscribes for each task without waiting for the
- * reply, so its task could finish before a new link has completed its handshake.
+ * reply, so its task could finish before a new link has completed its handshake. Meanwhile the connection's
+ * commands do not run in pipeline batches.
  */
 const LINGER_MS = 30_000;
 const ARRAY = 42;
