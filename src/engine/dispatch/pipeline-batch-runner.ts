@@ -142,7 +142,8 @@ export class PipelineBatchRunner {
 
   /** Returns true if the plan has only writes, and the ledger lets them publish their records together. */
   private joinsWrites(ledger: ReplyLedger, session: Session, commands: PipelineReader['commands']): boolean {
-    for (let i = this.plan.from; i < this.plan.end; i++) if (!commands[i]!.isWrite) return false;
+    const { from, end } = this.plan;
+    for (let i = from; i < end; i++) if (!commands[i]!.isWrite) return false;
     return !this.hasObservers && ledger.joinWrites(session, this.reply.pos);
   }
 
