@@ -114,7 +114,9 @@ describe.skipIf(!canMount())('full disks', () => {
   test('a single member can still delete after a write that is larger than the disk reserve', async () => {
     const node = await addMember();
     await untilReply(node, /^OK/, 'SET', 'kept', 'value');
-    await untilReply(node, /^UNKNOWN/, 'SET', 'huge', Buffer.alloc(DISK_MB * MB, 'x'));
+    // The member learns that the write had no effect once it has been elected again.
+    await ask(node, 'CONFIG', 'SET', 'raft-wait', 60_000);
+    await untilReply(node, /^TRYAGAIN/, 'SET', 'huge', Buffer.alloc(DISK_MB * MB, 'x'));
     await untilReply(node, /^value$/, 'GET', 'kept');
     await untilReply(node, /^1$/, 'DEL', 'kept', 'huge');
     await untilFull(false);

@@ -36,9 +36,12 @@ export const SNAPSHOT_LOST =
  * attempt has executed.
  */
 export const WATCH_LOST = 'TRYAGAIN The watched keys were lost with their leader';
+const LOST_REPEATEDLY = 'TRYAGAIN The leader was lost repeatedly before it replied. The command had no effect';
 const UNKNOWN_CODE = '-UNKNOWN ';
 const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
+/** A request may itself bring down each leader, as a write that fits on no disk does, so it is not resent forever. */
+const MAX_LOSSES = 3;
 const RETRY_MS = 25;
 /** The minimum grace period in which a former leader can send its last replies. */
 const MIN_GRACE_MS = 1000;
@@ -90,6 +93,8 @@ export class LeaderRequests implements LinkEvents {
    */
   private hasBroadcast = false;
   private queuedReplies = 0;
+  /** The number of links that have broken since the last reply, unless the oldest request was blocked. */
+  private losses = 0;
   private unacknowledgedBytes = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
@@ -345,7 +350,8 @@ export class LeaderRequests implements LinkEvents {
     if (!unanswered.settle()) return false;
     // A recovered reply may contain a value for which no invalidation will arrive.
     if (this.answerKnown()) this.invalidateCache();
-    this.prepareResend(null);
+    if (this.queue.sent > 0 && !this.hasTimeout) this.losses++;
+    this.prepareResend(this.losses >= MAX_LOSSES ? LOST_REPEATEDLY : null);
     this.flush();
     return true;
   }
@@ -400,7 +406,7 @@ export class LeaderRequests implements LinkEvents {
     if ((queue.shift() & REQUEST.silent) === 0) this.deliver(buf, start, end);
     this.startTimeout();
     this.stalledMs = NEVER;
-    this.queuedReplies = 0;
+    this.queuedReplies = this.losses = 0;
     try {
       onReply?.(buf.subarray(start, end));
     } catch (error) {
