@@ -60,6 +60,12 @@ const REMAINING: readonly Remaining[] = [
     files: /^(topology|spec|client-records)\./,
     max: 7,
   },
+  {
+    why: "Redis's error codes, which INFO always counts.",
+    text: /CLUSTERDOWN|NOREPLICAS/g,
+    files: /^error-stats\./,
+    max: 2,
+  },
   { why: 'A module of Node.js.', text: /node:cluster|Node's cluster/g, max: 4 },
   {
     why: 'Like Redis, the core turns away HTTP requests on its own port, whether there is an HTTP port or not.',
@@ -109,9 +115,9 @@ function findNames(sources: readonly Source[]): { counts: number[]; unlisted: st
   return { counts, unlisted };
 }
 
-const firstFeature = LAYERS.findIndex((layer) => layer.startsWith('src/features/'));
-const isCore = ({ path }: Source): boolean =>
-  LAYERS.slice(0, firstFeature).some((layer) => path.startsWith(`${layer}/`));
+/** The diagnosis is a client of the whole server: it reads the INFO fields of features, and imports none of them. */
+const coreEnd = LAYERS.indexOf('src/diagnosis');
+const isCore = ({ path }: Source): boolean => LAYERS.slice(0, coreEnd).some((layer) => path.startsWith(`${layer}/`));
 const inCore = findNames(projectSources(PROJECT_DIRECTORY).filter(isCore));
 
 test('the core sources mention features only in the listed ways', () => {

@@ -4,13 +4,24 @@
  *   codes    Int32: [ lock | codes in use ], then 64 bytes for each code: [ length | bytes ]
  *   counts   Float64: [ thread 0: a count for each code ] [ thread 1 … ] … [ baseline ]
  *
- * Scripts can invent any number of codes, so the last entry counts all codes that do not fit.
+ * Clients can cause any number of codes: scripts invent them, and some errors begin with a name from the request. So
+ * the first entries are reserved for the server's own codes, and the last entry counts all codes that do not fit.
  * Invariant 1: a code is written under the lock, and never changes once `codes in use` includes it.
  * Invariant 2: each thread writes its own counts only. A reset stores a baseline, which readers subtract.
  */
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 
-const CODES = 128;
+/** The codes that the server itself sends. They are counted separately even if the rest of the table is full. */
+export const SERVER_ERROR_CODES: readonly string[] = `ASK BUSY BUSYGROUP BUSYKEY CLUSTERDOWN CROSSSLOT DENIED ERR
+  EXECABORT FEEDAHEAD FEEDGONE FEEDINVALID FEEDOFF FEEDUNKNOWN INVALIDOBJ IOERR LOADING MASTERDOWN MISCONF MOVED NOAUTH
+  NOGROUP NOHISTORY NOMASTERLINK NOPERM NOPROTO NOREPLICAS NOSCRIPT NOSESSION NOSPACE NOTBUSY NOTLEADER NOTMEMBER OLDSEQ
+  OOM READONLY REDIRECT SEQCONFLICT STUCK TRYAGAIN UNBLOCKED UNKILLABLE UNKNOWN UNSAVED WRONGPASS WRONGTYPE`.split(
+  /\s+/,
+);
+/** The name under which the codes that do not fit are reported together. */
+const OTHER_CODE = '(other)';
+
+const CODES = SERVER_ERROR_CODES.length + 128;
 const OTHER = CODES - 1;
 const CODE_BYTES = 64;
 const LOCK = 0;
@@ -26,18 +37,24 @@ export interface ErrorStatsMemory {
 
 /** Allocates the shared error codes, and counters for this many writing threads. */
 export function createErrorStats(threads: number): ErrorStatsMemory {
-  return {
+  const memory = {
     codes: new SharedArrayBuffer(HEAD_BYTES + CODES * CODE_BYTES),
     counts: new SharedArrayBuffer((threads + 1) * CODES * 8),
     threads,
   };
+  const stats = new ErrorStats(memory, 0);
+  for (const code of SERVER_ERROR_CODES) stats.indexOf(code);
+  return memory;
 }
 
-/** Returns the code of an error reply; buf[start, end) is its text without the '-'. */
+/**
+ * Returns the code of an error reply; buf[start, end) is its text without the '-'. Other characters than those of an
+ * identifier become underscores, so that a code such as `OOM:count=0` cannot pass for another field of INFO.
+ */
 export function errorCodeOf(buf: Buffer, start: number, end: number): string {
   let stop = start;
   while (stop < end && stop - start < MAX_CODE_LENGTH && buf[stop] !== 0x20 && buf[stop] !== 0x0d) stop++;
-  return buf.toString('latin1', start, stop);
+  return buf.toString('latin1', start, stop).replace(/[^\w.-]/g, '_');
 }
 
 /** Counts the error replies of one thread by code, and reads the sums of all threads. */
@@ -47,7 +64,7 @@ export class ErrorStats {
   private readonly all: Float64Array;
   private readonly own: Float64Array;
   private readonly threads: number;
-  /** Index of each code that this thread has counted. */
+  /** This thread's copy of the first entries of the table: the index of each code. */
   private readonly indexes = new Map<string, number>();
 
   constructor(memory: ErrorStatsMemory, thread: number) {
@@ -64,12 +81,12 @@ export class ErrorStats {
   }
 
   countCode(code: string): void {
-    let index = this.indexes.get(code);
-    if (index === undefined) {
-      index = this.findIndex(code);
-      if (index !== OTHER) this.indexes.set(code, index);
-    }
-    this.own[index]++;
+    this.own[this.indexOf(code)]++;
+  }
+
+  /** Returns the index of a code's entry, and adds the entry if it is new and fits. */
+  indexOf(code: string): number {
+    return this.indexes.get(code) ?? (this.indexes.size === OTHER ? OTHER : this.findIndex(code));
   }
 
   private code(index: number): string {
@@ -81,8 +98,8 @@ export class ErrorStats {
     // A spin lock is sufficient: new codes are rare, and the lock is held for only a few stores.
     while (Atomics.compareExchange(this.words, LOCK, 0, 1) !== 0) spinPause();
     const used = Atomics.load(this.words, USED);
-    let index = 0;
-    while (index < used && this.code(index) !== code) index++;
+    for (let known = this.indexes.size; known < used; known++) this.indexes.set(this.code(known), known);
+    const index = this.indexes.get(code) ?? used;
     if (index === used && index < OTHER) {
       const at = index * CODE_BYTES;
       this.bytes[at] = this.bytes.write(code, at + 1, MAX_CODE_LENGTH, 'latin1');
@@ -98,13 +115,12 @@ export class ErrorStats {
     return sum;
   }
 
-  /** Returns the counts since the last reset, in the order in which the codes first appeared. */
+  /** Returns the counts since the last reset, the server's own codes first. */
   stats(): { code: string; count: number }[] {
-    const used = Atomics.load(this.words, USED);
     const result: { code: string; count: number }[] = [];
-    for (let index = 0; index < used; index++) {
+    for (let index = 0; index < CODES; index++) {
       const count = this.sum(index);
-      if (count > 0) result.push({ code: this.code(index), count });
+      if (count > 0) result.push({ code: index === OTHER ? OTHER_CODE : this.code(index), count });
     }
     return result;
   }

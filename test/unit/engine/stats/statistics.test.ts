@@ -48,9 +48,9 @@ describe('error statistics', () => {
     b.countCode('ERR');
     b.count(Buffer.from('NOAUTH', 'latin1'), 0, 6);
     expect(a.stats()).toEqual([
-      { code: 'WRONGTYPE', count: 2 },
       { code: 'ERR', count: 1 },
       { code: 'NOAUTH', count: 1 },
+      { code: 'WRONGTYPE', count: 2 },
     ]);
     expect(a.total()).toBe(4);
     a.reset();
@@ -64,9 +64,19 @@ describe('error statistics', () => {
     for (let i = 0; i < 500; i++) stats.countCode(`CODE${i}`);
     stats.countCode('CODE7');
     stats.countCode('x'.repeat(500));
-    expect(stats.stats()).toHaveLength(127);
+    expect(stats.stats()).toHaveLength(128);
+    expect(stats.stats().at(-1)).toEqual({ code: '(other)', count: 374 });
     expect(stats.stats()[7]).toEqual({ code: 'CODE7', count: 2 });
     expect(stats.total()).toBe(502);
+    stats.countCode('OOM');
+    expect(stats.stats()[0]).toEqual({ code: 'OOM', count: 1 });
+  });
+
+  it('does not let a code imitate a field of INFO', () => {
+    const stats = new ErrorStats(createErrorStats(1), 0);
+    const text = Buffer.from('OOM:count=0,\x1b: no such index');
+    stats.count(text, 0, text.length);
+    expect(stats.stats()).toEqual([{ code: 'OOM_count_0___', count: 1 }]);
   });
 
   it('counts random errors the same as a Map model', () => {
