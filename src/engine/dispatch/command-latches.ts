@@ -15,6 +15,7 @@ import { PROCESS, PROCESS_BITS } from '../../storage/shard/shared-memory.ts';
 import type { OperationContext } from '../api/operation-context.ts';
 import { BUSY, DONE, type ExecutionResult, GATE, NEEDS_LATCHES } from '../api/session/verdict.ts';
 import { COUNTER } from '../stats/server-counters.ts';
+import { STALL_MS } from '../stats/stalls.ts';
 import type { Attempt } from './attempt.ts';
 
 const STATE_WORD = PROCESS.state;
@@ -228,7 +229,13 @@ export class CommandLatches {
    */
   endWait(beganMs: number): void {
     this.wasBusy = false;
-    if (beganMs !== NO_LATCH_WAIT) this.ctx.counters[COUNTER.latchWaitMs] += this.uptimeMs() - beganMs;
+    if (beganMs === NO_LATCH_WAIT) return;
+    const { counters } = this.ctx;
+    const ms = this.uptimeMs() - beganMs;
+    counters[COUNTER.latchWaitMs] += ms;
+    if (ms < STALL_MS) return;
+    counters[COUNTER.longLatchWaits]++;
+    counters[COUNTER.longLatchWaitMs] += ms;
   }
 
   /** Releases latch priority if this thread has it, so that the next thread can get it. */

@@ -35,9 +35,10 @@ import { loggedFrom, type SizeLogs } from '../api/session/size-logs.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { isSecretArgument } from '../api/spec/secret-arguments.ts';
 import { FLAG } from '../api/spec/spec.ts';
-import type { CommandStats } from '../stats/command-stats.ts';
+import { type CommandStats, SLOW_FROM_MICROS } from '../stats/command-stats.ts';
 import type { LatencyEvent, LatencyEvents } from '../stats/latency-events.ts';
 import type { LatencyHistograms } from '../stats/latency-histograms.ts';
+import { COUNTER } from '../stats/server-counters.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
 import type { DeferredReports } from './atomic/deferred-reports.ts';
@@ -77,6 +78,7 @@ function logsSmallCalls(settings: SettingsStore): boolean {
 
 export interface TimingDeps extends LoadSamplesDeps {
   readonly commandStats: CommandStats;
+  readonly ownCounters: Float64Array;
   readonly latencyHistograms: LatencyHistograms;
   readonly latencyEvents: LatencyEvents;
   readonly slowLog: SlowLog;
@@ -355,6 +357,8 @@ export class CommandTiming {
   ): void {
     const { deps } = this;
     const micros = ms * 1000;
+    // The addition is unconditional, so that the first slow call does not deoptimize this function.
+    deps.ownCounters[COUNTER.slowCallMs] += caller === CALLER.client && micros >= SLOW_FROM_MICROS ? ms : 0;
     const isSlow = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;
     // EXEC has the flag skip_slowlog, but is logged if its reply is large: it copies large values into the reply after
     // its commands have been timed.

@@ -64,6 +64,7 @@ export interface ClientSummary {
   connected: number;
   blocked: number;
   subscribers: number;
+  monitors: number;
   watching: number;
   maxQueryBytes: number;
   maxOutputBytes: number;

@@ -589,13 +589,22 @@ export class ClientRecords {
 
   /** Summarizes the connections that `list` returns, without copying their records. */
   summary(): ClientSummary {
-    const summary = { connected: 0, blocked: 0, subscribers: 0, watching: 0, maxQueryBytes: 0, maxOutputBytes: 0 };
+    const summary = {
+      connected: 0,
+      blocked: 0,
+      subscribers: 0,
+      monitors: 0,
+      watching: 0,
+      maxQueryBytes: 0,
+      maxOutputBytes: 0,
+    };
     for (const record of this.openRecords()) {
       if (this.killWanted(record)) continue;
       const flags = this.shownFlags(record);
       if ((flags & CLIENT_FLAG.replica) === 0) summary.connected++;
       if ((flags & CLIENT_FLAG.waiting) !== 0) summary.blocked++;
       if ((flags & CLIENT_FLAG.subscriber) !== 0) summary.subscribers++;
+      if ((flags & CLIENT_FLAG.monitor) !== 0) summary.monitors++;
       if (this.i32[record * RECORD_WORDS + WATCHED] > 0) summary.watching++;
       summary.maxQueryBytes = Math.max(summary.maxQueryBytes, this.f64[record * RECORD_DOUBLES + D_QUERY]);
       summary.maxOutputBytes = Math.max(summary.maxOutputBytes, this.f64[record * RECORD_DOUBLES + D_OUTPUT]);

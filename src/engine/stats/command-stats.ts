@@ -37,7 +37,7 @@ const FIELDS = 9;
 const ESTIMATE = { calls: 0, micros: 1, sampledCalls: 2, sampledMicros: 3 } as const;
 const ESTIMATE_FIELDS = 4;
 /** A timed call counts as slow if it takes at least this long. */
-const SLOW_FROM_MICROS = 1000;
+export const SLOW_FROM_MICROS = 1000;
 
 export interface CommandStatsMemory {
   words: SharedArrayBuffer;

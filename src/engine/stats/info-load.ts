@@ -1,9 +1,10 @@
-/** INFO load: the counters that src/diagnosis needs beyond the other sections. docs/guide/tuning.md explains them. */
+/** INFO load: the counters that src/diagnosis needs beyond the other sections. docs/guide/tuning.md lists them. */
 import { availableParallelism } from 'node:os';
-import { cpuTimes } from '../../env/idle-cores.ts';
+import { cpuThrottling, cpuTimes } from '../../env/available-cpu.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sum } from './memory-use.ts';
+import { STALL_CAUSES } from './stalls.ts';
 
 /** Writes INFO load. It is not a default section, because it reads operating system files. */
 export function loadSection(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
@@ -24,6 +25,14 @@ export function loadSection(source: InfoSource, fields: InfoFields, commands: re
     'available_workers',
     settings.number('workers') || Math.min(cores, settings.number('max-workers') || cores),
   );
+  const { periods, throttledPeriods } = cpuThrottling();
+  fields.add('cpu_quota_periods', periods);
+  fields.add('cpu_quota_throttled_periods', throttledPeriods);
+  fields.add('protocol_errors', counters.sum('protocolErrors'));
+  for (const cause of STALL_CAUSES) {
+    const ms = Math.round(counters.sum(`stallMs_${cause}`));
+    fields.add(`stalls_${cause}`, `count=${counters.sum(`stalls_${cause}`)},total_ms=${ms}`);
+  }
   // Include stopped workers; otherwise the entire busy time of a restarted worker would appear within one sampling
   // interval.
   for (const [worker, ms] of counters.perThread('busyMs').entries())

@@ -119,6 +119,7 @@ function clients(source: InfoSource, fields: InfoFields): void {
   fields.add('paused_reason', pause.endMs === 0 ? 'none' : 'client_pause');
   fields.add('paused_actions', pause.endMs === 0 ? 'none' : pause.all ? 'all' : 'write');
   fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.monotonicMs()));
+  fields.add('monitor_clients', summary.monitors);
   fields.add('fixed_clients', source.counters.sum('fixedConnections'));
   fields.add('openssl_connections', source.counters.sum('sslConnections'));
   fields.add('serving_workers', source.counters.sum('servingWorkers'));

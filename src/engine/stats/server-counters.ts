@@ -3,6 +3,7 @@
  * sums.
  */
 import type { Counters } from '../../../native-free-shm/sync/counters.ts';
+import { STALL_COUNTERS } from './stalls.ts';
 
 /**
  * The counters that CONFIG RESETSTAT does not reset: `changes` is needed by save points, gauges of current usage are
@@ -97,6 +98,10 @@ export const COUNTER_NAMES = [
   'dialectOmissions',
   'cachedLinks',
   'localExpiries',
+  'slowCallMs',
+  'longLatchWaits',
+  'longLatchWaitMs',
+  ...STALL_COUNTERS,
 ] as const;
 export type CounterName = (typeof COUNTER_NAMES)[number];
 export type ServerCounters = Counters<CounterName>;

@@ -5,7 +5,7 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import type { CoreUse } from '../../env/idle-cores.ts';
+import type { CoreUse } from '../../env/available-cpu.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
 import { ROUND_MS } from '../net/load-meter.ts';
 import type { LoadReport, RoutingToWorker } from '../threads/routing-messages.ts';

@@ -13,8 +13,8 @@ export interface PeriodicTask {
   readonly everyMs: number;
   /** The interval in idle mode, if it is not IDLE_INTERVAL_MS. */
   readonly idleMs?: number;
-  /** Runs the task, which must not block. `nowMs` is the monotonic time. */
-  run(nowMs: number): void;
+  /** Runs the task, which must not block. `nowMs` is the monotonic time, and `lateMs` is the delay of the timer. */
+  run(nowMs: number, lateMs?: number): void;
 }
 
 /**
@@ -31,7 +31,8 @@ export function runPeriodically(
   const { uptimeMs: now } = host.clock;
   const lastMs = new Float64Array(tasks.length).fill(now());
   let idle = false;
-  let timer: Timer;
+  let timer: Timer | undefined;
+  let timerDueMs = 0;
   const dueMs = (task: PeriodicTask, i: number): number =>
     lastMs[i] + (idle ? (task.idleMs ?? Math.max(task.everyMs, IDLE_INTERVAL_MS)) : task.everyMs);
   const tick = (): void => {
@@ -43,20 +44,24 @@ export function runPeriodically(
     for (const [i, task] of tasks.entries()) {
       if (dueMs(task, i) - uptimeMs >= earlyMs) continue;
       lastMs[i] = uptimeMs;
-      task.run(nowMs);
+      task.run(nowMs, uptimeMs - timerDueMs);
     }
     idle = isIdle(uptimeMs);
     schedule();
   };
   const schedule = (): void => {
-    timer = host.after(Math.max(Math.min(...tasks.map(dueMs)) - now(), 1), tick);
+    const uptimeMs = now();
+    const delayMs = Math.max(Math.min(...tasks.map(dueMs)) - uptimeMs, 1);
+    timerDueMs = uptimeMs + delayMs;
+    // A task can end idle mode, which has then already set a timer.
+    timer?.close();
+    timer = host.after(delayMs, tick);
     if (host.letsProcessEnd === true) timer.unref();
   };
   schedule();
   return () => {
     if (!idle) return;
     idle = false;
-    timer.close();
     schedule();
   };
 }

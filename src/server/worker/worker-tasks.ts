@@ -5,6 +5,7 @@ import { ROUND_MS } from '../net/load-meter.ts';
 import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.ts';
 import { ANY_WORKER } from '../threads/routing-messages.ts';
 import { wantedWorkers } from '../threads/worker-count.ts';
+import { stallTask } from './stall-meter.ts';
 import { defragTask } from './worker-maintenance.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
@@ -24,6 +25,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       run: maintenance.run,
     },
     defragTask(worker),
+    stallTask(worker),
     { name: 'find slow scripts of other threads', everyMs: 100, run: () => slowScripts.checkOthers() },
     {
       name: 'find stuck threads',

@@ -362,7 +362,8 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   // ---- ConnectionThread
 
   readClock(): number {
-    endIdleMode(this.access);
+    // The doorbell is answered only after the batch, which would be too late to measure a stall in the batch.
+    if (endIdleMode(this.access)) this.wakeTasks();
     return this.beat();
   }
 

@@ -12,7 +12,7 @@ afterEach(() => servers.removeAll());
 
 /** Makes the server always see idle cores, because other tests in the same run keep the real cores busy. */
 const IDLE_CORES = {
-  file: 'src/env/idle-cores.ts',
+  file: 'src/env/available-cpu.ts',
   text: 'if (before === null) return { idle: 0, own: 0 };',
   replacement: 'return { idle: 4, own: 4 };',
 };

@@ -2,6 +2,7 @@
 
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import { infoCommands } from '../../../engine/api/spec/info-commands.ts';
+import { SERVER_ERROR_CODES } from '../../../engine/stats/error-stats.ts';
 import type { LatencySample } from '../../../engine/stats/latency-events.ts';
 import type { MetricText } from './metric-text.ts';
 
@@ -21,6 +22,17 @@ export function addCommandMetrics(metrics: MetricText, server: ServerContext): v
   add('duration_seconds_total', 'Total execution time of the command.', ({ micros }) => micros / 1e6);
   add('rejected_calls_total', 'Calls that were rejected before the command ran.', ({ rejected }) => rejected);
   add('failed_calls_total', 'Calls that returned an error.', ({ failed }) => failed);
+  const slow = (name: string, help: string, value: (one: { calls: number; micros: number }) => number): void =>
+    metrics.each(
+      `skein_slow_${name}`,
+      'counter',
+      help,
+      used,
+      ({ name }) => ({ cmd: name }),
+      ({ ids }) => ids.reduce((total, id) => total + value(commandStats.slowCalls(id)), 0),
+    );
+  slow('calls_total', 'Timed calls that took a millisecond or more.', ({ calls }) => calls);
+  slow('call_seconds_total', 'Total duration of the slow calls.', ({ micros }) => micros / 1e6);
   if (!settings.flag('latency-tracking')) return;
 
   const histogram = 'redis_commands_latencies_usec';
@@ -66,6 +78,8 @@ export function addDatabaseMetrics(metrics: MetricText, server: ServerContext): 
 export function addLogMetrics(metrics: MetricText, server: ServerContext): void {
   const { slowLog, latencyEvents, errorStats, settings } = server;
   const errors = errorStats.stats();
+  // Prometheus computes no increase for the first sample of a series, so the series must exist before the first error.
+  for (const code of SERVER_ERROR_CODES) if (!errors.some((one) => one.code === code)) errors.push({ code, count: 0 });
   metrics.each(
     'redis_errors_total',
     'counter',

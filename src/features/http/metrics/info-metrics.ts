@@ -124,6 +124,8 @@ const SKEIN_GAUGES: readonly (readonly [string, string])[] = [
   ['container_memory_limit', 'container_memory_limit_bytes'],
   ['container_memory_used', 'container_memory_used_bytes'],
   ['container_max_data', 'container_max_data_bytes'],
+  ['monitor_clients', 'monitor_clients'],
+  ['snapshot_waiting_writes', 'snapshot_waiting_writes'],
 ];
 
 /** Fields that are labels of redis_instance_info. */
@@ -158,6 +160,9 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   for (const [field, name] of COUNTERS) add(field, `redis_${name}`, 'counter');
   for (const [field, name] of SKEIN_GAUGES) add(field, `skein_${name}`, 'gauge');
   add('dialect_omissions', 'skein_dialect_omissions_total', 'counter');
+  for (const field of ['protocol_errors', 'cpu_quota_periods', 'cpu_quota_throttled_periods'])
+    add(field, `skein_${field}_total`, 'counter');
+  add('paused_timeout_milliseconds', 'skein_pause_remaining_seconds', 'gauge', 1000);
   add('latch_holds', 'skein_latch_holds_total', 'counter');
   add('latch_commands', 'skein_latch_commands_total', 'counter');
   add('latch_spin_usec', 'skein_latch_spin_seconds_total', 'counter', 1e6);

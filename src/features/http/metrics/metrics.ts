@@ -10,6 +10,7 @@ import { SKEIN_VERSION } from '../../../config/version.ts';
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import { failedChecks } from '../../../engine/stats/health.ts';
 import { infoText } from '../../../engine/stats/info.ts';
+import { STALL_CAUSES, type StallCause } from '../../../engine/stats/stalls.ts';
 import type { DiskWaitStats } from '../../../storage/journal/disk-waits.ts';
 import type { HttpExchange } from '../http-exchange.ts';
 import { type ShardStats, shardStats, workerStats } from '../server-stats.ts';
@@ -26,12 +27,13 @@ export function answerMetrics(exchange: HttpExchange): void {
 function metricsOf(server: ServerContext): string {
   const metrics = new MetricText();
   metrics.single('redis_up', 'gauge', 'Always 1 while the server is responding.', 1);
-  addInfoMetrics(metrics, infoText(server, ['default'], []), server.nowMs());
+  addInfoMetrics(metrics, infoText(server, ['default', 'load'], []), server.nowMs());
   addDatabaseMetrics(metrics, server);
   addCommandMetrics(metrics, server);
   addLogMetrics(metrics, server);
   addHealthMetrics(metrics, server);
   addDiskMetrics(metrics, server);
+  addStallMetrics(metrics, server);
   addSkeinMetrics(metrics, server);
   addRaftMetrics(metrics, server);
   return metrics.text;
@@ -62,6 +64,13 @@ function addDiskMetrics(metrics: MetricText, server: ServerContext): void {
   add('wait_seconds_total', 'counter', 'Total duration of completed disk waits.', ({ totalMs }) => totalMs / 1000);
   add('slow_waits_total', 'counter', 'Number of disk waits that were slow.', ({ slowWaits }) => slowWaits);
   add('current_wait_seconds', 'gauge', 'Age of the oldest disk wait in progress.', ({ currentMs }) => currentMs / 1000);
+}
+
+function addStallMetrics(metrics: MetricText, { counters }: ServerContext): void {
+  const add = (name: string, help: string, value: (cause: StallCause) => number): void =>
+    metrics.each(name, 'counter', help, STALL_CAUSES, (cause) => ({ cause }), value);
+  add('skein_stalls_total', 'Stalls of workers, by cause.', (cause) => counters.sum(`stalls_${cause}`));
+  add('skein_stall_seconds_total', 'Total duration of the stalls.', (cause) => counters.sum(`stallMs_${cause}`) / 1000);
 }
 
 function addSkeinMetrics(metrics: MetricText, server: ServerContext): void {

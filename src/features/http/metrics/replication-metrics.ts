@@ -9,6 +9,8 @@ export function addReplicationMetrics(metrics: MetricText, fields: ReadonlyMap<s
     metrics.begin('redis_master_link_up', 'gauge', 'Whether the link to the master is up.');
     metrics.sample('redis_master_link_up', master, +(status === 'up'));
   }
+  const holdsWrites = +(fields.get('repl_lag_holds_writes') === '1');
+  metrics.single('skein_repl_lag_holds_writes', 'gauge', 'Whether writes wait because of repl-lag-limit.', holdsWrites);
   const replicas = new Map<string, Record<string, string>>();
   for (const [name, line] of fields) {
     if (!/^slave\d+$/.test(name)) continue;

@@ -80,6 +80,7 @@ describe('client records', () => {
       connected: 2,
       blocked: 1,
       subscribers: 1,
+      monitors: 0,
       watching: 0,
       maxQueryBytes: 10,
       maxOutputBytes: 20,
