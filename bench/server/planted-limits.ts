@@ -10,7 +10,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { bundleServer } from '../../build/cached-build.ts';
 import type { Limit } from '../../src/diagnosis/limit.ts';
-import { findLiveLimit } from '../../src/tools/tune/find-limit.ts';
+import { diagnoseLive } from '../../src/tools/tune/diagnose-server.ts';
 import { LoadGenerator } from '../../src/tools/tune/load-generator.ts';
 import { withServers } from '../../src/tools/tune/run-tune.ts';
 import { ask, withLink } from '../../src/tools/tune/server-questions.ts';
@@ -36,8 +36,8 @@ interface Plant {
 const INCR = { mix: { incr: 1 }, pipeline: 64 };
 const PLANTS: readonly [kind: Limit['kind'], name: string, plant: Plant][] = [
   ['idle', 'no load', {}],
-  ['clients', 'one client without a pipeline', { load: { clients: 1 } }],
-  ['clients', 'a few writes to one key', { repeated: 'INCR counter' }],
+  ['none', 'one client without a pipeline', { load: { clients: 1 } }],
+  ['none', 'a few writes to one key', { repeated: 'INCR counter' }],
   ['cores', 'writes to all keys', { load: INCR }],
   ['cores', 'one worker', { load: { pipeline: 64 }, settings: { workers: 1 } }],
   ['hot-key', 'writes to one of 100,000 keys', { load: { ...INCR, hotPercent: 100 } }],
@@ -57,7 +57,7 @@ async function diagnosePlant(servers: TrialServers, generator: LoadGenerator, pl
   const access = { host: '127.0.0.1', port: target.port, socket: '', tls: null, user: '', password: target.password! };
   const endMs = performance.now() + LOAD_MS;
   const [report] = await Promise.all([
-    pause(WARM_MS).then(() => findLiveLimit(access, WATCH_MS / 1000, () => pause(WATCH_MS))),
+    pause(WARM_MS).then(() => diagnoseLive(access, WATCH_MS / 1000, () => pause(WATCH_MS))),
     plant.load && generator.measure(target, workload, LOAD_MS, 0),
     repeated &&
       withLink(target, async (link) => {
@@ -73,8 +73,8 @@ const generator = new LoadGenerator();
 await withServers(await bundleServer(), tmpdir(), async (servers) => {
   for (const [kind, name, plant] of PLANTS.filter(([kind]) => new RegExp(values.only).test(kind))) {
     const report = await diagnosePlant(servers, generator, plant);
-    const isRight = report.kind === kind;
-    print(`${isRight ? 'ok   ' : 'WRONG'} ${kind}, ${name}: ${report.headline} ${report.reason}`);
+    const isRight = report.limit?.kind === kind;
+    print(`${isRight ? 'ok   ' : 'WRONG'} ${kind}, ${name}: ${report.limit?.headline} ${report.limit?.reason}`);
     if (!isRight || values.verbose) print(...report.evidence.map((line) => `        ${line}`));
     if (!isRight) process.exitCode = 1;
   }

@@ -306,3 +306,276 @@ tests:
           - exp_labels: {instance: a, cause: always, severity: warning}
             exp_annotations: {summary: a has a slow disk (always), runbook: 'docs/guide/runbooks.md#skeindiskslow'}
       - {alertname: SkeinDiskSlow, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_memory_used_rss_bytes{instance="a"}', values: 50x19 95x19 50x19}
+      - {series: 'redis_total_system_memory_bytes{instance="a"}', values: 100x59}
+    alert_rule_test:
+      - {alertname: SkeinMachineMemoryHigh, eval_time: 19m}
+      - alertname: SkeinMachineMemoryHigh
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a uses nearly all memory of its machine', runbook: 'docs/guide/runbooks.md#skeinmachinememoryhigh'}
+      - {alertname: SkeinMachineMemoryHigh, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_evicted_keys_total{instance="a"}', values: 0+6000x59}
+      - {series: 'redis_keyspace_misses_total{instance="a"}', values: 0x19 6000+6000x19 120000x19}
+      - {series: 'redis_keyspace_hits_total{instance="a"}', values: 0+600x59}
+    alert_rule_test:
+      - {alertname: SkeinCacheThrashing, eval_time: 19m}
+      - alertname: SkeinCacheThrashing
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a evicts keys, and many reads miss', runbook: 'docs/guide/runbooks.md#skeincachethrashing'}
+      - {alertname: SkeinCacheThrashing, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_evicted_scripts_total{instance="a"}', values: 0x19 6000+6000x19 120000x19}
+    alert_rule_test:
+      - {alertname: SkeinScriptChurn, eval_time: 19m}
+      - alertname: SkeinScriptChurn
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a keeps compiling new scripts', runbook: 'docs/guide/runbooks.md#skeinscriptchurn'}
+      - {alertname: SkeinScriptChurn, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_allocator_frag_bytes{instance="a"}', values: 0x19 200000000x19 0x19}
+      - {series: 'redis_allocator_frag_ratio{instance="a"}', values: 2x59}
+    alert_rule_test:
+      - {alertname: SkeinMemoryFragmented, eval_time: 19m}
+      - alertname: SkeinMemoryFragmented
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a wastes memory in partly filled pages', runbook: 'docs/guide/runbooks.md#skeinmemoryfragmented'}
+      - {alertname: SkeinMemoryFragmented, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_rejected_connections_total{instance="a"}', values: 0x19 1+1x19 20x19}
+    alert_rule_test:
+      - {alertname: SkeinConnectionsRefused, eval_time: 19m}
+      - alertname: SkeinConnectionsRefused
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: critical}
+            exp_annotations: {summary: 'a refuses connections', runbook: 'docs/guide/runbooks.md#skeinconnectionsrefused'}
+      - {alertname: SkeinConnectionsRefused, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_connections_received_total{instance="a"}', values: 0x19 6000+6000x19 120000x19}
+      - {series: 'redis_connected_clients{instance="a"}', values: 5x59}
+      - {series: 'redis_commands_processed_total{instance="a"}', values: 0+12000x59}
+    alert_rule_test:
+      - {alertname: SkeinConnectionChurn, eval_time: 19m}
+      - alertname: SkeinConnectionChurn
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a has clients that connect for each request', runbook: 'docs/guide/runbooks.md#skeinconnectionchurn'}
+      - {alertname: SkeinConnectionChurn, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_client_output_buffer_limit_disconnections_total{instance="a"}', values: 0x19 1+1x19 20x19}
+      - {series: 'redis_client_query_buffer_limit_disconnections_total{instance="a"}', values: 0x59}
+      - {series: 'redis_evicted_clients_total{instance="a"}', values: 0x59}
+      - {series: 'skein_protocol_errors_total{instance="a"}', values: 0x59}
+    alert_rule_test:
+      - {alertname: SkeinClientsDropped, eval_time: 19m}
+      - alertname: SkeinClientsDropped
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a disconnects clients', runbook: 'docs/guide/runbooks.md#skeinclientsdropped'}
+      - {alertname: SkeinClientsDropped, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_client_recent_max_output_buffer_bytes{instance="a"}', values: 0x19 20000000x19 0x19}
+    alert_rule_test:
+      - {alertname: SkeinClientBufferLarge, eval_time: 19m}
+      - alertname: SkeinClientBufferLarge
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a has a client that does not read its output', runbook: 'docs/guide/runbooks.md#skeinclientbufferlarge'}
+      - {alertname: SkeinClientBufferLarge, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_pause_remaining_seconds{instance="a"}', values: 0x19 30x19 0x19}
+    alert_rule_test:
+      - {alertname: SkeinClientsPaused, eval_time: 19m}
+      - alertname: SkeinClientsPaused
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: critical}
+            exp_annotations: {summary: 'a holds commands because of CLIENT PAUSE', runbook: 'docs/guide/runbooks.md#skeinclientspaused'}
+      - {alertname: SkeinClientsPaused, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_monitor_clients{instance="a"}', values: 0x19 1x19 0x19}
+      - {series: 'redis_commands_processed_total{instance="a"}', values: 0+12000x59}
+    alert_rule_test:
+      - {alertname: SkeinMonitorActive, eval_time: 19m}
+      - alertname: SkeinMonitorActive
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a is slowed down by MONITOR', runbook: 'docs/guide/runbooks.md#skeinmonitoractive'}
+      - {alertname: SkeinMonitorActive, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_errors_total{instance="a",err="READONLY"}', values: 0x19 1+1x19 20x19}
+    alert_rule_test:
+      - {alertname: SkeinCommandsRefused, eval_time: 19m}
+      - alertname: SkeinCommandsRefused
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: critical, err: READONLY}
+            exp_annotations: {summary: 'a refuses valid commands (READONLY)', runbook: 'docs/guide/runbooks.md#skeincommandsrefused'}
+      - {alertname: SkeinCommandsRefused, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_errors_total{instance="a",err="WRONGPASS"}', values: 0x19 600+600x19 12000x19}
+      - {series: 'redis_commands_processed_total{instance="a"}', values: 0+12000x59}
+    alert_rule_test:
+      - {alertname: SkeinErrorsFrequent, eval_time: 19m}
+      - alertname: SkeinErrorsFrequent
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning, err: WRONGPASS}
+            exp_annotations: {summary: 'a answers many commands with an error (WRONGPASS)', runbook: 'docs/guide/runbooks.md#skeinerrorsfrequent'}
+      - {alertname: SkeinErrorsFrequent, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_stall_seconds_total{instance="a",cause="gc"}', values: 0x19 5+5x19 100x19}
+    alert_rule_test:
+      - {alertname: SkeinStalls, eval_time: 19m}
+      - alertname: SkeinStalls
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning, cause: gc}
+            exp_annotations: {summary: 'a stalls repeatedly (gc)', runbook: 'docs/guide/runbooks.md#skeinstalls'}
+      - {alertname: SkeinStalls, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_slow_call_seconds_total{instance="a",cmd="keys"}', values: 0x19 10+10x19 200x19}
+      - {series: 'skein_slow_calls_total{instance="a",cmd="keys"}', values: 0x19 100+100x19 2000x19}
+    alert_rule_test:
+      - {alertname: SkeinSlowCommands, eval_time: 19m}
+      - alertname: SkeinSlowCommands
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning, cmd: keys}
+            exp_annotations: {summary: 'a spends much time in slow calls (keys)', runbook: 'docs/guide/runbooks.md#skeinslowcommands'}
+      - {alertname: SkeinSlowCommands, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_cpu_quota_throttled_periods_total{instance="a"}', values: 0x19 300+300x19 6000x19}
+      - {series: 'skein_cpu_quota_periods_total{instance="a"}', values: 0+600x59}
+    alert_rule_test:
+      - {alertname: SkeinCpuThrottled, eval_time: 19m}
+      - alertname: SkeinCpuThrottled
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a exhausts its CPU quota', runbook: 'docs/guide/runbooks.md#skeincputhrottled'}
+      - {alertname: SkeinCpuThrottled, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_snapshot_throttled_writes_total{instance="a"}', values: 0x19 1+1x19 20x19}
+      - {series: 'skein_snapshot_waiting_writes{instance="a"}', values: 0x59}
+      - {series: 'skein_repl_lag_holds_writes{instance="a"}', values: 0x59}
+    alert_rule_test:
+      - {alertname: SkeinWritesThrottled, eval_time: 19m}
+      - alertname: SkeinWritesThrottled
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a makes writes wait for a snapshot or a replica', runbook: 'docs/guide/runbooks.md#skeinwritesthrottled'}
+      - {alertname: SkeinWritesThrottled, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_rdb_last_bgsave_status{instance="a"}', values: 1x59}
+      - {series: 'redis_aof_last_bgrewrite_status{instance="a"}', values: 1x19 0x19 1x19}
+    alert_rule_test:
+      - {alertname: SkeinPersistenceFailed, eval_time: 19m}
+      - alertname: SkeinPersistenceFailed
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a could not write its last snapshot or AOF rewrite', runbook: 'docs/guide/runbooks.md#skeinpersistencefailed'}
+      - {alertname: SkeinPersistenceFailed, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_replica_resyncs_full{instance="a"}', values: 0x19 1+1x19 20x19}
+      - {series: 'redis_connected_slaves{instance="a"}', values: 1x59}
+    alert_rule_test:
+      - {alertname: SkeinFullSyncsRepeated, eval_time: 19m}
+      - alertname: SkeinFullSyncsRepeated
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a repeats full syncs of its replicas', runbook: 'docs/guide/runbooks.md#skeinfullsyncsrepeated'}
+      - {alertname: SkeinFullSyncsRepeated, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_unexpected_error_replies{instance="a"}', values: 0x19 1+1x19 20x19}
+      - {series: 'skein_dialect_omissions_total{instance="a"}', values: 0x59}
+    alert_rule_test:
+      - {alertname: SkeinDataOmitted, eval_time: 19m}
+      - alertname: SkeinDataOmitted
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a has skipped data in replication or in a file', runbook: 'docs/guide/runbooks.md#skeindataomitted'}
+      - {alertname: SkeinDataOmitted, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_raft_term{instance="a"}', values: 0x19 1+1x19 20x19}
+    alert_rule_test:
+      - {alertname: SkeinRaftElectionsRepeated, eval_time: 19m}
+      - alertname: SkeinRaftElectionsRepeated
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a sees repeated Raft elections', runbook: 'docs/guide/runbooks.md#skeinraftelectionsrepeated'}
+      - {alertname: SkeinRaftElectionsRepeated, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_commands_duration_seconds_total{instance="a",cmd="scan"}', values: 0x19 30+30x19 600x19}
+    alert_rule_test:
+      - {alertname: SkeinScansFrequent, eval_time: 19m}
+      - alertname: SkeinScansFrequent
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a spends much time in SCAN', runbook: 'docs/guide/runbooks.md#skeinscansfrequent'}
+      - {alertname: SkeinScansFrequent, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_allocator_allocated_bytes{instance="a"}', values: 0x19 10+10x19 200x19}
+      - {series: 'redis_memory_max_bytes{instance="a"}', values: 250x59}
+      - {series: 'redis_instance_info{instance="a",maxmemory_policy="noeviction"}', values: 1x59}
+    alert_rule_test:
+      - {alertname: SkeinMemoryFilling, eval_time: 19m}
+      - alertname: SkeinMemoryFilling
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a will run out of memory within 15 minutes', runbook: 'docs/guide/runbooks.md#skeinmemoryfilling'}
+      - {alertname: SkeinMemoryFilling, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'redis_commands_total{instance="a",cmd="flushdb"}', values: 0x19 1+1x19 20x19}
+    alert_rule_test:
+      - {alertname: SkeinFlushesRepeated, eval_time: 19m}
+      - alertname: SkeinFlushesRepeated
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a is flushed repeatedly', runbook: 'docs/guide/runbooks.md#skeinflushesrepeated'}
+      - {alertname: SkeinFlushesRepeated, eval_time: 59m}

@@ -1,15 +1,7 @@
-/** One sample of a server's cumulative statistics. `evidenceBetween` computes rates and shares from two samples. */
-import { type HotKeysSession, type KeyShare, keySharesBetween } from './hot-key-shares.ts';
+/** Computes rates and shares from two samples of a server's statistics. */
+import { type KeyShare, keySharesBetween } from './hot-key-shares.ts';
+import { Interval, numberOf, type ServerSample } from './interval.ts';
 import { ORDER_REASONS, type OrderReason } from './order-advice.ts';
-
-export interface ServerSample {
-  /** The fields of INFO: the default sections, `commandstats`, `shards` and `load`. */
-  readonly info: ReadonlyMap<string, string>;
-  /** The parsed reply of HOTKEYS GET. Null if there is no HOTKEYS session, or if the sampling tool did not read it. */
-  readonly hotKeys: HotKeysSession | null;
-  /** The number of connected clients, excluding the sampling tool's own connections. */
-  readonly clients: number;
-}
 
 /** The calls of one command that took a millisecond or more. */
 interface SlowCalls {
@@ -79,36 +71,6 @@ const OBSERVER_CALLS = 2;
 
 const sumOf = (numbers: number[]) => numbers.reduce((sum, number) => sum + number, 0);
 const shareOf = (part: number, whole: number) => (whole > 0 ? Math.min(1, part / whole) : 0);
-
-/**
- * Returns the numeric value of an INFO field, or of the subfield `part` in a value such as `calls=3,usec=9`. Returns 0
- * if it is missing.
- */
-function numberOf({ info }: ServerSample, field: string, part?: string): number {
-  const text = info.get(field) ?? '';
-  return Number(part === undefined ? text : new RegExp(`(?:^|,)${part}=([^,]*)`).exec(text)?.[1]) || 0;
-}
-
-class Interval {
-  readonly before: ServerSample;
-  readonly after: ServerSample;
-  readonly micros: number;
-
-  constructor(before: ServerSample, after: ServerSample) {
-    this.before = before;
-    this.after = after;
-    this.micros = this.delta('process_uptime_usec');
-  }
-
-  delta(field: string, part?: string): number {
-    return numberOf(this.after, field, part) - numberOf(this.before, field, part);
-  }
-
-  /** Returns the first capture group of `pattern` for each INFO field name that matches. */
-  names(pattern: RegExp): string[] {
-    return [...this.after.info.keys()].flatMap((field) => pattern.exec(field)?.[1] ?? []);
-  }
-}
 
 function commandEvidence(interval: Interval) {
   const callsOf = (name: string) => interval.delta(`cmdstat_${name}`, 'calls');

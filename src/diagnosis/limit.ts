@@ -1,9 +1,11 @@
 /** Identifies a server's bottleneck. docs/guide/tuning.md lists the rules and their thresholds. */
-import { busiestLatch, type Evidence, evidenceBetween, orderedShare, type ServerSample } from './evidence.ts';
-import { busiestLatchText, evidenceLines, integer, keyText, percent } from './evidence-text.ts';
+import { busiestLatch, type Evidence, orderedShare } from './evidence.ts';
+import { busiestLatchText, integer, keyText, percent } from './evidence-text.ts';
 import { ORDER_ADVICE } from './order-advice.ts';
+import { KILL_SCRIPT } from './problems/readiness-rules.ts';
 
-const HEADLINES = {
+export const HEADLINES = {
+  none: 'The server has spare capacity.',
   idle: 'The server is idle.',
   clients: 'The limit is the clients.',
   cores: 'The limit is the cores.',
@@ -19,11 +21,6 @@ export interface Limit {
   readonly kind: keyof typeof HEADLINES;
   readonly reason: string;
   readonly nextStep: string;
-}
-
-export interface Diagnosis extends Limit {
-  readonly headline: string;
-  readonly evidence: readonly string[];
 }
 
 /** A thread whose utilization reaches this value is saturated. */
@@ -89,18 +86,6 @@ const HOT_KEY = { larger: 0.5, smaller: 0.05 };
 const PIPELINES = 'Use pipelining: pipelined commands share system calls, which cost more than the commands.';
 const FASTER_DISK = 'Move the data to a faster disk, or stop other programs that use the same disk.';
 
-/**
- * The diagnosis for a server that replies BUSY. It is a constant, because such a server also rejects INFO and cannot be
- * sampled.
- */
-export const BUSY_SCRIPT: Diagnosis = {
-  kind: 'slow-command',
-  headline: HEADLINES['slow-command'],
-  reason: 'A script has run for longer than busy-reply-threshold, so commands fail with BUSY.',
-  nextStep: 'Stop the script with SCRIPT KILL or FUNCTION KILL.',
-  evidence: [],
-};
-
 const hasPipelines = ({ pipeline }: Evidence) => pipeline >= 2;
 const timeShare = (share: number) => `${percent(Math.min(1, share))} of the time`;
 
@@ -111,7 +96,8 @@ function outage({ notReady, isPaused }: Evidence): Limit | null {
   const diskError = notReady['disk-full'] ?? notReady['disk-failed'] ?? notReady['save-failed'];
   if (diskError !== undefined)
     return { kind: 'disk', reason: diskError, nextStep: 'Free space on the disk, or repair it. See the server log.' };
-  if ('busy-script' in notReady) return BUSY_SCRIPT;
+  if ('busy-script' in notReady)
+    return { kind: 'slow-command', reason: notReady['busy-script'], nextStep: KILL_SCRIPT };
   if (!isPaused) return null;
   return {
     kind: 'clients',
@@ -126,8 +112,8 @@ function outOfMemory({ oomErrors, throttledWrites, changes }: Evidence): Limit |
       kind: 'memory',
       reason: `${integer(oomErrors)} commands were refused with OOM.`,
       nextStep:
-        'Raise the limit that INFO memory shows as reached (maxmemory, a memory-rule or the container), delete data, ' +
-        'or choose a policy that evicts keys.',
+        'Raise the limit that INFO memory shows as reached (maxmemory, a memory-rule or the container), or delete data. ' +
+        'Choose an allkeys policy only if every key may be lost.',
     };
   if (throttledWrites <= REFUSED_WRITES * changes) return null;
   return {
@@ -151,7 +137,7 @@ function disk(evidence: Evidence, generatorBusy: number): Limit | null {
       kind: 'disk',
       reason: `Clients waited for the disk ${timeShare(share)} (disk_wait_${cause} in INFO).`,
       nextStep: ['always', 'consensus_log'].includes(cause)
-        ? 'Use pipelining or more clients, because concurrent writes share an fsync. Or use a faster disk.'
+        ? 'Use pipelining, because concurrent writes share an fsync. Or use a faster disk.'
         : FASTER_DISK,
     };
   if (fsync < SATURATED) return null;
@@ -298,7 +284,14 @@ function cores(evidence: Evidence): Limit | null {
   };
 }
 
-function clients(evidence: Evidence): Limit {
+function clients(evidence: Evidence, generatorBusy: number): Limit {
+  // Spare capacity is the normal state of a production server. Only a benchmark is meant to use all of it.
+  if (evidence.busiestWorker < BUSY_WORKER && generatorBusy === 0)
+    return {
+      kind: 'none',
+      reason: `No resource was saturated. The busiest worker was busy ${timeShare(evidence.busiestWorker)}.`,
+      nextStep: 'None on the server. If clients are slow, check their own machines and the network.',
+    };
   return {
     kind: 'clients',
     reason:
@@ -335,17 +328,5 @@ export function limitOf(evidence: Evidence, generatorBusy: number): Limit {
     const limit = rule(evidence, generatorBusy);
     if (limit !== null) return limit;
   }
-  return clients(evidence);
-}
-
-/**
- * Returns the server's bottleneck in the interval between two samples, or null if the samples are not comparable. A
- * caller that generates the load passes `generatorBusy`, the share of the time in which its busiest thread was not
- * waiting for the server.
- */
-export function diagnose(before: ServerSample, after: ServerSample, generatorBusy = 0): Diagnosis | null {
-  const evidence = evidenceBetween(before, after);
-  if (evidence === null) return null;
-  const limit = limitOf(evidence, generatorBusy);
-  return { ...limit, headline: HEADLINES[limit.kind], evidence: evidenceLines(evidence) };
+  return clients(evidence, generatorBusy);
 }

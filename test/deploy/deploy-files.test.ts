@@ -9,6 +9,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { SKEIN_VERSION } from '../../src/config/version.ts';
+import { REFUSALS, UNCOUNTED_CODES } from '../../src/diagnosis/problems/error-rules.ts';
+import { alertOf, RULES as PROBLEM_RULES } from '../../src/diagnosis/problems/problems.ts';
 import { CORE_HEALTH } from '../../src/engine/stats/health.ts';
 import { MetricText } from '../../src/features/http/metrics/metric-text.ts';
 import { addReplicationMetrics } from '../../src/features/http/metrics/replication-metrics.ts';
@@ -44,6 +46,17 @@ test('each health failure reason has an alert, and each alert has a test and a r
   expect(all(RULES, /runbooks\.md#(\w+)/g)).toEqual(alerts.map((name) => name.toLowerCase()));
 });
 
+test('each alert corresponds to a problem of the diagnosis with the same severity, which the guide lists', () => {
+  const alerts = [...RULES.matchAll(/- alert: (\w+).*?severity: (\w+)/gs)].map(([, name, level]) => `${name} ${level}`);
+  const problems = PROBLEM_RULES.map(({ kind, severity }) => `${alertOf(kind)} ${severity}`);
+  // A server that is down cannot be diagnosed.
+  expect(alerts.sort()).toEqual([...problems, 'SkeinDown critical'].sort());
+  const codes = Object.keys(REFUSALS).join('|');
+  expect(all(RULES, /err.~"(.*?)"/g)).toEqual([codes, [...UNCOUNTED_CODES, codes].join('|')]);
+  const guides = read('docs/guide/diagnosis.md') + read('docs/guide/health.md');
+  expect(PROBLEM_RULES.filter(({ kind }) => !guides.includes(`\`${kind}\``))).toEqual([]);
+});
+
 /**
  * Renders the replication metrics from made-up INFO fields. test/e2e/health/broken-states.test.ts reads these metrics
  * from real replicas.
@@ -59,7 +72,7 @@ test('the server exports every metric that the alert rules and the Grafana dashb
   const port = await freePort();
   const skeinOptions = { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort(), 'http-port': port };
   const server = await servers.start({ command: SKEIN, skeinOptions });
-  await (await server.connect()).call('NO-SUCH-COMMAND');
+  await (await server.connect()).call('PING');
   // The per-member Raft metrics exist only after the group has elected a leader.
   await waitUntil('readiness', async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok, TIMEOUT_MS, 100);
   const metrics = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text();

@@ -2,7 +2,8 @@
 
 import { execFileSync } from 'node:child_process';
 import { availableParallelism } from 'node:os';
-import { allowedWorkers, evidenceBetween, type ServerSample } from '../../../src/diagnosis/evidence.ts';
+import { allowedWorkers, evidenceBetween } from '../../../src/diagnosis/evidence.ts';
+import type { ServerSample } from '../../../src/diagnosis/interval.ts';
 import { frameText } from '../../../src/resp/request-frame.ts';
 import { SLOTS } from '../../../src/storage/keyspace/slot.ts';
 import type { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';

@@ -2,11 +2,13 @@
 import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
+import { statusHeadline } from '../../diagnosis/diagnose.ts';
+import { alertOf } from '../../diagnosis/problems/problems.ts';
 import { askPassword } from '../cli/ask-password.ts';
 import type { CliOptions } from '../cli/cli-options.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
 import { compareSettings, minTrialMs, type TestBed } from './comparison.ts';
-import { findLiveLimit, findTrialLimit, type LimitReport } from './find-limit.ts';
+import { type DiagnosisReport, diagnoseLive, diagnoseTrial } from './diagnose-server.ts';
 import { LoadGenerator } from './load-generator.ts';
 import { keysThatFit, watchFreeSpace } from './machine-capacity.ts';
 import { adviceFor, factLines, type MachineFacts, machineFacts } from './machine-facts.ts';
@@ -28,6 +30,8 @@ import { DEFAULT_WORKLOAD, workloadText } from './workload.ts';
 const LIMIT_SHARE = 0.05;
 const MIN_LIMIT_MS = 3000;
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
+/** The exit status of --live. 1 means that there is no diagnosis, and 2 is a usage error. */
+const EXIT_STATUS = { healthy: 0, warning: 3, critical: 4 } as const;
 
 class Interrupted extends Error {
   readonly status: number;
@@ -43,8 +47,7 @@ export async function runTune(args: string[], main: string): Promise<number> {
   try {
     const options = parseTuneOptions(args);
     if (options.showsHelp) process.stdout.write(TUNE_USAGE);
-    else if (options.liveServer !== undefined)
-      showLimit(await observe('watch', options.liveServer, options.seconds, findLiveLimit));
+    else if (options.liveServer !== undefined) return await showLive(options.liveServer, options);
     else if (options.machineOnly) await withServers(main, options.dir, (servers) => showMachine(servers, options));
     else if (options.saveTo !== undefined) await save(options, options.saveTo);
     else {
@@ -87,8 +90,22 @@ async function observe<T>(
   }
 }
 
-function showLimit({ headline, reason, nextStep, evidence, notes }: LimitReport): void {
-  showSentences(headline, [reason, `Next step: ${nextStep}`]);
+/** Diagnoses the operator's server, and returns the exit status. */
+async function showLive(server: CliOptions, { seconds, printsJson }: TuneOptions): Promise<number> {
+  const report = await observe('watch', server, seconds, diagnoseLive);
+  showProgress('');
+  if (printsJson) process.stdout.write(`${JSON.stringify(report)}\n`);
+  else {
+    process.stdout.write(`${statusHeadline(report)}\n\n`);
+    for (const { kind, severity, evidence, nextStep } of report.problems)
+      showSentences(`${kind} (${severity})`, [evidence, `Next step: ${nextStep}`, `Runbook: ${alertOf(kind)}`]);
+    showLimit(report);
+  }
+  return EXIT_STATUS[report.status];
+}
+
+function showLimit({ limit, evidence, notes }: DiagnosisReport): void {
+  if (limit !== null) showSentences(limit.headline, [limit.reason, `Next step: ${limit.nextStep}`]);
   showSentences('Evidence', evidence);
   showSentences('Notes', notes);
 }
@@ -205,7 +222,7 @@ async function tune(servers: TrialServers, recording: Recording, options: TuneOp
   const measure = async () => {
     const found = await search(plan, bed);
     showProgress('Looking for the bottleneck');
-    return { found, limit: await findTrialLimit(bed, found.winner, limitMs) };
+    return { found, limit: await diagnoseTrial(bed, found.winner, limitMs) };
   };
   const { found, limit } = await measure().finally(() => generator.close());
   showSentences('Other durability: your decision, not part of the result', durabilityNotes(found, goal));

@@ -18,13 +18,20 @@ export function withTimeout<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
 }
 
 /** The server has replied with an error. */
-export class ReplyError extends Error {}
+export class ReplyError extends Error {
+  readonly reply: string;
+
+  constructor(command: string, reply: string) {
+    super(`${command} failed: ${reply}`);
+    this.reply = reply;
+  }
+}
 
 /** Sends a command and returns its reply. Throws ReplyError if the reply is an error. */
 export async function ask(link: ServerLink, ...words: string[]): Promise<Reply> {
   link.send(words);
   const reply = await withTimeout(link.next());
-  if (reply.kind === 'error') throw new ReplyError(`${words[0]} failed: ${reply.text}`);
+  if (reply.kind === 'error') throw new ReplyError(words[0], reply.text);
   return reply;
 }
 

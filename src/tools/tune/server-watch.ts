@@ -2,8 +2,9 @@
  * Takes two samples of a running server. It changes no data and no setting. A server has one HOTKEYS session: the
  * watcher only reads an existing session, and otherwise starts its own and removes it afterwards.
  */
-import type { ServerSample } from '../../diagnosis/evidence.ts';
+
 import { type HotKeysSession, parseHotKeys } from '../../diagnosis/hot-key-shares.ts';
+import type { ServerSample } from '../../diagnosis/interval.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { ServerLink } from '../cli/server-link.ts';
 import { ask, askInfo, infoFields, ReplyError } from './server-questions.ts';

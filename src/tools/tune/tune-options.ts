@@ -22,8 +22,8 @@ const TEXTS = [
   ...['hot-keys', 'hot-percent', 'live', 'seconds', 'goal', 'fsync', 'compare-fsync', 'rounds', 'load-threads', 'dir'],
   ...['workers', 'shards', 'connection-routing', 'cross-shard', ...ACCESS_TEXTS],
 ];
-const FLAGS = ['help', 'machine', ...ACCESS_FLAGS];
-const LIVE_OPTIONS = ['live', 'seconds', 'help', ...ACCESS_TEXTS, ...ACCESS_FLAGS];
+const FLAGS = ['help', 'machine', 'json', ...ACCESS_FLAGS];
+const LIVE_OPTIONS = ['live', 'seconds', 'json', 'help', ...ACCESS_TEXTS, ...ACCESS_FLAGS];
 /** With fewer rounds, a candidate would too often win all of them by chance. */
 const MIN_ROUNDS = 3;
 
@@ -94,6 +94,7 @@ function checkCombination(given: Given): void {
     if (stray !== undefined) throw new UsageError(`--${stray} needs --record or --live.`);
     if (has('record-seconds')) throw new UsageError('--record-seconds needs --record.');
   } else if (has('workload')) throw new UsageError('Use --record or --workload, not both.');
+  if (has('json') && !has('live')) throw new UsageError('--json needs --live.');
   if (has('hot-keys') && !has('hot-percent')) throw new UsageError('--hot-keys needs --hot-percent.');
 }
 
@@ -132,6 +133,7 @@ export function parseTuneOptions(args: string[]) {
   const policies: Reader<Durability[]> = (text, option) => (text === 'none' ? [] : listOf(policy)(text, option));
   return {
     showsHelp: given('help', Boolean) ?? false,
+    printsJson: given('json', Boolean) ?? false,
     machineOnly: given('machine', Boolean) ?? false,
     workloadChanges: workloadChanges(given),
     workloadFile: given('workload', String),

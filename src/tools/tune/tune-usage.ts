@@ -5,11 +5,12 @@ Finds the best settings for a workload on this machine, and the bottleneck. It
 benchmarks its own servers in a temporary directory, and uses all cores while
 it runs. With --live, it only observes a server that is already running.
 
-Bottleneck of a running Skein server (changes no data and no setting)
-  --live <server>        Find the bottleneck: clients, cores, a hot key, a hot
-                         shard, a slow command, the disk or memory. The address,
-                         login and TLS options are the same as for --record.
+Diagnosis of a running Skein server (changes no data and no setting)
+  --live <server>        Report what is going wrong, and what limits throughput.
+                         The address, login and TLS options are those of --record.
+                         Exit status: 0 healthy, 3 warning, 4 critical, 1 unknown
   --seconds 10           How long to watch
+  --json                 Print the diagnosis as one JSON object
 
 Workload
   --mix get=10,set=1     Commands and their weights
@@ -48,5 +49,5 @@ Examples
   skein tune --record cache.internal:6379 --save cache.json
   skein tune --workload cache.json --seconds 600
 
-docs/guide/tuning.md explains the settings and the results.
+docs/guide/tuning.md and diagnosis.md explain the settings and the results.
 `;

@@ -1,14 +1,14 @@
 /**
  * Tests `skein tune --live` against a running server. The bottlenecks are provoked in ways that remain detectable on an
- * overloaded machine. bench/server/planted-limits.ts provokes them with ordinary loads, and also covers the `clients`
- * bottleneck.
+ * overloaded machine. bench/server/planted-limits.ts provokes them with ordinary loads, and also covers a server
+ * with spare capacity.
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { evidenceBetween } from '../../../src/diagnosis/evidence.ts';
 import type { Limit } from '../../../src/diagnosis/limit.ts';
-import { findLiveLimit, type LimitReport } from '../../../src/tools/tune/find-limit.ts';
+import { type DiagnosisReport, diagnoseLive } from '../../../src/tools/tune/diagnose-server.ts';
 import { withServer } from '../../../src/tools/tune/server-questions.ts';
 import { watch } from '../../../src/tools/tune/server-watch.ts';
 import { parseTuneOptions } from '../../../src/tools/tune/tune-options.ts';
@@ -35,18 +35,18 @@ const repeat = (count: number, line: (n: number) => string) =>
   admin.pipeline(Array.from({ length: count }, (_, n) => line(n).split(' ')));
 const access = (port = server.port, login = '') =>
   parseTuneOptions(['--live', `redis://${login}127.0.0.1:${port}`]).liveServer!;
-const live = (during: () => Promise<unknown>, target = access()) => findLiveLimit(target, 1, during);
-const keysLine = ({ evidence }: LimitReport) => evidence.find((line) => line.startsWith('Keys:'));
+const live = (during: () => Promise<unknown>, target = access()) => diagnoseLive(target, 1, during);
+const keysLine = ({ evidence }: DiagnosisReport) => evidence.find((line) => line.startsWith('Keys:'));
 
 /** Watches until the verdict is `kind`, because a stall of the machine can dominate a short interval. */
 async function untilLimit(kind: Limit['kind'], during: () => Promise<unknown>, target = access()): Promise<string> {
-  let report!: LimitReport;
-  await waitUntil(`the limit ${kind}`, async () => (report = await live(during, target)).kind === kind);
-  return report.reason;
+  let report!: DiagnosisReport;
+  await waitUntil(`the limit ${kind}`, async () => (report = await live(during, target)).limit?.kind === kind);
+  return report.limit!.reason;
 }
 
-function startProgram(seconds: number) {
-  const args = ['tune', '--live', `127.0.0.1:${server.port}`, '--seconds', String(seconds)];
+function startProgram(seconds: number, ...more: string[]) {
+  const args = ['tune', '--live', `127.0.0.1:${server.port}`, '--seconds', String(seconds), ...more];
   const child = spawn(SKEIN.program, [...SKEIN.args, ...args]);
   onTestFinished(() => void child.kill('SIGKILL'));
   let text = '';
@@ -56,8 +56,13 @@ function startProgram(seconds: number) {
 
 test('the program prints a verdict, sends only INFO and HOTKEYS, and leaves no session', async () => {
   await run('CONFIG RESETSTAT');
-  const text = expect.stringMatching(/^The (server|limit) is .*Next step: .*Evidence\n.* 0 commands\/s/s);
-  expect(await startProgram(1).ended).toEqual({ status: 0, text });
+  const text = expect.stringMatching(
+    /^The server is healthy\.\n\nThe (server|limit) .*Next step: .*Evidence\n.* 0 commands\/s/s,
+  );
+  let result: unknown;
+  // An overloaded machine can stall the server, which is a problem and has the status 3.
+  await waitUntil('no stall', async () => (result = await startProgram(1).ended).status !== 3);
+  expect(result).toEqual({ status: 0, text });
   const names = String(await run('INFO commandstats')).match(/(?<=cmdstat_)(?!hotkeys)[^:]+/g);
   expect(names?.sort()).toEqual(['config|resetstat', 'info']);
   expect(await run('HOTKEYS GET')).toBeNull();
@@ -69,6 +74,30 @@ test.runIf(process.platform !== 'win32')('Ctrl-C removes the HOTKEYS session', a
   child.kill('SIGINT');
   expect(await ended).toEqual({ status: 130, text: 'skein tune: interrupted\n' });
   expect(await run('HOTKEYS GET')).toBeNull();
+});
+
+test('the program reports as JSON that maxclients has refused it', async () => {
+  await run('CONFIG SET maxclients 1');
+  const { status, text } = await startProgram(1, '--json').ended.finally(() => run('CONFIG SET maxclients 1000'));
+  expect(status, text).toBe(4);
+  expect(JSON.parse(text)).toMatchObject({
+    status: 'critical',
+    problems: [{ kind: 'connections-refused' }],
+    limit: null,
+  });
+});
+
+test('reports that CLIENT PAUSE ALL has held its own requests', async () => {
+  const report = await live(() => run('CLIENT PAUSE 5000 ALL'));
+  expect(report.problems.at(-1)?.nextStep).toContain('CLIENT PAUSE ALL');
+});
+
+test('counts OOM errors after index names have filled the table of error codes', async () => {
+  await repeat(300, (n) => `FT.SEARCH missing${n} *`);
+  await run('SET key value');
+  await run('CONFIG SET maxmemory 1 maxmemory-policy noeviction');
+  const { problems } = await live(() => repeat(346, () => 'SET key value'));
+  expect(problems[0]).toMatchObject({ kind: 'writes-refused', evidence: expect.stringContaining('OOM: 346.') });
 });
 
 test('diagnoses a slow command, and an idle server afterwards', async () => {
@@ -113,7 +142,7 @@ test('diagnoses an endless script, and suggests SCRIPT KILL', async () => {
   const report = await live(async () => {}).finally(() => run('SCRIPT KILL'));
   await ended;
   await run('CONFIG SET busy-reply-threshold 5000');
-  expect(report).toMatchObject({ kind: 'slow-command', nextStep: expect.stringContaining('SCRIPT KILL') });
+  expect(report.problems).toMatchObject([{ kind: 'busy-script', nextStep: expect.stringContaining('SCRIPT KILL') }]);
 });
 
 test('diagnoses the disk as the bottleneck while an fsync hangs', async () => {

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
-import { findLiveLimit } from '../../../src/tools/tune/find-limit.ts';
+import { diagnoseLive } from '../../../src/tools/tune/diagnose-server.ts';
 import { IMITATIONS } from '../../../src/tools/tune/imitations.ts';
 import { LoadGenerator } from '../../../src/tools/tune/load-generator.ts';
 import { record } from '../../../src/tools/tune/recorder.ts';
@@ -161,7 +161,7 @@ function against(command: ServerCommand): void {
     ];
     const recording = await record(recorded(...access, 'secret'), 1, () => admin.must('INCR', 'n'));
     expect(recording).toMatchObject({ workload: { mix: { incr: 1 } }, fsync: null, hotKeysUnknown: true });
-    const verdict = await findLiveLimit(recorded(...access, 'secret'), 1, async () => {}).then(
+    const verdict = await diagnoseLive(recorded(...access, 'secret'), 1, async () => {}).then(
       ({ notes }) => notes[0],
       String,
     );

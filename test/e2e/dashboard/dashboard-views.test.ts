@@ -79,6 +79,8 @@ describeWith([CHROMIUM], 'the dashboard', () => {
         return (await card.textContent())!.includes(text);
       });
     await shows('The limit is memory.');
+    await page.getByRole('region', { name: 'Problems' }).getByText('writes-refused').waitFor();
+    await page.locator('.state.critical i').waitFor();
     await writer.must('CONFIG', 'SET', 'maxmemory', 0);
     // On a busy machine the test cannot saturate a shard, so it rewrites the response to report that shard 0 was busy
     // all the time.

@@ -1,5 +1,6 @@
 /** The frame around every view: navigation, server status and the current user. */
 import { useEffect, useState } from 'preact/hooks';
+import { type Diagnosis, statusHeadline } from '../../../../diagnosis/diagnose.ts';
 import { ClientsView } from './clients-view.tsx';
 import { ConsoleView } from './console/console-view.tsx';
 import { HotSpots } from './hot-spots/hot-spots.tsx';
@@ -66,7 +67,7 @@ export function AppFrame({ session, onSignOut }: AppFrameProps) {
             </a>
           ))}
         </nav>
-        <ServerState state={state} isReady={isReady} />
+        <ServerState state={state} isReady={isReady} diagnosis={session.live.diagnosis.value} />
         <ThemeChoice />
         <span class="user">
           <span class="name">{session.api.login.user}</span>
@@ -94,12 +95,23 @@ function CurrentView({ session, route }: { session: Session; route: Route }) {
   return <Overview live={session.live} />;
 }
 
-function ServerState({ state: { now, failure }, isReady }: { state: LiveState; isReady: boolean }) {
+interface ServerStateProps {
+  readonly state: LiveState;
+  readonly isReady: boolean;
+  readonly diagnosis: Diagnosis | null;
+}
+
+const STATUS_CLASSES = { healthy: 'state', warning: 'state degraded', critical: 'state critical' } as const;
+
+function ServerState({ state: { now, failure }, isReady, diagnosis }: ServerStateProps) {
   if (now === null) return <span class="state" />;
   const { info } = now;
-  const readyClass = info.number('disk_slow') === 1 ? 'state degraded' : 'state';
+  const readyClass = STATUS_CLASSES[diagnosis?.status ?? 'healthy'];
   return (
-    <span class={failure === null && isReady ? readyClass : 'state gone'}>
+    <span
+      class={failure === null && isReady ? readyClass : 'state gone'}
+      title={diagnosis ? statusHeadline(diagnosis) : undefined}
+    >
       <i aria-hidden="true" />
       <span class="version">{info.text('skein_version')}</span>
       <span class="uptime">up {shortDuration(info.number('uptime_in_seconds'))}</span>

@@ -1,9 +1,9 @@
 /** Polls the server's statistics once per second while a user is signed in. */
 
 import { signal } from '@preact/signals';
-import type { ServerSample } from '../../../../diagnosis/evidence.ts';
+import { type Diagnosis, diagnose } from '../../../../diagnosis/diagnose.ts';
 import { type HotKeysSession, parseHotKeys } from '../../../../diagnosis/hot-key-shares.ts';
-import { type Diagnosis, diagnose } from '../../../../diagnosis/limit.ts';
+import type { ServerSample } from '../../../../diagnosis/interval.ts';
 import type { Sample } from '../load-sample.ts';
 import { SampleHistory } from './sample-history.ts';
 import { CommandError, LoginError, type NotReady, type ServerApi } from './server-api.ts';
@@ -41,7 +41,7 @@ export class LiveStats {
   readonly state = signal<LiveState>({ now: null, before: null, failure: null });
   /** The reasons why the server is not ready. */
   readonly reasons = signal<readonly NotReady[]>([]);
-  /** The diagnosed bottleneck of the server, or null if the latest snapshots are missing or cannot be compared. */
+  /** The diagnosis of the server, or null if the latest snapshots are missing or cannot be compared. */
   readonly diagnosis = signal<Diagnosis | null>(null);
   readonly history = new SampleHistory();
   private readonly api: ServerApi;
@@ -94,7 +94,7 @@ export class LiveStats {
 
   /** Runs HOTKEYS GET only while its result can affect the diagnosis, so that the page usually runs no command. */
   private async readHotKeys(): Promise<HotKeysSession | null> {
-    const kind = this.diagnosis.value?.kind;
+    const kind = this.diagnosis.value?.limit?.kind;
     if (!this.mayReadHotKeys || (kind !== 'hot-shard' && kind !== 'hot-key')) return null;
     try {
       return parseHotKeys(await this.api.run(['HOTKEYS', 'GET']));

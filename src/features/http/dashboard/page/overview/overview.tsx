@@ -7,8 +7,8 @@ import type { InfoFields, ServerSnapshot } from '../server-snapshot.ts';
 import { percent, shortBytes, shortMicros, shortNumber } from '../units.ts';
 import { BusiestCommands } from './busiest-commands.tsx';
 import type { Line } from './chart-options.ts';
+import { DiagnosisCards } from './diagnosis-cards.tsx';
 import { ErrorsCard } from './errors-card.tsx';
-import { LimitCard } from './limit-card.tsx';
 import { MemoryCard } from './memory-card.tsx';
 import { MemoryRules } from './memory-rules.tsx';
 import { PersistenceCard } from './persistence-card.tsx';
@@ -44,7 +44,7 @@ export function Overview({ live }: { live: LiveStats }) {
   if (now === null) return null;
   return (
     <>
-      <LimitCard diagnosis={live.diagnosis.value} />
+      <DiagnosisCards diagnosis={live.diagnosis.value} />
       <RangeChoice range={range} onChange={setRange} />
       <div class="cards">
         <Charts now={now} samples={live.history.samples(range)} rangeMs={range.ms} />

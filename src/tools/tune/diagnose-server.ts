@@ -1,12 +1,12 @@
-/** Finds the bottleneck of a running server, or of a trial server under full load. The rules are in src/diagnosis. */
+/** Diagnoses a running server, or a trial server under full load. The rules are in src/diagnosis. */
 import { setTimeout as pause } from 'node:timers/promises';
-import { BUSY_SCRIPT, type Diagnosis, diagnose } from '../../diagnosis/limit.ts';
+import { type Diagnosis, diagnose, diagnoseRefusal, withOwnWait } from '../../diagnosis/diagnose.ts';
 import { renewData, type TestBed } from './comparison.ts';
-import { askInfo, type ServerAccess, withLink, withServer } from './server-questions.ts';
+import { askInfo, ReplyError, type ServerAccess, withLink, withServer } from './server-questions.ts';
 import { type Observation, watch } from './server-watch.ts';
 import type { TrialSettings } from './trial-settings.ts';
 
-export type LimitReport = Diagnosis & Pick<Observation, 'notes'>;
+export type DiagnosisReport = Diagnosis & Pick<Observation, 'notes'>;
 
 /**
  * The fraction of the run used for warm-up, during which the server JIT-compiles its code and distributes the
@@ -19,26 +19,35 @@ const WARM_SHARE = 0.5;
  */
 const WATCH_SHARE = 0.4;
 
-function reportOf({ before, after, notes }: Observation, generatorBusy?: number): LimitReport {
+function reportOf({ before, after, notes }: Observation, generatorBusy?: number): DiagnosisReport {
   const diagnosis = diagnose(before, after, generatorBusy);
   if (diagnosis === null) throw new Error('the statistics were reset during the measurement');
   return { ...diagnosis, notes };
 }
 
 /** Watches a server while `during` runs, for about `seconds`. Throws if the server is not Skein or refuses INFO. */
-export function findLiveLimit(server: ServerAccess, seconds: number, during: () => Promise<unknown>) {
-  return withServer(server, async (link): Promise<LimitReport> => {
+export function diagnoseLive(server: ServerAccess, seconds: number, during: () => Promise<unknown>) {
+  const beganMs = performance.now();
+  let watchedMs = 0;
+  const timed = async () => {
+    const fromMs = performance.now();
+    await during();
+    watchedMs = performance.now() - fromMs;
+  };
+  return withServer(server, async (link): Promise<DiagnosisReport> => {
     if ((await askInfo(link, 'load')).size === 0)
       throw new Error('the server has no INFO load, so it is not Skein or is an older version. Try --record');
-    return reportOf(await watch(link, seconds, during));
-  }).catch((error: Error): LimitReport => {
-    if (!error.message.startsWith('INFO failed: BUSY ')) throw error;
-    return { ...BUSY_SCRIPT, notes: [error.message] };
+    const report = reportOf(await watch(link, seconds, timed));
+    return withOwnWait(report, performance.now() - beganMs - watchedMs);
+  }).catch((error: Error): DiagnosisReport => {
+    const diagnosis = error instanceof ReplyError ? diagnoseRefusal(error.reply) : null;
+    if (diagnosis === null) throw error;
+    return { ...diagnosis, notes: [] };
   });
 }
 
 /** Starts a server with these settings, and loads it for about `ms`. */
-export async function findTrialLimit(bed: TestBed, settings: TrialSettings, ms: number): Promise<LimitReport> {
+export async function diagnoseTrial(bed: TestBed, settings: TrialSettings, ms: number): Promise<DiagnosisReport> {
   const { servers, generator, workload } = bed;
   try {
     const target = await servers.start(settings);

@@ -1,0 +1,106 @@
+/** Rules about connections that are refused, dropped, paused or wasteful. */
+import { integer } from '../evidence-text.ts';
+import { commandRate, findingIf, increaseOf, megabytes, NEAR_LIMIT, type Rule } from './rule.ts';
+
+export const FREE_CONNECTIONS =
+  'Find who holds the connections with CLIENT LIST on an open connection, and fix the leak or shrink the pools. ' +
+  'Raise maxclients only if all are needed.';
+
+/** Churn is at least this many closed connections per second, with fewer than this many commands for each. */
+const CHURN = { perSecond: 50, commands: 10 };
+const LARGE_BUFFER_BYTES = 16 * 2 ** 20;
+/** MONITOR is a problem from this many commands per second. */
+const MONITORED_RATE = 100;
+const SLOW_READER =
+  'Find the client in the log or by omem in CLIENT LIST. Make it read faster or request less, or consume a stream ' +
+  'instead of a channel. A higher limit helps only with bursts, such as the full sync of a replica.';
+
+export const CONNECTION_RULES: readonly Rule[] = [
+  {
+    kind: 'connections-refused',
+    severity: 'critical',
+    find(interval) {
+      const clients = `${integer(interval.value('connected_clients'))} of ${integer(interval.value('maxclients'))}`;
+      const what = `Connections refused by maxclients (${clients} are in use) or by protected mode`;
+      return increaseOf(interval, 'rejected_connections', what, FREE_CONNECTIONS);
+    },
+  },
+  {
+    kind: 'clients-high',
+    severity: 'warning',
+    find(interval) {
+      const [clients, max] = [interval.value('connected_clients'), interval.value('maxclients')];
+      const evidence = `${integer(clients)} clients are connected, and maxclients is ${integer(max)}.`;
+      return findingIf(clients > NEAR_LIMIT * max, evidence, FREE_CONNECTIONS);
+    },
+  },
+  {
+    kind: 'connection-churn',
+    severity: 'warning',
+    find(interval) {
+      const closed = interval.rate('total_connections_received') - interval.rate('connected_clients');
+      const commands = commandRate(interval);
+      return findingIf(
+        closed >= CHURN.perSecond && commands < CHURN.commands * closed,
+        `Clients opened and closed ${integer(closed)} connections per second, for ${integer(commands)} commands.`,
+        'Reuse connections: create one client or pool per process, not per request.',
+      );
+    },
+  },
+  {
+    kind: 'clients-dropped',
+    severity: 'warning',
+    find: (interval) => [
+      ...increaseOf(
+        interval,
+        'client_output_buffer_limit_disconnections',
+        'Clients disconnected because their unread output exceeded client-output-buffer-limit',
+        SLOW_READER,
+      ),
+      ...increaseOf(
+        interval,
+        'client_query_buffer_limit_disconnections',
+        'Clients disconnected because their input exceeded client-query-buffer-limit',
+        'The log names the client. Split its large requests or transactions.',
+      ),
+      ...increaseOf(interval, 'evicted_clients', 'Clients evicted by maxmemory-clients', SLOW_READER),
+      ...increaseOf(
+        interval,
+        'protocol_errors',
+        'Clients disconnected because of a protocol error',
+        'Look for a value above proto-max-bulk-len, TLS on the plain port, or threads that share a connection.',
+      ),
+    ],
+  },
+  {
+    kind: 'client-buffer-large',
+    severity: 'warning',
+    find(interval) {
+      const field = 'client_recent_max_output_buffer';
+      const evidence = `A client has ${megabytes(interval.value(field))} of unread output (${field} in INFO).`;
+      return findingIf(interval.min(field) >= LARGE_BUFFER_BYTES, evidence, SLOW_READER);
+    },
+  },
+  {
+    kind: 'clients-paused',
+    severity: 'critical',
+    find: (interval, { isPaused }) =>
+      findingIf(
+        isPaused,
+        `CLIENT PAUSE holds commands for another ${integer(interval.value('paused_timeout_milliseconds'))} ms.`,
+        'If no failover or migration is in progress, send CLIENT UNPAUSE.',
+      ),
+  },
+  {
+    kind: 'monitor-active',
+    severity: 'warning',
+    find(interval) {
+      const rate = interval.rate('total_commands_processed');
+      return findingIf(
+        interval.value('monitor_clients') > 0 && rate >= MONITORED_RATE,
+        `MONITOR copies ${integer(rate)} commands per second, and turns pipeline batches off.`,
+        'Close the clients that have the flag O in CLIENT LIST.',
+      );
+    },
+  },
+];
