@@ -73,6 +73,10 @@ const BENCHMARKS: NamedRuns = {
     'the speedup from thread pools for an AOF rewrite, skein check and skein migrate',
     'node bench/server/pools.ts',
   ],
+  incidents: [
+    'does skein tune --live name the problems of public incident reports?',
+    'node bench/server/incidents/diagnose-incidents.ts',
+  ],
   limits: ['does skein tune --live identify each induced bottleneck?', 'node bench/server/planted-limits.ts'],
   'hit-ratio': ['the cache hit ratio of each eviction policy', 'node bench/server/hit-ratio.ts'],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],
