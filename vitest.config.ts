@@ -1,6 +1,7 @@
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
+import { skipReporter } from './test/support/skip-reporter.ts';
 
 /**
  * Unit tests, which share their processes. Tests that spawn programs are excluded, because a process that has reserved
@@ -63,7 +64,7 @@ const BEFORE_MERGE = [
   'test/e2e/directory/unusual-processes.test.ts',
   'test/e2e/features/{bloom-clients,feature-list,json-clients,search-clients}.test.ts',
   'test/e2e/fuzz/command-reach.test.ts',
-  'test/e2e/health/{crowded-server,skein-health}.test.ts',
+  'test/e2e/health/{crowded-server,skein-health,stalls}.test.ts',
   'test/e2e/http/{http-access,https,upstash-clients,waiting-requests}.test.ts',
   'test/e2e/migrate/keys-of-slots.test.ts',
   'test/e2e/moving/migrate-safety.test.ts',
@@ -146,6 +147,7 @@ const inProcess = {
 export default defineConfig({
   test: {
     sequence: { sequencer: LongestFirst },
+    reporters: ['default', skipReporter],
     projects: [
       {
         test: {

@@ -89,8 +89,9 @@ summary() {
   echo 'The steps:'
   cat "$report/times" "$report/failures"
   echo "$((SECONDS / 60)) min $((SECONDS % 60)) s in all"
-  awk '{ p += $1; f += $2; s += $3; a += $4 } END {
+  awk '{ p += $1; f += $2; s += $3; a += $4; outside += $5 } END {
     print a + 0 " tests of Redis are adapted: they ran with a changed expectation, and do not count as passed."
+    if (outside > 0) print outside " tests were skipped, because the outside data are missing. See CONTRIBUTING.md."
     print p " passed, " f " failed, " s " skipped"
     exit f != 0
   }' "$report/counts"

@@ -28,4 +28,5 @@ for (const { name, status, message, assertionResults, startTime, endTime } of re
 }
 if (status !== '0' && failures.length === 0) failures.push(`vitest has ended with status ${status}`);
 for (const failure of failures) append('failures', failure.slice(0, 2000));
-append('counts', `${report.numPassedTests} ${failures.length} ${skipped}`);
+// The last two columns are the adapted tests, and the tests that lacked the outside data.
+append('counts', `${report.numPassedTests} ${failures.length} ${skipped} 0 ${skipped}`);
