@@ -13,7 +13,10 @@ export interface PeriodicTask {
   readonly everyMs: number;
   /** The interval in idle mode, if it is not IDLE_INTERVAL_MS. */
   readonly idleMs?: number;
-  /** Runs the task, which must not block. `nowMs` is the monotonic time, and `lateMs` is the delay of the timer. */
+  /**
+   * Runs the task, which must not block. `nowMs` is the monotonic time. `lateMs` is the delay of the timer plus the
+   * duration of the previous round of tasks.
+   */
   run(nowMs: number, lateMs?: number): void;
 }
 
@@ -33,19 +36,22 @@ export function runPeriodically(
   let idle = false;
   let timer: Timer | undefined;
   let timerDueMs = 0;
+  let roundMs = 0;
   const dueMs = (task: PeriodicTask, i: number): number =>
     lastMs[i] + (idle ? (task.idleMs ?? Math.max(task.everyMs, IDLE_INTERVAL_MS)) : task.everyMs);
   const tick = (): void => {
     const nowMs = beforeTasks();
     const uptimeMs = now();
+    const lateMs = uptimeMs - timerDueMs + roundMs;
     // Run tasks slightly early: by 1 ms because timers have millisecond resolution, and in idle mode by half an
     // interval, so that one wake-up serves all tasks that are due at about the same time.
     const earlyMs = idle ? IDLE_INTERVAL_MS / 2 : 1;
     for (const [i, task] of tasks.entries()) {
       if (dueMs(task, i) - uptimeMs >= earlyMs) continue;
       lastMs[i] = uptimeMs;
-      task.run(nowMs, uptimeMs - timerDueMs);
+      task.run(nowMs, lateMs);
     }
+    roundMs = now() - uptimeMs;
     idle = isIdle(uptimeMs);
     schedule();
   };

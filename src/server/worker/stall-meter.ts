@@ -85,7 +85,7 @@ export class StallMeter {
     this.kernel = readKernel();
   }
 
-  /** `lateMs` is the time since this call was due. */
+  /** See PeriodicTask for `lateMs`. */
   run(lateMs: number): void {
     const { last, kernel, pending } = this;
     const now = (this.last = this.read());

@@ -14,6 +14,8 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
   const { settings, slowScripts, dispatcher, evictor, cleanup, pushes, clients, counters, scripting } = worker;
   const { maintenance } = worker;
   return [
+    // This task is first, so that a stall in another task lies between two of its runs.
+    stallTask(worker),
     {
       name: 'maintain shards: expire keys, rehash tables, free memory',
       get everyMs() {
@@ -25,7 +27,6 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       run: maintenance.run,
     },
     defragTask(worker),
-    stallTask(worker),
     { name: 'find slow scripts of other threads', everyMs: 100, run: () => slowScripts.checkOthers() },
     {
       name: 'find stuck threads',

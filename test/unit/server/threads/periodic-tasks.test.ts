@@ -8,7 +8,10 @@ const NEVER = 1e9;
 /** Runs the tasks on a simulated clock. `advance(ms)` returns the names of the tasks that ran in that time. */
 function simulate(intervals: Omit<PeriodicTask, 'run'>[], isIdle?: () => boolean) {
   const ran: string[] = [];
-  const tasks = intervals.map((task) => ({ ...task, run: () => ran.push(task.name) }));
+  const tasks = intervals.map((task) => ({
+    ...task,
+    run: (_: number, _lateMs?: number): unknown => ran.push(task.name),
+  }));
   const timers = new Set<{ dueMs: number; run: () => void }>();
   let nowMs = 0;
   const after = (ms: number, run: () => void) => {
@@ -25,7 +28,7 @@ function simulate(intervals: Omit<PeriodicTask, 'run'>[], isIdle?: () => boolean
     }
     return ran.splice(0);
   };
-  return { tasks, wake, advance };
+  return { tasks, wake, advance, timers, block: (ms: number) => (nowMs += ms) };
 }
 
 test('tasks run in the order of the list, each at its interval, which may change', () => {
@@ -52,4 +55,20 @@ test('in idle mode tasks run rarely, and waking restores their intervals at once
   isIdle = false;
   wake();
   expect(advance(6)).toEqual(['often', 'often', 'often']);
+});
+
+test('tasks learn of a blocked event loop, also if a task has blocked it', () => {
+  const { tasks, advance, block } = simulate([{ name: 'meter', everyMs: 1 }]);
+  const delays: unknown[] = [];
+  tasks[0].run = (_, lateMs) => block(delays.push(lateMs) === 2 ? 300 : 0);
+  block(200);
+  advance(4);
+  expect(delays).toEqual([200, 0, 300, 0]);
+});
+
+test('a task that ends idle mode does not start a second timer', () => {
+  const { tasks, wake, advance, timers } = simulate([{ name: 'waking', everyMs: 1 }], () => true);
+  tasks[0].run = wake;
+  advance(3000);
+  expect(timers.size).toBe(1);
 });
