@@ -21,8 +21,8 @@ test('each result page, and each guide with measured tables, names its commit, d
 });
 
 test('each result page compares Skein with both Redis and Valkey in its tables', () => {
-  // Redis and Valkey have no latches to count and no interactive transactions.
-  const withoutPeers = ['counts.md', 'transactions.md'];
+  // Redis and Valkey have no latches to count, no interactive transactions, and no INFO load to diagnose.
+  const withoutPeers = ['counts.md', 'incidents.md', 'transactions.md'];
   const lacking = PAGES.filter((page) => !withoutPeers.includes(basename(page))).flatMap((page) => {
     const tables = read(page).match(/^\|.*/gm) ?? [];
     return PEERS.filter((peer) => !tables.some((line) => line.includes(peer))).map((peer) => `${page}: ${peer}`);
