@@ -14,6 +14,9 @@ export const percent = (share: number) => `${Math.round(100 * Math.abs(share))} 
 /** Formats a number as an integer with thousands separators. */
 export const integer = (number: number) => Math.round(number).toLocaleString('en');
 
+/** Formats a name from INFO, such as `config|get`, as the command that a client sends. */
+export const commandName = (name: string) => name.toUpperCase().replace('|', ' ');
+
 /**
  * Describes a key's share of the load. Clients choose key names, so the name is truncated, and escaped to be safe on a
  * terminal.
@@ -64,7 +67,7 @@ export function evidenceLines(evidence: Evidence): string[] {
     `Lock utilization by shard: ${evidence.latchUtilizations.map(percent).join(', ')}. ${busiestLatchText(evidence)}`,
     `Pipeline batches: ${batchesText(evidence)}`,
     `Keys: ${keysText(evidence)}.`,
-    `Calls of 1 ms or more: ${slow ? `${slow.name.toUpperCase()} took ${percent(slow.load)} of a worker's time` : 'none'}.`,
+    `Calls of 1 ms or more: ${slow ? `${commandName(slow.name)} took ${percent(slow.load)} of a worker's time` : 'none'}.`,
     `Disk waits: ${waits.map(([cause, share]) => `${cause} ${percent(share)}`).join(', ') || 'none'}.`,
     `Memory: ${integer(evidence.evictedKeys)} keys evicted, ${integer(evidence.oomErrors)} OOM errors.`,
   ];

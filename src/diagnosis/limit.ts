@@ -1,6 +1,6 @@
 /** Identifies a server's bottleneck. docs/guide/tuning.md lists the rules and their thresholds. */
 import { busiestLatch, type Evidence, orderedShare } from './evidence.ts';
-import { busiestLatchText, integer, keyText, percent } from './evidence-text.ts';
+import { busiestLatchText, commandName, integer, keyText, percent } from './evidence-text.ts';
 import { ORDER_ADVICE } from './order-advice.ts';
 import { KILL_SCRIPT } from './problems/readiness-rules.ts';
 
@@ -155,7 +155,7 @@ function slowCommand({ slowCalls, busyWorkers, serverCores, seconds }: Evidence)
   return {
     kind: 'slow-command',
     reason:
-      `${name.toUpperCase()} took ${percent(load)} of a worker's time, in ${integer(calls)} slow ` +
+      `${commandName(name)} took ${percent(load)} of a worker's time, in ${integer(calls)} slow ` +
       `call${calls === 1 ? '' : 's'} of ${integer((1000 * load * seconds) / calls)} ms on average.`,
     nextStep:
       'Find the arguments and the client with SLOWLOG GET (calls above slowlog-log-slower-than). Split the work: ' +

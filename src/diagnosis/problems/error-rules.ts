@@ -1,5 +1,5 @@
 /** Rules about error replies. */
-import { integer } from '../evidence-text.ts';
+import { commandName, integer } from '../evidence-text.ts';
 import type { Interval } from '../interval.ts';
 import { commandRate, type Finding, findingIf, MIN_SECONDS, type Rule } from './rule.ts';
 
@@ -51,7 +51,7 @@ function failingCommandText(interval: Interval): string {
     .filter((one) => errorsOf(one) > 0)
     .sort((a, b) => errorsOf(b) - errorsOf(a));
   if (name === undefined) return 'No known command failed, so clients may send an unknown or renamed command.';
-  return `${name.toUpperCase().replace('|', ' ')} failed most often: ${integer(errorsOf(name))} times.`;
+  return `${commandName(name)} failed most often: ${integer(errorsOf(name))} times.`;
 }
 
 function frequentErrors(interval: Interval, seconds: number): Finding[] {

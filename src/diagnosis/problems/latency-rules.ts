@@ -1,6 +1,6 @@
 /** Rules about clients that wait: stalls, slow commands, the disk, the CPU quota and throttled writes. */
 import type { Evidence } from '../evidence.ts';
-import { integer, percent } from '../evidence-text.ts';
+import { commandName, integer, percent } from '../evidence-text.ts';
 import type { Interval } from '../interval.ts';
 import { type Finding, findingIf, MIN_SECONDS, type Rule } from './rule.ts';
 
@@ -46,8 +46,6 @@ export const STALL_ADVICE = {
     nextStep: 'Look for bursts of pipelines or connections and for very large values, and spread them out.',
   },
 } as const;
-
-const commandName = (name: string) => name.toUpperCase().replace('|', ' ');
 
 function stalls(interval: Interval, { seconds, slowCalls: [slowest] }: Evidence): Finding[] {
   return Object.entries(STALL_ADVICE).flatMap(([cause, { text, nextStep }]) => {
