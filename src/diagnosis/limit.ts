@@ -39,11 +39,12 @@ const STARVED = 0.7;
 const IDLE_RATE = 10;
 /** The disk is the bottleneck if clients wait for it for at least this share of the time. */
 const DISK_WAITING = 0.5;
-/**
- * Memory is the bottleneck above these rates per change to the data: of OOM errors or throttled writes, and of
- * evictions.
- */
+/** Memory is the bottleneck above this many OOM errors, or throttled writes, per change to the data. */
 const REFUSED_WRITES = 0.01;
+/**
+ * Memory is also the bottleneck above this many evictions per change and per command. Changes alone would not suffice,
+ * because a healthy full cache evicts a key for every write.
+ */
 const EVICTIONS = 0.1;
 /**
  * A slow command is the bottleneck if its slow calls take `share` of the workers' total busy time. That threshold is
@@ -231,8 +232,8 @@ function hotSpot(evidence: Evidence): Limit | null {
   return { kind: 'hot-shard', reason, nextStep: `Spread the writes over more hash tags. ${cause}` };
 }
 
-function evictions({ evictedKeys, changes }: Evidence): Limit | null {
-  if (evictedKeys <= EVICTIONS * changes) return null;
+function evictions({ evictedKeys, changes, commands }: Evidence): Limit | null {
+  if (evictedKeys <= EVICTIONS * Math.max(changes, commands)) return null;
   return {
     kind: 'memory',
     reason: `${integer(evictedKeys)} keys were evicted during ${integer(changes)} changes to the data.`,

@@ -119,6 +119,7 @@ test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind']
   ['CLIENT PAUSE', { ...SPARE, commands: 0, isPaused: true }, 'clients', 'UNPAUSE'],
   ['refused writes', { oomErrors: 5, changes: 0 }, 'memory', 'maxmemory'],
   ['many evictions', { evictedKeys: 5e5 }, 'memory', 'hit ratio'],
+  ['a full cache with 97 % hits', { ...SPARE, evictedKeys: 3e4, changes: 3e4 }, 'none', 'None'],
   ['writes that wait for a snapshot', { throttledWrites: 50, changes: 100 }, 'memory', 'snapshot-memory'],
   ['rare evictions and errors', { evictedKeys: 50, oomErrors: 1 }, 'cores', 'more cores'],
 ])('the expected bottleneck and advice are reported for: %s', (_, { generatorBusy = 0, ...changes }, kind, advice) => {
