@@ -159,7 +159,8 @@ export function reset(session: Session, _args: Args, reply: ReplyWriter): void {
   const clients = session.server.clients;
   clients.describe(session.record, { name: '' });
   clients.setUser(session.record, session.user.name, session.user.number);
-  clients.setFlag(session.record, CLIENT_FLAG.noEvict | CLIENT_FLAG.noTouch | CLIENT_FLAG.readsReplica, false);
+  const { noEvict, noTouch, readsReplica, monitor } = CLIENT_FLAG;
+  clients.setFlag(session.record, noEvict | noTouch | readsReplica | monitor, false);
   clearTracking(session);
   reply.simple('RESET');
 }

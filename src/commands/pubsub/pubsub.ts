@@ -4,6 +4,7 @@ import { wrongFormError } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { EVENT } from '../../engine/pubsub/event-log.ts';
 import { TOPIC } from '../../engine/pubsub/subscription-registry.ts';
+import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
@@ -169,5 +170,6 @@ export const PUBSUB_HELP = [
 /** Runs MONITOR: from now on the connection receives the commands that clients run. */
 export function monitor(session: Session, _args: Args, reply: ReplyWriter): void {
   session.server.pushes.setMonitor(session, true);
+  session.server.clients.setFlag(session.record, CLIENT_FLAG.monitor, true);
   reply.ok();
 }

@@ -317,7 +317,7 @@ export class Session implements Listener {
     // Internal clients, such as the host program of an embedded server, are exempt: they never leave a dead connection
     // behind.
     if (this.user === this.server.users.server) return false;
-    return !this.parked && !this.isSubscriber && this.stateList.every((state) => state.mayTimeOut);
+    return !this.parked && !this.isSubscriber && !this.isMonitor && this.stateList.every((state) => state.mayTimeOut);
   }
 
   /** True if the worker holds state for this client that usually lasts as long as the connection. */

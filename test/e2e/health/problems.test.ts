@@ -1,0 +1,42 @@
+/** Causes problems in a real server, because the unit tests of the rules cannot show that INFO reports them. */
+import { afterEach, expect, test } from 'vitest';
+import { diagnoseLive } from '../../../src/tools/tune/diagnose-server.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { type Options, ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
+
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+const times = <T>(count: number, make: () => T): T[] => Array.from({ length: count }, make);
+
+async function start(options: Options = {}) {
+  const server = await servers.start({ command: SKEIN, options });
+  const access = { host: '127.0.0.1', port: server.port, socket: '', tls: null, user: '', password: null };
+  const kindsDuring = async (during: () => Promise<unknown>) =>
+    (await diagnoseLive(access, 1, during)).problems.map(({ kind }) => kind);
+  return { server, client: await server.connect(), kindsDuring };
+}
+
+test('MONITOR is reported, and has the flag O until RESET', async () => {
+  const { server, client, kindsDuring } = await start();
+  const monitor = await server.connect();
+  await monitor.must('MONITOR');
+  expect(String(await client.must('CLIENT', 'LIST'))).toContain('flags=O');
+  await monitor.must('RESET');
+  expect(String(await client.must('CLIENT', 'LIST'))).not.toContain('flags=O');
+  await monitor.must('MONITOR');
+  monitor.pause();
+  expect(await kindsDuring(() => client.pipeline(times(5000, () => ['GET', 'key'])))).toContain('monitor-active');
+});
+
+test('the setting timeout does not close a monitor', async () => {
+  const { server, client: monitor } = await start({ timeout: 1 });
+  await monitor.must('MONITOR');
+  const [idle, client] = [await server.connect(), await server.connect()];
+  await idle.must('CLIENT', 'LIST');
+  // Monitors do not receive CLIENT LIST, so the monitor has been idle for the longest time.
+  const list = async () => String(await client.must('CLIENT', 'LIST')).trim();
+  await waitUntil('an idle client is closed', async () => (await list()).split('\n').length < 3);
+  expect(await list()).toContain('flags=O');
+});
