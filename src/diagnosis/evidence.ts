@@ -66,7 +66,7 @@ export interface Evidence {
 /** Matches the commands, and their subcommands, that monitoring tools, other servers and new connections send. */
 export const HOUSEKEEPING =
   /^(info|config|client|auth|hello|command|select|quit|replconf|psync|slowlog|latency|hotkeys|role|dbsize)(\||$)/;
-/** The sampling tool itself calls each housekeeping command at most this many times per interval. */
+/** The sampling tool itself makes at most this many slow calls of each housekeeping command per interval. */
 const OBSERVER_CALLS = 2;
 
 const sumOf = (numbers: number[]) => numbers.reduce((sum, number) => sum + number, 0);

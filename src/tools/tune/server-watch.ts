@@ -3,11 +3,12 @@
  * watcher only reads an existing session, and otherwise starts its own and removes it afterwards.
  */
 
+import { setTimeout as pause } from 'node:timers/promises';
 import { type HotKeysSession, parseHotKeys } from '../../diagnosis/hot-key-shares.ts';
 import type { ServerSample } from '../../diagnosis/interval.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { ServerLink } from '../cli/server-link.ts';
-import { ask, askInfo, infoFields, ReplyError } from './server-questions.ts';
+import { ask, askInfo, infoFields, ReplyError, withTimeout } from './server-questions.ts';
 
 /** A sample with the text of its INFO reply. */
 type Sample = ServerSample & { readonly text: string };
@@ -28,6 +29,8 @@ const SAMPLE_RATIO = 256;
 const MIN_SAMPLES = 400;
 /** If the watcher is killed, its session stops this long after the planned end. */
 const GRACE_SECONDS = 60;
+/** Half of the lowest value of the setting `timeout`. */
+const KEEPALIVE_MS = 500;
 
 const plainValue = (reply: Reply): unknown => (reply.kind === 'array' ? reply.items.map(plainValue) : reply.text);
 
@@ -87,6 +90,16 @@ async function takeSample(link: ServerLink): Promise<Omit<Sample, 'hotKeys'>> {
   return { text, info, clients: Number(info.get('connected_clients')) - 1 };
 }
 
+/** Waits for `work`, and meanwhile keeps the server or a proxy from closing the link as idle. */
+async function withKeepalive(link: ServerLink, work: Promise<unknown>): Promise<void> {
+  const isDone = work.then(() => true);
+  while (!(await Promise.race([isDone, pause(KEEPALIVE_MS, false, { ref: false })]))) {
+    // The user may lack the permission for PING. An error reply needs no handling, because the next sample counts it.
+    link.send(['INFO', 'none']);
+    await withTimeout(link.next());
+  }
+}
+
 /** Samples the server before and after `during`, which should take about `seconds`. Throws if INFO is refused. */
 export async function watch(link: ServerLink, seconds: number, during: () => Promise<unknown>): Promise<Observation> {
   const tracking = new KeyTracking(link);
@@ -94,7 +107,7 @@ export async function watch(link: ServerLink, seconds: number, during: () => Pro
   try {
     // HOTKEYS GET runs outside the interval of INFO, so its replies do not count as traffic of the workload.
     const before = { hotKeys: await tracking.read(), ...(await takeSample(link)) };
-    await during();
+    await withKeepalive(link, during());
     const after = { ...(await takeSample(link)), hotKeys: await tracking.read() };
     return { before, after, notes: tracking.notes };
   } finally {

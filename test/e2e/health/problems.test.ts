@@ -1,4 +1,6 @@
 /** Causes problems in a real server, because the unit tests of the rules cannot show that INFO reports them. */
+import { once } from 'node:events';
+import { connect } from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { diagnoseLive } from '../../../src/tools/tune/diagnose-server.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -31,7 +33,7 @@ test('MONITOR is reported, and has the flag O until RESET', async () => {
 });
 
 test('the setting timeout does not close a monitor', async () => {
-  const { server, client: monitor } = await start({ timeout: 1 });
+  const { server, client: monitor } = await start({ timeout: 2 });
   await monitor.must('MONITOR');
   const [idle, client] = [await server.connect(), await server.connect()];
   await idle.must('CLIENT', 'LIST');
@@ -39,4 +41,10 @@ test('the setting timeout does not close a monitor', async () => {
   const list = async () => String(await client.must('CLIENT', 'LIST')).trim();
   await waitUntil('an idle client is closed', async () => (await list()).split('\n').length < 3);
   expect(await list()).toContain('flags=O');
+});
+
+test('an observation may last longer than the setting timeout', async () => {
+  const { server, kindsDuring } = await start({ timeout: 2 });
+  const outlastIdleClient = () => once(connect(server.port, '127.0.0.1').resume(), 'close');
+  await expect(kindsDuring(outlastIdleClient)).resolves.toBeInstanceOf(Array);
 });
