@@ -8,6 +8,7 @@ import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { STALL_MS, type StallCause } from '../../engine/stats/stalls.ts';
 import { cpuThrottling, runQueueMs } from '../../env/available-cpu.ts';
 import { systemClock, threadCpuMs } from '../../env/clock.ts';
+import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
 import { observeGcPauses } from './gc-pauses.ts';
 import type { WorkerThread } from './worker-thread.ts';
@@ -35,6 +36,8 @@ export interface StallTotals {
   readonly allSlowCallMs: number;
   readonly slowDiskWaits: number;
   readonly snapshots: number;
+  /** 1 if another worker is running a timed call. It is not cumulative either. */
+  readonly runningCalls: number;
 }
 
 export interface KernelTotals {
@@ -60,6 +63,8 @@ function causeOf({ ms, isLatchWait, before, after }: Stall): StallCause {
   if (wasOffCpu && explains('runQueueMs')) return 'cpu_contention';
   if (explains('gcMs')) return 'gc';
   if (explains(isLatchWait ? 'allSlowCallMs' : 'slowCallMs')) return 'command';
+  // A call counts as slow only when it has ended, which can be many latch waits later.
+  if (isLatchWait && before.runningCalls > 0 && after.runningCalls > 0) return 'command';
   if (wasOffCpu) return 'suspended';
   return before.snapshots + after.snapshots > 0 ? 'snapshot' : 'other';
 }
@@ -112,9 +117,10 @@ export class StallMeter {
 }
 
 /** Creates the periodic task that measures a worker's stalls. */
-export function stallTask({ host, server, counters }: WorkerThread): PeriodicTask {
+export function stallTask({ host, server, counters, access }: WorkerThread): PeriodicTask {
   const gcPauses = observeGcPauses();
   host.atExit(gcPauses.stop);
+  const isInCall = (worker: number): boolean => access.heartbeats.taskWord(FIRST_WORKER + worker)[0] !== 0;
   const read = (): StallTotals => ({
     cpuMs: threadCpuMs(),
     gcMs: gcPauses.totalMs(),
@@ -126,6 +132,7 @@ export function stallTask({ host, server, counters }: WorkerThread): PeriodicTas
     allSlowCallMs: server.counters.sum('slowCallMs'),
     slowDiskWaits: BLOCKING_WAITS.reduce((sum, cause) => sum + server.diskWaits.slowWaits(cause), 0),
     snapshots: +(server.saves[SAVE.begunMs] + server.saves[SAVE.rewriteBegunMs] > 0),
+    runningCalls: +access.owners.running().some(isInCall),
   });
   const readKernel = (): KernelTotals => ({ throttledMs: cpuThrottling().throttledMs, runQueueMs: runQueueMs() });
   const meter = new StallMeter(counters, read, readKernel);

@@ -17,15 +17,16 @@ const ZEROS: Totals = {
   allSlowCallMs: 0,
   slowDiskWaits: 0,
   snapshots: 0,
+  runningCalls: 0,
   throttledMs: 0,
   runQueueMs: 0,
 };
 const LATCH_WAITS = { longLatchWaits: 3, longLatchWaitMs: 600 };
 
 /** Returns the counters that are not 0. Garbage collection is reported one run late, as by Node.js. */
-function countsAfter(lateMs: number, grown: Partial<Totals>) {
+function countsAfter(lateMs: number, grown: Partial<Totals>, initial: Partial<Totals> = {}) {
   const counters = new Float64Array(COUNTER_NAMES.length);
-  let totals = ZEROS;
+  let totals = { ...ZEROS, ...initial };
   const meter = new StallMeter(
     counters,
     () => totals,
@@ -51,6 +52,12 @@ test.each<[StallCause, number, Partial<Totals>]>([
   ['other', 200, { cpuMs: 200, allSlowCallMs: 200 }],
 ])('counts one stall with the cause %s after a delay of %i ms and %j', (cause, lateMs, grown) => {
   expect(countsAfter(lateMs, grown)).toEqual({ [`stalls_${cause}`]: 1, [`stallMs_${cause}`]: 200 });
+});
+
+test('a latch wait is attributed to a call that is still running, unless that call has only just begun', () => {
+  const running = { runningCalls: 1 };
+  expect(countsAfter(0, { ...LATCH_WAITS, ...running }, running)).toHaveProperty('stalls_command');
+  expect(countsAfter(0, { ...LATCH_WAITS, ...running })).toHaveProperty('stalls_other');
 });
 
 test('a short delay is no stall', () => {
