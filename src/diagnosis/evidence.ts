@@ -24,6 +24,7 @@ export interface Evidence {
   /** The number of changes to the data. */
   readonly changes: number;
   readonly maxWorkers: number;
+  readonly maxCores: number;
   /** The event loop utilization of the workers (0 to 1 each): the sum over all workers, and the maximum. */
   readonly busyWorkers: number;
   readonly busiestWorker: number;
@@ -99,6 +100,7 @@ function cpuEvidence(interval: Interval) {
   const idleCores = isCounted ? (1000 * interval.delta('machine_cpu_ms', 'idle')) / micros : Infinity;
   return {
     maxWorkers: numberOf(after, 'available_workers'),
+    maxCores: numberOf(after, 'available_cores'),
     busyWorkers: sumOf(busy),
     busiestWorker: Math.max(0, ...busy),
     serverCores,

@@ -177,6 +177,16 @@ function stuckCommand({ notReady: { stuck } }: Evidence): Limit | null {
   };
 }
 
+/** Detects workers that preempt each other. A preempted latch holder also causes the symptoms of a hot shard. */
+function excessWorkers({ maxWorkers, maxCores, busyWorkers }: Evidence): Limit | null {
+  if (maxWorkers <= maxCores || busyWorkers < BUSY_WORKER * maxCores) return null;
+  return {
+    kind: 'cores',
+    reason: `${maxWorkers} workers competed for ${maxCores} core${maxCores === 1 ? '' : 's'}.`,
+    nextStep: 'Lower the "workers" setting to the number of cores, or give the server more cores.',
+  };
+}
+
 const hasHotShard = ({ shards, hottestShare }: Evidence) => hottestShare >= Math.min(HOT_SHARE, HOT_FACTOR / shards);
 const losesTime = ({ busiestWorker, spinning, parked }: Evidence) =>
   busiestWorker >= HOT_BUSY && (spinning >= SPINNING || parked >= PARKED);
@@ -315,6 +325,7 @@ const RULES = [
   disk,
   slowCommand,
   stuckCommand,
+  excessWorkers,
   programOrder,
   hotSpot,
   evictions,

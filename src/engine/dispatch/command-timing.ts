@@ -92,6 +92,14 @@ export function isQuick(command: CommandInfo): boolean {
   return (command.flagBits & FLAG.fast) !== 0 || command.spec.isQuick === true;
 }
 
+/**
+ * Returns the µs of all calls that a sample represents. A slow sample was probably preempted, so its excess counts only
+ * once. Otherwise one preemption of 20 ms would add five seconds to the load of a shard.
+ */
+function extrapolate(micros: number): number {
+  return micros + (SAMPLE_EVERY - 1) * Math.min(micros, SLOW_FROM_MICROS);
+}
+
 function eventOf(command: CommandInfo, caller: Caller): LatencyEvent {
   if (caller === CALLER.unblocked) return 'command-unblocking';
   return (command.flagBits & FLAG.fast) !== 0 ? 'fast-command' : 'command';
@@ -292,7 +300,7 @@ export class CommandTiming {
     if (command.usesData) this.learn(command.id, ownMs, exact);
     // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
-    const busyMicros = exact ? micros : micros * SAMPLE_EVERY;
+    const busyMicros = exact ? micros : extrapolate(micros);
     // Skip session-only commands: they are not routed, so `commandShards` still lists the shards of an earlier command.
     if (shard >= 0) deps.shardLoads.add(shard, busyMicros);
     else if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction)) {
@@ -313,7 +321,7 @@ export class CommandTiming {
     if (command.readsOnlyKeys || command.sharesSteps) return;
     const { ids, count } = this.commandShards;
     // A command with steps holds one latch at a time.
-    const micros = (1000 * ms * (exact ? 1 : SAMPLE_EVERY)) / (command.hasSteps ? count : 1);
+    const micros = (exact ? 1000 * ms : extrapolate(1000 * ms)) / (command.hasSteps ? count : 1);
     for (let i = 0; i < count; i++) this.deps.shardLoads.addHeld(ids[i], micros);
   }
 

@@ -13,6 +13,7 @@ import { infoFields } from '../../../../src/tools/tune/server-questions.ts';
 /** The baseline: pipelined writes to many keys keep both cores busy. */
 const BUSY: Evidence = {
   maxWorkers: 2,
+  maxCores: 16,
   shards: 2,
   seconds: 1,
   clients: 50,
@@ -56,6 +57,7 @@ const REPLICA = inOrder('replication');
 
 test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind'], string]>([
   ['spread writes', {}, 'cores', 'more cores'],
+  ['more workers than cores', { maxWorkers: 4, maxCores: 2, busyWorkers: 2.6, spinning: 0.2 }, 'cores', 'Lower'],
   ['single commands', { pipeline: 1, generatorBusy: 0.85 }, 'cores', 'pipelined commands share system calls'],
   ['MSET in all shards', { parked: 0.27, hottestBusy: 0.73, serverCores: 1.8 }, 'cores', 'more cores'],
   ['busy workers beside free cores', LARGE, 'cores', '"workers" setting'],
