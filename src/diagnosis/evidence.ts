@@ -17,7 +17,7 @@ interface SlowCalls {
 export interface Evidence {
   readonly seconds: number;
   readonly clients: number;
-  /** The number of executed commands, excluding those that match HOUSEKEEPING. */
+  /** The number of executed or relayed commands, excluding those that match HOUSEKEEPING. */
   readonly commands: number;
   /** The average pipeline depth: commands per socket read, at least 1. */
   readonly pipeline: number;
@@ -76,7 +76,8 @@ const shareOf = (part: number, whole: number) => (whole > 0 ? Math.min(1, part /
 function commandEvidence(interval: Interval) {
   const callsOf = (name: string) => interval.delta(`cmdstat_${name}`, 'calls');
   const names = interval.names(/^cmdstat_(.+)/);
-  const commands = sumOf(names.filter((name) => !HOUSEKEEPING.test(name)).map(callsOf));
+  const executed = sumOf(names.filter((name) => !HOUSEKEEPING.test(name)).map(callsOf));
+  const commands = executed + interval.delta('raft_relayed_commands');
   const slowCalls = names.map((name) => {
     const [calls, micros] = ['calls', 'usec'].map((part) => interval.delta(`slow_calls_${name}`, part));
     return { name, calls, share: shareOf(calls, callsOf(name)), load: micros / interval.micros };

@@ -265,11 +265,11 @@ function idle({ commands, seconds, busiestWorker, notReady }: Evidence): Limit |
   if (commands >= IDLE_RATE * seconds || busiestWorker >= BUSY_WORKER) return null;
   return {
     kind: 'idle',
-    reason: `The server ran fewer than ${IDLE_RATE} commands per second. Rejected and relayed commands do not count.`,
+    reason: `The server ran fewer than ${IDLE_RATE} commands per second. Rejected commands do not count.`,
     nextStep:
       Object.keys(notReady).length > 0
         ? 'The server is not ready, so it may reject commands. Resolve the cause that INFO health reports.'
-        : 'Measure again under load. If this node relays or redirects commands, measure the node that runs them.',
+        : 'Measure again under load. If this node redirects commands, measure the node that runs them.',
   };
 }
 

@@ -85,3 +85,9 @@ test('the status is the highest severity, and a server that refuses connections 
   expect(refusing.status).toBe('critical');
   expect(JSON.stringify(refusing)).not.toContain('more connections');
 });
+
+test('a Raft follower that relays commands is not idle', () => {
+  const limitWith = (relayed: number) =>
+    diagnosisOf(`available_cores:2 cmdstat_get:calls=0 raft_relayed_commands:${relayed}`).limit?.kind;
+  expect([limitWith(0), limitWith(5000)]).toEqual(['idle', 'none']);
+});

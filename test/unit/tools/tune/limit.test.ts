@@ -103,7 +103,7 @@ test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind']
   ['one busy connection among idle ones', { ...LARGE, busyWorkers: 1, serverCores: 1 }, 'clients', 'more connections'],
   ['a CPU quota', { ...LARGE, serverCores: 2 }, 'cores', 'CPU limit'],
   ['health checks on a full machine', { ...SPARE, commands: 2, freeCores: 0 }, 'idle', 'under load'],
-  ['a node that relays or redirects all commands', { ...SPARE, commands: 0 }, 'idle', 'the node that runs'],
+  ['a node that redirects all commands', { ...SPARE, commands: 0 }, 'idle', 'the node that runs'],
   ['a server that rejects all commands', { ...SPARE, commands: 0, notReady: { loading: '' } }, 'idle', 'INFO health'],
   ['a tracked hot key', key(0.9, 0.9), 'hot-key', 'Split the key'],
   ['a hot key beside large values', key(0.7, 0.1), 'hot-key', 'Split the key'],
