@@ -338,7 +338,7 @@ groups:
           summary: '{{ $labels.instance }} spends much time in SCAN'
           runbook: docs/guide/runbooks.md#skeinscansfrequent
       - alert: SkeinMemoryFilling
-        expr: predict_linear(redis_allocator_allocated_bytes[5m], 900) > (redis_memory_max_bytes > 0 or skein_container_max_data_bytes or redis_total_system_memory_bytes) and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
+        expr: predict_linear(redis_allocator_allocated_bytes[5m], 900) > ((redis_memory_max_bytes > 0 or skein_container_max_data_bytes or redis_total_system_memory_bytes) > redis_allocator_allocated_bytes <= 10 * redis_allocator_allocated_bytes) and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
         for: 5m
         labels: {severity: warning}
         annotations:

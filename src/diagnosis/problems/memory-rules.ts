@@ -10,6 +10,8 @@ const MISSES_PER_HIT = 0.5;
 const FRAGMENTED = { bytes: 100 * 2 ** 20, ratio: 1.5 };
 /** Growth is a problem if it would exhaust the memory within this time. */
 const FULL_WITHIN_SECONDS = 900;
+/** Below this share of the limit, one large value would be extrapolated too far. */
+const FILLING_FROM = 0.1;
 const REDUCE_DATA =
   'Delete data or let it expire (skein cli --bigkeys finds large keys), or raise the limit if the machine has the ' +
   'memory. Choose an allkeys policy only if every key may be lost.';
@@ -52,8 +54,9 @@ export const MEMORY_RULES: readonly Rule[] = [
         interval.value('maxmemory') || interval.value('container_max_data') || interval.value('total_system_memory');
       const growth = interval.delta('allocator_allocated') / Math.max(seconds, MIN_SECONDS);
       const free = limit - interval.value('allocator_allocated');
+      const isPartlyFull = free > 0 && free <= (1 - FILLING_FROM) * limit;
       return findingIf(
-        interval.text('maxmemory_policy') === 'noeviction' && free > 0 && free < growth * FULL_WITHIN_SECONDS,
+        interval.text('maxmemory_policy') === 'noeviction' && isPartlyFull && free < growth * FULL_WITHIN_SECONDS,
         `The data grows by ${megabytes(60 * growth)} per minute, and would reach ${megabytes(limit)} in ${integer(free / growth)} s.`,
         'Unless this is an import that fits, look for a queue without consumers (skein cli --bigkeys), or for keys without an expiry time.',
       );

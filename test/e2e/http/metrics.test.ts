@@ -86,6 +86,7 @@ describe('metrics', () => {
     expect(valueAt('redis_keyspace_misses_total')).toBe(1);
     expect(valueAt('redis_errors_total', 'err="WRONGTYPE"')).toBe(1);
     expect(valueAt('redis_commands_failed_calls_total', 'cmd="lpush"')).toBe(1);
+    expect(valueAt('redis_commands_total', 'cmd="flushdb"')).toBe(0);
     expect(types.get('redis_commands_total')).toBe('counter');
     expect(types.get('redis_memory_used_bytes')).toBe('gauge');
   });

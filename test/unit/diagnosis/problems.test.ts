@@ -11,7 +11,7 @@ import { infoFields } from '../../../src/tools/tune/server-questions.ts';
 
 const sample = (fields: string) => ({ info: infoFields(fields.replaceAll(' ', '\n')), hotKeys: null, clients: 5 });
 const BEFORE =
-  'ready:1 maxclients:1000 master_repl_offset:500 allocator_frag_bytes:2e8 allocator_frag_ratio:2 client_recent_max_output_buffer:2e7';
+  'ready:1 allocator_allocated:500 maxclients:1000 master_repl_offset:500 allocator_frag_bytes:2e8 allocator_frag_ratio:2 client_recent_max_output_buffer:2e7';
 const AFTER = `${BEFORE} allocator_frag_bytes:0 client_recent_max_output_buffer:0 process_uptime_usec:1e7 total_commands_processed:5000 cmdstat_get:calls=5000`;
 const diagnosisOf = (fields: string) => diagnose(sample(BEFORE), sample(`${AFTER} ${fields}`))!;
 const kindsOf = (fields: string) => diagnosisOf(fields).problems.map(({ kind }) => kind);
@@ -29,7 +29,8 @@ const CASES = [
   ['connection-churn', 'total_connections_received:800 raft_relayed_commands:<9000|0>'],
   ['machine-memory-high', 'total_system_memory:100 used_memory_rss:<90|91>'],
   ['cache-thrashing', 'evicted_keys:900 keyspace_hits:900 keyspace_misses:<450|451>'],
-  ['memory-filling', 'maxmemory_policy:noeviction maxmemory:1000 allocator_allocated:<10|12>'],
+  ['memory-filling', 'maxmemory_policy:noeviction maxmemory:1000 allocator_allocated:<505|506>'],
+  ['memory-filling', 'maxmemory_policy:noeviction allocator_allocated:600 maxmemory:<7000|5000>'],
   ['flushes-repeated', 'cmdstat_flushdb:calls=<1|2>'],
   ['scans-frequent', 'cmdstat_scan:calls=9,usec=<2e6|3e6>'],
   ['errors-frequent', 'errorstat_<BUSYGROUP|NOGROUP>:count=50'],

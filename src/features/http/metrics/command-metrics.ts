@@ -6,6 +6,9 @@ import { SERVER_ERROR_CODES } from '../../../engine/stats/error-stats.ts';
 import type { LatencySample } from '../../../engine/stats/latency-events.ts';
 import type { MetricText } from './metric-text.ts';
 
+/** Alerts count single calls of these commands, and Prometheus sees no increase in the first sample of a series. */
+const ALWAYS_EXPORTED = ['flushdb', 'flushall'];
+
 /** Adds the counters of each command that has been used and, with latency-tracking, its histogram and percentiles. */
 export function addCommandMetrics(metrics: MetricText, server: ServerContext): void {
   const { commandStats, latencyHistograms, settings } = server;
@@ -14,7 +17,8 @@ export function addCommandMetrics(metrics: MetricText, server: ServerContext): v
     const sum = (key: 'calls' | 'micros' | 'rejected' | 'failed'): number =>
       stats.reduce((total, one) => total + one[key], 0);
     const [calls, rejected, failed] = [sum('calls'), sum('rejected'), sum('failed')];
-    return calls + rejected + failed === 0 ? [] : [{ name, ids, calls, rejected, failed, micros: sum('micros') }];
+    if (calls + rejected + failed === 0 && !ALWAYS_EXPORTED.includes(name)) return [];
+    return [{ name, ids, calls, rejected, failed, micros: sum('micros') }];
   });
   const add = (name: string, help: string, value: (command: (typeof used)[number]) => number): void =>
     metrics.each(`redis_commands_${name}`, 'counter', help, used, ({ name }) => ({ cmd: name }), value);
