@@ -579,3 +579,37 @@ tests:
           - exp_labels: {instance: a, severity: warning}
             exp_annotations: {summary: 'a is flushed repeatedly', runbook: 'docs/guide/runbooks.md#skeinflushesrepeated'}
       - {alertname: SkeinFlushesRepeated, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_tls_server_cert_expires_in_seconds{instance="a"}', values: 9x19 -9x19 9x19}
+    alert_rule_test:
+      - {alertname: SkeinCertificateExpired, eval_time: 19m}
+      - alertname: SkeinCertificateExpired
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: critical}
+            exp_annotations: {summary: 'a has an expired TLS certificate', runbook: 'docs/guide/runbooks.md#skeincertificateexpired'}
+      - {alertname: SkeinCertificateExpired, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_tls_failed_handshakes_total{instance="a"}', values: 0x19 120+120x19 2400x19}
+    alert_rule_test:
+      - {alertname: SkeinHandshakesFailing, eval_time: 19m}
+      - alertname: SkeinHandshakesFailing
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a has clients whose TLS handshakes fail', runbook: 'docs/guide/runbooks.md#skeinhandshakesfailing'}
+      - {alertname: SkeinHandshakesFailing, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_watch_conflicts_total{instance="a"}', values: 0+1200x59}
+      - {series: 'redis_commands_total{instance="a",cmd="exec"}', values: 0+6000x19 116000+2000x19 160000+6000x19}
+    alert_rule_test:
+      - {alertname: SkeinTransactionsAborted, eval_time: 19m}
+      - alertname: SkeinTransactionsAborted
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a aborts most transactions because of WATCH', runbook: 'docs/guide/runbooks.md#skeintransactionsaborted'}
+      - {alertname: SkeinTransactionsAborted, eval_time: 59m}

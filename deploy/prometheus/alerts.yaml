@@ -240,7 +240,7 @@ groups:
           summary: '{{ $labels.instance }} disconnects clients'
           runbook: docs/guide/runbooks.md#skeinclientsdropped
       - alert: SkeinClientBufferLarge
-        expr: redis_client_recent_max_output_buffer_bytes >= 16 * 2^20
+        expr: redis_client_recent_max_output_buffer_bytes >= 16 * 2^20 or redis_mem_clients_normal >= 0.25 * (redis_memory_max_bytes > 0)
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -351,3 +351,24 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} is flushed repeatedly'
           runbook: docs/guide/runbooks.md#skeinflushesrepeated
+      - alert: SkeinCertificateExpired
+        expr: skein_tls_server_cert_expires_in_seconds < 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: '{{ $labels.instance }} has an expired TLS certificate'
+          runbook: docs/guide/runbooks.md#skeincertificateexpired
+      - alert: SkeinHandshakesFailing
+        expr: rate(skein_tls_failed_handshakes_total[5m]) >= 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has clients whose TLS handshakes fail'
+          runbook: docs/guide/runbooks.md#skeinhandshakesfailing
+      - alert: SkeinTransactionsAborted
+        expr: (rate(skein_watch_conflicts_total[5m]) >= 10) >= ignoring (cmd) 0.5 * rate(redis_commands_total{cmd="exec"}[5m])
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} aborts most transactions because of WATCH'
+          runbook: docs/guide/runbooks.md#skeintransactionsaborted

@@ -301,7 +301,9 @@ function clients(evidence: Evidence, generatorBusy: number): Limit {
     return {
       kind: 'none',
       reason: `No resource was saturated. The busiest worker was busy ${timeShare(evidence.busiestWorker)}.`,
-      nextStep: 'None on the server. If clients are slow, check their own machines and the network.',
+      nextStep:
+        'None on the server. If clients are slow, check their machines, the network, and what they wait for: a lock, ' +
+        'a queue, or a connection that is blocked or in MULTI (flags b and x in CLIENT LIST).',
     };
   return {
     kind: 'clients',

@@ -1,6 +1,6 @@
 /** Rules about connections that are refused, dropped, paused or wasteful. */
 import { integer } from '../evidence-text.ts';
-import { commandRate, findingIf, increaseOf, megabytes, NEAR_LIMIT, type Rule } from './rule.ts';
+import { commandRate, findingIf, increaseOf, MIN_SECONDS, megabytes, NEAR_LIMIT, type Rule } from './rule.ts';
 
 export const FREE_CONNECTIONS =
   'Find who holds the connections with CLIENT LIST on an open connection, and fix the leak or shrink the pools. ' +
@@ -9,8 +9,14 @@ export const FREE_CONNECTIONS =
 /** Churn is at least this many closed connections per second, with fewer than this many commands for each. */
 const CHURN = { perSecond: 50, commands: 10 };
 const LARGE_BUFFER_BYTES = 16 * 2 ** 20;
+/** The buffers of all clients are a problem from this share of maxmemory, because they displace data. */
+const BUFFERS_SHARE = 0.25;
+/** Failed handshakes are a problem from this many per second. Port scanners cause a few. */
+const FAILED_HANDSHAKE_RATE = 1;
 /** MONITOR is a problem from this many commands per second. */
 const MONITORED_RATE = 100;
+const RENEW_CERTIFICATE =
+  'Renew the certificate, and load it with CONFIG SET tls-cert-file. tls-auto-reload-interval loads future renewals.';
 const SLOW_READER =
   'Find the client in the log or by omem in CLIENT LIST. Make it read faster or request less, or consume a stream ' +
   'instead of a channel. A higher limit helps only with bursts, such as the full sync of a replica.';
@@ -78,8 +84,36 @@ export const CONNECTION_RULES: readonly Rule[] = [
     find(interval) {
       const field = 'client_recent_max_output_buffer';
       const evidence = `A client has ${megabytes(interval.value(field))} of unread output (${field} in INFO).`;
-      return findingIf(interval.min(field) >= LARGE_BUFFER_BYTES, evidence, SLOW_READER);
+      const [total, max] = [interval.min('mem_clients_normal'), interval.value('maxmemory')];
+      return [
+        ...findingIf(interval.min(field) >= LARGE_BUFFER_BYTES, evidence, SLOW_READER),
+        ...findingIf(
+          max > 0 && total >= BUFFERS_SHARE * max,
+          `Client buffers use ${megabytes(total)}, and count towards the maxmemory of ${megabytes(max)}.`,
+          'Find the clients by tot-mem in CLIENT LIST, and make them read faster. maxmemory-clients bounds the total.',
+        ),
+      ];
     },
+  },
+  {
+    kind: 'certificate-expired',
+    severity: 'critical',
+    find(interval) {
+      const seconds = interval.value('tls_server_cert_expires_in_seconds');
+      return findingIf(seconds < 0, `The TLS certificate expired ${integer(-seconds)} s ago.`, RENEW_CERTIFICATE);
+    },
+  },
+  {
+    kind: 'handshakes-failing',
+    severity: 'warning',
+    find: (interval, { seconds }) =>
+      increaseOf(
+        interval,
+        'tls_failed_handshakes',
+        'Failed TLS handshakes',
+        "The log shows each client's address and the reason. Check its certificate and CA, and that it uses TLS.",
+        FAILED_HANDSHAKE_RATE * Math.max(seconds, MIN_SECONDS),
+      ),
   },
   {
     kind: 'clients-paused',

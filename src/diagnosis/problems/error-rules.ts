@@ -1,7 +1,7 @@
-/** Rules about error replies. */
+/** Rules about error replies and aborted transactions. */
 import { commandName, integer } from '../evidence-text.ts';
 import type { Interval } from '../interval.ts';
-import { commandRate, type Finding, findingIf, MIN_SECONDS, type Rule } from './rule.ts';
+import { commandRate, type Finding, findingIf, increaseOf, MIN_SECONDS, type Rule } from './rule.ts';
 
 const SEE_HEALTH = 'INFO health and the log show the cause.';
 const SEE_ACL_LOG = 'ACL LOG names the user and the client.';
@@ -38,6 +38,8 @@ const CLIENT_ERRORS = new Map([
 /** A code is frequent from this many replies per second, if they are also this share of all commands. */
 const FREQUENT = { perSecond: 1, share: 0.01 };
 const MAX_CODES = 5;
+/** WATCH conflicts are a problem from this many per second, if they also abort this share of the transactions. */
+const CONFLICTS = { perSecond: 10, share: 0.5 };
 
 const countOf = (interval: Interval, code: string) => interval.delta(`errorstat_${code}`, 'count');
 const repliesText = (code: string, count: number) => `Error replies with the code ${code}: ${integer(count)}.`;
@@ -80,4 +82,19 @@ export const ERROR_RULES: readonly Rule[] = [
       ),
   },
   { kind: 'errors-frequent', severity: 'warning', find: (interval, { seconds }) => frequentErrors(interval, seconds) },
+  {
+    kind: 'transactions-aborted',
+    severity: 'warning',
+    find: (interval, { seconds }) =>
+      increaseOf(
+        interval,
+        'watch_conflicts',
+        'Transactions aborted because a watched key had changed',
+        'Replace WATCH with one atomic command or a script. Otherwise retry after a random delay.',
+        Math.max(
+          CONFLICTS.perSecond * Math.max(seconds, MIN_SECONDS),
+          CONFLICTS.share * interval.delta('cmdstat_exec', 'calls'),
+        ),
+      ),
+  },
 ];

@@ -8,6 +8,8 @@ import { type Finding, findingIf, MIN_SECONDS, type Rule } from './rule.ts';
 const STALLED = 0.02;
 /** A command is a problem if its slow calls take this share of a worker's time, and this long on average. */
 const SLOW = { load: 0.05, meanMs: 10 };
+/** This many Pub/Sub patterns explain slow calls of PUBLISH. */
+const MANY_PATTERNS = 1000;
 /** SCAN is a problem if it takes this share of a worker's time. */
 const SCANNING = 0.25;
 /** The CPU quota is a problem if it is exhausted in this share of its periods, as in kube-prometheus's alert. */
@@ -58,13 +60,16 @@ function stalls(interval: Interval, { seconds, slowCalls: [slowest] }: Evidence)
   });
 }
 
-function slowCommands(_: Interval, { seconds, slowCalls }: Evidence): Finding[] {
+function slowCommands(interval: Interval, { seconds, slowCalls }: Evidence): Finding[] {
+  const patterns = interval.value('pubsub_patterns');
   return slowCalls.flatMap(({ name, calls, load }) => {
     const meanMs = (1000 * load * seconds) / calls;
+    const hasPatterns = name === 'publish' && patterns >= MANY_PATTERNS;
     return findingIf(
       load * seconds >= SLOW.load * Math.max(seconds, MIN_SECONDS) && meanMs >= SLOW.meanMs,
-      `Slow calls of ${commandName(name)} took ${integer(meanMs)} ms on average, and ${percent(load)} of a worker's time.`,
-      SPLIT_WORK,
+      `Slow calls of ${commandName(name)} took ${integer(meanMs)} ms on average, and ${percent(load)} of a worker's time.` +
+        (hasPatterns ? ` Each message is matched against ${integer(patterns)} patterns.` : ''),
+      hasPatterns ? 'Subscribe to channels by name instead of by pattern.' : SPLIT_WORK,
     );
   });
 }
@@ -90,7 +95,7 @@ export const LATENCY_RULES: readonly Rule[] = [
     find: (interval) =>
       interval.names(/^disk_slow_(?!causes$)(.+)/).map((cause) => ({
         evidence: `${interval.text(`disk_slow_${cause}`)} See disk_wait_${cause} in INFO.`,
-        nextStep: CHECK_DISK,
+        nextStep: cause === 'write' ? `${CHECK_DISK} Very large values also make single writes slow.` : CHECK_DISK,
       })),
   },
   {

@@ -97,7 +97,7 @@ export const MEMORY_RULES: readonly Rule[] = [
       return findingIf(
         evictions >= EVICTION_RATE && misses > MISSES_PER_HIT * hits,
         `${integer(evictions)} keys were evicted per second, and ${percent(misses / (hits + misses))} of the reads missed.`,
-        'The working set does not fit. Raise the memory limit, or cache less. A memory-rule protects keys that must stay.',
+        'The working set does not fit. Unless client buffers take the memory, raise the memory limit, or cache less. A memory-rule protects keys that must stay.',
       );
     },
   },

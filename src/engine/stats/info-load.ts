@@ -29,6 +29,10 @@ export function loadSection(source: InfoSource, fields: InfoFields, commands: re
   fields.add('cpu_quota_periods', periods);
   fields.add('cpu_quota_throttled_periods', throttledPeriods);
   fields.add('protocol_errors', counters.sum('protocolErrors'));
+  fields.add('watch_conflicts', counters.sum('watchConflicts'));
+  fields.add('tls_failed_handshakes', counters.sum('failedHandshakes'));
+  const certificateSeconds = source.certificateSeconds();
+  if (certificateSeconds !== null) fields.add('tls_server_cert_expires_in_seconds', certificateSeconds);
   for (const cause of STALL_CAUSES) {
     const ms = Math.round(counters.sum(`stallMs_${cause}`));
     fields.add(`stalls_${cause}`, `count=${counters.sum(`stalls_${cause}`)},total_ms=${ms}`);

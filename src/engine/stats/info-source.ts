@@ -116,6 +116,8 @@ export interface InfoSource {
    * disabled.
    */
   tlsBackend(): string;
+  /** Returns the seconds until the server's certificate expires, negative afterwards, or null without TLS. */
+  certificateSeconds(): number | null;
   /** The names of the slower fallback paths that this thread uses because an internal Node.js API is unavailable. */
   readonly nodeFallbacks: ReadonlySet<string>;
   readonly pid: number;

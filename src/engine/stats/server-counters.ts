@@ -101,6 +101,8 @@ export const COUNTER_NAMES = [
   'slowCallMs',
   'longLatchWaits',
   'longLatchWaitMs',
+  'failedHandshakes',
+  'watchConflicts',
   ...STALL_COUNTERS,
 ] as const;
 export type CounterName = (typeof COUNTER_NAMES)[number];

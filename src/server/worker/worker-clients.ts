@@ -162,11 +162,15 @@ export class WorkerClients {
 
   /** Starts the TLS handshake on a new TCP connection, and adopts the connection when it succeeds. */
   beginTls(socket: Socket, nodePort: number): void {
-    const { handshakes, sslServer, finished } = this.deps;
+    const { handshakes, sslServer, finished, thread } = this.deps;
     handshakes.beginClient(socket, sslServer, {
       onSecure: (secure) => this.adopt(secure, '', nodePort),
       onEstablished: (below, tls) => this.adopt(below, '', nodePort, tls),
-      onFailure: finished,
+      onFailure() {
+        // A TCP health check sends nothing, and is no failure of a client.
+        if (socket.bytesRead > 0) thread.counters[COUNTER.failedHandshakes]++;
+        finished();
+      },
     });
   }
 

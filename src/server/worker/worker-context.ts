@@ -1,6 +1,7 @@
 /** Builds the ServerContext, through which commands access the state of their worker and of the process. */
 
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { servesTls } from '../../config/listeners.ts';
 import { AclLog } from '../../engine/acl/acl-log.ts';
 import { healthChecks, infoSections } from '../../engine/api/feature-declarations.ts';
 import { HotKeys } from '../../engine/api/session/hot-keys.ts';
@@ -53,6 +54,7 @@ export function workerContext(
     ...identity,
     ioBackend: worker.transport.name,
     tlsBackend: () => tlsBackend(worker),
+    certificateSeconds: () => (servesTls(worker.settings) ? worker.tls.secondsToExpiry() : null),
     nodeFallbacks: fallbacksInUse,
     settings: worker.settings,
     commands: worker.commands,

@@ -109,6 +109,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
   readonly outbox: Outbox;
   readonly clients: WorkerClients;
   readonly handshakes: TlsHandshakes;
+  readonly tls: TlsStore;
   readonly sslServer: SslServer;
   readonly loadMeter: LoadMeter;
   readonly slowScripts: SlowScriptPoller;
@@ -240,15 +241,16 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       },
     });
     this.loadMeter = new LoadMeter(this.counters, transport);
+    this.tls = new TlsStore(start.tls);
     this.handshakes = new TlsHandshakes({
       host,
       settings,
-      store: new TlsStore(start.tls),
+      store: this.tls,
       log: (text) => control.logAt('warning', text),
     });
     this.sslServer = new SslServer({
       usesUring: start.usesUring,
-      store: new TlsStore(start.tls),
+      store: this.tls,
       census: (change) => (this.counters[COUNTER.sslConnections] += change),
       warn,
     });

@@ -1,10 +1,13 @@
 /** Causes problems in a real server, because the unit tests of the rules cannot show that INFO reports them. */
 import { once } from 'node:events';
 import { connect } from 'node:net';
+import { dirname } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { diagnoseLive } from '../../../src/tools/tune/diagnose-server.ts';
+import { makeCertificate, writeCertificate } from '../../support/certificates.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup } from '../../support/server-process.ts';
+import { AUTHORITY, FILES, tlsOptions } from '../../support/tls-server.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const servers = new ServerGroup();
@@ -48,3 +51,34 @@ test('an observation may last longer than the setting timeout', async () => {
   const outlastIdleClient = () => once(connect(server.port, '127.0.0.1').resume(), 'close');
   await expect(kindsDuring(outlastIdleClient)).resolves.toBeInstanceOf(Array);
 });
+
+test('transactions that WATCH aborts are reported', async () => {
+  const { client, kindsDuring } = await start();
+  const updates = (key: string) => () =>
+    client.pipeline(times(500, () => [['WATCH', 'watched'], ['INCR', key], ['MULTI'], ['EXEC']]).flat());
+  expect(await kindsDuring(updates('other'))).not.toContain('transactions-aborted');
+  expect(await kindsDuring(updates('watched'))).toContain('transactions-aborted');
+});
+
+test('an expired certificate is reported until it is replaced', async () => {
+  const expired = makeCertificate('expired', AUTHORITY, 'ec', { validFromMs: Date.UTC(2010) });
+  const { client, kindsDuring } = await start(await tlsOptions(writeCertificate(dirname(FILES.server.cert), expired)));
+  expect(await kindsDuring(async () => {})).toContain('certificate-expired');
+  const renew = () =>
+    client.must('CONFIG', 'SET', 'tls-cert-file', FILES.server.cert, 'tls-key-file', FILES.server.key);
+  expect(await kindsDuring(renew)).not.toContain('certificate-expired');
+});
+
+test.each(['auto', 'node'])(
+  'failed handshakes are reported, but not TCP probes, with io-backend %s',
+  async (backend) => {
+    const options = await tlsOptions();
+    const { kindsDuring } = await start({ ...options, 'io-backend': backend });
+    const send = (text: string) => {
+      const socket = connect(options['tls-port'], '127.0.0.1').resume().end(text);
+      return new Promise((resolve) => socket.on('close', resolve).on('error', resolve));
+    };
+    expect(await kindsDuring(() => Promise.all(times(60, () => send(''))))).not.toContain('handshakes-failing');
+    expect(await kindsDuring(() => Promise.all(times(60, () => send('PING\r\n'))))).toContain('handshakes-failing');
+  },
+);

@@ -380,6 +380,7 @@ export class InProcess {
       configFile: '',
       ioBackend: 'node',
       tlsBackend: () => 'none',
+      certificateSeconds: () => null,
       nodeFallbacks: new Set(),
       pid: 1,
       control: { ...NO_CONTROL, ...options.control },

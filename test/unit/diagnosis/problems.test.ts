@@ -11,8 +11,8 @@ import { infoFields } from '../../../src/tools/tune/server-questions.ts';
 
 const sample = (fields: string) => ({ info: infoFields(fields.replaceAll(' ', '\n')), hotKeys: null, clients: 5 });
 const BEFORE =
-  'ready:1 allocator_allocated:500 maxclients:1000 master_repl_offset:500 allocator_frag_bytes:2e8 allocator_frag_ratio:2 client_recent_max_output_buffer:2e7';
-const AFTER = `${BEFORE} allocator_frag_bytes:0 client_recent_max_output_buffer:0 process_uptime_usec:1e7 total_commands_processed:5000 cmdstat_get:calls=5000`;
+  'ready:1 mem_clients_normal:50 allocator_allocated:500 maxclients:1000 master_repl_offset:500 allocator_frag_bytes:2e8 allocator_frag_ratio:2 client_recent_max_output_buffer:2e7';
+const AFTER = `${BEFORE} mem_clients_normal:0 allocator_frag_bytes:0 client_recent_max_output_buffer:0 process_uptime_usec:1e7 total_commands_processed:5000 cmdstat_get:calls=5000`;
 const diagnosisOf = (fields: string) => diagnose(sample(BEFORE), sample(`${AFTER} ${fields}`))!;
 const kindsOf = (fields: string) => diagnosisOf(fields).problems.map(({ kind }) => kind);
 
@@ -44,6 +44,11 @@ const CASES = [
   ['clients-dropped', 'evicted_clients:<0|1>'],
   ['clients-dropped', 'protocol_errors:<0|1>'],
   ['client-buffer-large', 'client_recent_max_output_buffer:<1e7|2e7>'],
+  ['client-buffer-large', 'maxmemory:100 mem_clients_normal:<24|25>'],
+  ['certificate-expired', 'tls_server_cert_expires_in_seconds:<0|-1>'],
+  ['handshakes-failing', 'tls_failed_handshakes:<9|10>'],
+  ['transactions-aborted', 'cmdstat_exec:calls=100 watch_conflicts:<99|100>'],
+  ['transactions-aborted', 'watch_conflicts:100 cmdstat_exec:calls=<201|200>'],
   ['clients-paused', 'paused_reason:<none|client_pause>'],
   ['monitor-active', 'monitor_clients:<0|1>'],
   ['commands-refused', 'errorstat_READONLY:count=<0|100>'],

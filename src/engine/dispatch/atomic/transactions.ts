@@ -21,6 +21,7 @@ import type { Transaction } from '../../api/session/transaction.ts';
 import { DONE, ERROR_COUNTED, type ExecutionResult } from '../../api/session/verdict.ts';
 import type { SplicedReply } from '../../api/session/waiting.ts';
 import { FLAG } from '../../api/spec/spec.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
 import type { Attempt, TransactionGuard } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
@@ -198,6 +199,7 @@ export class Transactions {
     if (modes?.answers(reply) || (hasFullRule && this.refusesByMemoryRule(session, transaction))) {
       atomicBatch.releaseLatches();
     } else if (broken || modes?.hasConflict()) {
+      executor.ctx.counters[COUNTER.watchConflicts]++;
       reply.nullArray();
       modes?.finish(reply, mark);
       atomicBatch.end(reply, exec, mark);

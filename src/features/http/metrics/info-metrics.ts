@@ -126,6 +126,17 @@ const SKEIN_GAUGES: readonly (readonly [string, string])[] = [
   ['container_max_data', 'container_max_data_bytes'],
   ['monitor_clients', 'monitor_clients'],
   ['snapshot_waiting_writes', 'snapshot_waiting_writes'],
+  ['tls_server_cert_expires_in_seconds', 'tls_server_cert_expires_in_seconds'],
+];
+
+/** Counters that redis_exporter does not provide. Each is exported as `skein_<field>_total`. */
+const SKEIN_COUNTERS = [
+  'dialect_omissions',
+  'protocol_errors',
+  'watch_conflicts',
+  'tls_failed_handshakes',
+  'cpu_quota_periods',
+  'cpu_quota_throttled_periods',
 ];
 
 /** Fields that are labels of redis_instance_info. */
@@ -159,9 +170,7 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   for (const [field, name] of GAUGES) add(field, `redis_${name}`, 'gauge');
   for (const [field, name] of COUNTERS) add(field, `redis_${name}`, 'counter');
   for (const [field, name] of SKEIN_GAUGES) add(field, `skein_${name}`, 'gauge');
-  add('dialect_omissions', 'skein_dialect_omissions_total', 'counter');
-  for (const field of ['protocol_errors', 'cpu_quota_periods', 'cpu_quota_throttled_periods'])
-    add(field, `skein_${field}_total`, 'counter');
+  for (const field of SKEIN_COUNTERS) add(field, `skein_${field}_total`, 'counter');
   add('paused_timeout_milliseconds', 'skein_pause_remaining_seconds', 'gauge', 1000);
   add('latch_holds', 'skein_latch_holds_total', 'counter');
   add('latch_commands', 'skein_latch_commands_total', 'counter');

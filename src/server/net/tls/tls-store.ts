@@ -5,10 +5,11 @@
  * reject.
  */
 
-import { randomBytes } from 'node:crypto';
+import { randomBytes, X509Certificate } from 'node:crypto';
 import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
 import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import { RealDate } from '../../../env/real-time.ts';
 import { SSL_TICKET_KEY_BYTES } from '../../../env/ssl-context.ts';
 import { readTlsMaterial, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
 
@@ -25,6 +26,8 @@ export interface SharedTls extends TlsMaterial {
 /** A thread's view of the current TLS material in shared memory. */
 export class TlsStore {
   private readonly shared: SharedJson<SharedTls>;
+  /** The expiry time of the certificate in one version of the store, as Unix time in ms. */
+  private expiry: { version: number; ms: number | null } = { version: 0, ms: null };
 
   static create(): SharedArrayBuffer {
     return createGrowingMemory(BYTES);
@@ -48,6 +51,17 @@ export class TlsStore {
 
   read(): SharedTls {
     return this.shared.read()!;
+  }
+
+  /** Returns the seconds until the server's certificate expires, negative afterwards, or null if there is none. */
+  secondsToExpiry(): number | null {
+    const { version } = this;
+    if (version !== this.expiry.version) {
+      const { cert } = this.read();
+      this.expiry = { version, ms: cert ? RealDate.parse(new X509Certificate(cert).validTo) : null };
+    }
+    // Clients check the real time, even if an application has shifted the clock of an embedded server.
+    return this.expiry.ms === null ? null : Math.floor((this.expiry.ms - RealDate.now()) / 1000);
   }
 }
 
