@@ -4,13 +4,17 @@ import { once } from 'node:events';
 import { createConnection } from 'node:net';
 import { type Command, frame, type RespClient } from '../../../test/support/resp-client.ts';
 import type { ServerProcess } from '../../../test/support/server-process.ts';
-import { failsWith, fill, type Incident, type Stage, startApplication, text, times, withClient } from './scenario.ts';
-
-async function takesOver(ms: number, action: () => Promise<unknown>): Promise<boolean> {
-  const began = performance.now();
-  await action();
-  return performance.now() - began > ms;
-}
+import {
+  failsWith,
+  fill,
+  type Incident,
+  type Stage,
+  startApplication,
+  takesOver,
+  text,
+  times,
+  withClient,
+} from './scenario.ts';
 
 /** Returns a function that runs `command` and discards its large reply, because parsing it would stall this process. */
 function largeReader(stage: Stage, server: ServerProcess, command: Command): () => Promise<unknown> {

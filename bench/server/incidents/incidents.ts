@@ -1,6 +1,9 @@
 /** Operational problems from public Redis and Valkey reports, scaled down so that they appear within seconds. */
+import { ACCESS_INCIDENTS } from './access-incidents.ts';
+import { APPLICATION_INCIDENTS } from './application-incidents.ts';
 import { COMMAND_INCIDENTS } from './command-incidents.ts';
 import { CONNECTION_INCIDENTS } from './connection-incidents.ts';
+import { OPERATION_INCIDENTS } from './operation-incidents.ts';
 import type { Incident } from './scenario.ts';
 import { STORAGE_INCIDENTS } from './storage-incidents.ts';
 import { TOPOLOGY_INCIDENTS } from './topology-incidents.ts';
@@ -10,4 +13,17 @@ export const INCIDENTS: readonly Incident[] = [
   ...CONNECTION_INCIDENTS,
   ...STORAGE_INCIDENTS,
   ...TOPOLOGY_INCIDENTS,
+  ...ACCESS_INCIDENTS,
+  ...APPLICATION_INCIDENTS,
+  ...OPERATION_INCIDENTS,
 ];
+
+/** The incidents that the diagnosis does not name, each with the reason. */
+export const KNOWN_MISSES: Readonly<Record<string, string>> = {
+  'idle-timeout': 'Closing idle connections is the purpose of the setting, and only the client sees the failure.',
+  'lock-never-released': 'The standby instances of a healthy leader election also keep failing to get a lock.',
+  'transaction-left-open': 'INFO does not show the age of open transactions.',
+  'shared-connection-blocked': 'INFO does not show commands that wait behind a blocking command.',
+  'stream-consumer-dead': 'The diagnosis reads no keys, so it does not see consumer groups.',
+  'replica-lagging': 'A lag is reported only once it exceeds the duration of the observation.',
+};

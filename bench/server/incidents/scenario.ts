@@ -128,6 +128,12 @@ export async function failsWith(prefix: string, client: RespClient, ...command: 
   return true;
 }
 
+export async function takesOver(ms: number, action: () => Promise<unknown>): Promise<boolean> {
+  const began = performance.now();
+  await action();
+  return performance.now() - began > ms;
+}
+
 /** Runs `use` on a connection of its own. */
 export async function withClient<T>(server: ServerProcess, use: (client: RespClient) => Promise<T>): Promise<T> {
   const client = await server.connect();

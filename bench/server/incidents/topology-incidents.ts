@@ -7,7 +7,7 @@ import { waitUntil } from '../../../test/support/wait-until.ts';
 import { failsWith, fill, follow, type Incident, infoField, randomBelow, type Stage, withClient } from './scenario.ts';
 
 /** Starts a proxy that forwards the output of `server` at about 4 MB per second, and returns its port. */
-async function startSlowLink(stage: Stage, server: ServerProcess): Promise<number> {
+export async function startSlowLink(stage: Stage, server: ServerProcess): Promise<number> {
   const proxy = createServer((near) => {
     const far = createConnection(server.port, '127.0.0.1');
     const cut = () => {
@@ -28,7 +28,7 @@ async function startSlowLink(stage: Stage, server: ServerProcess): Promise<numbe
 }
 
 /** Starts a cluster of two masters. The first is the observed server and owns the slots up to 8191. */
-async function startCluster(stage: Stage): Promise<ServerProcess[]> {
+export async function startCluster(stage: Stage): Promise<ServerProcess[]> {
   const options = { 'cluster-enabled': 'yes', 'cluster-node-timeout': 1000 };
   const server = await stage.startObserved({ ...options, 'cluster-port': await freePort() });
   const busPort = await freePort();
