@@ -557,7 +557,7 @@ tests:
       - {alertname: SkeinScansFrequent, eval_time: 59m}
   - interval: 1m
     input_series:
-      - {series: 'redis_allocator_allocated_bytes{instance="a"}', values: 0x19 10+10x19 200x19}
+      - {series: 'redis_allocator_allocated_bytes{instance="a"}', values: 0x19 10+10x19 260x19}
       - {series: 'redis_memory_max_bytes{instance="a"}', values: 250x59}
       - {series: 'redis_instance_info{instance="a",maxmemory_policy="noeviction"}', values: 1x59}
     alert_rule_test:
