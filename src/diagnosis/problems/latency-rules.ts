@@ -49,27 +49,35 @@ export const STALL_ADVICE = {
   },
 } as const;
 
+/** Returns the next step for slow calls of a command. `detail` is empty, or a sentence to append to the evidence. */
+function adviceFor(interval: Interval, name: string): { detail: string; nextStep: string } {
+  const patterns = interval.value('pubsub_patterns');
+  if (name !== 'publish' || patterns < MANY_PATTERNS) return { detail: '', nextStep: SPLIT_WORK };
+  return {
+    detail: ` Each message is matched against ${integer(patterns)} patterns.`,
+    nextStep: 'Subscribe to channels by name instead of by pattern.',
+  };
+}
+
 function stalls(interval: Interval, { seconds, slowCalls: [slowest] }: Evidence): Finding[] {
   return Object.entries(STALL_ADVICE).flatMap(([cause, { text, nextStep }]) => {
     const [count, ms] = ['count', 'total_ms'].map((part) => interval.delta(`stalls_${cause}`, part));
-    const suspect =
-      cause === 'command' && slowest ? ` ${commandName(slowest.name)} had the most time in slow calls.` : '';
+    const advice = cause === 'command' && slowest ? adviceFor(interval, slowest.name) : null;
+    const suspect = advice ? ` ${commandName(slowest.name)} had the most time in slow calls.${advice.detail}` : '';
     const times = count === 1 ? 'once' : `${integer(count)} times`;
     const evidence = `Workers stalled ${times}, for ${integer(ms)} ms in total, because ${text}.${suspect}`;
-    return findingIf(ms >= STALLED * 1000 * Math.max(seconds, MIN_SECONDS), evidence, nextStep);
+    return findingIf(ms >= STALLED * 1000 * Math.max(seconds, MIN_SECONDS), evidence, advice?.nextStep ?? nextStep);
   });
 }
 
 function slowCommands(interval: Interval, { seconds, slowCalls }: Evidence): Finding[] {
-  const patterns = interval.value('pubsub_patterns');
   return slowCalls.flatMap(({ name, calls, load }) => {
     const meanMs = (1000 * load * seconds) / calls;
-    const hasPatterns = name === 'publish' && patterns >= MANY_PATTERNS;
+    const { detail, nextStep } = adviceFor(interval, name);
     return findingIf(
       load * seconds >= SLOW.load * Math.max(seconds, MIN_SECONDS) && meanMs >= SLOW.meanMs,
-      `Slow calls of ${commandName(name)} took ${integer(meanMs)} ms on average, and ${percent(load)} of a worker's time.` +
-        (hasPatterns ? ` Each message is matched against ${integer(patterns)} patterns.` : ''),
-      hasPatterns ? 'Subscribe to channels by name instead of by pattern.' : SPLIT_WORK,
+      `Slow calls of ${commandName(name)} took ${integer(meanMs)} ms on average, and ${percent(load)} of a worker's time.${detail}`,
+      nextStep,
     );
   });
 }

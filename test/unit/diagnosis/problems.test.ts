@@ -97,3 +97,9 @@ test('a Raft follower that relays commands is not idle', () => {
     diagnosisOf(`available_cores:2 cmdstat_get:calls=0 raft_relayed_commands:${relayed}`).limit?.kind;
   expect([limitWith(0), limitWith(5000)]).toEqual(['idle', 'none']);
 });
+
+test.each([999, 1000])('slow calls of PUBLISH are explained only by many patterns: %i', (patterns) => {
+  const slow = 'cmdstat_publish:calls=9 slow_calls_publish:calls=9,usec=2e6 stalls_command:count=9,total_ms=2000';
+  const { problems } = diagnosisOf(`${slow} pubsub_patterns:${patterns}`);
+  expect(problems.map(({ nextStep }) => nextStep.includes('pattern'))).toEqual(Array(2).fill(patterns === 1000));
+});
