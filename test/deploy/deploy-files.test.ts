@@ -20,6 +20,7 @@ import { describeWith } from '../support/describe-with.ts';
 import { run } from '../support/run-program.ts';
 import { PROJECT_DIRECTORY, referenceProgram, SKEIN } from '../support/server-command.ts';
 import { freePort, ServerGroup } from '../support/server-process.ts';
+import { tlsOptions } from '../support/tls-server.ts';
 import { TIMEOUT_MS, waitUntil } from '../support/wait-until.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-deploy-'));
@@ -71,7 +72,7 @@ function metricsOfReplicaWithReplica(): string {
 test('the server exports every metric that the alert rules and the Grafana dashboard use', async () => {
   const port = await freePort();
   const skeinOptions = { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort(), 'http-port': port };
-  const server = await servers.start({ command: SKEIN, skeinOptions });
+  const server = await servers.start({ command: SKEIN, options: await tlsOptions(), skeinOptions });
   await (await server.connect()).call('PING');
   // The per-member Raft metrics exist only after the group has elected a leader.
   await waitUntil('readiness', async () => (await fetch(`http://127.0.0.1:${port}/readyz`)).ok, TIMEOUT_MS, 100);
