@@ -89,7 +89,7 @@ export const CONNECTION_RULES: readonly Rule[] = [
         ...findingIf(interval.min(field) >= LARGE_BUFFER_BYTES, evidence, SLOW_READER),
         ...findingIf(
           max > 0 && total >= BUFFERS_SHARE * max,
-          `Client buffers use ${megabytes(total)}, and count towards the maxmemory of ${megabytes(max)}.`,
+          `Client buffers use ${megabytes(total)}, and can displace data within the maxmemory of ${megabytes(max)}.`,
           'Find the clients by tot-mem in CLIENT LIST, and make them read faster. maxmemory-clients bounds the total.',
         ),
       ];
