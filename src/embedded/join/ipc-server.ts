@@ -64,6 +64,8 @@ export class IpcServer {
   private readonly id = randomHex(8);
   private readonly token = randomHex(16);
   private readonly sockets = new Set<net.Socket>();
+  /** The sockets of the joiners' Redis clients. Their replies can still be unsent when the workers have stopped. */
+  private readonly relayed = new WeakSet<net.Socket>();
   private readonly connections = new Map<Connection, net.Socket>();
   private readonly joiners = new Map<net.Socket, Joiner>();
   /** The sockets whose requests are deferred until the server is ready, with the handler for each. */
@@ -108,16 +110,24 @@ export class IpcServer {
   /** Starts serving joiners, including those that are already waiting. Call it once the server is ready. */
   serve(served: Served): void {
     this.served = served;
-    served.acceptor.featureParts.push({ beforeStop: () => this.closeConnections() });
+    served.acceptor.featureParts.push({
+      beforeStop: () => this.closeConnections(),
+      afterWorkersStop: () => this.untilSent((socket) => this.relayed.has(socket)),
+    });
     this.serveWaiting();
   }
 
   /** Sends GOAWAY on all connections, and waits until the joiners have read the replies that precede it. */
-  private async closeConnections(): Promise<void> {
+  private closeConnections(): Promise<void> {
+    for (const connection of this.connections.keys()) this.sendGoaway(connection);
+    return this.untilSent((socket) => socket.writableEnded);
+  }
+
+  /** Waits for at most MAX_DELIVERY_MS until the kernel has accepted all output of the selected sockets. */
+  private async untilSent(isSelected: (socket: net.Socket) => boolean): Promise<void> {
     const { uptimeMs } = this.host.clock;
     const endMs = uptimeMs() + MAX_DELIVERY_MS;
-    const isDelivering = (socket: net.Socket): boolean => socket.writableEnded && socket.writableLength > 0;
-    for (const connection of this.connections.keys()) this.sendGoaway(connection);
+    const isDelivering = (socket: net.Socket): boolean => isSelected(socket) && socket.writableLength > 0;
     while (this.sockets.values().some(isDelivering) && uptimeMs() < endMs) await pause(1);
   }
 
@@ -134,7 +144,10 @@ export class IpcServer {
     else if (message?.kind === 'db' && message.token === this.token)
       return this.whenServing(socket, (served) => this.serveDb(socket, served));
     else if (message?.kind === 'client' && message.token === this.token)
-      return this.whenServing(socket, ({ server }) => relay(socket, server.connect()));
+      return this.whenServing(socket, ({ server }) => {
+        this.relayed.add(socket);
+        relay(socket, server.connect());
+      });
     else if (message?.kind === 'transactions' && message.token === this.token)
       return this.whenServing(socket, (served) => void this.openGateway(socket, served));
     socket.destroySoon();

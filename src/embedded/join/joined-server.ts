@@ -2,7 +2,8 @@
 import type { Duplex } from 'node:stream';
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
-import { realNow } from '../../env/real-time.ts';
+import { clearTimeout, realNow, setTimeout } from '../../env/real-time.ts';
+import { MAX_DELIVERY_MS } from '../../server/net/local-socket.ts';
 import { createControl, createSlot } from '../attach/link-memory.ts';
 import { AsyncCalls } from '../db/async-calls.ts';
 import { createDb } from '../db/create-db.ts';
@@ -53,6 +54,14 @@ function ownerOnlyError(what: string, advice = ''): Error {
     'SKEIN_INVALID_STATE',
     `${what} works only in the process that opened the directory first${advice}`,
   );
+}
+
+/** Half-closes a socket, and destroys it only later, because its unread replies can contain a popped element. */
+function endAfterReplies(socket: Duplex): void {
+  const timer = setTimeout(() => socket.destroy(), MAX_DELIVERY_MS).unref();
+  // A write after the end, or a reset by the stopped owner, must not crash an application that has closed its server.
+  socket.on('error', () => socket.destroy()).on('close', () => clearTimeout(timer));
+  socket.end();
 }
 
 const refuseClock = (): Promise<void> => Promise.reject(ownerOnlyError('Changing the clock'));
@@ -121,7 +130,7 @@ class JoinedServer implements SkeinServer {
       this.thread.on('exit', () => {
         this.hasEnded = true;
         this.runner.end();
-        for (const socket of this.clients) socket.destroy();
+        for (const socket of this.clients) endAfterReplies(socket);
         if (this.failure === null) resolve();
         else reject(this.failure);
       }),

@@ -61,6 +61,8 @@ export interface ShutdownHooks {
   cancelStop?(): void;
   /** Called after writes have stopped and the listening sockets are closed. */
   beforeStop?(): Promise<void>;
+  /** Called after the workers have sent their last replies and stopped. */
+  afterWorkersStop?(): Promise<void>;
   /** Called after all changes have been written to the journals and the journals are closed. */
   afterStop?(): void;
 }
@@ -215,6 +217,7 @@ export class Shutdown {
     await this.quiesce();
     supervisor.broadcast({ kind: 'stop', now: request.now || this.forced });
     await supervisor.allStopped();
+    for (const hook of hooks) await hook.afterWorkersStop?.();
     await this.finish();
   }
 

@@ -299,19 +299,22 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
   // The remaining tests cover close(), which does not apply to an attached thread.
   if (role === 'an attached thread') return;
 
-  if (role !== 'a joined process')
-    test('close() delivers a popped element to a stream that is read late', async () => {
+  // Between processes, the end of the reply then waits in the kernel, in the owner's socket, or in the server.
+  test.each([180_000, 500_000, 8e6])(
+    'close() delivers %i popped bytes to a stream that is read late',
+    async (bytes) => {
       const { server, db } = await start();
       const stream = server.connect();
       stream.write('BLPOP jobs 0\r\n');
       await waitUntil('the pop waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
-      db.rpush('jobs', 'x'.repeat(8e6));
+      db.rpush('jobs', 'x'.repeat(bytes));
       const closing = server.close();
       // Read only once the server has stopped, or has had ample time to stop.
       await Promise.race([closing, pause(1000)]);
-      expect(Buffer.concat(await stream.toArray()).length).toBeGreaterThan(8e6);
+      expect(Buffer.concat(await stream.toArray()).length).toBeGreaterThan(bytes);
       await closing;
-    });
+    },
+  );
 
   test('close() lets pending calls finish, and ends those that block', async () => {
     const { server, db } = await start({ appendfsync: 'always' });
