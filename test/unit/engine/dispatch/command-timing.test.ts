@@ -178,6 +178,17 @@ describe('timing of commands', () => {
     expect(server.run('INFO', 'shards')).toContain(`,busy_usec=${16 * 3 + 256 * 3 + 3},latch_waits=0`);
   });
 
+  it('counts the excess of a preempted sample once in the load of its shard and latch', () => {
+    const { server } = steppingServer(0.003);
+    const { shardLoads } = server.server;
+    for (let i = 0; i < 16; i++) server.run('SET', 'b', '1');
+    let now = 2;
+    server.uptimeMs = () => (now += 20);
+    for (let i = 0; i < 256; i++) server.run('SET', 'b', '1');
+    const micros = 16 * 3 + 20_000 + 255 * 1000;
+    expect([shardLoads.busyMicros(0), shardLoads.heldMicros(0)].map(Math.round)).toEqual([micros, micros]);
+  });
+
   it('records separate latency events for fast and other commands', () => {
     const { server } = steppingServer(10, { 'latency-monitor-threshold': '10' });
     server.run('GET', 'k');
