@@ -6,9 +6,8 @@
  *
  * The server code is imported only for a takeover, so that this thread starts quickly and uses little memory.
  */
-import { once } from 'node:events';
 import { writeFileSync } from 'node:fs';
-import net, { type AddressInfo } from 'node:net';
+import net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
@@ -16,7 +15,6 @@ import { type FileLock, hasCode } from '../../env/file-lock.ts';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
 import { pause } from '../../env/pauses.ts';
 import { setInterval } from '../../env/real-time.ts';
-import { relay } from '../adapters/relay.ts';
 import { type Channel, Channels } from '../attach/channels.ts';
 import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
 import { endMessage, isControlMessage } from '../attach/transaction-messages.ts';
@@ -24,6 +22,7 @@ import type { EmbeddedServer } from '../embedded-server.ts';
 import { errorToSend, skeinError } from '../errors.ts';
 import { exitThread, reportExit } from '../exit-hooks.ts';
 import { relayChannel } from './channel-socket.ts';
+import { ForwardingPort } from './forwarding-port.ts';
 import {
   connectToOwner,
   type Endpoint,
@@ -63,6 +62,7 @@ export class LinkThread {
   private readonly channels: Channels;
   /** The settings with which this thread starts the server if it takes over. */
   private settings: ExplicitSettings;
+  private readonly forwardingPort = new ForwardingPort((run) => this.withOwner(run));
   private port = 0;
   /** The `join` connection to the owner. `mayPing` is true if the next tick should send a ping on it. */
   private control: net.Socket | null = null;
@@ -101,7 +101,7 @@ export class LinkThread {
     new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll());
     setInterval(() => this.tick(), TICK_MS);
     try {
-      if (data.forwards) await this.openPort();
+      if (data.forwards) this.port = await this.forwardingPort.listen();
       // Start at attempt 1, which skips the lock, because the application's thread has just failed to acquire it.
       for (let attempt = 1; !this.isEnding; attempt++) {
         if (attempt < 0) this.heartbeat.recordActivity();
@@ -130,6 +130,7 @@ export class LinkThread {
   private async end(failure: unknown): Promise<void> {
     if (this.isEnding) return;
     this.isEnding = true;
+    const delivering = this.forwardingPort.close();
     const closing = this.server?.then((server) => server.close());
     const error = await Promise.resolve(closing).then(
       () => failure,
@@ -139,6 +140,7 @@ export class LinkThread {
     this.ipcPath.close();
     this.gateway?.close();
     markClosed(new Int32Array(this.data.control));
+    await delivering;
     this.notifyProgram({ kind: 'ended', ...errorToSend(error) });
   }
 
@@ -246,25 +248,11 @@ export class LinkThread {
 
   // ---- relaying
 
-  private withOwner(run: (endpoint: Endpoint) => void): void {
+  /** Calls `run` as soon as an owner has admitted this process. Returns a function that cancels the call. */
+  private withOwner(run: (endpoint: Endpoint) => void): () => void {
     if (this.endpoint === null) this.waiting.add(run);
     else run(this.endpoint);
-  }
-
-  /**
-   * Opens a local TCP port that forwards clients to the owner. It binds only the loopback address, because the owner
-   * treats forwarded clients as local, so protected mode cannot reject remote clients.
-   */
-  private async openPort(): Promise<void> {
-    const listener = net.createServer({ allowHalfOpen: true, noDelay: true }, (client) => {
-      const forward = (endpoint: Endpoint): void => relay(client, connectToOwner(endpoint, 'client'));
-      client.on('error', () => client.destroy()).on('close', () => this.waiting.delete(forward));
-      this.withOwner(forward);
-    });
-    await once(listener.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
-    // After `listen`, an error means that an accept failed. Ignore it: the client also sees the failure and reconnects.
-    listener.on('error', () => {});
-    this.port = (listener.address() as AddressInfo).port;
+    return () => this.waiting.delete(run);
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Contract tests for `db`. The same tests run in every role (see ROLES), because all roles must behave alike. */
+import net from 'node:net';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { CONTROL, type Share } from '../../../src/embedded/attach/link-memory.ts';
@@ -300,21 +301,24 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
   if (role === 'an attached thread') return;
 
   // Between processes, the end of the reply then waits in the kernel, in the owner's socket, or in the server.
-  test.each([180_000, 500_000, 8e6])(
-    'close() delivers %i popped bytes to a stream that is read late',
-    async (bytes) => {
-      const { server, db } = await start();
-      const stream = server.connect();
-      stream.write('BLPOP jobs 0\r\n');
-      await waitUntil('the pop waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
-      db.rpush('jobs', 'x'.repeat(bytes));
-      const closing = server.close();
-      // Read only once the server has stopped, or has had ample time to stop.
-      await Promise.race([closing, pause(1000)]);
-      expect(Buffer.concat(await stream.toArray()).length).toBeGreaterThan(bytes);
-      await closing;
-    },
-  );
+  // As in Redis, the owner's own port delivers only what the kernel accepts.
+  test.each([
+    [180_000, 'stream'],
+    [500_000, 'stream'],
+    [8e6, 'stream'],
+    [role.includes('process') ? 8e6 : 50_000, 'TCP socket'],
+  ])('close() delivers %i popped bytes to a %s that is read late', async (bytes, kind) => {
+    const { server, db } = await start();
+    const stream = kind === 'stream' ? server.connect() : net.connect(server.port, server.host);
+    stream.write('BLPOP jobs 0\r\n');
+    await waitUntil('the pop waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
+    db.rpush('jobs', 'x'.repeat(bytes));
+    const closing = server.close();
+    // Read only once the server has stopped, or has had ample time to stop.
+    await Promise.race([closing, pause(1000)]);
+    expect(Buffer.concat(await stream.toArray()).length).toBeGreaterThan(bytes);
+    await closing;
+  });
 
   test('close() lets pending calls finish, and ends those that block', async () => {
     const { server, db } = await start({ appendfsync: 'always' });
