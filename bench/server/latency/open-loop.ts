@@ -80,9 +80,12 @@ export class OpenLoop {
     this.seconds = [];
     this.beganMs = performance.now();
     const stalls = new StallLog(this.pid);
-    const timer = setInterval(() => {
+    const logStalls = (): void => {
       const nowMs = performance.now() - this.beganMs;
       stalls.tick(nowMs, nowMs - Math.min(...this.awaited) / this.perMs);
+    };
+    const timer = setInterval(() => {
+      logStalls();
       this.sendDue(keys);
     }, 1);
     await action().finally(() => clearInterval(timer));
@@ -90,8 +93,11 @@ export class OpenLoop {
     const deadlineMs = performance.now() + LAST_REPLY_TIMEOUT_MS;
     while (this.failure === null && Math.min(...this.awaited) < this.sent) {
       if (performance.now() > deadlineMs) throw new Error('the server has not answered all commands');
+      logStalls();
       await sleep(1);
     }
+    // No command is unanswered now, which reports a stall that lasted until the end of the load.
+    stalls.tick(performance.now() - this.beganMs, 0);
     if (this.failure !== null) throw this.failure;
     return this.seconds;
   }
