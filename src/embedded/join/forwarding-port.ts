@@ -4,7 +4,8 @@ import net, { type AddressInfo } from 'node:net';
 import { pause } from '../../env/pauses.ts';
 import { MAX_DELIVERY_MS } from '../../server/net/local-socket.ts';
 import { relay } from '../adapters/relay.ts';
-import { connectToOwner, type Endpoint } from './ipc-messages.ts';
+import { ClientSocket } from './client-socket.ts';
+import type { Endpoint } from './ipc-messages.ts';
 
 /** Calls `run` as soon as an owner has admitted this process. Returns a function that cancels the call. */
 type WithOwner = (run: (endpoint: Endpoint) => void) => () => void;
@@ -52,7 +53,7 @@ export class ForwardingPort {
   }
 
   private forward(client: net.Socket, endpoint: Endpoint): void {
-    const upstream = connectToOwner(endpoint, 'client');
+    const upstream = new ClientSocket(endpoint);
     this.upstreams.set(client, upstream);
     relay(client, upstream);
   }

@@ -89,7 +89,7 @@ export function sendMessage(socket: net.Socket, message: ToOwner | FromOwner): v
 }
 
 /** Opens a connection to the owner. The caller must handle the event 'error'. */
-export function connectToOwner({ address, token }: Endpoint, kind: 'db' | 'client' | 'transactions'): net.Socket {
+export function connectToOwner({ address, token }: Endpoint, kind: 'db' | 'transactions'): net.Socket {
   const socket = net.connect(address);
   sendMessage(socket, { kind, token });
   return socket;

@@ -2,8 +2,7 @@
 import type { Duplex } from 'node:stream';
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
-import { clearTimeout, realNow, setTimeout } from '../../env/real-time.ts';
-import { MAX_DELIVERY_MS } from '../../server/net/local-socket.ts';
+import { realNow } from '../../env/real-time.ts';
 import { createControl, createSlot } from '../attach/link-memory.ts';
 import { AsyncCalls } from '../db/async-calls.ts';
 import { createDb } from '../db/create-db.ts';
@@ -13,7 +12,8 @@ import { createExitFlag, forwardExit } from '../exit-hooks.ts';
 import type { ServerClock, ServerOptions, SkeinServer } from '../program-api.ts';
 import { urlOf } from '../server-address.ts';
 import { STACK_MB } from '../thread-server.ts';
-import { connectToOwner, THIS_THREAD } from './ipc-messages.ts';
+import { ClientSocket } from './client-socket.ts';
+import { THIS_THREAD } from './ipc-messages.ts';
 import type { JournalLocation } from './ipc-path.ts';
 import { JoinedRunner } from './joined-runner.ts';
 import { type FromLink, Heartbeat, type LinkData } from './link-data.ts';
@@ -56,14 +56,6 @@ function ownerOnlyError(what: string, advice = ''): Error {
   );
 }
 
-/** Half-closes a socket, and destroys it only later, because its unread replies can contain a popped element. */
-function endAfterReplies(socket: Duplex): void {
-  const timer = setTimeout(() => socket.destroy(), MAX_DELIVERY_MS).unref();
-  // A write after the end, or a reset by the stopped owner, must not crash an application that has closed its server.
-  socket.on('error', () => socket.destroy()).on('close', () => clearTimeout(timer));
-  socket.end();
-}
-
 const refuseClock = (): Promise<void> => Promise.reject(ownerOnlyError('Changing the clock'));
 const SYSTEM_CLOCK: ServerClock = {
   now: realNow,
@@ -84,7 +76,9 @@ class JoinedServer implements SkeinServer {
   private readonly runner: JoinedRunner;
   private readonly hasFixedPort: boolean;
   private joined!: Extract<FromLink, { kind: 'joined' }>;
-  private readonly clients = new Set<Duplex>();
+  private readonly clients = new Set<ClientSocket>();
+  /** Set when the link thread exits. Resolves when all `clients` have closed. */
+  private clientsClosed: Promise<unknown> | null = null;
   private readonly asyncCalls = new AsyncCalls();
   private ownDb: Db | null = null;
   private hasEnded = false;
@@ -130,7 +124,7 @@ class JoinedServer implements SkeinServer {
       this.thread.on('exit', () => {
         this.hasEnded = true;
         this.runner.end();
-        for (const socket of this.clients) endAfterReplies(socket);
+        this.clientsClosed = Promise.all([...this.clients].map((socket) => socket.closeAfterReplies()));
         if (this.failure === null) resolve();
         else reject(this.failure);
       }),
@@ -178,7 +172,7 @@ class JoinedServer implements SkeinServer {
 
   connect(): Duplex {
     if (this.hasEnded) throw serverClosed();
-    const socket = connectToOwner(this.joined.endpoint, 'client');
+    const socket = new ClientSocket(this.joined.endpoint);
     this.clients.add(socket);
     return socket.on('close', () => this.clients.delete(socket));
   }
@@ -204,7 +198,9 @@ class JoinedServer implements SkeinServer {
     await this.asyncCalls.close();
     this.thread.postMessage('close');
     // If the server had already stopped, its failure is reported by `closed`, not by `close()`.
-    await this.closed.catch((error) => (wasRunning ? Promise.reject(error) : undefined));
+    await this.closed
+      .finally(() => this.clientsClosed)
+      .catch((error) => (wasRunning ? Promise.reject(error) : undefined));
   }
 
   [Symbol.asyncDispose](): Promise<void> {

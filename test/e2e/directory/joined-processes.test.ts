@@ -8,7 +8,7 @@ import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
-import { nextIteration, sleep } from '../../../src/env/pauses.ts';
+import { nextIteration, pause, sleep } from '../../../src/env/pauses.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -117,6 +117,25 @@ describe('a process that joins', () => {
     void caller.run(`db.transaction(${body}, { timeout: 3_600_000 })`);
     await caller.exited;
     expect(db.get('n')).toBe(null);
+  });
+
+  test.each([1, 2])('gets a popped element although it sends %i commands to a closed owner', async (commands) => {
+    const { owner, server, db } = await pair();
+    // The reply is larger than the stream's buffer, so its end waits in the kernel.
+    const bytes = 180_000;
+    const stream = server.connect();
+    stream.write('BLPOP jobs 0\r\n');
+    await waitUntil('the pop waits', () => info(server, 'blocked_clients') === '1');
+    db.rpush('jobs', 'x'.repeat(bytes));
+    const closing = owner.run('server.close()');
+    // Where the kernel's buffer is too small for the reply, the owner waits for the reader.
+    await Promise.race([closing, pause(1000)]);
+    // Two corked commands are sent as a vectored write.
+    stream.cork();
+    for (let i = 0; i < commands; i++) stream.write('PING\r\n');
+    stream.uncork();
+    expect(Buffer.concat(await stream.toArray()).length).toBeGreaterThan(bytes);
+    await closing;
   });
 
   test('fails pending calls after CLIENT KILL instead of resuming them as after a take-over', async () => {

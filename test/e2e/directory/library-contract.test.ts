@@ -316,8 +316,22 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     const closing = server.close();
     // Read only once the server has stopped, or has had ample time to stop.
     await Promise.race([closing, pause(1000)]);
+    // The client has not seen the end yet, so it can still send a command. TCP would answer that with a reset.
+    if (kind === 'stream') stream.write('PING\r\n');
     expect(Buffer.concat(await stream.toArray()).length).toBeGreaterThan(bytes);
     await closing;
+  });
+
+  test('close() resolves only after a stream that is being read has received its last reply', async () => {
+    const { server, db } = await start();
+    const bytes = 30e6;
+    let received = 0;
+    const stream = server.connect().on('data', (chunk: Buffer) => (received += chunk.length));
+    stream.write('BLPOP jobs 0\r\n');
+    await waitUntil('the pop waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));
+    db.rpush('jobs', 'x'.repeat(bytes));
+    await server.close();
+    expect(received).toBeGreaterThan(bytes);
   });
 
   test('close() lets pending calls finish, and ends those that block', async () => {

@@ -96,14 +96,13 @@ function withCallersRequest(RequestClass: new () => CallerMadeRequest): Write {
  * destroy the socket. That write and all later writes are discarded.
  */
 export function discardWritesAfter(socket: Socket, codes: readonly string[]): void {
-  // `_write` is safe to rely on: it is documented for subclasses of streams.
-  const write = socket._write;
+  // `_write` and `_writev` are safe to rely on: they are documented for subclasses of streams.
+  const { _write: write, _writev: writev } = socket;
   let hasFailed = false;
-  socket._write = (chunk, encoding, done) => {
-    if (hasFailed) return done();
-    write.call(socket, chunk, encoding, (error?: NodeJS.ErrnoException | null) => {
-      hasFailed = error?.code !== undefined && codes.includes(error.code);
-      done(hasFailed ? null : error);
-    });
+  const filtered = (done: (error?: Error | null) => void) => (error?: NodeJS.ErrnoException | null) => {
+    hasFailed = error?.code !== undefined && codes.includes(error.code);
+    done(hasFailed ? null : error);
   };
+  socket._write = (chunk, encoding, done) => (hasFailed ? done() : write.call(socket, chunk, encoding, filtered(done)));
+  if (writev) socket._writev = (chunks, done) => (hasFailed ? done() : writev.call(socket, chunks, filtered(done)));
 }
