@@ -51,9 +51,11 @@ for (const version of VERSIONS) {
     if (version === 'valkey-9.1') await showZone(cluster, old, [skein]);
     await load.progress(50);
 
-    await cluster.failOver(skein);
+    await cluster.promote(skein);
     await cluster.inSync(old, skein);
+    // Redis 7.2 announces its demotion only with its next heartbeat, but must get sharded messages before that.
     await crossBus(cluster, skein, old);
+    await cluster.settled();
     expect(await skein.must('CLUSTER', 'MYSHARDID')).toBe(await old.must('CLUSTER', 'MYSHARDID'));
     await cluster.moveSlot(1, skein, other);
     await cluster.settled();

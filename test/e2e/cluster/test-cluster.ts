@@ -171,19 +171,25 @@ export class TestCluster {
     await this.settled();
   }
 
+  /** Promotes the replica, and waits until all nodes know of the failover. */
+  async failOver(replica: ClusterNode, ...options: string[]): Promise<void> {
+    await this.promote(replica, ...options);
+    await this.settled();
+  }
+
   /**
    * Runs CLUSTER FAILOVER and retries it, because a node aborts it after five seconds, which a busy machine can exceed.
    */
-  async failOver(replica: ClusterNode, ...options: string[]): Promise<void> {
+  async promote(replica: ClusterNode, ...options: string[]): Promise<void> {
     let askedAt = -Infinity;
     await this.until(`${replica.port} takes over`, async () => {
       if (performance.now() - askedAt > MANUAL_FAILOVER_MS) {
         askedAt = performance.now();
         await replica.call('CLUSTER', 'FAILOVER', ...options);
       }
-      return replica.isMaster();
+      // INFO shows the new role first. Until the view does too, all nodes can still agree on the old roles.
+      return (await replica.isMaster()) && (await replica.lineOf(replica))!.flags.includes('master');
     });
-    await this.settled();
   }
 
   /** Works like `waitUntil`, but polls less often and adds the end of each node's log to the error. */

@@ -384,4 +384,15 @@ describe('members', () => {
     const counts = outputs.map((list) => list.filter(({ type }) => type === 'deliver').length);
     expect(counts).toEqual(isSharded ? [1, 0, 0, 0, 0, 0, 1] : [1, 1, 1, 0, 1, 1, 1]);
   });
+
+  test('a sharded message of a new master reaches the nodes of its group that do not follow it yet', () => {
+    const { time, nodes, replica } = formed(4);
+    const outputs = nodes.map((node) => watch(node));
+    const publication = { isSharded: true, channel: Buffer.from('c'), message: Buffer.from('m') };
+    replica.take({ type: 'command', request: 0, command: { name: 'failover', mode: 'takeover' } });
+    replica.take({ type: 'publish', publication });
+    time.pass(100);
+    const counts = outputs.map((list) => list.filter(({ type }) => type === 'deliver').length);
+    expect(counts).toEqual([1, 0, 0, 0, 0, 0, 1]);
+  });
 });

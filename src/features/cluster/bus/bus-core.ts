@@ -127,8 +127,9 @@ function maintainPeers(state: BusState): void {
 }
 
 function publish(state: BusState, { isSharded, channel, message }: Publication): void {
-  const { head } = state.myself;
-  const receivers = isSharded ? [head, ...state.replicasOf(head)] : state.peers.values();
+  // Select by group ID, not by role: after a failover, the old master and its replicas announce their new master late.
+  const { groupId } = state.myself.head;
+  const receivers = state.peers.values().filter((node) => !isSharded || node.head.groupId === groupId);
   broadcast(
     state,
     { type: isSharded ? 'publishshard' : 'publish', header: headerOf(state), channel, message },
