@@ -38,6 +38,8 @@ async function resident(spec: ServerSpec, { options, skeinOptions, run }: Reside
   const server = await ServerProcess.start(defaultStart(own, { ...REWRITES, ...options }));
   try {
     return (await run(server, await server.connect())).map((mb) => mb.toFixed(0)).join(', ');
+  } catch (cause) {
+    throw new Error(`${spec.name} failed. Its log ends with:\n${server.log().slice(-2000)}`, { cause });
   } finally {
     await server.remove();
   }
