@@ -613,3 +613,14 @@ tests:
           - exp_labels: {instance: a, severity: warning}
             exp_annotations: {summary: 'a aborts most transactions because of WATCH', runbook: 'docs/guide/runbooks.md#skeintransactionsaborted'}
       - {alertname: SkeinTransactionsAborted, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_oldest_multi_seconds{instance="a"}', values: 4x19 5+60x19 0x19}
+    alert_rule_test:
+      - {alertname: SkeinTransactionOpen, eval_time: 19m}
+      - alertname: SkeinTransactionOpen
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a has a client that stays in MULTI', runbook: 'docs/guide/runbooks.md#skeintransactionopen'}
+      - {alertname: SkeinTransactionOpen, eval_time: 59m}

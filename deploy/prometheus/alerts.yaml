@@ -372,3 +372,10 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} aborts most transactions because of WATCH'
           runbook: docs/guide/runbooks.md#skeintransactionsaborted
+      - alert: SkeinTransactionOpen
+        expr: skein_oldest_multi_seconds >= 5
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has a client that stays in MULTI'
+          runbook: docs/guide/runbooks.md#skeintransactionopen

@@ -1,4 +1,4 @@
-/** Rules about connections that are refused, dropped, paused or wasteful. */
+/** Rules about connections that are refused, dropped, paused, stuck or wasteful. */
 import { integer } from '../evidence-text.ts';
 import { commandRate, findingIf, increaseOf, MIN_SECONDS, megabytes, NEAR_LIMIT, type Rule } from './rule.ts';
 
@@ -15,6 +15,8 @@ const BUFFERS_SHARE = 0.25;
 const FAILED_HANDSHAKE_RATE = 1;
 /** MONITOR is a problem from this many commands per second. */
 const MONITORED_RATE = 100;
+/** A transaction counts as left open from this age. */
+const OPEN_MULTI_MS = 5000;
 const RENEW_CERTIFICATE =
   'Renew the certificate, and load it with CONFIG SET tls-cert-file. tls-auto-reload-interval loads future renewals.';
 const SLOW_READER =
@@ -124,6 +126,19 @@ export const CONNECTION_RULES: readonly Rule[] = [
         `CLIENT PAUSE holds commands for another ${integer(interval.value('paused_timeout_milliseconds'))} ms.`,
         'If no failover or migration is in progress, send CLIENT UNPAUSE.',
       ),
+  },
+  {
+    kind: 'transaction-open',
+    severity: 'warning',
+    find(interval) {
+      const ms = interval.value('oldest_multi_ms');
+      return findingIf(
+        ms >= OPEN_MULTI_MS,
+        `A client has been in MULTI for ${integer(ms / 1000)} s. Its commands are queued, and do not run before EXEC.`,
+        'Find it by the flag x in CLIENT LIST. Make the application send EXEC or DISCARD before it reuses a ' +
+          'connection, also after an error. Closing the connection discards the queued commands.',
+      );
+    },
   },
   {
     kind: 'monitor-active',

@@ -68,6 +68,8 @@ export interface ClientSummary {
   watching: number;
   maxQueryBytes: number;
   maxOutputBytes: number;
+  /** The age of the oldest transaction whose client has yet to send EXEC, or 0. */
+  oldestMultiMs: number;
 }
 
 /** Memory of a connection, as in CLIENT LIST. */

@@ -8,9 +8,9 @@
  *   record   1088 bytes:
  *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that
  *              count for maxmemory, 1: not authenticated
- *     64..151  Float64: id, created ms, last used ms, bytes read, bytes sent, commands; bytes of: query, output, all
- *              memory, arguments, free query buffer
- *     152..    texts with fixed offsets: addr, laddr, name, libName, libVersion, user
+ *     64..159  Float64: id, created ms, last used ms, bytes read, bytes sent, commands; bytes of: query, output, all
+ *              memory, arguments, free query buffer; ms of the last MULTI
+ *     160..    texts with fixed offsets: addr, laddr, name, libName, libVersion, user
  *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its
  *              invalidations
  *     1048..   Int32: watch word, queued commands + 1, watched keys, claim word | Float64: bytes of queued commands | Int32: tracked prefixes, number of the user
@@ -66,6 +66,7 @@ const D_OUTPUT = 15;
 const D_TOTAL = 16;
 const D_ARGUMENTS = 17;
 const D_QUERY_FREE = 18;
+const D_MULTI = 19;
 const D_REDIRECT = 130;
 const WATCH = 262;
 /** The number of commands since MULTI + 1, or 0 outside of MULTI. */
@@ -82,8 +83,8 @@ const PINNED = 1 << 16;
 
 /** Offset and size of each text in a record. */
 const TEXTS = {
-  addr: { index: 0, at: 152, maxBytes: 148 },
-  laddr: { index: 1, at: 300, maxBytes: 148 },
+  addr: { index: 0, at: 160, maxBytes: 144 },
+  laddr: { index: 1, at: 304, maxBytes: 144 },
   name: { index: 2, at: 448, maxBytes: 256 },
   libName: { index: 3, at: 704, maxBytes: 128 },
   libVersion: { index: 4, at: 832, maxBytes: 64 },
@@ -521,6 +522,12 @@ export class ClientRecords {
     this.updateTotal(record);
   }
 
+  /** Records that the connection has sent MULTI at the monotonic time `nowMs`. */
+  beginMulti(record: number, nowMs: number): void {
+    this.f64[record * RECORD_DOUBLES + D_MULTI] = nowMs;
+    this.setQueued(record, 0, 0);
+  }
+
   /** Records the commands that are queued since MULTI. `commands` is -1 outside of MULTI. */
   setQueued(record: number, commands: number, bytes: number): void {
     this.i32[record * RECORD_WORDS + QUEUED] = commands + 1;
@@ -587,8 +594,8 @@ export class ClientRecords {
     return result.sort((a, b) => a.id - b.id);
   }
 
-  /** Summarizes the connections that `list` returns, without copying their records. */
-  summary(): ClientSummary {
+  /** Summarizes the connections that `list` returns, without copying their records. `nowMs` is monotonic. */
+  summary(nowMs: number): ClientSummary {
     const summary = {
       connected: 0,
       blocked: 0,
@@ -597,6 +604,7 @@ export class ClientRecords {
       watching: 0,
       maxQueryBytes: 0,
       maxOutputBytes: 0,
+      oldestMultiMs: 0,
     };
     for (const record of this.openRecords()) {
       if (this.killWanted(record)) continue;
@@ -608,8 +616,16 @@ export class ClientRecords {
       if (this.i32[record * RECORD_WORDS + WATCHED] > 0) summary.watching++;
       summary.maxQueryBytes = Math.max(summary.maxQueryBytes, this.f64[record * RECORD_DOUBLES + D_QUERY]);
       summary.maxOutputBytes = Math.max(summary.maxOutputBytes, this.f64[record * RECORD_DOUBLES + D_OUTPUT]);
+      summary.oldestMultiMs = Math.max(summary.oldestMultiMs, this.multiAgeMs(record, nowMs));
     }
     return summary;
+  }
+
+  /** Returns the time since MULTI. Returns 0 outside of MULTI, and while a command, such as EXEC, is parked. */
+  private multiAgeMs(record: number, nowMs: number): number {
+    const d = record * RECORD_DOUBLES;
+    const awaitsClient = this.i32[record * RECORD_WORDS + QUEUED] > 0 && this.f64[d + D_ARGUMENTS] === 0;
+    return awaitsClient ? nowMs - this.f64[d + D_MULTI] : 0;
   }
 
   /** Returns a consistent copy of a record, or null if the record is free. */

@@ -102,7 +102,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
 }
 
 function clients(source: InfoSource, fields: InfoFields): void {
-  const summary = source.clients.summary();
+  const summary = source.clients.summary(source.monotonicMs());
   fields.add('connected_clients', summary.connected);
   fields.add('cluster_connections', source.peerLinks?.linkCount ?? 0);
   fields.add('maxclients', source.settings.number('maxclients'));
@@ -120,6 +120,7 @@ function clients(source: InfoSource, fields: InfoFields): void {
   fields.add('paused_actions', pause.endMs === 0 ? 'none' : pause.all ? 'all' : 'write');
   fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.monotonicMs()));
   fields.add('monitor_clients', summary.monitors);
+  fields.add('oldest_multi_ms', Math.floor(summary.oldestMultiMs));
   fields.add('fixed_clients', source.counters.sum('fixedConnections'));
   fields.add('openssl_connections', source.counters.sum('sslConnections'));
   fields.add('serving_workers', source.counters.sum('servingWorkers'));

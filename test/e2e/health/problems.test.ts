@@ -60,6 +60,20 @@ test('transactions that WATCH aborts are reported', async () => {
   expect(await kindsDuring(updates('watched'))).toContain('transactions-aborted');
 });
 
+test('an open transaction is reported, but not once its EXEC waits for the server', async () => {
+  const { server, client, kindsDuring } = await start();
+  const pooled = await server.connect();
+  await pooled.pipeline([['MULTI'], ['SET', 'key', 'value']]);
+  const isReported = async () => (await kindsDuring(async () => {})).includes('transaction-open');
+  await waitUntil('the transaction is reported', isReported);
+  await client.must('CLIENT', 'PAUSE', 600_000, 'WRITE');
+  const executed = pooled.must('EXEC');
+  await waitUntil('the paused EXEC is not reported', async () => !(await isReported()));
+  await client.must('CLIENT', 'UNPAUSE');
+  await executed;
+  expect(await isReported()).toBe(false);
+});
+
 test('an expired certificate is reported until it is replaced', async () => {
   const expired = makeCertificate('expired', AUTHORITY, 'ec', { validFromMs: Date.UTC(2010) });
   const { client, kindsDuring } = await start(await tlsOptions(writeCertificate(dirname(FILES.server.cert), expired)));

@@ -50,6 +50,7 @@ const CASES = [
   ['transactions-aborted', 'cmdstat_exec:calls=100 watch_conflicts:<99|100>'],
   ['transactions-aborted', 'watch_conflicts:100 cmdstat_exec:calls=<201|200>'],
   ['clients-paused', 'paused_reason:<none|client_pause>'],
+  ['transaction-open', 'oldest_multi_ms:<4999|5000>'],
   ['monitor-active', 'monitor_clients:<0|1>'],
   ['commands-refused', 'errorstat_READONLY:count=<0|100>'],
   ['errors-frequent', 'errorstat_NOSCRIPT:count=<49|50>'],

@@ -363,7 +363,7 @@ export class Session implements Listener {
     if (this.multi !== null) return false;
     this.multi = newTransaction();
     if (this.transactionBody !== null) this.multi.expectAnyCommand(this.server.spaces.length);
-    this.server.clients.setQueued(this.record, 0, 0);
+    this.server.clients.beginMulti(this.record, this.nowMs);
     return true;
   }
 

@@ -172,6 +172,7 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
   for (const [field, name] of SKEIN_GAUGES) add(field, `skein_${name}`, 'gauge');
   for (const field of SKEIN_COUNTERS) add(field, `skein_${field}_total`, 'counter');
   add('paused_timeout_milliseconds', 'skein_pause_remaining_seconds', 'gauge', 1000);
+  add('oldest_multi_ms', 'skein_oldest_multi_seconds', 'gauge', 1000);
   add('latch_holds', 'skein_latch_holds_total', 'counter');
   add('latch_commands', 'skein_latch_commands_total', 'counter');
   add('latch_spin_usec', 'skein_latch_spin_seconds_total', 'counter', 1e6);

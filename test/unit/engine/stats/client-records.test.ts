@@ -76,7 +76,7 @@ describe('client records', () => {
     records.buffers(blocked, { queryBytes: 10, queryFreeBytes: 0, argumentBytes: 0, outputBytes: 2 });
     records.close(closed);
     records.kill(killed, 2);
-    expect(records.summary()).toEqual({
+    expect(records.summary(1000)).toEqual({
       connected: 2,
       blocked: 1,
       subscribers: 1,
@@ -84,7 +84,23 @@ describe('client records', () => {
       watching: 0,
       maxQueryBytes: 10,
       maxOutputBytes: 20,
+      oldestMultiMs: 0,
     });
+  });
+
+  it('reports the age of the oldest open transaction', () => {
+    const records = new ClientRecords(createClientRecords(1, 8), 0);
+    const [older, newer] = [1, 2].map((id) => records.open(opening(id)));
+    const age = () => records.summary(9000).oldestMultiMs;
+    records.beginMulti(older, 2000);
+    records.beginMulti(newer, 6000);
+    records.setQueued(older, 1, 100);
+    expect(age()).toBe(7000);
+    records.setQueued(older, -1, 0);
+    expect(age()).toBe(3000);
+    records.close(newer);
+    expect(records.open(opening(3))).toBe(newer);
+    expect(age()).toBe(0);
   });
 
   it('marks the largest connections for eviction until the rest fit', () => {
