@@ -624,3 +624,14 @@ tests:
           - exp_labels: {instance: a, severity: warning}
             exp_annotations: {summary: 'a has a client that stays in MULTI', runbook: 'docs/guide/runbooks.md#skeintransactionopen'}
       - {alertname: SkeinTransactionOpen, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_blocked_max_input_buffer_bytes{instance="a"}', values: 14x19 2000x15 0 2000x2 0x19}
+    alert_rule_test:
+      - {alertname: SkeinConnectionBlocked, eval_time: 19m}
+      - alertname: SkeinConnectionBlocked
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a has requests that wait behind a blocked command', runbook: 'docs/guide/runbooks.md#skeinconnectionblocked'}
+      - {alertname: SkeinConnectionBlocked, eval_time: 59m}

@@ -379,3 +379,10 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has a client that stays in MULTI'
           runbook: docs/guide/runbooks.md#skeintransactionopen
+      - alert: SkeinConnectionBlocked
+        expr: quantile_over_time(0.5, skein_blocked_max_input_buffer_bytes[5m]) >= 1024
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has requests that wait behind a blocked command'
+          runbook: docs/guide/runbooks.md#skeinconnectionblocked

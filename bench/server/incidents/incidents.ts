@@ -22,7 +22,6 @@ export const INCIDENTS: readonly Incident[] = [
 export const KNOWN_MISSES: Readonly<Record<string, string>> = {
   'idle-timeout': 'Closing idle connections is the purpose of the setting, and only the client sees the failure.',
   'lock-never-released': 'The standby instances of a healthy leader election also keep failing to get a lock.',
-  'shared-connection-blocked': 'INFO does not show commands that wait behind a blocking command.',
   'stream-consumer-dead': 'The diagnosis reads no keys, so it does not see consumer groups.',
   'replica-lagging': 'A lag is reported only once it exceeds the duration of the observation.',
 };

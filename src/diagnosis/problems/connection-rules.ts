@@ -17,6 +17,8 @@ const FAILED_HANDSHAKE_RATE = 1;
 const MONITORED_RATE = 100;
 /** A transaction counts as left open from this age. */
 const OPEN_MULTI_MS = 5000;
+/** Less input behind a blocked command is normal, for example a keepalive PING or the next pop. */
+const BLOCKED_INPUT_BYTES = 1024;
 const RENEW_CERTIFICATE =
   'Renew the certificate, and load it with CONFIG SET tls-cert-file. tls-auto-reload-interval loads future renewals.';
 const SLOW_READER =
@@ -137,6 +139,19 @@ export const CONNECTION_RULES: readonly Rule[] = [
         `A client has been in MULTI for ${integer(ms / 1000)} s. Its commands are queued, and do not run before EXEC.`,
         'Find it by the flag x in CLIENT LIST. Make the application send EXEC or DISCARD before it reuses a ' +
           'connection, also after an error. Closing the connection discards the queued commands.',
+      );
+    },
+  },
+  {
+    kind: 'connection-blocked',
+    severity: 'warning',
+    find(interval) {
+      const bytes = interval.value('blocked_max_input_buffer');
+      return findingIf(
+        bytes >= BLOCKED_INPUT_BYTES,
+        `${integer(bytes)} bytes of requests wait behind a blocked command on the same connection.`,
+        'Find the client by the flag b and a large qbuf in CLIENT LIST. Give blocking reads, such as BLPOP, their ' +
+          'own connection. If its cmd is wait or waitaof, check the replicas and the disk instead.',
       );
     },
   },

@@ -70,6 +70,8 @@ export interface ClientSummary {
   maxOutputBytes: number;
   /** The age of the oldest transaction whose client has yet to send EXEC, or 0. */
   oldestMultiMs: number;
+  /** The largest input of one client that waits behind a blocked command. */
+  maxBlockedQueryBytes: number;
 }
 
 /** Memory of a connection, as in CLIENT LIST. */

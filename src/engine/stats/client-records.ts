@@ -115,6 +115,8 @@ const MIN_BUFFER_BYTES = 16 * 1024;
  * keys to be evicted. The client's own buffer limits bound the rest.
  */
 const MAX_COUNTED_BYTES = 512 * 1024;
+/** A shorter block, such as a pipelined WAIT, does not noticeably delay the commands behind it. */
+const MIN_BLOCKED_MS = 100;
 
 /**
  * The retry limit for seqlock reads. A write takes about a microsecond, so after this many attempts the writer is
@@ -605,6 +607,7 @@ export class ClientRecords {
       maxQueryBytes: 0,
       maxOutputBytes: 0,
       oldestMultiMs: 0,
+      maxBlockedQueryBytes: 0,
     };
     for (const record of this.openRecords()) {
       if (this.killWanted(record)) continue;
@@ -617,8 +620,16 @@ export class ClientRecords {
       summary.maxQueryBytes = Math.max(summary.maxQueryBytes, this.f64[record * RECORD_DOUBLES + D_QUERY]);
       summary.maxOutputBytes = Math.max(summary.maxOutputBytes, this.f64[record * RECORD_DOUBLES + D_OUTPUT]);
       summary.oldestMultiMs = Math.max(summary.oldestMultiMs, this.multiAgeMs(record, nowMs));
+      summary.maxBlockedQueryBytes = Math.max(summary.maxBlockedQueryBytes, this.blockedQueryBytes(record, nowMs));
     }
     return summary;
+  }
+
+  /** Returns the size of the input that waits behind a command that has been blocked for MIN_BLOCKED_MS, or 0. */
+  private blockedQueryBytes(record: number, nowMs: number): number {
+    const d = record * RECORD_DOUBLES;
+    const isBlocked = (this.i32[record * RECORD_WORDS + FLAGS] & CLIENT_FLAG.blocked) !== 0;
+    return isBlocked && nowMs - this.f64[d + D_LAST] >= MIN_BLOCKED_MS ? this.f64[d + D_QUERY] : 0;
   }
 
   /** Returns the time since MULTI. Returns 0 outside of MULTI, and while a command, such as EXEC, is parked. */

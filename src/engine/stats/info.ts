@@ -121,6 +121,7 @@ function clients(source: InfoSource, fields: InfoFields): void {
   fields.add('paused_timeout_milliseconds', pause.endMs === 0 ? 0 : Math.max(0, pause.endMs - source.monotonicMs()));
   fields.add('monitor_clients', summary.monitors);
   fields.add('oldest_multi_ms', Math.floor(summary.oldestMultiMs));
+  fields.add('blocked_max_input_buffer', summary.maxBlockedQueryBytes);
   fields.add('fixed_clients', source.counters.sum('fixedConnections'));
   fields.add('openssl_connections', source.counters.sum('sslConnections'));
   fields.add('serving_workers', source.counters.sum('servingWorkers'));

@@ -74,6 +74,17 @@ test('an open transaction is reported, but not once its EXEC waits for the serve
   expect(await isReported()).toBe(false);
 });
 
+test('requests behind BLPOP are reported until the client is served', async () => {
+  const { server, client, kindsDuring } = await start();
+  const shared = await server.connect();
+  const replies = shared.pipeline([['BLPOP', 'jobs', 0], ...times(100, () => ['GET', 'key'])]);
+  const isReported = async () => (await kindsDuring(async () => {})).includes('connection-blocked');
+  await waitUntil('the requests are reported', isReported);
+  await client.must('LPUSH', 'jobs', 'job');
+  await replies;
+  expect(await isReported()).toBe(false);
+});
+
 test('an expired certificate is reported until it is replaced', async () => {
   const expired = makeCertificate('expired', AUTHORITY, 'ec', { validFromMs: Date.UTC(2010) });
   const { client, kindsDuring } = await start(await tlsOptions(writeCertificate(dirname(FILES.server.cert), expired)));

@@ -51,6 +51,7 @@ const CASES = [
   ['transactions-aborted', 'watch_conflicts:100 cmdstat_exec:calls=<201|200>'],
   ['clients-paused', 'paused_reason:<none|client_pause>'],
   ['transaction-open', 'oldest_multi_ms:<4999|5000>'],
+  ['connection-blocked', 'blocked_max_input_buffer:<1023|1024>'],
   ['monitor-active', 'monitor_clients:<0|1>'],
   ['commands-refused', 'errorstat_READONLY:count=<0|100>'],
   ['errors-frequent', 'errorstat_NOSCRIPT:count=<49|50>'],

@@ -125,6 +125,7 @@ const SKEIN_GAUGES: readonly (readonly [string, string])[] = [
   ['container_memory_used', 'container_memory_used_bytes'],
   ['container_max_data', 'container_max_data_bytes'],
   ['monitor_clients', 'monitor_clients'],
+  ['blocked_max_input_buffer', 'blocked_max_input_buffer_bytes'],
   ['snapshot_waiting_writes', 'snapshot_waiting_writes'],
   ['tls_server_cert_expires_in_seconds', 'tls_server_cert_expires_in_seconds'],
 ];

@@ -85,7 +85,20 @@ describe('client records', () => {
       maxQueryBytes: 10,
       maxOutputBytes: 20,
       oldestMultiMs: 0,
+      maxBlockedQueryBytes: 0,
     });
+  });
+
+  it('reports the input behind a blocked command, but not behind a brief block or a pause', () => {
+    const records = new ClientRecords(createClientRecords(1, 8), 0);
+    const record = records.open(opening(1));
+    const bytesAt = (nowMs: number) => records.summary(nowMs).maxBlockedQueryBytes;
+    records.buffers(record, { queryBytes: 50, queryFreeBytes: 0, argumentBytes: 9, outputBytes: 0 });
+    records.touch(record, 2000, 17, 0);
+    records.setFlag(record, CLIENT_FLAG.waiting, true);
+    expect(bytesAt(9000)).toBe(0);
+    records.setFlag(record, CLIENT_FLAG.blocked, true);
+    expect([bytesAt(2099), bytesAt(2100)]).toEqual([0, 50]);
   });
 
   it('reports the age of the oldest open transaction', () => {
