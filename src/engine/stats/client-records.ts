@@ -635,7 +635,10 @@ export class ClientRecords {
   /** Returns the time since MULTI. Returns 0 outside of MULTI, and while a command, such as EXEC, is parked. */
   private multiAgeMs(record: number, nowMs: number): number {
     const d = record * RECORD_DOUBLES;
-    const awaitsClient = this.i32[record * RECORD_WORDS + QUEUED] > 0 && this.f64[d + D_ARGUMENTS] === 0;
+    const w = record * RECORD_WORDS;
+    // A master sends only complete transactions, so an open one means a slow link and not a faulty client.
+    if ((this.i32[w + FLAGS] & CLIENT_FLAG.master) !== 0) return 0;
+    const awaitsClient = this.i32[w + QUEUED] > 0 && this.f64[d + D_ARGUMENTS] === 0;
     return awaitsClient ? nowMs - this.f64[d + D_MULTI] : 0;
   }
 

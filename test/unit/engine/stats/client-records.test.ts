@@ -114,6 +114,9 @@ describe('client records', () => {
     records.close(newer);
     expect(records.open(opening(3))).toBe(newer);
     expect(age()).toBe(0);
+    records.setFlag(older, CLIENT_FLAG.master, true);
+    records.beginMulti(older, 2000);
+    expect(age()).toBe(0);
   });
 
   it('marks the largest connections for eviction until the rest fit', () => {
