@@ -150,7 +150,7 @@ export const CONNECTION_RULES: readonly Rule[] = [
       return findingIf(
         bytes >= BLOCKED_INPUT_BYTES,
         `${integer(bytes)} bytes of requests wait behind a blocked command on the same connection.`,
-        'Find the client by the flag b and a large qbuf in CLIENT LIST. Give blocking reads, such as BLPOP, their ' +
+        'Find the client by its large qbuf in CLIENT LIST. Give blocking reads, such as BLPOP, their ' +
           'own connection. If its cmd is wait or waitaof, check the replicas and the disk instead.',
       );
     },

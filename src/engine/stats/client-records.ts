@@ -148,6 +148,8 @@ export const CLIENT_FLAG = {
    * claims the ticket.
    */
   blocked: 1 << 14,
+  /** The client's input waits behind a command that is blocked on this node or on another node. It has no letter. */
+  inputBlocked: 1 << 15,
 } as const;
 
 export interface ClientRecordsMemory {
@@ -628,7 +630,7 @@ export class ClientRecords {
   /** Returns the size of the input that waits behind a command that has been blocked for MIN_BLOCKED_MS, or 0. */
   private blockedQueryBytes(record: number, nowMs: number): number {
     const d = record * RECORD_DOUBLES;
-    const isBlocked = (this.i32[record * RECORD_WORDS + FLAGS] & CLIENT_FLAG.blocked) !== 0;
+    const isBlocked = (this.i32[record * RECORD_WORDS + FLAGS] & CLIENT_FLAG.inputBlocked) !== 0;
     return isBlocked && nowMs - this.f64[d + D_LAST] >= MIN_BLOCKED_MS ? this.f64[d + D_QUERY] : 0;
   }
 

@@ -34,6 +34,7 @@ import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
 import { isBlockingPop } from '../../engine/dispatch/gate.ts';
 import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
+import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
@@ -438,9 +439,11 @@ export class Connection implements Peer, OutputOwner {
     const { bytes: queryBytes, freeBytes: queryFreeBytes } = this.input;
     const { bytes: outputBytes } = this.output;
     const sizes = { queryBytes, queryFreeBytes, argumentBytes: this.parkedBytes, outputBytes };
-    this.thread.clientRecords.buffers(this.session.record, sizes, this.isAnonymous);
+    const { session, thread } = this;
+    thread.clientRecords.buffers(session.record, sizes, this.isAnonymous);
+    thread.clientRecords.setFlag(session.record, CLIENT_FLAG.inputBlocked, session.isInBlockingCommand);
     this.showsSizes = queryBytes + queryFreeBytes + this.parkedBytes + outputBytes > 0;
-    this.thread.clientMemory.enforce(this.session.nowMs);
+    thread.clientMemory.enforce(session.nowMs);
   }
 
   // ---- Peer

@@ -100,6 +100,17 @@ test('BLPOP is served, and is cancelled on the leader when its client disconnect
   await untilBlocked(0);
 });
 
+test.each(['leader', 'follower'])('INFO shows the requests that the %s holds behind BLPOP', async (role) => {
+  // PING runs on the follower after the reply to BLPOP, so the requests behind PING are not forwarded.
+  const [member, next] = role === 'leader' ? [leader, 'GET a'] : [follower, 'PING'];
+  const isShown = async () => /blocked_max_input_buffer:[1-9]/.test(String(await ask(member, 'INFO')));
+  const replies = client.pipeline(words(`BLPOP list 0; ${next}; SET a 1; SET a 2`));
+  await group.until('the requests are shown', isShown);
+  await ask(leader, 'RPUSH', 'list', 'a');
+  await replies;
+  await group.until('no requests are shown', async () => !(await isShown()));
+});
+
 test('connections move between the workers of both nodes', async () => {
   await client.must('SELECT', 5);
   for (let i = 1; i <= 20; i++) {

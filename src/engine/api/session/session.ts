@@ -308,7 +308,12 @@ export class Session implements Listener {
    * if the client disconnects (rule "a disconnect cancels only blocked commands").
    */
   get isBlocked(): boolean {
-    if (this.blocked !== null || this.isPostponed) return true;
+    return this.isPostponed || this.isInBlockingCommand;
+  }
+
+  /** True if a command such as BLPOP or WAIT has blocked the client, on this node or on another node. */
+  get isInBlockingCommand(): boolean {
+    if (this.blocked !== null) return true;
     return this.stateList.length > 0 && this.stateList.some((state) => state.isBlocked);
   }
 

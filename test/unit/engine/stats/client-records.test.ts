@@ -97,7 +97,7 @@ describe('client records', () => {
     records.touch(record, 2000, 17, 0);
     records.setFlag(record, CLIENT_FLAG.waiting, true);
     expect(bytesAt(9000)).toBe(0);
-    records.setFlag(record, CLIENT_FLAG.blocked, true);
+    records.setFlag(record, CLIENT_FLAG.inputBlocked, true);
     expect([bytesAt(2099), bytesAt(2100)]).toEqual([0, 50]);
   });
 
