@@ -404,8 +404,9 @@ export class LocalRunner implements CommandRunner {
    * Returns the error with which a call should fail after waiting for `waitedMs`, or null if it should keep waiting.
    */
   private waitErrorOf(isParked: boolean, mayGiveUp: boolean, waitedMs: number): Error | null {
-    // A pause or a brief load ends only when the event loop runs, so blocking would never succeed.
+    // A shutdown, a pause or a brief load ends only when the event loop runs, so blocking would never succeed.
     const bits = isParked ? this.worker.access.stateBits() : 0;
+    if ((bits & STATE.shuttingDown) !== 0) return serverClosed();
     if ((bits & PAUSE_BITS) !== 0) return mustWait('clients are paused');
     if ((bits & STATE.briefLoad) !== 0) return replyError(LOADING);
     return mayGiveUp && waitedMs > MAX_WAIT_MS ? mustWait(`the server has been busy for ${MAX_WAIT_MS} ms`) : null;

@@ -415,13 +415,12 @@ export class Dispatcher {
     this.evictor.ensureCapacityFor(command, args, session.db);
     const { duringMulti } = command.spec;
     const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
-    // During a shutdown, only EXEC is rejected and queuing continues, because another node may still run the
-    // transaction.
+    // During a shutdown, only EXEC waits and queuing continues, because another node may still run the transaction.
     let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
     if (waitsForPlacement) state = withoutRoleBits(state);
     const refusal = refuseByFlags(flags, this.facts, state);
     if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
-    if (isPaused(flags, bits)) {
+    if (isPaused(flags, state)) {
       this.paused.add(session, args, flags, bits);
       return PARKED;
     }

@@ -40,7 +40,6 @@ const ONLY_SUBSCRIBERS = 'only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / PING / QUIT /
 const READ_ONLY = "READONLY You can't write against a read only replica.";
 const FEW_REPLICAS = 'NOREPLICAS Not enough good replicas to write.';
 const STALE = "MASTERDOWN Link with MASTER is down and replica-serve-stale-data is set to 'no'.";
-const SHUTTING_DOWN = 'ERR Skein is shutting down';
 const TOO_BIG_FOR_HEAP = 'OOM the arguments of this command need more memory than the heap limit allows';
 /**
  * Up to this many arguments cannot exhaust the heap, because Node.js stores strings over a megabyte outside the heap.
@@ -187,7 +186,6 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
   if (staleRefusal !== null) return staleRefusal;
   if (rejectsDuringLoad(STATE.loading, bits) && (flagBits & FLAG.loading) === 0) return LOADING;
   if (rejectsDuringLoad(STATE.asyncLoading, bits) && (flagBits & FLAG.no_async_loading) !== 0) return LOADING;
-  if ((bits & STATE.shuttingDown) !== 0 && (flagBits & FLAG.write) !== 0) return SHUTTING_DOWN;
   return null;
 }
 
@@ -225,12 +223,12 @@ export function unsavedError(diskErrorText: string): string {
   return UNSAVED_DISK + diskErrorText + UNSAVED_CHANGE;
 }
 
-/** Returns true if this command must wait for CLIENT PAUSE, a brief load, or snapshot memory. */
+/** Returns true if this command must wait for CLIENT PAUSE, a brief load, snapshot memory, or a shutdown. */
 export function isPaused(flagBits: number, bits: number): boolean {
   if ((bits & WAIT_BITS) === 0) return false;
   if ((bits & STATE.pausedAll) !== 0 || waitsForLoad(bits) || (flagBits & FLAG.write) !== 0) return true;
   if ((flagBits & FLAG.may_replicate) === 0) return false;
-  // Exhausted snapshot memory delays scripts, because they may write, but not PUBLISH.
+  // Exhausted snapshot memory and a shutdown delay scripts, because they may write, but not PUBLISH.
   return (bits & STATE.pausedWrites) !== 0 || (flagBits & FLAG.noscript) !== 0;
 }
 

@@ -98,7 +98,7 @@ export class LocalExpiries {
   private mayRemove({ shard }: Keyspace): boolean {
     const { process } = this.executor.ctx;
     return (
-      (process[PROCESS.state] & (LOADING_BITS | WAIT_BITS | STATE.shuttingDown)) === 0 &&
+      (process[PROCESS.state] & (LOADING_BITS | WAIT_BITS)) === 0 &&
       process[PROCESS.expiryPaused] === 0 &&
       !this.executor.ctx.isSettling(shard)
     );

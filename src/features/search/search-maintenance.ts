@@ -19,7 +19,7 @@ const REPORT_MS = 60_000;
 /** The length of a time slice, after which indexing yields to the event loop. */
 const SLICE_MS = 1;
 /** The server states in which this node cannot journal a change. */
-const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown | STATE.diskBroken;
+const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.diskBroken;
 
 /** Returns the periodic tasks of search, and connects the indexes to the worker's evictor and server context. */
 export function searchPart(worker: WorkerThread): WorkerPart {

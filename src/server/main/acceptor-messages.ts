@@ -4,7 +4,7 @@ import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { configSetError } from '../../config/settings-config.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { Requester } from '../../engine/api/session/acceptor-requests.ts';
-import { LOADING_BITS } from '../../storage/shard/shared-memory.ts';
+import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { answerClaim, claimsOf } from '../persistence/directory-claim.ts';
 import { reloadJournals } from '../persistence/journal-reload.ts';
 import { awaitedElsewhere, type MessageHandlers } from '../threads/message-handlers.ts';
@@ -46,7 +46,11 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       answer(message)(errorText === null ? await listen(acceptor) : `-${configSetError('workers', errorText)}\r\n`);
     },
     'move-shard': (message) => answer(message)(acceptor.pool.moveShard(message.shard, message.to)),
-    save: (message) => saving.save(message.how, answer(message)),
+    save: async (message) => {
+      // Wait like a write, because the shutdown takes the final snapshot itself.
+      if ((acceptor.access.stateBits() & STATE.shuttingDown) !== 0) await shutdown.untilCancelled();
+      await saving.save(message.how, answer(message));
+    },
     'users-changed': async (message) => {
       supervisor.broadcast({ kind: 'check-subscriptions' });
       await supervisor.nextOfAll('subscriptions-checked');
@@ -88,9 +92,9 @@ async function listen({ listeners, featureParts }: Acceptor): Promise<string> {
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   const { access, supervisor, snapshots, memory, settings, log } = acceptor;
   if (acceptor.durabilityProvider !== undefined) return `-${acceptor.durabilityProvider.reloadError}\r\n`;
+  // Do not reload during a shutdown: the final snapshot would contain only the keys loaded so far.
+  if (acceptor.shutdown.hasBegun) await acceptor.shutdown.untilCancelled();
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is already being loaded\r\n';
-  // Reject a reload during shutdown: the final snapshot would contain only the keys loaded so far.
-  if (acceptor.shutdown.hasBegun) return '-ERR The server is shutting down\r\n';
   const errorText = await reloadJournals({
     supervisor,
     access,

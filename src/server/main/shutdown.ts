@@ -1,7 +1,7 @@
 /**
  * The three paths by which the process exits.
  *
- *   clean      SHUTDOWN or a signal: features drain and hand over (ShutdownHooks) ─► writes are rejected
+ *   clean      SHUTDOWN or a signal: features drain and hand over (ShutdownHooks) ─► writes wait
  *              ─► snapshot, if wanted ─► listeners close ─► workers send pending replies to other workers,
  *              then to their own clients ─► journals are sealed ─► exit 0
  *   immediate  while the data is loading ─► exit 0, the files stay unchanged
@@ -102,7 +102,7 @@ export class Shutdown {
   /** The uptime at the last signal. It is reset if that signal's shutdown fails. */
   private signalledMs = Number.NEGATIVE_INFINITY;
   private begun = false;
-  /** The `refuse` callbacks of all clients that requested the shutdown in progress. */
+  /** The callbacks of all clients that requested the shutdown in progress, or that wait for its outcome. */
   private readonly refusals: ((reply: string) => void)[] = [];
   /** True after SHUTDOWN FORCE, which ignores errors. */
   private forced = false;
@@ -143,6 +143,11 @@ export class Shutdown {
 
   get hasBegun(): boolean {
     return this.begun;
+  }
+
+  /** Resolves if the shutdown in progress fails or is aborted. Otherwise the server exits first. */
+  untilCancelled(): Promise<unknown> {
+    return new Promise((resolve) => this.refusals.push(resolve));
   }
 
   private get isLoading(): boolean {
@@ -269,6 +274,7 @@ export class Shutdown {
     if (errorText === null || this.forced) return true;
     // Accept writes again before logging that the shutdown has failed.
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, false));
+    access.wakeWorkers();
     log.line('warning', "Error trying to save the DB, can't exit.");
     this.deps.manager.send("STATUS=Error trying to save the DB, can't exit.\n");
     return false;

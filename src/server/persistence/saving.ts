@@ -61,8 +61,6 @@ export class Saving {
   async save(how: SaveMode, answer: (reply: string) => void): Promise<void> {
     const { access, snapshots } = this.deps;
     if ((access.stateBits() & LOADING_BITS) !== 0) return answer('-LOADING the data set is being loaded\r\n');
-    // Rejected because the shutdown procedure takes the final snapshot itself.
-    if ((access.stateBits() & STATE.shuttingDown) !== 0) return answer('-ERR The server is shutting down\r\n');
     if (hasNoDirectory(this.deps.settings)) return answer(`-ERR ${NEEDS_DIRECTORY}\r\n`);
     if (how === 'rewrite') return this.rewrite(answer);
     if (how === 'cancel') return answer(this.cancel());

@@ -132,6 +132,10 @@ export const STATE = {
   loading: 1,
   /** A write or fsync of the journal failed, so writes fail with MISCONF. */
   diskBroken: 2,
+  /**
+   * The data is final, so writes wait until their connection closes or the shutdown fails. Redis reads no commands at
+   * this stage, and clients that reconnect after a close treat an error reply as fatal.
+   */
   shuttingDown: 4,
   /** CLIENT PAUSE WRITE: commands that may write wait, and keys do not expire. */
   pausedWrites: 8,
@@ -212,7 +216,7 @@ export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
 /** With one of these bits some or all commands wait, and keys do not expire. */
 export const PAUSE_BITS = STATE.pausedWrites | STATE.pausedAll;
 /** With one of these bits some commands wait. */
-export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad;
+export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad | STATE.shuttingDown;
 /** While one of these bits is set, the gate rejects or delays some commands (src/engine/dispatch/gate.ts). */
 export const GATE_BITS = STATE_GENERATION - 1;
 /** The same as GATE_BITS, for commands that only read. */

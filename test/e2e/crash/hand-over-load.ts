@@ -127,11 +127,6 @@ export async function elementsOf(server: ServerProcess): Promise<string[]> {
   return lists.flat().map(String);
 }
 
-/** A server that is shutting down rejects new commands. */
-function isRefused(reply: Reply | undefined): boolean {
-  return reply instanceof ReplyError && /shutting down|EXECABORT/.test(reply.message);
-}
-
 function textOf(reply: Reply): string {
   return reply instanceof ReplyError ? reply.message : String(reply);
 }
@@ -166,7 +161,6 @@ async function takeForEver(
       throw error;
     }
     const reply = decodeReply(bytes);
-    if (isRefused(reply)) return;
     if (!Array.isArray(reply)) throw new Error(`${command.join(' ')} answered ${textOf(reply)}`);
     for (const element of reply.slice(1).flat()) onTaken(String(element));
   }
@@ -175,7 +169,6 @@ async function takeForEver(
 async function moveForEver(client: RespClient, from: string, to: string): Promise<void> {
   for (;;) {
     const reply = await client.call('BLMOVE', from, to, 'LEFT', 'RIGHT', 0);
-    if (isRefused(reply)) return;
     if (reply instanceof ReplyError) throw new Error(`BLMOVE answered ${reply.message}`);
   }
 }
@@ -193,7 +186,6 @@ async function pushForEver(client: RespClient, roll: Roll, producer: number, acc
       burst.push(['EXEC']);
     }
     const last = (await client.pipeline(burst)).at(-1);
-    if (isRefused(last)) return;
     if (last instanceof ReplyError) throw new Error(`a push was refused: ${last.message}`);
     account.pushed(burst.length === 1 ? one : [...one, ...other]);
   }

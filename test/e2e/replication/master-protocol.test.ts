@@ -212,9 +212,13 @@ describe('a replica', () => {
     const operator = await master.connect();
     const refusal = operator.callRaw(['SHUTDOWN']);
     await untilField('shutdown_in_milliseconds', /\d/);
-    expect(String(await client.callRaw(['DEBUG', 'RELOAD']))).toMatch(/^-ERR The server is shutting down/);
+    const reloaded = (await master.connect()).call('DEBUG', 'RELOAD');
+    await waitUntil('DEBUG RELOAD waits', async () =>
+      String(await client.must('CLIENT', 'LIST')).includes('cmd=debug'),
+    );
     await client.must('SHUTDOWN', 'ABORT');
     expect(String(await refusal)).toMatch(/^-ERR Errors trying to SHUTDOWN/);
+    expect(await reloaded).toBe('OK');
     await client.must('SET', 'a', '2');
     master.signal('SIGTERM');
     await untilField('shutdown_in_milliseconds', /\d/);

@@ -1,6 +1,6 @@
 /**
- * Commands that have not started yet because they wait for the end of CLIENT PAUSE or a brief load, or for snapshot
- * memory (rule "announce before changing"). Afterwards they are dispatched again in arrival order, as if newly
+ * Commands that have not started yet because they wait for the end of CLIENT PAUSE, a brief load or a shutdown, or for
+ * snapshot memory (rule "announce before changing"). Afterwards they are dispatched again in arrival order, as if newly
  * received.
  */
 

@@ -172,7 +172,7 @@ export class CommandRelay implements Relay {
     if (client?.isBusy && !this.mayFollow(client, region)) return client.park(args);
     if (
       route !== ROUTE.local &&
-      isPaused(command.flagBits, bits & ~STATE.snapshotFull) &&
+      isPaused(command.flagBits, bits & ~(STATE.snapshotFull | STATE.shuttingDown)) &&
       (region !== HERE || route === ROUTE.subscribe)
     )
       return this.clientOf(session).park(args, RETRY_MS, isPostponed(command.flagBits, bits));

@@ -60,7 +60,7 @@ import { MasterUndo } from './master-undo.ts';
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
-const HOLDING_BITS = WAIT_BITS | STATE.loading | STATE.shuttingDown;
+const HOLDING_BITS = WAIT_BITS | STATE.loading;
 /**
  * Larger than a client's batch under exclusive latches, because one thread must apply the writes that all workers of
  * the master have accepted.

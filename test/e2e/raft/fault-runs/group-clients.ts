@@ -8,8 +8,7 @@ import type { Roll } from '../../checkers/list-append-clients.ts';
 import type { GroupMachine } from './group-machine.ts';
 import { pick } from './run-plan.ts';
 
-const NO_EFFECT =
-  /^(TRYAGAIN|CLUSTERDOWN|MOVED|LOADING|NOSPACE|EXECABORT|UNBLOCKED|SNAPSHOT) |^ERR Skein is shutting down/;
+const NO_EFFECT = /^(TRYAGAIN|CLUSTERDOWN|MOVED|LOADING|NOSPACE|EXECABORT|UNBLOCKED|SNAPSHOT) /;
 /** These errors are normal results, which the model checks. */
 const RESULTS = /^ERR (no such key|value is not an integer)/;
 const CLOSED = new ReplyError('CLOSED by the server');
