@@ -22,23 +22,20 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 const MAX_EXPIRED_DRAWS = 100;
 
 export const SHARD_STEP = 4294967296;
-/** The maximum number of keys for which a SCAN call latches all shards, so that it can finish the iteration at once. */
-const SMALL_DATABASE_KEYS = 1024;
 
 const request = new ScanRequest(1);
 const readRequest = (args: Args): string | null => request.parseCursor(args) ?? request.parseOptions(args);
 
 /**
- * Chooses the latches for a SCAN call. Returns the cursor's shard, or SHARD_CHOICE.all if the database is small enough
- * to be covered by about one call. Returns 0 if the arguments are invalid.
+ * Chooses the latches for a SCAN call. Returns the cursor's shard, or SHARD_CHOICE.all if about one call covers that
+ * shard, so that the call can continue with the following shards until it has visited COUNT keys. Returns 0 if the
+ * arguments are invalid.
  */
 export function scanShard(args: Args, spaces: readonly Keyspace[], db: number): number {
   if (readRequest(args) !== null) return 0;
   const shard = Math.floor(request.cursor / SHARD_STEP);
   if (shard >= spaces.length) return 0;
-  let keys = 0;
-  for (const ks of spaces) keys += ks.count(db);
-  return keys <= Math.min(2 * request.count, SMALL_DATABASE_KEYS) ? SHARD_CHOICE.all : shard;
+  return spaces[shard].count(db) <= 2 * request.count ? SHARD_CHOICE.all : shard;
 }
 
 /** Returns true for an entry that SCAN, KEYS and RANDOMKEY omit although it has not expired. */
@@ -95,7 +92,8 @@ export function scan(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
       }
     }
     if (shardCursor === 0) shard = nextReported(ctx, shard + 1, isTagged);
-    if (sampled >= request.count || --buckets <= 0) break;
+    else buckets--;
+    if (sampled >= request.count || buckets <= 0) break;
   }
   reply.array(2);
   reply.bulkText(String(shard >= ctx.shards ? 0 : shard * SHARD_STEP + shardCursor));

@@ -136,3 +136,20 @@ describe.each([1, 3])('KEYS and RANDOMKEY in %i shards', (shards) => {
     expect(server.run('DBSIZE')).toBe(':0\r\n');
   });
 });
+
+describe.each([2, 16])('SCAN continues across %i shards', (shards) => {
+  it.each(['key', '{tag}'])('until it has visited COUNT keys with the prefix %s', (prefix) => {
+    const server = new InProcess({ shards });
+    for (let i = 0; i < 2000; i++) put(server, `${i < 100 ? 'user' : prefix}:${i}`, 'v');
+    for (const count of [2001, 100_000]) {
+      const [cursor, keys] = scan(server, '0', 'MATCH', 'user:*', 'COUNT', count);
+      expect([cursor, keys.length]).toEqual(['0', 100]);
+    }
+    expect(scan(server, '0', 'COUNT', 1500)[1].length).toBeGreaterThanOrEqual(1500);
+    expect(server.run('EVAL', "return #redis.call('SCAN', 0, 'COUNT', 5000)[2]", 0)).toBe(':2000\r\n');
+  });
+
+  it('that are empty', () => {
+    expect(scan(new InProcess({ shards }), '0', 'COUNT', 1)).toEqual(['0', []]);
+  });
+});

@@ -481,12 +481,9 @@ export class Scripts implements ScriptHost {
     if (command.firstKey > 0 && command.firstKey < args.count) this.recentKeys.locate(args, command.firstKey);
     // Inside EXEC, the replies of earlier commands may have pinned large values that must not be copied yet.
     const { pinned } = executor.large;
-    let outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
-    if (outcome === NEEDS_LATCHES) {
+    // SCAN chooses its shards by their key counts, so a second attempt can need even more latches.
+    while (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) === NEEDS_LATCHES)
       if (!this.latchMore(ctx.commandShards)) return false;
-      outcome = atomicBatch.runNested(command, args, reply, session.db, session.noTouch);
-      if (outcome !== DONE) throw new Error(`${command.fullName} needs another shard on its second run`);
-    }
     if (atomicBatch.hitLockedKey && this.undoable) return false;
     // The script reads the reply now, so it must be complete.
     if (executor.large.active) executor.large.finish(reply, pinned);
