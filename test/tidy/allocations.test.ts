@@ -14,7 +14,6 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'native-free-shm/sync/latch-queue.ts': 1,
   'src/engine/acl/selector.ts': 1,
   'src/engine/api/spec/name-table.ts': 2,
-  'src/engine/dispatch/atomic/batch-undo.ts': 1,
   'src/engine/dispatch/pipeline-reader.ts': 1,
   'src/env/files.ts': 1,
   'src/features/cluster/bus/heartbeat-codec.ts': 1,
@@ -24,8 +23,8 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/store/vote-file.ts': 1,
   'src/server/threads/periodic-tasks.ts': 1,
   'src/storage/files/redis-guard.ts': 1,
-  'src/storage/keyspace/key-sizes.ts': 1,
   'src/storage/keyspace/prefetcher.ts': 2,
+  'src/storage/keyspace/undoable-words.ts': 1,
   // A limit keeps the size small: one read, frame, message, name or hash bucket.
   'native-free-shm/tables/bucket-chains.ts': 1,
   'src/embedded/join/ipc-messages.ts': 1,

@@ -99,9 +99,8 @@ export class ShardMaintenance {
     for (const [shard, latch] of latched.latches.entries()) {
       if (!owns(shard) || !ctx.leads(shard)) continue;
       if (!latch.tryAcquire()) return 0;
-      const { databases, expiries, fieldExpiries } = ctx.spaces[shard];
-      for (let db = 0; db < databases; db++)
-        next = Math.min(next, expiries.firstExpiry(db), fieldExpiries.firstExpiry(db));
+      const { openDatabases, expiries, fieldExpiries } = ctx.spaces[shard];
+      for (const db of openDatabases) next = Math.min(next, expiries.firstExpiry(db), fieldExpiries.firstExpiry(db));
       latch.release();
     }
     return next;
@@ -190,7 +189,7 @@ export class ShardMaintenance {
     const ks = ctx.spaces[shard];
     ctx.beginBackground(0, now, false);
     let steps = STEPS_PER_SLICE;
-    for (let db = 0; db < ks.databases && steps > 0; db++) {
+    for (const db of ks.openDatabases) {
       while (steps > 0 && ks.expiries.firstExpiry(db) <= now) {
         const h = ks.expiries.firstEntry(db);
         if (ctx.isHidden(ks, h)) ks.expiries.update(db, 0, now + HIDDEN_DELAY_MS);

@@ -278,7 +278,7 @@ export class ShardTime {
   private hasExpired(shard: number, nowMs: number): boolean {
     const { ctx } = this;
     const ks = ctx.spaces[shard];
-    for (let db = 0; db < ks.databases; db++) {
+    for (const db of ks.openDatabases) {
       if (ks.expiries.firstExpiry(db) <= nowMs) return true;
       // Maintenance cannot delete the fields of a slot that is being imported, and writes must not wait for the import.
       if (ks.fieldExpiries.firstExpiry(db) <= nowMs && !ctx.isHidden(ks, ks.fieldExpiries.firstEntry(db))) return true;

@@ -7,6 +7,7 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { ExpiryHeap } from '../../../native-free-shm/tables/expiry-heap.ts';
 import { NO_KEY } from './key-accounts.ts';
+import type { UndoableWords } from './undoable-words.ts';
 
 /** All methods except `bytes` require the shard's latch. Times are unix ms, and entries are handles in the arena. */
 export class DatabaseExpiries {
@@ -14,15 +15,17 @@ export class DatabaseExpiries {
   protected readonly heap: ExpiryHeap;
   protected readonly roots: Int32Array;
   protected readonly firstRoot: number;
+  private readonly rootChanges: UndoableWords;
 
   /**
    * `positionWord` is the word of an entry that holds its position in the heap. `firstRoot` is the index of database
    * 0's root word.
    */
-  constructor(arena: Arena, positionWord: number, roots: Int32Array, firstRoot: number) {
+  constructor(arena: Arena, positionWord: number, roots: UndoableWords, firstRoot: number) {
     this.arena = arena;
     this.heap = new ExpiryHeap(arena, positionWord);
-    this.roots = roots;
+    this.roots = roots.words;
+    this.rootChanges = roots;
     this.firstRoot = firstRoot;
   }
 
@@ -60,7 +63,7 @@ export class DatabaseExpiries {
     const at = this.firstRoot + db;
     const { account } = this.arena;
     this.arena.account = NO_KEY;
-    if (this.roots[at] === 0) this.roots[at] = this.heap.create();
+    if (this.roots[at] === 0) this.rootChanges.set(at, this.heap.create());
     this.heap.push(this.roots[at] as Handle, expiry, entry);
     this.arena.account = account;
   }
@@ -83,10 +86,7 @@ export class DatabaseExpiries {
 
   /** Exchanges two databases. */
   swap(a: number, b: number): void {
-    const { roots, firstRoot } = this;
-    const root = roots[firstRoot + a];
-    roots[firstRoot + a] = roots[firstRoot + b];
-    roots[firstRoot + b] = root;
+    this.rootChanges.swap(this.firstRoot + a, this.firstRoot + b);
   }
 
   /** Removes all expiry times of a database and frees its heap. */
@@ -94,7 +94,7 @@ export class DatabaseExpiries {
     const at = this.firstRoot + db;
     const root = this.roots[at] as Handle;
     // Clear the root word first, so that a concurrent call of `bytes` detects that the heap was freed.
-    this.roots[at] = 0;
+    this.rootChanges.set(at, 0);
     if (root !== 0) this.heap.releaseAll(root);
   }
 

@@ -24,6 +24,7 @@ import {
   WORD_META,
   WORD_VALUE,
 } from './entry.ts';
+import type { UndoableWords } from './undoable-words.ts';
 
 const ROOT_HEAP = 1;
 const ROOT_POSITION = 2;
@@ -37,7 +38,7 @@ const TIMED = HASH_ENCODING.timed;
 export class FieldExpiries extends DatabaseExpiries {
   private readonly hashes: Hashes;
 
-  constructor(arena: Arena, hashes: Hashes, roots: Int32Array, firstRoot: number) {
+  constructor(arena: Arena, hashes: Hashes, roots: UndoableWords, firstRoot: number) {
     super(arena, ROOT_POSITION, roots, firstRoot);
     this.hashes = hashes;
   }

@@ -5,13 +5,13 @@
  * There is one Int32 per database, type and size class. Class 0 is size 0, and class c covers the sizes from 2^(c - 1)
  * to 2^c - 1. One more word per database counts the internal keys (own-keys.ts).
  *
- * The counts change under the shard's latch, and only when a key is added, is removed or changes its class. They are
- * stored separately from the root words, which each script copies for its undo.
+ * The counts change under the shard's latch, and only when a key is added, is removed or changes its class.
  *
  * Invariant 1: between operations each linked entry of these types is counted once, in the class that
  *              EntryBlocks.sizeClassOf returns.
  */
 import { TYPE_HASH } from './entry.ts';
+import { UndoableWords } from './undoable-words.ts';
 
 export const SIZE_CLASSES = 32;
 /** The types with numbers below this are counted. */
@@ -32,19 +32,11 @@ export function createKeySizes(databases: number): SharedArrayBuffer {
 /** One thread's access to the counts of a shard. */
 export class KeySizes {
   private readonly counts: Int32Array;
-  private isUndoable = false;
-  /**
-   * The undo log: before[0, beforeEnd) contains pairs of an index into `counts` and its count at `beginUndoable`. A Map
-   * would allocate in every script that creates a key.
-   */
-  private readonly before: number[] = [];
-  private beforeEnd = 0;
-  /** A flag per index: 1 if it is in `before`. */
-  private readonly isSaved: Uint8Array;
+  readonly changes: UndoableWords;
 
   constructor(memory: SharedArrayBuffer) {
     this.counts = new Int32Array(memory);
-    this.isSaved = new Uint8Array(this.counts.length);
+    this.changes = new UndoableWords(this.counts);
   }
 
   /** Returns the number of keys of a type in a class. It is a plain read, which needs no latch. */
@@ -65,14 +57,14 @@ export class KeySizes {
 
   /** Counts an internal key that is added (`keys` is 1) or removed (-1). */
   addInternal(db: number, keys: number): void {
-    this.set(db * DATABASE_WORDS + INTERNAL_WORD, this.internalKeys(db) + keys);
+    this.changes.set(db * DATABASE_WORDS + INTERNAL_WORD, this.internalKeys(db) + keys);
   }
 
   /** Counts a key that is added (`keys` is 1) or removed (-1). */
   add(db: number, type: number, sizeClass: number, keys: number): void {
     if (type >= SIZED_TYPES) return;
     const at = db * DATABASE_WORDS + type * SIZE_CLASSES + sizeClass;
-    this.set(at, this.counts[at] + keys);
+    this.changes.set(at, this.counts[at] + keys);
   }
 
   /** Counts a key whose size has changed, by its old and new class. */
@@ -83,43 +75,10 @@ export class KeySizes {
   }
 
   clear(db: number): void {
-    for (let at = db * DATABASE_WORDS; at < (db + 1) * DATABASE_WORDS; at++) this.set(at, 0);
+    for (let at = db * DATABASE_WORDS; at < (db + 1) * DATABASE_WORDS; at++) this.changes.set(at, 0);
   }
 
   swap(a: number, b: number): void {
-    for (let i = 0; i < DATABASE_WORDS; i++) {
-      const count = this.counts[a * DATABASE_WORDS + i];
-      this.set(a * DATABASE_WORDS + i, this.counts[b * DATABASE_WORDS + i]);
-      this.set(b * DATABASE_WORDS + i, count);
-    }
-  }
-
-  private set(at: number, count: number): void {
-    const old = this.counts[at];
-    if (old === count) return;
-    if (this.isUndoable && this.isSaved[at] === 0) {
-      this.isSaved[at] = 1;
-      this.before[this.beforeEnd++] = at;
-      this.before[this.beforeEnd++] = old;
-    }
-    this.counts[at] = count;
-  }
-
-  // ---- rule "scripts can be undone"
-
-  /** Starts to log the old counts for `undo`. `keep` or `undo` must follow before the latch is released. */
-  beginUndoable(): void {
-    this.isUndoable = true;
-  }
-
-  keep(): void {
-    this.isUndoable = false;
-    for (let i = 0; i < this.beforeEnd; i += 2) this.isSaved[this.before[i]] = 0;
-    this.beforeEnd = 0;
-  }
-
-  undo(): void {
-    for (let i = 0; i < this.beforeEnd; i += 2) this.counts[this.before[i]] = this.before[i + 1];
-    this.keep();
+    for (let i = 0; i < DATABASE_WORDS; i++) this.changes.swap(a * DATABASE_WORDS + i, b * DATABASE_WORDS + i);
   }
 }

@@ -8,6 +8,7 @@
  *     R  root of the table of each database
  *     R  root of the heap of its entries with an expiry time   database-expiries.ts
  *     R  root of the heap of its hashes with expiring fields   field-expiries.ts
+ *     1  version of the set of tables, see `openDatabases`
  *     …  dropped tables                                        dropped-tables.ts
  *     …  dropped values, counters of deferred cleanup          values.ts
  *     R… only with hasSlotIndex: the entries by hash slot        slot-index.ts
@@ -52,11 +53,15 @@ import type { KeyIndex } from './key-index.ts';
 import { createKeySizes, KeySizes, SIZE_CLASSES, SIZED_TYPES, sizeClass } from './key-sizes.ts';
 import type { KeyUsage } from './key-usage.ts';
 import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
+import { UndoableWords } from './undoable-words.ts';
 import { DROPPED_WORDS, Values } from './values.ts';
+
+/** The number of root words that do not depend on the number of databases, without slot index and accounts. */
+const FIXED_WORDS = 1 + DROPPED_TABLE_WORDS + DROPPED_WORDS;
 
 /** Returns the size of a shard's root words in bytes. */
 export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
-  const words = rootCount * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS + (hasSlotIndex ? rootCount + SLOT_INDEX_WORDS : 0);
+  const words = rootCount * 3 + FIXED_WORDS + (hasSlotIndex ? rootCount + SLOT_INDEX_WORDS : 0);
   return Math.ceil(words / 2) * 8 + ACCOUNTS_BYTES;
 }
 
@@ -86,6 +91,14 @@ export class Keyspace extends EntryBlocks {
   /** The change queue and memory of the secondary index. Null in a private keyspace that is not a shard. */
   index: KeyIndex | null = null;
   private readonly dropped: DroppedTables;
+  /** The roots of the tables and heaps. An undo restores only the changed ones, because there can be thousands. */
+  private readonly databaseRoots: UndoableWords;
+  /** The root words from the dropped tables on, and their copy from `beginUndoable`. */
+  private readonly otherRoots: Int32Array;
+  private readonly oldOtherRoots: Int32Array;
+  private readonly tablesVersionAt: number;
+  /** The databases that had a table at `version`, with and without the hidden ones. */
+  private listed = { version: 0, all: [] as number[], visible: [] as number[] };
 
   /**
    * `hasher` hashes keys and the members of structures. `sizes` is the shared memory of the key size histogram; if it
@@ -108,17 +121,22 @@ export class Keyspace extends EntryBlocks {
     this.table = new HashTable(arena, HEADER_BYTES, HEADER_BYTES_WITH_EXPIRY);
     this.roots = new Int32Array(roots);
     const accountsAt = roots.byteLength - ACCOUNTS_BYTES;
-    const words = accountsAt / 4 - DROPPED_TABLE_WORDS - DROPPED_WORDS;
+    const words = accountsAt / 4 - FIXED_WORDS;
     const count = (this.rootCount = Math.floor(hasSlotIndex ? (words - SLOT_INDEX_WORDS) / 4 : words / 3));
-    const indexAt = count * 3 + DROPPED_TABLE_WORDS + DROPPED_WORDS;
+    this.tablesVersionAt = count * 3;
+    const droppedAt = count * 3 + 1;
+    this.databaseRoots = new UndoableWords(this.roots.subarray(0, count * 3));
+    this.otherRoots = this.roots.subarray(droppedAt);
+    this.oldOtherRoots = this.otherRoots.slice();
+    const indexAt = count * 3 + FIXED_WORDS;
     this.slots = hasSlotIndex ? new SlotIndex(arena, this.table, this.roots, indexAt, count) : null;
     this.databases = databases;
     this.accounts = new KeyAccounts(arena, new Float64Array(roots, accountsAt));
     this.sizes = new KeySizes(sizes ?? createKeySizes(count));
-    this.values = new Values(arena, hasher, limits, this.roots, count * 3 + DROPPED_TABLE_WORDS);
-    this.expiries = new DatabaseExpiries(arena, WORD_HEAP_POSITION, this.roots, count);
-    this.fieldExpiries = new FieldExpiries(arena, this.values.hashes, this.roots, count * 2);
-    this.dropped = new DroppedTables(this.table, this.values, this.roots, count * 3, (db, h) => {
+    this.values = new Values(arena, hasher, limits, this.roots, droppedAt + DROPPED_TABLE_WORDS);
+    this.expiries = new DatabaseExpiries(arena, WORD_HEAP_POSITION, this.databaseRoots, count);
+    this.fieldExpiries = new FieldExpiries(arena, this.values.hashes, this.databaseRoots, count * 2);
+    this.dropped = new DroppedTables(this.table, this.values, this.roots, droppedAt, (db, h) => {
       arena.account = db === NO_DATABASE ? NO_KEY : this.accountOf(db, h);
       this.releaseEntry(h);
       arena.account = NO_KEY;
@@ -132,8 +150,29 @@ export class Keyspace extends EntryBlocks {
 
   /** Returns the root of a database's table, and creates the table if needed. Call `reserve` first. */
   openRoot(db: number): Handle {
-    if (this.roots[db] === 0) this.roots[db] = this.table.create();
+    if (this.roots[db] === 0) this.setRoot(db, this.table.create());
     return this.roots[db] as Handle;
+  }
+
+  private setRoot(db: number, root: Handle): void {
+    this.databaseRoots.set(db, root);
+    Atomics.add(this.roots, this.tablesVersionAt, 1);
+  }
+
+  /**
+   * The visible databases that have a table, in ascending order. Frequent work loops over these, so that its cost does
+   * not depend on the setting `databases`. Without the latch, the result may be outdated.
+   */
+  get openDatabases(): readonly number[] {
+    return this.listDatabases().visible;
+  }
+
+  private listDatabases(): Keyspace['listed'] {
+    const version = Atomics.load(this.roots, this.tablesVersionAt);
+    if (version === this.listed.version) return this.listed;
+    const all: number[] = [];
+    for (let db = 0; db < this.rootCount; db++) if (this.roots[db] !== 0) all.push(db);
+    return (this.listed = { version, all, visible: all.filter((db) => db < this.databases) });
   }
 
   /**
@@ -497,9 +536,9 @@ export class Keyspace extends EntryBlocks {
     if (a !== b && (a === 0 || b === 0)) this.index?.reset();
     const isCounted = this.accounts.rules?.hasDatabases === true;
     if (isCounted) for (const db of [a, b]) this.countKeys(db, -1);
-    const root = this.roots[a];
-    this.roots[a] = this.roots[b];
-    this.roots[b] = root;
+    const root = this.root(a);
+    this.setRoot(a, this.root(b));
+    this.setRoot(b, root);
     this.expiries.swap(a, b);
     this.fieldExpiries.swap(a, b);
     this.slots?.swap(a, b);
@@ -520,7 +559,7 @@ export class Keyspace extends EntryBlocks {
     this.fieldExpiries.clear(db);
     this.slots?.clear(db);
     this.sizes.clear(db);
-    this.roots[db] = 0;
+    this.setRoot(db, 0);
     return this.dropped.add(table, db);
   }
 
@@ -529,11 +568,39 @@ export class Keyspace extends EntryBlocks {
    */
   rehash(steps: number): boolean {
     this.arena.account = NO_KEY;
-    for (let db = 0; db < this.rootCount; db++) {
+    for (const db of this.listDatabases().all) {
       const root = this.roots[db] as Handle;
-      if (root !== 0 && this.table.rehashing(root)) return this.table.rehashStep(root, steps);
+      if (this.table.rehashing(root)) return this.table.rehashStep(root, steps);
     }
     return false;
+  }
+
+  // ---- rule "scripts can be undone"
+
+  /**
+   * Starts undo logging for the state outside the arena, which needs an UndoLog of its own. `keep` or `undo` must
+   * follow before the latch is released.
+   */
+  beginUndoable(): void {
+    this.databaseRoots.beginUndoable();
+    this.oldOtherRoots.set(this.otherRoots);
+    this.sizes.changes.beginUndoable();
+    this.index?.beginUndoable(this.arena.mutations);
+  }
+
+  keep(): void {
+    this.databaseRoots.keep();
+    this.sizes.changes.keep();
+    this.index?.keep();
+  }
+
+  /** Restores the state at `beginUndoable`. The arena must have been restored. */
+  undo(): void {
+    this.databaseRoots.undo();
+    Atomics.add(this.roots, this.tablesVersionAt, 1);
+    this.otherRoots.set(this.oldOtherRoots);
+    this.sizes.changes.undo();
+    this.index?.undo(this.count(0));
   }
 
   // ---- memory

@@ -16,7 +16,7 @@ const PAUSE_MS = 100;
 export function estimateLifetimes(ks: Keyspace, { f64 }: ShardHeader, nowMs: number): void {
   if (nowMs < f64[SHARD_F64.lifetimesMs] + PAUSE_MS) return;
   f64[SHARD_F64.lifetimesMs] = nowMs;
-  for (let db = 0; db < ks.databases; db++) f64[SHARD_F64.firstLifetime + db] = averageLifetime(ks, db, nowMs);
+  for (const db of ks.openDatabases) f64[SHARD_F64.firstLifetime + db] = averageLifetime(ks, db, nowMs);
 }
 
 function averageLifetime(ks: Keyspace, db: number, nowMs: number): number {

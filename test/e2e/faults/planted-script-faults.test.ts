@@ -15,7 +15,7 @@ const CONTROL_ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 4);
 const ROUND_MS = 20_000;
 
 const SCRIPTS = 'src/engine/dispatch/atomic/scripts.ts';
-const TAKE_BACK = 'this.logs[shard].undo();\n      ctx.spaces[shard].roots.set(this.oldRoots[shard]);';
+const TAKE_BACK = 'this.logs[shard].undo();\n      ctx.spaces[shard].undo();';
 const BEFORE_A_CALL =
   'const command = (known as Command | null | undefined) ?? this.executor.commands.lookup(args);\n    const refusal = this.refuse(command, args) ?? this.refuseByPlacement(command!, args);';
 
@@ -36,7 +36,7 @@ const ONE_SHARD_NOT_UNDONE: Plant[] = [
   {
     file: 'src/engine/dispatch/atomic/batch-undo.ts',
     text: TAKE_BACK,
-    replacement: `if (i === 0) { this.logs[shard].keep(); continue; } ${TAKE_BACK}`,
+    replacement: `if (i === 0) { this.logs[shard].keep(); ctx.spaces[shard].keep(); continue; } ${TAKE_BACK}`,
   },
 ];
 const ONE_BLOCK_NOT_UNDONE: Plant[] = [

@@ -14,7 +14,6 @@ export class BatchUndo {
   private readonly ctx: OperationContext;
   private readonly latched: ReadonlyShardList;
   private readonly logs: readonly UndoLog[];
-  private readonly oldRoots: readonly Int32Array[];
   /**
    * The expiry counters at `begin`. An undo restores expired keys and fields, which are counted when they are deleted
    * again, so `undo` resets the counters to these values.
@@ -26,7 +25,6 @@ export class BatchUndo {
     this.ctx = ctx;
     this.latched = shards;
     this.logs = ctx.spaces.map((ks) => new UndoLog(ks.arena));
-    this.oldRoots = ctx.spaces.map((ks) => new Int32Array(ks.roots.length));
   }
 
   /** The private memory that the undo logs of the latched shards use. */
@@ -47,9 +45,7 @@ export class BatchUndo {
   /** Starts undo logging for one shard. Call it for each shard that the batch latches after `begin`. */
   capture(shard: number): void {
     this.logs[shard].begin();
-    this.ctx.spaces[shard].sizes.beginUndoable();
-    this.oldRoots[shard].set(this.ctx.spaces[shard].roots);
-    this.ctx.spaces[shard].index?.beginUndoable(this.ctx.spaces[shard].arena.mutations);
+    this.ctx.spaces[shard].beginUndoable();
   }
 
   /** Makes the changes permanent. */
@@ -58,8 +54,7 @@ export class BatchUndo {
     for (let i = 0; i < this.latched.count; i++) {
       const shard = this.latched.ids[i];
       this.logs[shard].keep();
-      this.ctx.spaces[shard].sizes.keep();
-      this.ctx.spaces[shard].index?.keep();
+      this.ctx.spaces[shard].keep();
     }
   }
 
@@ -69,9 +64,7 @@ export class BatchUndo {
     for (let i = 0; i < latched.count; i++) {
       const shard = latched.ids[i];
       this.logs[shard].undo();
-      ctx.spaces[shard].roots.set(this.oldRoots[shard]);
-      ctx.spaces[shard].sizes.undo();
-      ctx.spaces[shard].index?.undo(ctx.spaces[shard].count(0));
+      ctx.spaces[shard].undo();
     }
     ctx.scripting?.store.undoDefinitions();
     ctx.counters[COUNTER.expiredKeys] = this.expiredKeys;

@@ -73,7 +73,7 @@ export class KeySampler {
     const evictions = this.choice === CHOICE.usage ? EVICTIONS_PER_SAMPLING : 1;
     this.prepared = evictions - 1;
     let found = false;
-    for (let db = 0; db < ks.databases; db++) {
+    for (const db of ks.openDatabases) {
       if (this.own !== null && this.own.db >= 0 && this.own.db !== db) continue;
       const keys = this.policy.onlyVolatile ? ks.expiries.count(db) : ks.count(db);
       if (keys === 0) continue;

@@ -41,13 +41,16 @@ it(`the slot index tracks every change and undo, and frees its memory (replay: I
   const choice = new SeededChoice(seed);
   const undoLog = new UndoLog(ks.arena);
   for (let round = 0; round < 30; round++) {
-    const roots = ks.roots.slice();
+    ks.beginUndoable();
     undoLog.begin();
     for (let i = 0; i < 200; i++) change(ks, choice);
     if (choice.chance(0.3)) {
       undoLog.undo();
-      ks.roots.set(roots);
-    } else undoLog.keep();
+      ks.undo();
+    } else {
+      undoLog.keep();
+      ks.keep();
+    }
     for (let i = 0; i < 20; i++) ks.freeDropped(4);
     for (const db of [0, 1]) {
       const entries = new Set<Handle>();
@@ -76,4 +79,20 @@ it('the table of a slot shrinks with its keys', () => {
 
 it('a striped slot map assigns consecutive slots to the shards round-robin', () => {
   expect([...new Uint8Array(createSlotMap(3, true), 0, 7)]).toEqual([0, 1, 2, 0, 1, 2, 0]);
+});
+
+it('the list of open databases follows new tables, swaps, flushes and an undo', () => {
+  const ks = newKeyspace();
+  ks.reserve(1 << 16);
+  expect(ks.openDatabases).toEqual([]);
+  ks.openRoot(0);
+  expect(ks.openDatabases).toEqual([0]);
+  ks.beginUndoable();
+  // Database 1 is hidden.
+  ks.swap(0, 1);
+  expect(ks.openDatabases).toEqual([]);
+  ks.undo();
+  expect(ks.openDatabases).toEqual([0]);
+  ks.flush(0);
+  expect(ks.openDatabases).toEqual([]);
 });
