@@ -3,10 +3,11 @@
  * same `maxmemory`, and prints their hit ratios. Each miss is followed by a SET.
  *
  *   npm run bench -- hit-ratio [--policies allkeys-lru,…] [--traces zipf-0.99,…] [--requests 400000] [--maxmemory 12mb]
+ *                              [--keys plain,tagged,cold-tagged] [--shards 16]
  */
 import { parseArgs } from 'node:util';
 import type { RespClient } from '../../test/support/resp-client.ts';
-import { ServerGroup } from '../../test/support/server-process.ts';
+import { type Options, ServerGroup } from '../../test/support/server-process.ts';
 import { peers, skeinsOn } from '../support/peers.ts';
 import { print, tableHead, tableLine } from '../support/run-options.ts';
 
@@ -61,15 +62,28 @@ const TRACES: Record<string, Trace> = {
   loop: () => (request) => request % 100_000,
 };
 
+/** Key names by popularity rank. In the tagged layouts, nine tenths of the keys share a hash tag, and thus a shard. */
+const LAYOUTS: Record<string, (rank: number) => string> = {
+  plain: (rank) => `key:${rank}`,
+  tagged: (rank) => (rank % 10 === 0 ? `key:${rank}` : `{t}:${rank}`),
+  'cold-tagged': (rank) => (rank < KEYS / 10 ? `key:${rank}` : `{t}:${rank}`),
+};
+
 /** Replays a trace, and returns the hit ratio in its second half. */
-async function replay(client: RespClient, policy: string, trace: Trace, requests: number): Promise<number> {
+async function replay(
+  client: RespClient,
+  policy: string,
+  trace: Trace,
+  layout: string,
+  requests: number,
+): Promise<number> {
   await client.must('FLUSHALL');
   await client.must('CONFIG', 'SET', 'maxmemory-policy', policy);
   const next = trace();
   const ttl = randomFrom(4);
   let hits = 0;
   for (let done = 0; done < requests; done += BATCH) {
-    const keys = Array.from({ length: BATCH }, (_, i) => `key:${next(done + i)}`);
+    const keys = Array.from({ length: BATCH }, (_, i) => LAYOUTS[layout](next(done + i)));
     const found = await client.pipeline(keys.map((key) => ['GET', key]));
     const missed = [...new Set(keys.filter((_, i) => found[i] === null))];
     const options = (): string[] =>
@@ -84,23 +98,30 @@ const { values } = parseArgs({
   options: {
     policies: { type: 'string', default: POLICIES.join() },
     traces: { type: 'string', default: Object.keys(TRACES).join() },
+    keys: { type: 'string', default: 'plain' },
+    shards: { type: 'string' },
     requests: { type: 'string', default: '400000' },
     maxmemory: { type: 'string', default: '12mb' },
   },
 });
 const all = [...peers(), ...(await skeinsOn())];
+const skeinOptions: Options = values.shards === undefined ? {} : { shards: values.shards };
 const servers = new ServerGroup();
 try {
   const clients: RespClient[] = [];
   for (const [, command] of all)
-    clients.push(await (await servers.start({ command, options: { maxmemory: values.maxmemory } })).connect());
-  print(tableHead(['policy', 'trace', ...all.map(([title]) => title)]));
+    clients.push(
+      await (await servers.start({ command, options: { maxmemory: values.maxmemory }, skeinOptions })).connect(),
+    );
+  print(tableHead(['policy', 'trace', 'keys', ...all.map(([title]) => title)]));
   for (const policy of values.policies.split(','))
-    for (const name of values.traces.split(',')) {
-      const shares: number[] = [];
-      for (const client of clients) shares.push(await replay(client, policy, TRACES[name], Number(values.requests)));
-      print(tableLine([policy, name, ...shares.map((share) => `${(100 * share).toFixed(1)} %`)]));
-    }
+    for (const name of values.traces.split(','))
+      for (const layout of values.keys.split(',')) {
+        const shares: number[] = [];
+        for (const client of clients)
+          shares.push(await replay(client, policy, TRACES[name], layout, Number(values.requests)));
+        print(tableLine([policy, name, layout, ...shares.map((share) => `${(100 * share).toFixed(1)} %`)]));
+      }
 } finally {
   await servers.removeAll();
 }

@@ -2,15 +2,17 @@
  * Evicts keys while the data exceeds maxmemory or the memory available in the container, or while the keys of a memory
  * rule exceed that rule's limit. Runs before commands, without their latches.
  *
- *   sample some keys of a random shard (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
+ *   sample keys of several shards (KeySampler) ──► delete the best candidate of all shards: DEL in the journal, event `evicted`
  *
- * Invariant 1: the evictor never waits for a latch, and holds one at a time for a few microseconds. If the latches are
+ * Invariant 1: the evictor at most spins for a latch, and holds one at a time for a few microseconds. If a latch stays
  *              busy or the time limit is reached, the command proceeds and a periodic task continues the eviction. That
  *              task yields the CPU between runs, because the OS can preempt a constantly running thread at any point,
  *              even while it holds a latch that other threads are waiting for.
  * Invariant 2: large values and flushed databases are freed incrementally. Until they are freed, no key is evicted and
  *              no write is rejected. A write that would otherwise be rejected frees them itself, however long that
  *              takes.
+ * Invariant 3: a busy shard is skipped only if memory is urgently needed. The busiest shard often has the best
+ *              candidates, and the other shards would lose their frequently used keys instead.
  */
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
@@ -27,7 +29,7 @@ import type { MemoryRules } from '../../api/rules/memory-rules.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { Executor } from '../executor.ts';
-import { KeySampler } from './key-sampler.ts';
+import { KeySampler, MAX_SAMPLES } from './key-sampler.ts';
 import type { MemoryBudget, MemoryLimit } from './memory-budget.ts';
 
 /** Evicting somewhat more than needed frees enough memory for several commands. */
@@ -269,7 +271,7 @@ export class Evictor implements ShardLimits {
     for (let evictions = 1; limit.isExceeded(bytes); evictions++) {
       let outcome = this.freeDropped();
       const hasFreed = outcome === EVICTED;
-      if (outcome === NOTHING && limit.canEvict) outcome = this.evictOne(keys);
+      if (outcome === NOTHING && limit.canEvict) outcome = this.evictOne(keys, limit);
       if (outcome === NOTHING) limit.canEvict = false;
       if (outcome === NOTHING) return;
       const isPause = hasFreed || evictions % EVICTIONS_PER_ACQUISITION === 0;
@@ -287,7 +289,7 @@ export class Evictor implements ShardLimits {
     if (this.entered === shard) return true;
     this.leave();
     const { ctx, executor } = this;
-    if (!executor.latching.tryShard(shard)) return false;
+    if (!executor.latching.tryShard(shard, true)) return false;
     if (!ctx.isSettling(shard)) {
       ctx.beginBackground(0, executor.time.enter(), false);
       // Stop if the memory rules changed, because the new rules may protect the sampled keys.
@@ -334,16 +336,16 @@ export class Evictor implements ShardLimits {
     }
   }
 
-  private evictOne(keys: KeySampler): number {
+  private evictOne(keys: KeySampler, limit: MemoryLimit): number {
     const { pool } = keys;
     const { rules } = this.budget;
-    // Clear the pool, because candidates from earlier samples would bias random eviction toward old keys.
-    if (keys.choice === CHOICE.random) pool.clear();
-    let outcome = keys.needsSamples() ? this.sampleShards(keys) : EVICTED;
+    let outcome = keys.needsSamples() ? this.sampleShards(keys, limit) : EVICTED;
+    if (outcome === BUSY) return BUSY;
     if (outcome === EVICTED) outcome = SEARCHING;
     for (let candidate = pool.take(); candidate !== null; candidate = pool.take()) {
       const { shard } = candidate;
       if (!this.enter(shard)) {
+        if (!this.isUrgent(limit)) return BUSY;
         outcome = BUSY;
         continue;
       }
@@ -371,11 +373,29 @@ export class Evictor implements ShardLimits {
     ctx.counters[COUNTER.evictedKeys]++;
   }
 
-  /**
-   * Samples a random shard, or the next shard that has candidates. Returns EVICTED if it found candidates, otherwise
-   * BUSY if it skipped a busy shard, otherwise NOTHING.
-   */
-  private sampleShards(keys: KeySampler): number {
+  /** Returns true if the limit is far exceeded, or the container's limit is about to reject writes. */
+  private isUrgent(limit: MemoryLimit): boolean {
+    const { evictAbove, refuseAbove } = this.budget.container;
+    return this.isFarOver(limit) || this.budget.isContainerFull(Math.max(refuseAbove - evictAbove, 0) / 2);
+  }
+
+  /** Runs a sampling pass. Returns EVICTED if it found candidates, BUSY if it needs a busy shard, otherwise NOTHING. */
+  private sampleShards(keys: KeySampler, limit: MemoryLimit): number {
+    const { ctx, budget } = this;
+    const quotas = keys.plan(this.samples, budget.rules);
+    let hasFound = false;
+    for (let shard = 0; shard < ctx.shards; shard++) {
+      if (quotas[shard] === 0) continue;
+      if (this.enter(shard)) hasFound = keys.sample(ctx.spaces[shard], quotas[shard], budget.rules) || hasFound;
+      else if (!this.isUrgent(limit)) return BUSY;
+    }
+    if (!hasFound) return this.sampleAnyShard(keys);
+    keys.endPass();
+    return EVICTED;
+  }
+
+  /** Like `sampleShards`, if the drawn shards had no candidates: tries all shards until one has some. */
+  private sampleAnyShard(keys: KeySampler): number {
     const { ctx, budget } = this;
     const { shards } = ctx;
     const first = ctx.random32() % shards;
@@ -384,7 +404,7 @@ export class Evictor implements ShardLimits {
       const shard = (first + i) % shards;
       if (!ctx.leads(shard)) continue;
       if (!this.enter(shard)) outcome = BUSY;
-      else if (keys.sample(ctx.spaces[shard], this.samples, budget.rules)) return EVICTED;
+      else if (keys.sample(ctx.spaces[shard], Math.min(this.samples, MAX_SAMPLES), budget.rules)) return EVICTED;
     }
     return outcome;
   }

@@ -10,12 +10,17 @@ import { type Candidate, EvictionPool } from './eviction-pool.ts';
 import type { RuleLimit, RuleLimits } from './rule-limits.ts';
 
 /** The maximum number of keys per sample. Larger samples would not improve the selection. */
-const MAX_SAMPLES = 64;
+export const MAX_SAMPLES = 64;
 /**
  * The number of evictions that share one sampling pass. Nearly every sampled key causes a cache miss, and the CPU can
  * overlap many misses only if no other work comes between them.
  */
 const EVICTIONS_PER_SAMPLING = 8;
+/**
+ * A sampling pass draws its keys in this many parts, each from one shard. More parts would cost more latch
+ * acquisitions. With fewer, a pass could consist of frequently used keys only, if those share a hash tag.
+ */
+const PARTS_PER_SAMPLING = 4;
 /** The max number of samples, of MAX_SAMPLES keys each, in one search for keys that the rules allow to evict. */
 const SEARCHES = 4;
 /** If this many samples per key in a database yield no evictable key, the database is assumed to contain none. */
@@ -31,6 +36,9 @@ export class KeySampler {
   /** The memory rule whose keys are sampled. If null, any key whose policy allows eviction is eligible. */
   private readonly own: RuleLimit | null;
   private readonly sampled = new Int32Array(MAX_SAMPLES) as HandleArray;
+  /** The result of `plan`, and the weights from which it is drawn. Both are indexed by shard. */
+  private readonly quotas: number[];
+  private readonly weights: number[];
   private policy: EvictionPolicy = { choice: CHOICE.none, onlyVolatile: false, usage: USAGE.recency };
   /** The usage mode (LRU or LFU) in which the pool's candidates were scored. */
   private usageMode: number = USAGE.recency;
@@ -46,6 +54,8 @@ export class KeySampler {
   constructor(ctx: OperationContext, own: RuleLimit | null) {
     this.ctx = ctx;
     this.own = own;
+    this.quotas = ctx.spaces.map(() => 0);
+    this.weights = ctx.spaces.map(() => 0);
   }
 
   get choice(): number {
@@ -61,23 +71,67 @@ export class KeySampler {
     this.usageMode = mode;
   }
 
-  /** Returns true if `sample` must be called before the next eviction. */
+  /** Returns true if a sampling pass (`plan`, `sample` …, `endPass`) must run before the next eviction. */
   needsSamples(): boolean {
     return --this.prepared < 0 || this.pool.isEmpty;
   }
 
-  /** Samples keys of a shard into the pool. Returns false if the shard is assumed to contain no evictable key. */
-  sample(ks: Keyspace, samples: number, rules: RuleLimits): boolean {
+  /**
+   * Begins a pass with `samples` keys per eviction, and returns how many keys to sample in each shard. The shards are
+   * drawn by systematic sampling with probability proportional to size, so every key is equally likely to be sampled,
+   * however the keys are distributed. Needs no latch.
+   */
+  plan(samples: number, rules: RuleLimits): readonly number[] {
+    const { ctx, quotas, weights } = this;
+    const byUsage = this.choice === CHOICE.usage;
+    // Earlier candidates would bias random eviction toward old keys, and the next keys to expire are sampled again.
+    if (!byUsage) this.pool.clear();
+    this.prepared = 0;
+    const parts = this.choice === CHOICE.random ? 1 : PARTS_PER_SAMPLING;
+    const keys = this.choice === CHOICE.random ? 1 : samples * (byUsage ? EVICTIONS_PER_SAMPLING : 1);
+    const keysPerPart = Math.ceil(Math.min(keys, MAX_SAMPLES) / parts);
+    let total = 0;
+    for (const ks of ctx.spaces) total += weights[ks.shard] = ctx.leads(ks.shard) ? this.weightOf(ks, rules) : 0;
+    const interval = total / parts;
+    let point = (ctx.random32() / 2 ** 32) * interval;
+    for (let shard = 0, drawn = 0; shard < ctx.shards; point -= weights[shard++])
+      for (quotas[shard] = 0; point < weights[shard] && drawn < parts; point += interval, drawn++)
+        quotas[shard] += keysPerPart;
+    return quotas;
+  }
+
+  /** Marks the pass as complete, so that its candidates serve the next evictions. */
+  endPass(): void {
+    if (this.choice === CHOICE.usage) this.prepared = EVICTIONS_PER_SAMPLING - 1;
+  }
+
+  /** Returns the number of a shard's evictable keys. Memory rules count no keys, so with rules it estimates bytes. */
+  private weightOf(ks: Keyspace, { limits }: RuleLimits): number {
+    let keys = 0;
+    let eligible = 0;
+    for (const db of ks.openDatabases) {
+      keys += ks.count(db);
+      eligible += this.policy.onlyVolatile ? ks.expiries.count(db) : ks.count(db);
+    }
+    // Without the latch, the counts of a table that is being freed can be any number.
+    if (keys <= 0 || eligible <= 0) return 0;
+    if (limits.length === 0) return eligible;
+    // The share of keys with an expiry time is known only for the whole shard, and says little about one rule's keys.
+    return this.evictableBytes(ks, limits) * (this.own === null ? eligible / keys : 1);
+  }
+
+  /**
+   * Samples up to `max` keys of each database of a shard into the pool. Returns false if the shard is assumed to
+   * contain no evictable key.
+   */
+  sample(ks: Keyspace, max: number, rules: RuleLimits): boolean {
     const hasRules = rules.limits.length > 0;
-    if (hasRules && !this.mayHave(ks, rules.limits)) return false;
-    const evictions = this.choice === CHOICE.usage ? EVICTIONS_PER_SAMPLING : 1;
-    this.prepared = evictions - 1;
+    if (hasRules && this.evictableBytes(ks, rules.limits) <= 0) return false;
     let found = false;
     for (const db of ks.openDatabases) {
       if (this.own !== null && this.own.db >= 0 && this.own.db !== db) continue;
       const keys = this.policy.onlyVolatile ? ks.expiries.count(db) : ks.count(db);
       if (keys === 0) continue;
-      const max = this.choice === CHOICE.random ? 1 : Math.min(samples * evictions, MAX_SAMPLES);
       const count =
         hasRules || this.hasSeenProtectedKey ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
       if (count > 0) this.missed = 0;
@@ -96,11 +150,12 @@ export class KeySampler {
     this.touched = bits;
   }
 
-  /** Returns true if the policies may evict some key of this shard, without regard to expiry times. */
-  private mayHave({ accounts }: Keyspace, limits: readonly RuleLimit[]): boolean {
-    if (this.own !== null) return accounts.bytesOf(this.own.rule) > 0;
-    if (accounts.bytesOf(-1) > 0) return true;
-    return limits.some(({ rule, policy }) => policy?.choice !== CHOICE.none && accounts.bytesOf(rule) > 0);
+  /** Returns the bytes of the shard's keys that the policies may evict, without regard to expiry times. */
+  private evictableBytes({ accounts }: Keyspace, limits: readonly RuleLimit[]): number {
+    if (this.own !== null) return accounts.bytesOf(this.own.rule);
+    let bytes = accounts.bytesOf(-1);
+    for (const { rule, policy } of limits) if (policy?.choice !== CHOICE.none) bytes += accounts.bytesOf(rule);
+    return bytes;
   }
 
   /** Fills `sampled`. Returns the number of entries. */

@@ -286,3 +286,55 @@ test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random', 'noeviction'])(
     );
   },
 );
+
+describe.each([2, 16])('with %i shards, and most keys under one hash tag', (shards) => {
+  const SESSIONS = 100;
+
+  /** Writes twice as many pages as fit, while all sessions are read regularly. Returns the remaining sessions. */
+  function survivors(server: InProcess, session = 'session', count = SESSIONS): number {
+    for (let i = 0; i < count; i++) server.run('SET', `${session}:${i}`, value, 'EX', 1e8);
+    for (let round = 0; round < 40; round++) {
+      for (let i = 0; i < count; i++) server.run('GET', `${session}:${i}`);
+      fill(server, `{page}:${round}`, 100, 'EX', 1e7);
+    }
+    return exists(server, session, count);
+  }
+
+  test.each(['allkeys-lru', 'volatile-lru', 'allkeys-lfu', 'volatile-ttl'])('%s evicts no session', (policy) => {
+    const server = limited(policy, { shards });
+    server.run('CONFIG', 'SET', 'lfu-decay-time', 0);
+    expect(survivors(server)).toBe(SESSIONS);
+  });
+
+  test('sessions survive under a hash tag of their own, even as a third of all keys', () => {
+    expect(survivors(limited('allkeys-lru', { shards }), '{a}', 600)).toBeGreaterThan(590);
+  });
+
+  test('a memory rule evicts no session', () => {
+    const server = new InProcess({ shards });
+    expect(server.run('CONFIG', 'SET', 'memory-rule', '* 1mb allkeys-lru')).toBe('+OK\r\n');
+    expect(survivors(server)).toBe(SESSIONS);
+  });
+
+  test('allkeys-random evicts the keys of all shards with the same probability', () => {
+    const server = limited('allkeys-random', { shards });
+    fill(server, 'session', 300);
+    fill(server, '{page}:old', 1000);
+    fill(server, '{page}:new', 1500);
+    expect(Math.abs(exists(server, 'session', 300) / 300 - exists(server, '{page}:old', 1000) / 1000)).toBeLessThan(
+      0.17,
+    );
+  });
+
+  test('other shards lose keys for a busy shard only when the limit is far exceeded', () => {
+    const server = limited('allkeys-lru', { shards });
+    survivors(server, '{a}');
+    const before = used(server);
+    const header = server.access.headers[server.parts().executor.ctx.shardOfKey(Buffer.from('page'), 0, 4)];
+    expect(new Latch(header.i32, SHARD.latch, ACCEPTOR, server.access.doorbells).tryAcquire()).toBe(true);
+    fill(server, '{a}:few', 50);
+    expect(exists(server, '{a}', SESSIONS)).toBe(SESSIONS);
+    fill(server, '{a}:many', 1000);
+    expect(used(server)).toBeLessThan(1.1 * before);
+  });
+});
