@@ -68,11 +68,13 @@ export class ReadTracking {
 
   /**
    * Evicts and invalidates one tracked key of this shard if the total exceeds `maxKeys`. Returns false if the limit is
-   * not exceeded or the shard has no tracked keys. The caller must hold the shard's latch.
+   * not exceeded, or if the shard has no more than an equal share of it: otherwise small shards would be emptied for
+   * the keys of a large one. The caller must hold the shard's latch.
    */
   evict(shard: number): boolean {
     const { table } = this.clients;
-    if (this.maxKeys === 0 || table.countOf(shard) === 0 || table.keys() <= this.maxKeys) return false;
+    if (this.maxKeys === 0 || table.countOf(shard) <= this.maxKeys / table.shards || table.keys() <= this.maxKeys)
+      return false;
     this.evictFrom(shard);
     return true;
   }

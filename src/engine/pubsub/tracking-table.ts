@@ -62,6 +62,10 @@ export class TrackingTable {
     this.slots = Math.floor(this.tables[0].capacityBytes / (SLOT_WORDS * 4));
   }
 
+  get shards(): number {
+    return this.tables.length;
+  }
+
   /** Returns the number of keys in the table of a shard. Needs no latch. */
   countOf(shard: number): number {
     return this.counts[shard * LINE_WORDS + COUNT];

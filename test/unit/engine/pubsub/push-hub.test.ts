@@ -62,8 +62,8 @@ function channelsOf({ registry }: PushHub): string[] {
   return names;
 }
 
-function workers(logBytes = 1 << 16) {
-  const memory = createPubsubMemory(2, 1, logBytes);
+function workers(logBytes = 1 << 16, shards = 1) {
+  const memory = createPubsubMemory(2, shards, logBytes);
   const clients = new Map<number, [worker: number, FakeListener]>();
   const hubs = [0, 1].map(
     (worker) =>
@@ -309,6 +309,19 @@ describe('client-side caching over two workers', () => {
     expect(hubs[1].trackedPrefixes()).toBe(3);
     hubs[0].leave(stays);
     expect([hubs[1].trackedPrefixes(), hubs[0].log.listening]).toEqual([0, false]);
+  });
+
+  test('does not empty a small shard for the tracked keys of a large one', () => {
+    const { hubs, connect } = workers(1 << 16, 2);
+    const [{ tracking, reads }] = hubs;
+    const listener = connect(0, 3);
+    tracking.start(listener, OPTIONS);
+    reads.begin(listener, true);
+    for (let i = 0; i < 10; i++) reads.record(i === 0 ? 0 : 1, i, Buffer.from(`k${i}`), 0, 2);
+    reads.maxKeys = 4;
+    expect(reads.evict(0)).toBe(false);
+    while (reads.evict(1));
+    expect(hubs[0].trackedKeys()).toBe(4);
   });
 
   test('evicts tracked keys above the limit', () => {
