@@ -157,9 +157,14 @@ export class InterestTable {
     if (--this.roots[this.locksRoot] === 0) this.header[SHARD.interest] &= ~INTEREST.locks;
   }
 
-  isLocked(buf: Buffer, start: number, end: number): boolean {
+  get lockCount(): number {
+    return this.roots[this.locksRoot];
+  }
+
+  /** Returns true if the key has a lock other than `ignored`. */
+  isLocked(buf: Buffer, start: number, end: number, ignored = 0): boolean {
     const h = this.find(0, this.ks.hasher.hash(buf, start, end), buf, start, end);
-    return h !== 0 && this.arena.word(h, LOCKS) !== 0;
+    return h !== 0 && this.arena.word(h, LOCKS) > Number(h === ignored);
   }
 
   // ---- watches

@@ -259,8 +259,13 @@ export const SHARD = {
   settlers: 49,
   /** One of OPEN_PARTS. Accessed under the latch. */
   openParts: 50,
-  /** 1 while a stepped copy reads a value of this shard, whose blocks must not move. Accessed under the latch. */
-  isCopySource: 51,
+  /**
+   * While a stepped copy reads a value of this shard, whose blocks must not move: the handle of its key lock. Otherwise
+   * 0. Accessed under the latch.
+   */
+  copySourceLock: 51,
+  /** 1 if a write has overridden `copySourceLock` since the copy's last step. Accessed under the latch. */
+  hasCopySourceChanged: 52,
   /** While the latch's holder offers a run to the shard's owner: the offer (run-sender.ts). Otherwise 0. */
   offeredRun: 80,
   /** The latch, see native-free-shm/sync/latch.ts. */

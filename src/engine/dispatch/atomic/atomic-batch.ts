@@ -139,7 +139,7 @@ export class AtomicBatch {
    * Runs one command of the batch. Returns DONE, or NEEDS_LATCHES if the command uses a shard that is not latched. If
    * the command fails before its first change, its reply is the error, and the changes of earlier commands are kept.
    * Scripts can undo the whole batch (rule "scripts can be undone"): they capture the latched arenas after
-   * latchCollected, and restore them before releaseLatches.
+   * latchCollected, and restore them before releaseLatches. They pass `canWait`, and wait after `hitLockedKey`.
    */
   runNested(
     command: Command,
@@ -147,6 +147,7 @@ export class AtomicBatch {
     reply: ReplyWriter,
     db: number,
     noTouch: boolean,
+    canWait = false,
   ): typeof DONE | typeof NEEDS_LATCHES {
     const { executor, ctx } = this;
     const error = this.route(command, args, db);
@@ -163,7 +164,9 @@ export class AtomicBatch {
     ctx.beginNextOfBatch(args, db, noTouch);
     // Switch to the caller's reply buffer: a script has its own, and the command's budget uses that buffer's limit.
     ctx.reply = reply;
-    this.hitLockedKey = this.hasLocks && executor.locks.blocksCommand(command, args);
+    const { locks } = executor;
+    this.hitLockedKey =
+      this.hasLocks && locks.blocksCommand(command, args) && (canWait || !locks.overridesCopy(command, args));
     if (this.hitLockedKey) reply.error(KEY_IS_MOVING);
     else executor.runCommand(command, args, reply, NOTHING_PREPARED);
     return DONE;
@@ -181,7 +184,7 @@ export class AtomicBatch {
     }
   }
 
-  /** True if MIGRATE has locked a key in a latched shard. */
+  /** True if MIGRATE or a stepped copy has locked a key in a latched shard. */
   get hasLocks(): boolean {
     return (this.ctx.listening & LOCKS) !== 0;
   }

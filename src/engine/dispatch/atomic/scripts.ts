@@ -463,8 +463,9 @@ export class Scripts implements ScriptHost {
     const began = this.calls.beginScriptCall(session, command, args);
     if (command.isWrite && !this.markWrite()) return false;
     if (command.session !== null) {
-      // A published message cannot be undone, so restart the script with all latches first.
-      if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0) return this.startAgain();
+      // A published message cannot be undone.
+      if (this.undoable && (command.flagBits & FLAG.may_replicate) !== 0 && !this.tryEndUndo())
+        return this.startAgain();
       runNestedSessionCommand(session, command, args, reply);
     } else if (!this.runData(command, args, reply)) return this.startAgain();
     this.scriptCalls.endCall(session, command, args, reply, start, began);
@@ -482,7 +483,7 @@ export class Scripts implements ScriptHost {
     // Inside EXEC, the replies of earlier commands may have pinned large values that must not be copied yet.
     const { pinned } = executor.large;
     // SCAN chooses its shards by their key counts, so a second attempt can need even more latches.
-    while (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) === NEEDS_LATCHES)
+    while (atomicBatch.runNested(command, args, reply, session.db, session.noTouch, this.undoable) === NEEDS_LATCHES)
       if (!this.latchMore(ctx.commandShards)) return false;
     if (atomicBatch.hitLockedKey && this.undoable) return false;
     // The script reads the reply now, so it must be complete.
@@ -607,6 +608,16 @@ export class Scripts implements ScriptHost {
   }
 
   // ---- undo
+
+  /** Makes the script's changes permanent. Returns false if it may still have to wait for a latch or for MIGRATE. */
+  private tryEndUndo(): boolean {
+    const { latched, ctx, locks } = this.executor;
+    if (latched.shards.count < ctx.shards || locks.hasTransferLocks) return false;
+    this.undoable = false;
+    this.batchUndo.keep();
+    this.calls.reports.end(true);
+    return true;
+  }
 
   /** Adds the script to `undeclared`, so that it starts with all latches from now on. */
   private remember(name: string): void {

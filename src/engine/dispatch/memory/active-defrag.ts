@@ -174,7 +174,7 @@ export class ActiveDefrag {
   private mayMove(shard: number): boolean {
     const { access, settings, isLoading } = this.deps;
     if ((access.stateBits() & STOP_BITS) !== 0 || isLoading(shard)) return false;
-    if (access.headers[shard].i32[SHARD.isCopySource] !== 0) return false;
+    if (access.headers[shard].i32[SHARD.copySourceLock] !== 0) return false;
     if (!access.spaces[shard].arena.capturing()) return true;
     let keptBytes = access.snapshotMemory.usedBytes() + STEP_BYTES;
     for (const { blocks } of access.versions) keptBytes += blocks.neededBytes;

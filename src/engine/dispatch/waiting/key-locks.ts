@@ -1,6 +1,10 @@
 /**
  * Determines which commands must wait for MIGRATE or a stepped copy (rule "a moving key does not change"). Called under
  * the latches, and only if a latched shard has INTEREST.locks. Unlocking a key wakes all workers.
+ *
+ * A script in EXEC, a script that has published, and an interactive transaction may write any key, and cannot wait
+ * halfway. They do not wait for a stepped copy, which takes no time in Redis: in the rare case that they write its
+ * source, the copy starts over.
  */
 
 import { Args } from '../../../resp/args.ts';
@@ -34,34 +38,53 @@ export class KeyLocks {
   }
 
   /**
-   * Returns true if the client's transaction must wait. A script in EXEC may write any key, and cannot be undone. An
-   * interactive transaction may also write any key, but waits only for a stepped copy: MIGRATE needs the event loop,
-   * which the caller may be blocking.
+   * For a command that `blocksCommand` and cannot wait. If only a stepped copy blocks the command, makes that copy
+   * start over and returns true: the command may run.
    */
-  blocksTransaction({ multi, transactionBody }: Session): boolean {
-    if (transactionBody !== null && this.tables.some(({ header }) => header[SHARD.isCopySource] !== 0)) return true;
+  overridesCopy(command: CommandInfo, args: Args): boolean {
+    if (command.spec.keys.length === 0 ? this.hasTransferLocks : this.isAnyKeyLocked(command, args, true)) return false;
+    for (const shard of this.ctx.commandShards) {
+      const { header } = this.tables[shard];
+      if (header[SHARD.copySourceLock] !== 0) header[SHARD.hasCopySourceChanged] = 1;
+    }
+    return true;
+  }
+
+  /** True if a key in any shard is locked for its transfer to another server. */
+  get hasTransferLocks(): boolean {
+    return this.tables.some(({ lockCount, header }) => lockCount > Number(header[SHARD.copySourceLock] !== 0));
+  }
+
+  /**
+   * Returns true if the client's transaction must wait. An interactive transaction never does: MIGRATE needs the event
+   * loop, which the caller may be blocking.
+   */
+  blocksTransaction({ multi }: Session): boolean {
     const transaction = multi!;
     const args = new Args();
     let at = 0;
     return transaction.commands.some((command) => {
       at = transaction.load(at, args);
-      return command.isScript ? (command.flagBits & FLAG.readonly) === 0 : this.blocksCommand(command, args);
+      if (!command.isScript) return this.blocksCommand(command, args);
+      return (command.flagBits & FLAG.readonly) === 0 && (this.hasTransferLocks || this.isAnyKeyLocked(command, args));
     });
   }
 
   /** Returns true if any of the command's keys in a held shard is locked. Always false for a record. */
-  isAnyKeyLocked(command: CommandInfo, args: Args): boolean {
+  isAnyKeyLocked(command: CommandInfo, args: Args, ignoresCopy = false): boolean {
     const { ctx, router } = this;
     const keys = router.keysOf(command, args);
     for (let i = 0; i < keys; i++) {
       const arg = router.keyArgs[i];
-      if (this.isLocked(args.buf, args.starts[arg], args.ends[arg])) return !ctx.isRecord;
+      if (this.isLocked(args.buf, args.starts[arg], args.ends[arg], ignoresCopy)) return !ctx.isRecord;
     }
     return false;
   }
 
-  isLocked(buf: Buffer, start: number, end: number): boolean {
+  isLocked(buf: Buffer, start: number, end: number, ignoresCopy = false): boolean {
     const shard = this.ctx.shardOfKey(buf, start, end);
-    return this.ctx.commandShards.has(shard) && this.tables[shard].isLocked(buf, start, end);
+    if (!this.ctx.commandShards.has(shard)) return false;
+    const table = this.tables[shard];
+    return table.isLocked(buf, start, end, ignoresCopy ? table.header[SHARD.copySourceLock] : 0);
   }
 }

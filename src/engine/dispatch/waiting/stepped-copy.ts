@@ -8,7 +8,8 @@
  *
  * Invariant 1: each step first verifies the source, because the key lock stops only clients. Expiry and eviction remove
  *              the key or lower its element count, a load or a new role renews the state generation, and
- *              defragmentation skips the shard. If the source has changed, the copy starts over.
+ *              defragmentation skips the shard. A write that cannot wait sets a flag (key-locks.ts). If the source has
+ *              changed, the copy starts over.
  */
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
@@ -87,7 +88,7 @@ export class CopyRun {
   private readonly to: Keyspace;
   /** The handle of the source's key lock, or 0. */
   private lock: Handle = 0;
-  /** The result of `describeSource` when `build` began. */
+  /** The result of `describeSource` when `build` began, or '' if the source is known to have changed. */
   private source = '';
   private build: PayloadBuild | null = null;
   /** The memory of the copy, as long as `maxmemory` does not count it. */
@@ -224,15 +225,15 @@ export class CopyRun {
   private relock(): boolean {
     const { buf, starts, ends } = this.call.args;
     const interest = this.deps.interests[this.from.shard];
-    this.lock = interest.lock(buf.subarray(starts[SOURCE], ends[SOURCE]));
-    interest.header[SHARD.isCopySource] = Number(this.lock !== 0);
+    this.lock = interest.header[SHARD.copySourceLock] = interest.lock(buf.subarray(starts[SOURCE], ends[SOURCE]));
     return this.lock !== 0;
   }
 
   private unlock(): void {
     const interest = this.deps.interests[this.from.shard];
     if (this.lock !== 0) interest.unlock(this.lock);
-    this.lock = interest.header[SHARD.isCopySource] = 0;
+    if (interest.header[SHARD.hasCopySourceChanged] !== 0) this.source = '';
+    this.lock = interest.header[SHARD.copySourceLock] = interest.header[SHARD.hasCopySourceChanged] = 0;
   }
 
   private dropCopy(): void {

@@ -126,7 +126,9 @@ class Pair {
     this.stepUntil(() => this.worker.dispatcher.isIdle);
     const { executor, access } = this.worker;
     const own = { executor, owns: () => true, isAbandoned: () => false };
-    new ShardMaintenance({ ...access, ...own, uptimeMs: () => 0 }).tick(this.leader.rig.nowMs);
+    const maintenance = new ShardMaintenance({ ...access, ...own, uptimeMs: () => 0 });
+    do maintenance.tick(this.leader.rig.nowMs);
+    while (access.spaces.some((ks) => ks.hasDropped));
     this.replicate();
     expect(contents(this.follower)).toEqual(contents(this.leader));
     for (const { worker } of [this.leader, this.follower])
@@ -182,6 +184,31 @@ describe.each(['building', 'journalling'] as const)('while the copy is %s', (pha
       ':1\r\n',
       `:${COUNT + 1}\r\n`,
     ]);
+  });
+
+  const SCRIPTS: Record<string, (code: string) => Words[]> = {
+    'that publishes': (code) => [['EVAL', `redis.call('INCR', 'runs') redis.call('PUBLISH', 'c', 'm') ${code}`, 0]],
+    'in EXEC': (code) => [['MULTI'], ['EVAL', `redis.call('INCR', 'runs') ${code}`, 0], ['EXEC']],
+  };
+
+  test.each(Object.keys(SCRIPTS))('a script %s does not wait, and its write to the source is copied', (form) => {
+    const { pair, client, leader } = begun();
+    const run = (code: string) =>
+      SCRIPTS[form](code)
+        .map((words) => leader.send(...words))
+        .at(-1);
+    expect(run("return redis.call('SET', '{b}x', 1)")).toContain(OK);
+    expect(pair.worker.access.headers[0].i32[SHARD.hasCopySourceChanged]).toBe(0);
+    // This write changes neither the entry's handle nor the element count.
+    expect(run("return redis.call('LSET', 'b', 0, 'new')")).toContain(OK);
+    expect(pair.finish(client)).toBe(OK);
+    expect([leader.send('LINDEX', 'a', 0), leader.send('GET', 'runs')]).toEqual(['$3\r\nnew\r\n', '$1\r\n2\r\n']);
+  });
+
+  test.each(Object.keys(SCRIPTS))('a script %s can flush the source', (form) => {
+    const { pair, client, leader } = begun();
+    for (const words of SCRIPTS[form]("redis.call('FLUSHALL')")) leader.send(...words);
+    expect(pair.finish(client)).toBe(`-${ERR.NO_SUCH_KEY}\r\n`);
   });
 
   test('RENAMENX does not overwrite a destination that was created in the meantime', () => {
