@@ -185,6 +185,10 @@ const LONG_RUNS: NamedRuns = {
     'node test/support/own-packages.ts test/e2e/raft/real-clients && ' +
       'unshare --net --pid --fork --kill-child --mount-proc node test/e2e/raft/real-clients/client-matrix.ts',
   ],
+  'worker-outages': [
+    'as root: Celery and Sidekiq through 20 restarts of a server, and through 30 s without a Raft majority',
+    'unshare --net --pid --fork --kill-child --mount-proc node test/e2e/raft/real-clients/worker-outages.ts',
+  ],
   'raft-operator-faults': [
     'as root: 100 runs with operator errors, RAFT_PARALLEL (3) at a time',
     'node test/e2e/raft/operator-runs/many-operator-runs.ts',

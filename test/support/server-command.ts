@@ -29,7 +29,10 @@ export const REFERENCES =
   join(process.env['XDG_CACHE_HOME'] || join(homedir(), '.cache'), 'skein-references');
 
 /** Returns the path of a program that test/compat/install-references.sh installs, or null if it is missing. */
-export function referenceProgram(name: ReferenceName | 'redis-py-7' | 'deploy-tools', program: string): string | null {
+export function referenceProgram(
+  name: ReferenceName | 'redis-py-7' | 'celery-5.6' | 'deploy-tools',
+  program: string,
+): string | null {
   const path = join(REFERENCES, name, 'bin', program);
   return existsSync(path) ? path : null;
 }

@@ -48,6 +48,7 @@ export class BridgedGroup {
     const isServing = (info: string) =>
       /raft_state:(leading|following)/.test(info) && info.match(/voter=1,reachable=1/g)?.length === MEMBERS.length;
     const isHealthy = async () => {
+      if (this.nodes.some(({ running }) => !running)) return false;
       const infos = (await Promise.all(MEMBERS.map((member) => this.ask(member, 'INFO', 'raft')))).map(String);
       const leaders = new Set(infos.map((info) => /raft_leader_id:(\d+)/.exec(info)?.[1]));
       return infos.every(isServing) && leaders.size === 1 && !leaders.has('0');

@@ -10,12 +10,10 @@ export interface Client {
   /** Increments the counter or, if there is a worker, adds jobs. */
   readonly producer: readonly string[];
   readonly worker?: readonly string[];
-  /** True if the worker can stop consuming after it has reconnected, as it does after a restart of Redis. */
-  readonly stallsAfterReconnect?: boolean;
 }
 
-const INSTALL = `apt-get install python3-celery python3-redis ruby-sidekiq nftables iproute2
-bash test/compat/install-references.sh`;
+const INSTALL = `apt-get install python3-redis ruby-sidekiq nftables iproute2
+bash test/compat/install-references.sh celery`;
 const NODE = process.execPath;
 const PYTHON = '/usr/bin/python3';
 
@@ -33,22 +31,29 @@ function npmVersion(name: string): string {
   return JSON.parse(readFileSync(findPackageJSON(name, import.meta.url)!, 'utf8')).version;
 }
 
-/** Returns all clients. Throws an error with installation instructions if a program is missing. */
-export function installedClients(): Client[] {
-  outputOf('nft', '--version');
-  const pythons = [PYTHON, referenceProgram('redis-py-7', 'python') ?? 'redis-py-7'];
+/** Returns Celery and Sidekiq. Debian's Celery 5.2 is not used, because it can stop consuming after any reconnect. */
+export function jobWorkers(): Client[] {
+  const python = referenceProgram('celery-5.6', 'python') ?? 'celery-5.6';
   return [
     {
-      name: `Celery ${pythonVersion(PYTHON, 'celery')}`,
-      producer: [PYTHON, 'celery_jobs.py', 'producer'],
-      worker: [PYTHON, 'celery_jobs.py', 'worker'],
-      stallsAfterReconnect: true,
+      name: `Celery ${pythonVersion(python, 'celery')}`,
+      producer: [python, 'celery_jobs.py', 'producer'],
+      worker: [python, 'celery_jobs.py', 'worker'],
     },
     {
       name: outputOf('sidekiq', '--version'),
       producer: ['ruby', 'sidekiq_jobs.rb'],
       worker: ['sidekiq', '-r', './sidekiq_jobs.rb'],
     },
+  ];
+}
+
+/** Returns all clients. Throws an error with installation instructions if a program is missing. */
+export function installedClients(): Client[] {
+  outputOf('nft', '--version');
+  const pythons = [PYTHON, referenceProgram('redis-py-7', 'python') ?? 'redis-py-7'];
+  return [
+    ...jobWorkers(),
     {
       name: `BullMQ ${npmVersion('bullmq')}`,
       producer: [NODE, 'bullmq-producer.ts'],

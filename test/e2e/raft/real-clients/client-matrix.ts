@@ -8,12 +8,11 @@
  * commands on a new connection. Missed pub/sub messages are always only reported, because they are not in the log.
  */
 import { BridgedGroup } from './bridged-group.ts';
-import { type Client, installedClients } from './client-list.ts';
+import { installedClients } from './client-list.ts';
 import type { Outcome } from './client-run.ts';
 import { measure, SCENARIOS, type Scenario } from './scenarios.ts';
 
-function hasFailed({ errors, surplus, failures }: Outcome, { disconnects }: Scenario, client: Client): boolean {
-  if (disconnects && client.stallsAfterReconnect) return failures.some((failure) => failure !== 'stalled');
+function hasFailed({ errors, surplus, failures }: Outcome, { disconnects }: Scenario): boolean {
   return failures.length > 0 || (errors.length + surplus > 0 && !disconnects);
 }
 
@@ -37,7 +36,7 @@ try {
   for (const scenario of scenarios) {
     console.error(`${scenario.name} …`);
     for (const [i, outcome] of (await measure(group, scenario, clients)).entries()) {
-      const failed = hasFailed(outcome, scenario, clients[i]);
+      const failed = hasFailed(outcome, scenario);
       rows[i].push(failed ? `**failed**: ${cellText(outcome)}` : cellText(outcome));
       console.error(`  ${clients[i].name}: ${outcome.operations} operations, ${rows[i].at(-1)}`);
       for (const error of [...new Set(outcome.errors)].slice(0, 3)) console.error(`    ${error}`);

@@ -5,9 +5,9 @@ import type { Client } from './client-list.ts';
 import { ClientRun, type Outcome } from './client-run.ts';
 
 /** The member to which all clients connect. */
-const HOME = 0;
+export const HOME = 0;
 /** The other members. The first one leads at the start of each scenario. */
-const OTHERS = [1, 2];
+export const OTHERS = [1, 2];
 
 export interface Scenario {
   readonly name: string;
