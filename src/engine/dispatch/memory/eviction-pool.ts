@@ -1,5 +1,7 @@
 /** Candidates for eviction. */
 
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
+
 const CANDIDATES = 16;
 const FIRST_KEY_BYTES = 64;
 
@@ -52,7 +54,7 @@ export class EvictionPool {
     own.hash = hash;
     own.keyBytes = end - start;
     if (own.key.length < own.keyBytes) own.key = Buffer.alloc(own.keyBytes);
-    buf.copy(own.key, 0, start, end);
+    copyInto(own.key, 0, buf, start, own.keyBytes);
     this.sort(index);
   }
 

@@ -83,13 +83,12 @@ export class KeySampler {
    */
   plan(samples: number, rules: RuleLimits): readonly number[] {
     const { ctx, quotas, weights } = this;
-    const byUsage = this.choice === CHOICE.usage;
+    const isRandom = this.choice === CHOICE.random;
     // Earlier candidates would bias random eviction toward old keys, and the next keys to expire are sampled again.
-    if (!byUsage) this.pool.clear();
+    if (this.choice !== CHOICE.usage) this.pool.clear();
     this.prepared = 0;
-    const parts = this.choice === CHOICE.random ? 1 : PARTS_PER_SAMPLING;
-    const keys = this.choice === CHOICE.random ? 1 : samples * (byUsage ? EVICTIONS_PER_SAMPLING : 1);
-    const keysPerPart = Math.ceil(Math.min(keys, MAX_SAMPLES) / parts);
+    const parts = isRandom ? 1 : PARTS_PER_SAMPLING;
+    const keysPerPart = Math.min((isRandom ? 1 : samples) * EVICTIONS_PER_SAMPLING, MAX_SAMPLES) / parts;
     let total = 0;
     for (const ks of ctx.spaces) total += weights[ks.shard] = ctx.leads(ks.shard) ? this.weightOf(ks, rules) : 0;
     const interval = total / parts;
@@ -102,7 +101,7 @@ export class KeySampler {
 
   /** Marks the pass as complete, so that its candidates serve the next evictions. */
   endPass(): void {
-    if (this.choice === CHOICE.usage) this.prepared = EVICTIONS_PER_SAMPLING - 1;
+    this.prepared = EVICTIONS_PER_SAMPLING - 1;
   }
 
   /** Returns the number of a shard's evictable keys. Memory rules count no keys, so with rules it estimates bytes. */
@@ -163,8 +162,10 @@ export class KeySampler {
     const { sampled, ctx } = this;
     if (!this.policy.onlyVolatile) return ks.sampleEntries(db, ctx.random32(), sampled, max);
     if (this.choice === CHOICE.expiry && max < MAX_SAMPLES) {
-      sampled[0] = ks.expiries.firstEntry(db);
-      return 1;
+      // The earliest expiry times are at the front of the heap.
+      const count = Math.min(keys, max);
+      for (let i = 0; i < count; i++) sampled[i] = ks.expiries.entryAt(db, i);
+      return count;
     }
     for (let i = 0; i < max; i++) sampled[i] = ks.expiries.entryAt(db, ctx.random32() % keys);
     return max;
