@@ -1,17 +1,13 @@
 /** Runs clients that race on a few keys of one server, and records what they saw. */
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
+import { SeededChoice } from '../differential/seeded-choice.ts';
 import { History } from './history.ts';
 
-/** Returns a seeded xorshift32 generator of integers in [0, `limit`). Reproducible, but not of statistical quality. */
+/** Returns a seeded generator of integers in [0, `limit`). Adjacent seeds give unrelated sequences. */
 export function dice(seed: number): (limit: number) => number {
-  let state = (seed ^ 0x9e3779b9) | 1;
-  return (limit) => {
-    state ^= state << 13;
-    state ^= state >>> 17;
-    state ^= state << 5;
-    return (state >>> 0) % limit;
-  };
+  const choice = new SeededChoice(seed);
+  return (limit) => choice.between(0, limit - 1);
 }
 
 export interface Race {

@@ -39,10 +39,7 @@ export interface RunPlan {
 
 export const pick = <T>(roll: Roll, items: readonly T[]): T => items[roll(items.length)];
 
-/**
- * Returns a random number generator for one `purpose`. Hashes the seed, because adjacent seeds of `dice` produce
- * identical or similar sequences.
- */
+/** Returns a random number generator for one `purpose`, independent of those for other purposes. */
 export function diceFor(seed: number, purpose: string): Roll {
   return dice(createHash('sha1').update(`${seed} ${purpose}`).digest().readInt32LE());
 }
