@@ -63,7 +63,7 @@ const BEFORE_MERGE = [
   'test/e2e/differential/{generated-commands,lua-strings,lua-syntax,lua-wasm,random-commands,sort-commands}.test.ts',
   'test/e2e/directory/unusual-processes.test.ts',
   'test/e2e/features/{bloom-clients,feature-list,json-clients,search-clients}.test.ts',
-  'test/e2e/fuzz/command-reach.test.ts',
+  'test/e2e/fuzz/{command-reach,records-fuzz}.test.ts',
   'test/e2e/health/{crowded-server,skein-health,stalls}.test.ts',
   'test/e2e/http/{http-access,https,upstash-clients,waiting-requests}.test.ts',
   'test/e2e/migrate/keys-of-slots.test.ts',

@@ -10,6 +10,7 @@ import { seedOf } from '../../support/property-seed.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
+import { seedsOfBlock, stratifiedChoice } from '../differential/seeded-choice.ts';
 import { ACKNOWLEDGED, checkRecovered } from './crash-check.ts';
 import { type KeyValues, readBack, runLoad } from './crash-load.ts';
 import { recordFaults } from './fault-tally.ts';
@@ -23,13 +24,22 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 const shapes = [1, 2].flatMap((workers) =>
-  ['always', 'everysec', 'no'].map((appendfsync) => ({ workers, appendfsync })),
+  ['always', 'everysec', 'no'].map((appendfsync, i) => {
+    const seed = seedsOfBlock(SEED + workers)[i];
+    return { workers, appendfsync, seed, crossShard: stratifiedChoice(seed, 'cross-shard', ['auto', 'ring']) };
+  }),
 );
 
 describe(`acknowledged writes survive kills under load (seed ${SEED})`, () => {
-  test.each(shapes)('$workers workers, appendfsync $appendfsync', async ({ workers, appendfsync }) => {
-    const roll = dice(SEED);
-    const skeinOptions = { workers, shards: SHARDS, 'cross-shard': roll(2) === 0 ? 'auto' : 'ring' };
+  test('the runs with two workers cover both modes of cross-shard', () => {
+    const modes = shapes.filter(({ workers }) => workers === 2).map(({ crossShard }) => crossShard);
+    expect(new Set(modes)).toEqual(new Set(['auto', 'ring']));
+  });
+
+  test.each(shapes)('$workers workers, appendfsync $appendfsync, cross-shard $crossShard', async (shape) => {
+    const { workers, appendfsync, seed, crossShard } = shape;
+    const roll = dice(seed);
+    const skeinOptions = { workers, shards: SHARDS, 'cross-shard': crossShard };
     const options = { appendonly: 'yes', appendfsync };
     let server = await servers.start({ command: serverUnderTest(), options, skeinOptions });
     let contents: KeyValues[] = [];
@@ -38,7 +48,7 @@ describe(`acknowledged writes survive kills under load (seed ${SEED})`, () => {
       const onAnswer = (answers: number) => {
         if (answers === killAfter) server.signal('SIGKILL');
       };
-      const load = { clients: CLIENTS, seed: SEED + round, pipelines: Infinity, maxDepth: 40, onAnswer };
+      const load = { clients: CLIENTS, seed: seed + round, pipelines: Infinity, maxDepth: 40, onAnswer };
       const histories = await runLoad(server, load, contents);
       expect(await server.exit()).toEqual({ code: null, signal: 'SIGKILL' });
       recordFaults('kills at a random moment');

@@ -41,11 +41,11 @@ function someWrite(roll: Roll): Command[] {
 }
 
 /** Kills the server right after a reader has seen a new value. Returns the greatest value seen of each counter. */
-async function readUntilKill(server: ServerProcess, roll: Roll): Promise<number[]> {
+async function readUntilKill(server: ServerProcess, roll: Roll, round: number): Promise<number[]> {
   const seen = COUNTERS.map(() => 0);
   let newValuesLeft = 20 + roll(40);
   const clients = await Promise.all(Array.from({ length: 2 * CLIENTS }, () => server.connect()));
-  await clients[0].must('CONFIG', 'SET', 'cross-shard', ['auto', 'ring'][roll(2)]);
+  await clients[0].must('CONFIG', 'SET', 'cross-shard', ['auto', 'ring'][round % 2]);
   const loops = clients.map(async (client, n) => {
     while (n < CLIENTS) await client.pipeline(someWrite(roll));
     for (;;) {
@@ -74,7 +74,7 @@ async function crashWithReaders(rounds: number, plants: readonly Plant[]): Promi
   try {
     let server = await servers.start(start);
     for (let round = 0; round < rounds; round++) {
-      const seen = await readUntilKill(server, roll);
+      const seen = await readUntilKill(server, roll, round);
       losePower(directory, SHARDS, roll);
       server = await servers.start(start);
       const client = await server.connect();

@@ -1,3 +1,5 @@
+import { crc32 } from 'node:zlib';
+
 /** Makes random choices that are reproducible from a seed. */
 export class SeededChoice {
   private state: number;
@@ -26,5 +28,27 @@ export class SeededChoice {
 
   one<T>(values: readonly T[]): T {
     return values[Math.floor(this.fraction() * values.length)];
+  }
+}
+
+/** The number of seeds in a block of `stratifiedChoice`. */
+export const BLOCK_SEEDS = 4;
+
+/** Returns the seeds of block number `block`. */
+export function seedsOfBlock(block: number): number[] {
+  return Array.from({ length: BLOCK_SEEDS }, (_, i) => block * BLOCK_SEEDS + i);
+}
+
+/**
+ * Draws a choice that lasts for a whole run, such as the number of shards. The seeds of one block draw without
+ * replacement (Latin hypercube sampling), so a few runs cover the values. Choices of different names are independent.
+ */
+export function stratifiedChoice<T>(seed: number, name: string, values: readonly T[]): T {
+  const choice = new SeededChoice(crc32(`${name} ${Math.floor(seed / BLOCK_SEEDS)}`));
+  const left: T[] = [];
+  for (let run = 0; ; run++) {
+    if (left.length === 0) left.push(...values);
+    const [value] = left.splice(choice.between(0, left.length - 1), 1);
+    if (run === seed % BLOCK_SEEDS) return value;
   }
 }

@@ -39,13 +39,13 @@ class DataDiffers extends Error {
 }
 
 /**
- * Runs the fuzzer and returns the number of commands sent. Throws an error that says how to repeat the run and what led
- * to the failure.
+ * Runs the fuzzer, and returns the number of commands sent and the settings of the server. Throws an error that says
+ * how to repeat the run and what led to the failure.
  */
-export async function fuzz(options: FuzzOptions): Promise<number> {
+export async function fuzz(options: FuzzOptions): Promise<{ commands: number; settings: Settings }> {
   const run = new FuzzRun(options);
   try {
-    return await run.run();
+    return { commands: await run.run(), settings: run.oracle.settings };
   } catch (cause) {
     throw new Error(run.report(cause as Error), { cause });
   } finally {
@@ -56,7 +56,7 @@ export async function fuzz(options: FuzzOptions): Promise<number> {
 class FuzzRun {
   private readonly options: FuzzOptions;
   private readonly choice: SeededChoice;
-  private readonly oracle: Oracle;
+  readonly oracle: Oracle;
   /** Everything that was sent and done, in order. Notes begin with `#`. */
   private readonly transcript: Words[] = [];
   private readonly clients: RespClient[] = [];
@@ -67,7 +67,7 @@ class FuzzRun {
     this.options = options;
     this.choice = new SeededChoice(options.seed);
     const note = (text: string): void => void this.transcript.push(['#', text]);
-    this.oracle = new ORACLES[options.oracle](this.choice, options.program ?? { command: SKEIN }, note);
+    this.oracle = new ORACLES[options.oracle](options.seed, this.choice, options.program ?? { command: SKEIN }, note);
   }
 
   async run(): Promise<number> {

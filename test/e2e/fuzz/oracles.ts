@@ -7,7 +7,7 @@ import { freePort } from '../../support/free-port.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
-import type { SeededChoice } from '../differential/seeded-choice.ts';
+import { type SeededChoice, stratifiedChoice } from '../differential/seeded-choice.ts';
 import { ask, RaftGroup } from '../raft/raft-group.ts';
 import { DATABASES } from './argument-values.ts';
 import {
@@ -37,16 +37,18 @@ export abstract class Oracle {
   readonly settings: Settings;
   /** The server that receives the commands. */
   primary!: ServerProcess;
+  protected readonly seed: number;
   protected readonly choice: SeededChoice;
   protected readonly program: Program;
   protected readonly note: (text: string) => void;
 
   /** `note` adds a line to the transcript of the run. */
-  constructor(choice: SeededChoice, program: Program, note: (text: string) => void) {
+  constructor(seed: number, choice: SeededChoice, program: Program, note: (text: string) => void) {
+    this.seed = seed;
     this.choice = choice;
     this.program = program;
     this.note = note;
-    this.settings = startSettings(choice);
+    this.settings = startSettings(seed, new.target.name);
   }
 
   /** The processes that must be running. */
@@ -97,8 +99,8 @@ class RestartOracle extends Oracle {
   }
 
   async start(): Promise<void> {
-    Object.assign(this.settings, drawSettings(this.choice, JOURNAL_MODES));
-    const isCluster = this.choice.chance(0.15);
+    Object.assign(this.settings, drawSettings(this.seed, 'server', JOURNAL_MODES));
+    const isCluster = stratifiedChoice(this.seed, 'cluster', [false, false, false, true]);
     if (isCluster) Object.assign(this.settings, { 'cluster-enabled': 'yes', 'cluster-port': String(await freePort()) });
     this.primary = await this.servers.start({ ...this.program, skeinOptions: asOptions(this.settings) });
     if (!isCluster) return;
@@ -171,10 +173,10 @@ class ReplicaOracle extends Oracle {
   }
 
   async start(): Promise<void> {
-    const { choice, program } = this;
+    const { seed, program } = this;
     const modes = { ...JOURNAL_MODES, appendonly: ['yes', 'no'] };
-    Object.assign(this.settings, drawSettings(choice, modes));
-    const own = { ...startSettings(choice), ...drawSettings(choice, JOURNAL_MODES) };
+    Object.assign(this.settings, drawSettings(seed, 'master', modes));
+    const own = { ...startSettings(seed, 'replica'), ...drawSettings(seed, 'replica', JOURNAL_MODES) };
     this.replicaSettings = own;
     this.note(`the replica has ${JSON.stringify(own)}`);
     [this.primary, this.replica] = await Promise.all(
@@ -229,7 +231,11 @@ class RaftOracle extends Oracle {
     // The timeout is long because an unplanned election would drop the keys without durability in the middle of a
     // round.
     const timeouts = { 'raft-election-timeout': '20000', 'raft-wait': '45000' };
-    Object.assign(this.settings, timeouts, drawSettings(this.choice, { 'raft-snapshot-after': ['64mb', '256kb'] }));
+    Object.assign(
+      this.settings,
+      timeouts,
+      drawSettings(this.seed, 'group', { 'raft-snapshot-after': ['64mb', '256kb'] }),
+    );
     const options = asOptions(this.settings);
     this.primary = await group.add(options, program);
     await Promise.all([group.add(options, program), group.add(options, program)]);

@@ -1,5 +1,5 @@
 /** The rules and modes under which the fuzzer runs a server. Each value is in the format of CONFIG SET. */
-import type { SeededChoice } from '../differential/seeded-choice.ts';
+import { type SeededChoice, stratifiedChoice } from '../differential/seeded-choice.ts';
 import { DATABASES } from './argument-values.ts';
 
 export type Settings = Record<string, string>;
@@ -19,9 +19,10 @@ const DURABILITY_RULES = [
   '*cache:* none',
 ];
 
-const AT_START: Alternatives = {
-  shards: ['1', '2', '4'],
-  workers: ['1', '2'],
+export const AT_START: Alternatives = {
+  shards: ['1', '2', '4', '16'],
+  workers: ['1', '2', '4'],
+  'connection-routing': ['slot', 'even'],
   'durability-rule': DURABILITY_RULES,
   // Each round overrides these limits on the primary, so they only reach the readers of records, which must ignore
   // them.
@@ -52,17 +53,20 @@ const PER_ROUND: Alternatives = {
  */
 export const END_OF_ROUND: Settings = { maxmemory: '0', 'memory-rule': '', 'history-rule': '' };
 
-export function drawSettings(choice: SeededChoice, alternatives: Alternatives): Settings {
-  return Object.fromEntries(Object.entries(alternatives).map(([name, values]) => [name, choice.one(values)]));
+/** Draws settings that last for a whole run. Servers with different values of `role` get independent settings. */
+export function drawSettings(seed: number, role: string, alternatives: Alternatives): Settings {
+  return Object.fromEntries(
+    Object.entries(alternatives).map(([name, values]) => [name, stratifiedChoice(seed, `${role} ${name}`, values)]),
+  );
 }
 
-export function startSettings(choice: SeededChoice): Settings {
+export function startSettings(seed: number, role: string): Settings {
   const fixed = { databases: String(DATABASES), 'enable-debug-command': 'yes', 'proto-max-bulk-len': '1mb', hz: '100' };
-  return { ...fixed, ...drawSettings(choice, AT_START) };
+  return { ...fixed, ...drawSettings(seed, role, AT_START) };
 }
 
 export function roundSettings(choice: SeededChoice): Settings {
-  return drawSettings(choice, PER_ROUND);
+  return Object.fromEntries(Object.entries(PER_ROUND).map(([name, values]) => [name, choice.one(values)]));
 }
 
 export function drawDurabilityRule(choice: SeededChoice): string {
