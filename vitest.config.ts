@@ -1,7 +1,14 @@
+import { randomInt } from 'node:crypto';
 import { join } from 'node:path';
 import { defineConfig } from 'vitest/config';
 import { LongestFirst } from './test/support/longest-first.ts';
 import { skipReporter } from './test/support/skip-reporter.ts';
+
+// Choose the seed here, so that one number repeats the draws of all test files.
+if (process.env['PROPERTY_SEED'] === 'random') {
+  process.env['PROPERTY_SEED'] = String(randomInt(2 ** 30));
+  console.log(`PROPERTY_SEED=${process.env['PROPERTY_SEED']}`);
+}
 
 /**
  * Unit tests, which share their processes. Tests that spawn programs are excluded, because a process that has reserved

@@ -88,7 +88,7 @@ summary() {
   sort -rn "$report/files" | head -n "${CI_LONGEST_FILES:-15}"
   echo 'The steps:'
   cat "$report/times" "$report/failures"
-  echo "$((SECONDS / 60)) min $((SECONDS % 60)) s in all"
+  echo "$((SECONDS / 60)) min $((SECONDS % 60)) s in all${PROPERTY_SEED:+, with PROPERTY_SEED=$PROPERTY_SEED}"
   awk '{ p += $1; f += $2; s += $3; a += $4; outside += $5 } END {
     print a + 0 " tests of Redis are adapted: they ran with a changed expectation, and do not count as passed."
     if (outside > 0) print outside " tests were skipped, because the outside data are missing. See CONTRIBUTING.md."

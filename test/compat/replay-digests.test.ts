@@ -8,6 +8,7 @@ import { afterEach, expect, test } from 'vitest';
 import { runs } from '../e2e/differential/command-arbitraries.ts';
 import { EMPTIED_NODE, stateCommands } from '../e2e/differential/state-arbitraries.ts';
 import { describeWith } from '../support/describe-with.ts';
+import { seedOf } from '../support/property-seed.ts';
 import type { Command, RespClient } from '../support/resp-client.ts';
 import { SKEIN, STOCK } from '../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../support/server-process.ts';
@@ -19,7 +20,7 @@ const STEPS = 90;
 const STREAMS = 150;
 const DATABASES = 16;
 const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };
-const seeds = [Number(process.env['REPLAY_SEED'] ?? Math.floor(Math.random() * 2 ** 31))];
+const seeds = [seedOf('REPLAY_SEED')];
 
 /**
  * The command generators omit these nondeterministic commands, because two servers would diverge. This test only

@@ -3,6 +3,7 @@
  */
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
+import { seedOf } from '../../support/property-seed.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN, STOCK } from '../../support/server-command.ts';
@@ -12,7 +13,7 @@ import type { ClusterNode } from './cluster-node.ts';
 import { tagOfSlot } from './routing-client.ts';
 import { TestCluster } from './test-cluster.ts';
 
-const SEED = Number(process.env['SEED'] ?? 1);
+const SEED = seedOf('SEED');
 const STOCK_SLOT = 10_000;
 /** Request templates. K and L are replaced by keys, which are usually in the same slot. */
 const REQUESTS =

@@ -3,6 +3,7 @@
  * adds kills.
  */
 import { afterEach, expect, test } from 'vitest';
+import { seedOf } from '../../support/property-seed.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -25,7 +26,12 @@ describeSkein('transactions over all shards', () => {
     for (let kill = 0; kill < KILLS; kill++) {
       const probe = await server.connect();
       const before = await probe.must('MGET', ...accounts);
-      const race = bankRace(server, { clients: 6, transactions: 100_000, keys: accounts, seed: Date.now() % 100_000 });
+      const race = bankRace(server, {
+        clients: 6,
+        transactions: 100_000,
+        keys: accounts,
+        seed: seedOf('CRASH_SEED') + kill,
+      });
       race.catch(() => {});
       await waitUntil('money moves', async () => String(await probe.must('MGET', ...accounts)) !== String(before));
       await waitUntil('much of it', async () =>

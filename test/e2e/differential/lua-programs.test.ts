@@ -4,8 +4,8 @@
  *
  *   PROPERTY_SEED=random LUA_PROGRAMS=100000 npx vitest run test/e2e/differential/lua-programs.test.ts
  */
-import fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
+import { PROPERTY_SEED } from '../../support/property-seed.ts';
 import { referenceServer, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { type Difference, LuaComparison } from './lua-program-run.ts';
@@ -35,7 +35,7 @@ describe.skipIf(stockOf72 === null)('generated Lua programs', () => {
         2: [await stock.connect(2), await tested.connect(2)],
         3: [await stock.connect(3), await tested.connect(3)],
       });
-      const first = fc.readConfigureGlobal()?.seed ?? Math.floor(Math.random() * 2 ** 31);
+      const first = PROPERTY_SEED;
       const differences: string[] = [];
       for (let seed = first; seed < first + PROGRAMS && differences.length < MAX_DIFFERENCES; seed++) {
         const difference = await comparison.difference(new LuaProgram(seed));

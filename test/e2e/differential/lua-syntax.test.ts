@@ -7,6 +7,7 @@ import fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
 import { parse } from '../../../src/lua/compiler/parser.ts';
 import { describeWith } from '../../support/describe-with.ts';
+import { PROPERTY_SEED as SEED } from '../../support/property-seed.ts';
 import { STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { luaSource } from './lua-sources.ts';
@@ -14,7 +15,6 @@ import { luaSource } from './lua-sources.ts';
 const SOURCES = Number(process.env['LUA_SOURCES'] ?? 4_000);
 /** The number of sources in one pipeline to Redis. */
 const PORTION = 500;
-const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());

@@ -7,6 +7,7 @@
  */
 import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
+import { PROPERTY_SEED as SEED } from '../../support/property-seed.ts';
 import { ConnectionLost } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { pipelines } from '../replication/replicated-arbitraries.ts';
@@ -14,7 +15,6 @@ import { ask, RaftGroup, raftInfo } from './raft-group.ts';
 import { untilSameData } from './same-data.ts';
 
 const STEPS = Number(process.env['RAFT_STEPS'] ?? 24);
-const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 const REPLAY = `PROPERTY_SEED=${SEED} RAFT_STEPS=${STEPS} npx vitest run test/e2e/raft/random-entries`;
 /** Only the long run, which sets RAFT_STEPS, also tests two regions. */
 const REGIONS = process.env['RAFT_STEPS'] === undefined ? [1] : [1, 2];

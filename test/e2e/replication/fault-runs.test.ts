@@ -4,9 +4,9 @@
  *   npm run test:long -- replication-faults     100 runs, which include every fault between two Skeins. Each must heal within 10 s
  *   FAULT_RUNS=100 npx vitest run test/e2e/replication/fault-runs -t 'killed, load'       some of them
  */
-import fc from 'fast-check';
 import { afterAll, afterEach, describe, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
+import { PROPERTY_SEED as SEED } from '../../support/property-seed.ts';
 import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { SeededChoice } from '../differential/seeded-choice.ts';
@@ -20,7 +20,6 @@ import { type Link, ServerPair } from './server-pair.ts';
 /** 0 selects the short run. It shares the machine with other tests, so it does not check the recovery time. */
 const RUNS = Number(process.env['FAULT_RUNS'] ?? 0);
 const HEAL_MS = RUNS === 0 ? Number.POSITIVE_INFINITY : 10_000;
-const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 const REPLAY = `PROPERTY_SEED=${SEED} FAULT_RUNS=${RUNS} npx vitest run test/e2e/replication/fault-runs`;
 
 /** For each kind of pair: its share of a long run, and its faults in the short run. */

@@ -6,8 +6,8 @@
  */
 import { copyFileSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
 import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
+import { PROPERTY_SEED as SEED } from '../../support/property-seed.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -23,7 +23,6 @@ import { DATABASES } from './replicated-arbitraries.ts';
 import { infoField } from './scripted-master.ts';
 
 const ROUNDS = Number(process.env['MATRIX_ROUNDS'] ?? 2);
-const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 const REPLAY = `PROPERTY_SEED=${SEED} MATRIX_ROUNDS=${ROUNDS} npx vitest run test/e2e/replication/peer-matrix`;
 
 const servers = new ServerGroup();

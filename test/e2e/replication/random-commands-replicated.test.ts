@@ -9,6 +9,7 @@ import fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { infoNumber } from '../../../bench/support/compare-servers.ts';
 import { describeWith } from '../../support/describe-with.ts';
+import { PROPERTY_SEED as SEED } from '../../support/property-seed.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -18,7 +19,6 @@ import { TIMEOUT_MS, untilShown } from './info-waits.ts';
 import { DATABASES, pipelines } from './replicated-arbitraries.ts';
 
 const COMMANDS = Number(process.env['REPLICATED_COMMANDS'] ?? 4000);
-const SEED = fc.readConfigureGlobal()?.seed ?? Date.now() % 1_000_000;
 const REPLAY = `PROPERTY_SEED=${SEED} REPLICATED_COMMANDS=${COMMANDS} npx vitest run test/e2e/replication/random-commands`;
 const CLIENTS = 4;
 const PIPELINE = pipelines(20);

@@ -4,6 +4,7 @@ import { endTransaction, newTransaction, type Transaction } from '../../../../sr
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
+import { seedOf } from '../../../support/property-seed.ts';
 import { WorkerRig } from './worker-rig.ts';
 
 const SET = COMMANDS.byName('set')!;
@@ -41,7 +42,7 @@ function queuedIn(transaction: Transaction): string[][] {
 }
 
 test('commands of any length round-trip, including their RESP frames', () => {
-  const seed = Date.now() % 1_000_000;
+  const seed = seedOf('QUEUE_SEED');
   let state = seed;
   const roll = (n: number): number => {
     state = (Math.imul(state, 1664525) + 1013904223) >>> 0;

@@ -14,7 +14,7 @@ describeWith([STOCK.program], 'globMatch against Redis', () => {
     fc.array(fc.constantFrom('a', 'b', 'c', 'B', '[', ']', '*', '\\', '-', '^', '?', '\x01', '\x80', '\xff'), {
       maxLength: 6,
     }),
-    { numRuns: 300, seed: 7 },
+    { numRuns: 300 },
   );
   const names = [...new Set(keys.map((letters) => letters.join('')))].map((name) => Buffer.from(name, 'latin1'));
 
