@@ -205,7 +205,11 @@ class ReplicaOracle extends Oracle {
     this.note('the replica becomes a master and loads its own journals');
     await must(replica, 'REPLICAOF', 'NO', 'ONE');
     await reloadJournals(replica);
-    yield { server: replica, durabilityRule: this.replicaSettings['durability-rule'] };
+    // A master enforces its memory limits, which leave no room for a search index.
+    await must(replica, 'CONFIG', 'SET', ...Object.entries(END_OF_ROUND).flat());
+    const own = this.replicaSettings;
+    yield { server: replica, durabilityRule: own['durability-rule'] };
+    await must(replica, 'CONFIG', 'SET', 'maxmemory', own['maxmemory'], 'memory-rule', own['memory-rule']);
     await must(replica, 'DEBUG', 'CHANGE-REPL-ID');
     await this.attach();
   }
