@@ -117,10 +117,10 @@ export const RAFT_SETTINGS = [
   ),
   integer(
     'raft-wait',
-    3000,
-    0,
+    -1,
+    -1,
     3_600_000,
-    'Milliseconds that a command waits for a leader before it fails with CLUSTERDOWN.',
+    'Milliseconds that a command waits for a leader before it fails with CLUSTERDOWN. -1 = no limit, except 3000 for cluster and HTTP clients.',
     ANY_TIME,
   ),
   integer(

@@ -66,7 +66,12 @@ const shortly = (reply: Reply): Reply => (reply instanceof ReplyError ? reply.me
 /** Runs the scenario, and throws if the leader violates a guarantee. `start` contains the leader's start options. */
 export async function runDeposal(group: RaftGroup, start: Partial<StartOptions> = {}): Promise<void> {
   for (const timeoutMs of ELECTION_TIMEOUTS_MS) {
-    const options = { workers: 2, 'raft-election-timeout': timeoutMs, 'notify-keyspace-events': 'KEA' };
+    const options = {
+      workers: 2,
+      'raft-wait': 3000,
+      'raft-election-timeout': timeoutMs,
+      'notify-keyspace-events': 'KEA',
+    };
     const leader = await group.add(options, start);
     await ask(leader, 'MSET', 'kept', 'old', 'quiet', 'old');
     await ask(leader, 'RPUSH', 'list', 'x');

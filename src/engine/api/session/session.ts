@@ -93,6 +93,8 @@ export interface ServerContext extends InfoSource {
 export interface Peer extends PushPeer {
   /** True once a network client has closed its sending side. */
   readonly inputEnded?: boolean;
+  /** True for a connection without a socket of its own: a client of a feature's port, or of the host program. */
+  readonly isLocal?: boolean;
   /** Sends the reply of a parked command and reads the next commands. */
   complete(replyBytes: Buffer): void;
   /**

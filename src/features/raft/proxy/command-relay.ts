@@ -37,6 +37,7 @@ import { runAck, runStep } from './link-steps.ts';
 import { OutputRecovery } from './output-recovery.ts';
 import { RelayedClient } from './relayed-client.ts';
 import { CHANGES } from './request-writer.ts';
+import { boundedWaitMs, leaderWaitMs } from './wait-limits.ts';
 
 const ONLY_AT_LEADER = 'ERR This command needs the leader and cannot be forwarded: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
@@ -240,7 +241,9 @@ export class CommandRelay implements Relay {
       client.positions = null;
     }
     const waits = route === ROUTE.discovery && this.lacksLeader(command);
-    return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUN;
+    return waits && this.mayWait(session, boundedWaitMs(this.worker.settings))
+      ? this.clientOf(session).park(args, RETRY_MS)
+      : RUN;
   }
 
   /**
@@ -348,11 +351,8 @@ export class CommandRelay implements Relay {
       return false;
     if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
     const ageMs = dataAgeMs(this.raft.regions[region], session.server.uptimeMs());
-    return (
-      ageMs >= 0 &&
-      ageMs <= this.worker.settings.number('raft-max-staleness') &&
-      this.mayWait(session, 'raft-max-staleness')
-    );
+    const maxAgeMs = this.worker.settings.number('raft-max-staleness');
+    return ageMs >= 0 && ageMs <= maxAgeMs && this.mayWait(session, maxAgeMs);
   }
 
   private forwardingError({ multi, tracking }: Session, command: CommandInfo): string | null {
@@ -372,17 +372,17 @@ export class CommandRelay implements Relay {
     const nowMs = session.server.uptimeMs();
     if (client.isBusy) return client.park(args);
     if (nowMs >= client.failsUntilMs) {
-      if (this.mayWait(session, 'raft-wait')) return client.parkForLeader(command, args, RETRY_MS);
+      if (this.mayWait(session, leaderWaitMs(session))) return client.parkForLeader(command, args, RETRY_MS);
       client.failsUntilMs = nowMs + PIPELINE_FAILS_MS;
     }
     return this.refuse(session, command, NO_LEADER);
   }
 
-  private mayWait(session: Session, limit: 'raft-wait' | 'raft-max-staleness'): boolean {
+  private mayWait(session: Session, limitMs: number): boolean {
     const client = this.clientOf(session);
     const nowMs = session.server.uptimeMs();
     client.waitsSinceMs ||= nowMs;
-    return nowMs - client.waitsSinceMs < this.worker.settings.number(limit);
+    return nowMs - client.waitsSinceMs < limitMs;
   }
 
   private refuse(session: Session, command: CommandInfo, error: string): typeof RUN | DispatchResult {

@@ -15,6 +15,7 @@ import { afterWaiting } from '../../../engine/api/spec/blocking-timeout.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import { frameText } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';
@@ -27,6 +28,7 @@ import { BROKEN, FIRST_ADOPT_REPLY, type LinkEnd, type LinkEvents, MemberLink } 
 import { filterInvalidation } from './relayed-invalidations.ts';
 import { REQUEST, type RequestExtras, RequestQueue } from './request-queue.ts';
 import { UnansweredRequests } from './unanswered-requests.ts';
+import { leaderWaitMs } from './wait-limits.ts';
 
 export const NO_LEADER = 'CLUSTERDOWN The group has no leader that this node can reach';
 export const SNAPSHOT_LOST =
@@ -43,6 +45,8 @@ const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 /** A request may itself bring down each leader, as a write that fits on no disk does, so it is not resent forever. */
 const MAX_LOSSES = 3;
 const RETRY_MS = 25;
+/** A leader that has accepted no link for this long is reported in the log, because the client may get no error. */
+const WARN_MS = 5000;
 /** The minimum grace period in which a former leader can send its last replies. */
 const MIN_GRACE_MS = 1000;
 /**
@@ -62,7 +66,7 @@ type Held = 'none' | 'requested' | 'open' | 'lost';
 
 /**
  * The forwarded requests of one client. Uses at most one link, opened on demand. Requests that find no leader within
- * raft-wait fail with NO_LEADER.
+ * `leaderWaitMs` fail with NO_LEADER.
  */
 export class LeaderRequests implements LinkEvents {
   readonly queue: RequestQueue;
@@ -105,6 +109,8 @@ export class LeaderRequests implements LinkEvents {
   private stalledMs = NEVER;
   private silentMs = NEVER;
   private retryMs = 0;
+  /** The uptime in ms at which the leader is reported, unless a link to that leader becomes ready before. */
+  private warnAtMs = NEVER;
   /** The uptime in ms since which a former leader is silent, unreachable and replaced. */
   private goneMs = NEVER;
   /** If the oldest request has a timeout: the uptime in ms from which that timeout counts. */
@@ -225,7 +231,7 @@ export class LeaderRequests implements LinkEvents {
     const graceMs = Math.max(
       MIN_GRACE_MS,
       settings.number('raft-election-timeout'),
-      leader === null ? settings.number('raft-wait') : 0,
+      leader === null ? leaderWaitMs(this.session) : 0,
     );
     const isGone = leader !== null && !isReachable(server.features.raft!, this.link!.member.id);
     this.silentMs = this.isClientSlow ? nowMs : Math.min(this.silentMs, nowMs);
@@ -244,9 +250,14 @@ export class LeaderRequests implements LinkEvents {
     // it.
     if (link !== null) return;
     const isUntried = leader !== null && leader.id !== this.lastTried;
-    if (!isUntried && nowMs - this.stalledMs > worker.settings.number('raft-wait')) return this.failAll(NO_LEADER);
+    if (!isUntried && nowMs - this.stalledMs > leaderWaitMs(session)) return this.failAll(NO_LEADER);
+    if (leader === null || isUntried || this.stalledMs === NEVER) this.warnAtMs = nowMs + WARN_MS;
     this.stalledMs = Math.min(this.stalledMs, nowMs);
     if (leader === null || nowMs < this.retryMs) return this.retryLater();
+    if (nowMs > this.warnAtMs) {
+      worker.control.logAt('warning', `A client waits: the leader accepts no link at ${leader.host}:${leader.port}`);
+      this.warnAtMs = NEVER;
+    }
     this.lastTried = leader.id;
     this.retryMs = nowMs + RETRY_MS;
     this.expectReceipts(FIRST_ADOPT_REPLY);
@@ -290,6 +301,7 @@ export class LeaderRequests implements LinkEvents {
   // ---- LinkEvents
 
   ready(): void {
+    this.warnAtMs = NEVER;
     this.schedule();
   }
 
@@ -328,7 +340,7 @@ export class LeaderRequests implements LinkEvents {
     this.invalidateCache();
     if (ranNothing || queue.sent === 0) this.prepareResend(refusal);
     else {
-      const times = { endedMs: nowMs, silentSinceMs: Math.min(this.silentMs, nowMs) };
+      const times = { endedMs: nowMs, deadlineMs: Math.min(this.silentMs, nowMs) + leaderWaitMs(this.session) };
       this.unanswered = new UnansweredRequests(worker, queue, this.receipts, link!.replies - this.queuedReplies, times);
       link!.close();
       this.link = null;
@@ -376,9 +388,17 @@ export class LeaderRequests implements LinkEvents {
   }
 
   /**
-   * Closes the client after the replies so far, instead of failing its blocked write: queue libraries reconnect after a
+   * Returns true if the error at `start` is UNKNOWN for a blocking pop or a PUBLISH. Queue libraries reconnect after a
    * disconnect, but some exit after an error. No later write may have executed, because the client may resend it.
    */
+  private prefersDisconnect(buf: Buffer, start: number): boolean {
+    const bits = this.queue.bitsOf(0);
+    const isRepeatable = (bits & REQUEST.writes) === 0 ? (bits & REQUEST.publishes) !== 0 : this.hasTimeout;
+    const isUnknown = isRepeatable && buf.toString('latin1', start, start + UNKNOWN_CODE.length) === UNKNOWN_CODE;
+    return isUnknown && !this.queue.hasLaterWrite;
+  }
+
+  /** Discards the unanswered requests, and closes the client after the replies so far. */
   private disconnect(): void {
     this.closeLink();
     this.flush();
@@ -401,8 +421,7 @@ export class LeaderRequests implements LinkEvents {
   private answer(buf: Buffer, start: number, end: number): void {
     const { queue } = this;
     const onReply = queue.extrasOf(0)?.onReply;
-    const isUnknown = this.hasTimeout && buf.toString('latin1', start, start + UNKNOWN_CODE.length) === UNKNOWN_CODE;
-    if (isUnknown && onReply === undefined && queue.countToLast(REQUEST.writes) === 1) return this.disconnect();
+    if (buf[start] === MINUS && onReply === undefined && this.prefersDisconnect(buf, start)) return this.disconnect();
     if ((queue.shift() & REQUEST.silent) === 0) this.deliver(buf, start, end);
     this.startTimeout();
     this.stalledMs = NEVER;

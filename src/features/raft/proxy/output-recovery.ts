@@ -23,6 +23,7 @@ import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { LastIdQuery } from './last-id-query.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import type { Call, RequestWriter } from './request-writer.ts';
+import { leaderWaitMs } from './wait-limits.ts';
 
 const POLL_MS = 10;
 const ALL_REGIONS = -1;
@@ -68,7 +69,7 @@ export class OutputRecovery {
 
   constructor(deps: OutputRecoveryDeps) {
     this.deps = deps;
-    this.deadlineMs = deps.worker.server.uptimeMs() + deps.worker.settings.number('raft-wait');
+    this.deadlineMs = deps.worker.server.uptimeMs() + leaderWaitMs(deps.session);
   }
 
   /** Takes over a lost output, unless it has been added before. */

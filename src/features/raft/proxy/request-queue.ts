@@ -27,8 +27,10 @@ export const REQUEST = {
   unlogged: 64,
   /** The request may use other regions than `regionOf` returns. */
   anyRegion: 128,
+  /** The request publishes messages and changes no data. */
+  publishes: 256,
 } as const;
-const REGION_SHIFT = 8;
+const REGION_SHIFT = 9;
 
 /** What only some requests have. */
 export interface RequestExtras {
@@ -88,11 +90,12 @@ export class RequestQueue {
     this.extras[this.first + request] = { ...this.extrasOf(request), reply };
   }
 
-  /** Returns the number of sent requests up to and including the last one that has one of these bits. */
-  countToLast(bits: number): number {
-    let left = this.sent;
-    while (left > 0 && (this.bitsOf(left - 1) & bits) === 0) left--;
-    return left;
+  /** True if a request after the oldest one may have changed data. */
+  get hasLaterWrite(): boolean {
+    for (let i = 1; i < this.count; i++)
+      if ((this.bitsOf(i) & REQUEST.writes) !== 0 && (i < this.sent || this.extrasOf(i)?.reply !== undefined))
+        return true;
+    return false;
   }
 
   /** Records that a missing receipt proves nothing about the oldest `count` requests. */

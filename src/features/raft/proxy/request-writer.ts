@@ -161,6 +161,7 @@ export class RequestWriter {
   /** Returns the REQUEST bits that tell whether a command may run twice, and whether the log shows that it has run. */
   private effectBits({ flagBits, usesData, reach, spec }: CommandInfo): number {
     const changes = (flagBits & CHANGES) !== 0;
+    if (changes && spec.group === 'pubsub') return REQUEST.unlogged | REQUEST.publishes;
     if (!usesData) return changes || spec.name === 'kill' ? REQUEST.unlogged : 0;
     const regionBit = reach !== REACH.keys && spec.group !== 'scripting' && this.hasRegions ? REQUEST.anyRegion : 0;
     if (!changes) return regionBit;

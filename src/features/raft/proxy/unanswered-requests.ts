@@ -15,13 +15,13 @@ const SAME_LEADER_MS = 500;
 /** Uptimes in ms. */
 interface LinkTimes {
   readonly endedMs: number;
-  /** Since when the requests have been waiting for a former leader. That time counts towards raft-wait. */
-  readonly silentSinceMs: number;
+  /** When the requests stop waiting for the log. May be infinite. */
+  readonly deadlineMs: number;
 }
 
 /** The sent requests of a queue. They must not be removed until `settle` has returned true. */
 export class UnansweredRequests {
-  private readonly worker: Pick<WorkerThread, 'server' | 'settings' | 'counters'>;
+  private readonly worker: Pick<WorkerThread, 'server' | 'counters'>;
   private readonly queue: RequestQueue;
   private readonly receipts: LinkReceipts | null;
   private readonly times: LinkTimes;
@@ -81,12 +81,12 @@ export class UnansweredRequests {
   /** Returns true while the commit of a later term is still to be expected in a region. */
   private awaitsLog(region: number): boolean {
     const { receipts, times } = this;
-    const { server, settings } = this.worker;
+    const { server } = this.worker;
     if (receipts === null || receipts.isComplete(region)) return false;
     const { status } = server.features.raft!.regions[region];
     const isInOffice = status[STATUS.freshAtMs] > times.endedMs + SAME_LEADER_MS;
     if (isInOffice && status[STATUS.term] === receipts.options.terms[region]) return false;
-    return server.uptimeMs() - times.silentSinceMs < settings.number('raft-wait');
+    return server.uptimeMs() < times.deadlineMs;
   }
 
   private answer(request: number, reply: Buffer): void {

@@ -14,6 +14,7 @@ import { readAclFile } from '../../../server/threads/user-settings.ts';
 import { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import type { GroupUsers } from '../core/raft-types.ts';
 import { AGAIN, type ThreadRequest } from '../node/raft-thread-messages.ts';
+import { boundedWaitMs } from '../proxy/wait-limits.ts';
 import { nextRevision } from './former-users.ts';
 import { MemberUsers } from './member-users.ts';
 import { fitsGroup, TOO_MANY_USERS } from './user-lines.ts';
@@ -109,7 +110,7 @@ export class UserChanges {
   private runSerialized<T>(run: (endMs: number) => Promise<T>): Promise<T> {
     const { settings, host } = this.acceptor;
     settings.refresh();
-    const ms = Math.max(settings.number('raft-wait'), TIMEOUT_ELECTIONS * settings.number('raft-election-timeout'));
+    const ms = Math.max(boundedWaitMs(settings), TIMEOUT_ELECTIONS * settings.number('raft-election-timeout'));
     const endMs = host.clock.uptimeMs() + ms;
     this.waiting++;
     const result = this.queue.then(() => run(endMs)).finally(() => this.waiting--);

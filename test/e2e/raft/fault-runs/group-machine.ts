@@ -85,6 +85,7 @@ export class GroupMachine {
       'enable-debug-command': 'yes',
       'connection-routing': 'even',
       'raft-election-timeout': this.plan.electionMs,
+      'raft-wait': 3000,
       ...this.plan.settings,
       ...this.role,
     };

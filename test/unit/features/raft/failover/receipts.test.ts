@@ -81,8 +81,8 @@ class Link {
   settle(): string[] | null {
     const { queue } = this;
     const { server, executor } = this.node.worker;
-    const worker = { server, settings: server.settings, counters: executor.ctx.counters };
-    const times = { endedMs: server.uptimeMs(), silentSinceMs: server.uptimeMs() };
+    const worker = { server, counters: executor.ctx.counters };
+    const times = { endedMs: server.uptimeMs(), deadlineMs: Number.POSITIVE_INFINITY };
     if (!new UnansweredRequests(worker, queue, this.receipts, this.received, times).settle()) return null;
     return Array.from({ length: queue.count }, (_, i) =>
       String(queue.extrasOf(i)?.reply ?? RESENT).replace(/ .*/s, ''),
