@@ -58,6 +58,16 @@ export function isReachable(raft: SharedRaftState, id: NodeId): boolean {
   return raft.node.read()?.unreachable.includes(id) !== true;
 }
 
+/** Returns the number of outages that have ended (node/leader-contact.ts), for `hasOutageSince`. */
+export function endedOutages(raft: SharedRaftState): number {
+  return Math.floor((raft.node.read()?.outageCounter ?? 0) / 2);
+}
+
+/** Returns true if this node has been in an outage at any time since `endedOutages` returned `ended`. */
+export function hasOutageSince(raft: SharedRaftState, ended: number): boolean {
+  return (raft.node.read()?.outageCounter ?? 0) > 2 * ended;
+}
+
 /** Returns the members that lead no region. */
 export function followersOf(raft: SharedRaftState): Member[] {
   return membersOf(raft).filter(({ id }) => !leadsAny(raft, id));

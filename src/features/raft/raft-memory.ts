@@ -101,6 +101,8 @@ export interface RaftNodeInfo {
   readonly usersRevision?: number;
   /** The election timeout currently used by this node. */
   readonly electionMs?: number;
+  /** Increases when this node loses its leader or majority and when that outage ends, so it is odd during an outage. */
+  readonly outageCounter?: number;
 }
 
 export interface RaftMemory {

@@ -13,7 +13,7 @@ export const LINK_STATE = { none: 0, open: 1, refused: 2 } as const;
 export interface Relayed {
   /** True while replies from the leader are outstanding. No other reply may be sent before them. */
   readonly isBusy: boolean;
-  /** True if one of the unanswered commands may block. */
+  /** True if one of the unanswered commands may block, or waits because its leader was lost. */
   readonly isBlocked: boolean;
   /** True if the client's links can be closed without losing replies or state. */
   readonly isNeutral: boolean;

@@ -2,7 +2,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
-import { HttpServer, TOKEN } from '../http/http-server.ts';
+import { HttpServer } from '../http/http-server.ts';
 import { ClientGroup, errorLike } from './client-group.ts';
 import { ask, raftInfo } from './raft-group.ts';
 

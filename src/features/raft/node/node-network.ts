@@ -117,6 +117,7 @@ export class NodeNetwork {
   }
 
   private receive(region: number, message: Message): void {
+    if (message.kind === 'append' || message.kind === 'appended') this.thread.contact.record(region);
     if (message.kind !== 'timeoutNow' || !this.mustNotLead) this.thread.regions.get(region)?.receive(message);
   }
 

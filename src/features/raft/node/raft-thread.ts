@@ -27,6 +27,7 @@ import { DiskReserve, freeBytesOf } from './disk-reserve.ts';
 import { GroupRequests } from './group-requests.ts';
 import { GroupVersionManager } from './group-version-manager.ts';
 import { IdentityFile } from './identity-file.ts';
+import { LeaderContact } from './leader-contact.ts';
 import { MemberAddresses } from './member-addresses.ts';
 import { NodeNetwork } from './node-network.ts';
 import { NodeStores } from './node-stores.ts';
@@ -62,6 +63,7 @@ export class RaftThread implements RegionHost {
   readonly users: UserReplication;
   readonly requests = new GroupRequests(this);
   readonly addresses = new MemberAddresses(this);
+  readonly contact = new LeaderContact(this);
   readonly nowMs = systemClock.uptimeMs;
   readonly random = Math.random;
   /** True while a stuck thread of this process keeps clients waiting (rule "stuck workers"). */
@@ -196,6 +198,7 @@ export class RaftThread implements RegionHost {
     const nowMs = this.nowMs();
     this.skipsTick = !this.skipsTick && nowMs - this.tickedAtMs > this.timing.electionMs / 2;
     this.tickedAtMs = nowMs;
+    this.contact.check();
     if (this.skipsTick) this.network.repeatHeartbeats();
     else this.regions.tick();
     this.users.follow();
@@ -235,6 +238,7 @@ export class RaftThread implements RegionHost {
       lacksAddress: this.addresses.isUnknown,
       usersRevision: this.users.applied,
       electionMs: this.timing.electionMs,
+      outageCounter: this.contact.outageCounter,
     };
     if (JSON.stringify(facts) !== JSON.stringify(this.words.node.read())) this.words.node.write(facts);
   }

@@ -23,7 +23,7 @@ import type { QuorumWaits } from '../data/quorum-waits.ts';
 import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { ReceiptInbox } from '../failover/receipt-inbox.ts';
-import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
+import { dataAgeMs, endedOutages, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { deposedError, LINK_STATE } from '../relayed.ts';
@@ -381,6 +381,7 @@ export class CommandRelay implements Relay {
   private mayWait(session: Session, limitMs: number): boolean {
     const client = this.clientOf(session);
     const nowMs = session.server.uptimeMs();
+    if (client.waitsSinceMs === 0) client.outagesBeforeWait = endedOutages(this.raft);
     client.waitsSinceMs ||= nowMs;
     return nowMs - client.waitsSinceMs < limitMs;
   }

@@ -9,6 +9,9 @@
  *
  * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
  *              to complete.
+ *
+ * Invariant 4: after the loss of a leader, nothing is sent for a client whose input has ended. That client may have
+ *              timed out and written newer values on another connection.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { afterWaiting } from '../../../engine/api/spec/blocking-timeout.ts';
@@ -20,7 +23,7 @@ import { frameText } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';
 import type { LinkReceipts, ReceiptInbox } from '../failover/receipt-inbox.ts';
-import { isReachable, leaderOf, ownId } from '../group-view.ts';
+import { endedOutages, hasOutageSince, isReachable, leaderOf, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { type LinkedState, STEP, stateOf } from './link-protocol.ts';
 import { LinkScripts } from './link-scripts.ts';
@@ -55,6 +58,8 @@ const MIN_GRACE_MS = 1000;
 const UNREACHABLE_GRACE_MS = 100;
 /** A blocking command whose link ends after this long is taken to have been blocked, rather than rejected. */
 const MIN_BLOCKED_MS = 250;
+/** The time for reading a paused connection up to a possible end of its input, before its requests are resent. */
+const READ_INPUT_MS = 100;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
 /** Replies beyond this size are acknowledged even without a further request, so that the leader frees its copies. */
 const IDLE_ACK_BYTES = 32 << 10;
@@ -91,6 +96,10 @@ export class LeaderRequests implements LinkEvents {
   private lastTried = NOBODY;
   private isLinkUsed = false;
   hasInputEnded = false;
+  /** True from the loss of the leader for which requests were waiting, until the next reply of a leader. */
+  hasLostLeader = false;
+  /** The value of `endedOutages` when the requests last made progress. */
+  private outagesBefore = 0;
   /**
    * True if the link may deliver invalidations for BCAST tracking, even if the client has since changed its tracking
    * mode.
@@ -135,7 +144,10 @@ export class LeaderRequests implements LinkEvents {
 
   /** Completes the request that has been written to the queue, and schedules it. `bits` are its REQUEST bits. */
   add(bits: number, region: number, extras: RequestExtras | null = null): void {
-    if (this.queue.count === 0) this.region = region;
+    if (this.queue.count === 0) {
+      this.region = region;
+      this.outagesBefore = endedOutages(this.worker.server.features.raft!);
+    }
     this.checkLayout();
     this.queue.add(bits, region, extras);
     if (this.queue.count === 1) this.startTimeout();
@@ -196,6 +208,7 @@ export class LeaderRequests implements LinkEvents {
     const raft = this.worker.server.features.raft!;
     this.isScheduled = false;
     if (this.session.peer === null) return;
+    if (this.isWithoutLeader) this.cancelIfAbandoned();
     if (this.unanswered !== null && !this.settle(this.unanswered)) return this.retryLater();
     // A blocking command that still waits for a leader is blocked, so the disconnect cancels the command.
     if (this.hasInputEnded && queue.sent === 0 && queue.blocking > 0 && (queue.bitsOf(0) & REQUEST.blocks) !== 0)
@@ -211,6 +224,26 @@ export class LeaderRequests implements LinkEvents {
     if (this.hasInputEnded && queue.sent === queue.count) this.link?.endInput();
     this.onProgress();
   };
+
+  /** True if requests have waited during an outage, and no current leader is working on them. */
+  private get isWithoutLeader(): boolean {
+    const { queue, link } = this;
+    const raft = this.worker.server.features.raft!;
+    if (queue.count === 0 || !hasOutageSince(raft, this.outagesBefore)) return false;
+    return (
+      link === null || link.member.id !== leaderOf(raft, this.region)?.id || (this.hasLostLeader && queue.sent === 0)
+    );
+  }
+
+  /** Enforces invariant 4. The client counts as blocked from now on, so that its connection detects a disconnect. */
+  private cancelIfAbandoned(): void {
+    const { peer, parked } = this.session;
+    if (peer!.inputEnded) return this.disconnect();
+    if (this.hasLostLeader) return;
+    this.hasLostLeader = true;
+    if (parked) this.retryMs = this.worker.server.uptimeMs() + READ_INPUT_MS;
+    peer!.waits();
+  }
 
   private retryLater(): void {
     this.timer ??= this.worker.host.after(RETRY_MS, () => {
@@ -319,6 +352,7 @@ export class LeaderRequests implements LinkEvents {
   received(): void {
     const { link, receipts } = this;
     this.silentMs = NEVER;
+    if (this.isLinkUsed && !this.hasLostLeader) this.outagesBefore = endedOutages(this.worker.server.features.raft!);
     if (link !== null && receipts !== null) {
       receipts.acknowledge(link.replies);
       if (this.queue.count === 0 && this.unacknowledgedBytes > IDLE_ACK_BYTES && !this.hasInputEnded)
@@ -425,6 +459,7 @@ export class LeaderRequests implements LinkEvents {
     if ((queue.shift() & REQUEST.silent) === 0) this.deliver(buf, start, end);
     this.startTimeout();
     this.stalledMs = NEVER;
+    this.hasLostLeader &&= queue.count > 0 && this.link === null;
     this.queuedReplies = this.losses = 0;
     try {
       onReply?.(buf.subarray(start, end));

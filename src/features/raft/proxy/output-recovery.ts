@@ -15,7 +15,7 @@ import { isDataReply, type QuorumWaits, replaceReplies, TRY_AGAIN } from '../dat
 import type { WriteOutcome } from '../failover/deposals.ts';
 import type { KeptRequest } from '../failover/request-ring.ts';
 import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
-import { groupVersion, leaderOf, openRegions } from '../group-view.ts';
+import { endedOutages, groupVersion, hasOutageSince, leaderOf, openRegions } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE } from '../raft-memory.ts';
 import { firstSlot } from './command-regions.ts';
@@ -56,6 +56,9 @@ interface Mark {
 
 /** Recovers the lost outputs of one connection. */
 export class OutputRecovery {
+  /** True once it is clear that the leader change is no planned transfer. A disconnect then cancels all requests. */
+  hasLostLeader = false;
+  private readonly outagesBefore: number;
   private readonly deps: OutputRecoveryDeps;
   private readonly lost = new Map<HeldOutput, LostOutput>();
   private readonly deadlineMs: number;
@@ -69,6 +72,7 @@ export class OutputRecovery {
 
   constructor(deps: OutputRecoveryDeps) {
     this.deps = deps;
+    this.outagesBefore = endedOutages(deps.worker.server.features.raft!);
     this.deadlineMs = deps.worker.server.uptimeMs() + leaderWaitMs(deps.session);
   }
 
@@ -83,6 +87,7 @@ export class OutputRecovery {
   /** Does what can be done now. Returns true once all outputs have been released. Must not run during a batch. */
   advance(): boolean {
     const { worker, sink, client } = this.deps;
+    if (this.isAbandoned()) return this.disconnect();
     const isLate = worker.server.uptimeMs() > this.deadlineMs;
     if (this.resent.size > 0 && client.requests.queue.count > 0) return false;
     // Requests are discarded without a reply only after the client's input has ended.
@@ -99,6 +104,17 @@ export class OutputRecovery {
     this.lost.clear();
     worker.outbox.release();
     return this.lost.size === 0;
+  }
+
+  /** Updates `hasLostLeader`, and returns true if that is set and the client has left. */
+  private isAbandoned(): boolean {
+    const { worker, session } = this.deps;
+    if (!this.hasLostLeader) {
+      const hasUncommitted = this.lost.values().some(({ isCommitted }) => !isCommitted);
+      this.hasLostLeader = hasUncommitted || hasOutageSince(worker.server.features.raft!, this.outagesBefore);
+      if (this.hasLostLeader) session.peer?.waits();
+    }
+    return this.hasLostLeader && session.peer?.inputEnded === true;
   }
 
   private pollLater(): false {

@@ -8,6 +8,7 @@ import type { Timer } from '../../../env/host.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { ReceiptInbox } from '../failover/receipt-inbox.ts';
+import { hasOutageSince } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import type { Relayed } from '../relayed.ts';
 import { LeaderRequests } from './leader-requests.ts';
@@ -32,6 +33,8 @@ export class RelayedClient implements Relayed {
   subscriptions: SubscriptionLinks | null = null;
   /** The uptime in ms at which the current command started waiting for the group, or 0 if it is not waiting. */
   waitsSinceMs = 0;
+  /** The value of `endedOutages` at `waitsSinceMs`. */
+  outagesBeforeWait = 0;
   /**
    * Until this uptime, commands fail immediately instead of waiting for a leader, because they were pipelined after a
    * command whose wait has timed out.
@@ -70,7 +73,7 @@ export class RelayedClient implements Relayed {
   }
 
   get isBlocked(): boolean {
-    return this.requests.queue.blocking > 0;
+    return this.requests.queue.blocking > 0 || this.requests.hasLostLeader || this.recovery?.hasLostLeader === true;
   }
 
   get isNeutral(): boolean {
@@ -118,10 +121,15 @@ export class RelayedClient implements Relayed {
     return PARKED;
   }
 
-  /** Works like `park` for a command that waits for a leader. The wait counts towards the command's timeout. */
+  /**
+   * Works like `park` for a command that waits for a leader. The wait counts towards the command's timeout. After the
+   * loss of a leader, a disconnect cancels the command.
+   */
   parkForLeader(command: CommandInfo, args: Args, retryMs: number): typeof PARKED {
     this.leaderWait = { command, sinceMs: this.worker.server.uptimeMs() };
-    return this.park(args, retryMs, isPostponed(command.flagBits, 0));
+    const hasLostLeader =
+      this.waitsSinceMs > 0 && hasOutageSince(this.worker.server.features.raft!, this.outagesBeforeWait);
+    return this.park(args, retryMs, hasLostLeader || isPostponed(command.flagBits, 0));
   }
 
   holdUntilSubscribed(reply: Buffer): typeof PARKED {
