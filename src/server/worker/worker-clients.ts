@@ -240,6 +240,10 @@ export class WorkerClients {
     }
   }
 
+  *sessions(): Generator<Session> {
+    for (const { session } of this.connections.values()) yield session;
+  }
+
   find(sessionId: number): Session | null {
     return this.connections.get(sessionId)?.session ?? null;
   }

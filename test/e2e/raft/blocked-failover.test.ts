@@ -158,6 +158,19 @@ test('if only its link breaks, a pop is disconnected unless a write follows it',
   expect(await ask(third, 'GET', 'n')).toBeNull();
 });
 
+test('the clients of an unreachable member get no elements, and continue when the member is back', async () => {
+  await ask(leader, 'XGROUP', 'CREATE', 'f', 'g', '$', 'MKSTREAM');
+  const calls = blockingCalls('');
+  const replies = calls.map(async ([blocked]) => (await group.connect(follower)).call(...blocked.split(' ')));
+  await untilBlocked(leader, calls.length);
+  follower.signal('SIGSTOP');
+  await untilBlocked(leader, 0);
+  for (const [, write] of calls) await ask(third, ...write.split(' '));
+  expect(await ask(third, 'EXISTS', 'a', 'b', 'd')).toBe(3);
+  follower.signal('SIGCONT');
+  expect(await Promise.all(replies)).toEqual(calls.map(([, , reply]) => reply));
+});
+
 test('WAIT continues at the new leader', async () => {
   await third.kill();
   const replies = [leader, follower].map(async (node) =>

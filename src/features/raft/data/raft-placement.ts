@@ -85,7 +85,8 @@ export class RaftPlacement extends Placement {
 
   resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY {
     const client = session.states.raft;
-    if (client?.isBusy || client?.receipts?.isOutdated(this.raft)) return RETRY;
+    if (client?.isBusy || client?.linkState === LINK_STATE.refused || client?.receipts?.isOutdated(this.raft))
+      return RETRY;
     return (bits & STATE.asksPlacement) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
   }
 

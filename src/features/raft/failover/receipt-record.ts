@@ -29,6 +29,11 @@ export function linkPrefix(member: NodeId): string {
   return `${member}:`;
 }
 
+/** Returns the member that has opened a link. */
+export function memberOfLink(link: string): NodeId {
+  return Number.parseInt(link, 10);
+}
+
 /** Returns true if a record is a receipt. */
 export function isReceipt(args: Args): boolean {
   return args.count >= 4 && args.count % 2 === 0 && args.equalsIgnoreCase(0, 'receipt');

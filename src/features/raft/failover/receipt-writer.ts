@@ -11,8 +11,9 @@ import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { OperationContext } from '../../../engine/api/operation-context.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { NodeId } from '../core/raft-types.ts';
 import { MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
-import { RECEIPT, UNCOUNTED } from './receipt-record.ts';
+import { memberOfLink, RECEIPT, UNCOUNTED } from './receipt-record.ts';
 
 /** The maximum size of a write's reply. It is limited because the reply is copied under the latches. */
 const MAX_WRITE_REPLY_BYTES = 16 << 20;
@@ -53,6 +54,8 @@ interface Run {
  * acknowledged, because a read cannot be repeated once a later write of its pipeline has taken effect.
  */
 export class ReceiptWriter {
+  /** The member of the link's client. */
+  readonly member: NodeId;
   private readonly link: string;
   private readonly terms: readonly number[];
   private readonly scanner = new ReplyScanner();
@@ -69,6 +72,7 @@ export class ReceiptWriter {
 
   constructor({ link, terms, nextReply }: ReceiptOptions) {
     this.link = link;
+    this.member = memberOfLink(link);
     this.terms = terms;
     this.nextReply = nextReply;
   }

@@ -240,7 +240,9 @@ export class RaftThread implements RegionHost {
       electionMs: this.timing.electionMs,
       outageCounter: this.contact.outageCounter,
     };
-    if (JSON.stringify(facts) !== JSON.stringify(this.words.node.read())) this.words.node.write(facts);
+    if (JSON.stringify(facts) === JSON.stringify(this.words.node.read())) return;
+    this.words.node.write(facts);
+    this.dataLink.wakeWorkers();
   }
 
   get limits(): NodeStores {

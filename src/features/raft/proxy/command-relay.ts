@@ -23,7 +23,7 @@ import type { QuorumWaits } from '../data/quorum-waits.ts';
 import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { ReceiptInbox } from '../failover/receipt-inbox.ts';
-import { dataAgeMs, endedOutages, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
+import { dataAgeMs, endedOutages, isReachable, leaderOf, membersOf, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { deposedError, LINK_STATE } from '../relayed.ts';
@@ -85,11 +85,30 @@ export class CommandRelay implements Relay {
 
   /** Reconnects subscribers to members that are reachable again, and releases the relay state of idle clients. */
   sweep(hasChanged = false): void {
+    // Check again while a member is unreachable, because a link may have been moving between workers.
+    if (hasChanged || this.raft.node.read()?.unreachable.length) this.refuseAbsentMembers();
     for (const client of this.clients.values()) {
       client.closeExpiredLinks();
       client.subscriptions?.connect();
       if (hasChanged || (client.subscriptions === null && !client.requests.hasLink)) client.requests.schedule();
     }
+  }
+
+  /**
+   * Refuses the links of unreachable and removed members, whose clients may have reconnected elsewhere: an element
+   * popped for them would be lost, and a delayed write could overwrite a newer write. The links stay open, so that a
+   * member that returns learns which requests it may resend.
+   */
+  private refuseAbsentMembers(): void {
+    const { raft, worker } = this;
+    const present = membersOf(raft).flatMap(({ id }) => (isReachable(raft, id) ? [id] : []));
+    let hasAny = false;
+    for (const { states } of worker.clients.sessions()) {
+      if (!states.raft?.receipts || present.includes(states.raft.receipts.member)) continue;
+      states.raft.linkState = LINK_STATE.refused;
+      hasAny = true;
+    }
+    if (hasAny) worker.blocked.retry(({ session }) => session.states.raft?.linkState === LINK_STATE.refused);
   }
 
   private clientOf(session: Session): RelayedClient {

@@ -1,4 +1,4 @@
-/** Detects changes of leaders, modes and membership, and notifies the worker's Sentinel clients of a new leader. */
+/** Detects changes of leaders, modes, members and their reachability, and notifies the worker's Sentinel clients of a new leader. */
 
 import type { Timer } from '../../../env/host.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -12,7 +12,7 @@ import { LINK_STATE } from '../relayed.ts';
 export class GroupChanges {
   private readonly worker: WorkerThread;
   private readonly raft: SharedRaftState;
-  /** Three values per region, as last seen: the leader, the mode, and the version of the description. */
+  /** As last seen: each region's leader, mode and description version, and finally the version of RaftNodeInfo. */
   private readonly seen: Float64Array;
   private timer: Timer | null = null;
   /** The last known leader of region 0. */
@@ -21,13 +21,13 @@ export class GroupChanges {
   constructor(worker: WorkerThread) {
     this.worker = worker;
     this.raft = worker.server.features.raft!;
-    this.seen = new Float64Array(3 * this.raft.regions.length);
+    this.seen = new Float64Array(3 * this.raft.regions.length + 1);
     this.master = leaderOf(this.raft);
   }
 
   /** Returns true if something has changed since the last call. */
   take(): boolean {
-    let changes = 0;
+    let changes = this.record(this.seen.length - 1, this.raft.node.version);
     for (let region = 0; region < this.raft.count; region++) {
       const { status, mode, description } = this.raft.regions[region];
       const at = 3 * region;
