@@ -37,3 +37,21 @@ test('a waiting peer answers probes over HTTPS, TLS and its Unix socket', async 
     client.close();
   }
 });
+
+test('a waiting peer takes part in a founding only for a client with the password', async () => {
+  const skeinOptions = {
+    requirepass: 'Secret-é',
+    'raft-port': await freePort(),
+    'raft-peers': '127.0.0.1,127.0.0.1:1',
+  };
+  const node = servers.add(await ServerProcess.spawn({ command: SKEIN, skeinOptions }));
+  await waitUntil('the wait', () => node.log().includes('a new group requires all peers'));
+  const client = await RespClient.connect(node.port);
+  const found = async () => String(await client.callRaw(['CLUSTER', 'RAFT-JOIN', 'FOUND']));
+  expect(await found()).toMatch(/^-NOAUTH/);
+  await client.call('AUTH', 'default', 'secret');
+  expect(await found()).toMatch(/^-NOAUTH/);
+  await client.call('AUTH', 'default', Buffer.from('Secret-é'));
+  expect(await found()).toContain('"kind":"waiting"');
+  client.close();
+});

@@ -88,10 +88,11 @@ async function askPeer(
   const link = new RespLink(search, peer.host, peer.port, ANSWER_MS);
   const password = settings.text('masterauth') || settings.text('requirepass');
   try {
-    // A peer without a group does not accept AUTH, so an AUTH error is reported only if the query also fails.
+    // A peer without a group answers every AUTH with LOADING. Other errors are reported if the query also fails.
     const login = password === '' ? '' : await link.call('AUTH', settings.text('masteruser') || 'default', password);
     const reply = await link.callForText('CLUSTER', 'RAFT-JOIN', question);
-    if (!reply.startsWith('$')) return { kind: 'silent', reason: (login.startsWith('-') ? login : reply).slice(1) };
+    if (!reply.startsWith('$'))
+      return { kind: 'silent', reason: (/^-(?!LOADING)/.test(login) ? login : reply).slice(1) };
     const answer = JSON.parse(Buffer.from(reply.slice(1), 'latin1').toString()) as PeerAnswer;
     if (answer.kind === 'waiting' || answer.kind === 'member') return answer;
     return { kind: 'silent', reason: 'its answer has an unknown form' };

@@ -1,13 +1,15 @@
 /**
  * Temporary listeners for a node that has no group yet. The server cannot start before it knows its group's shard count
  * and hash key. Until then these listeners answer peers and health checks, so that a supervisor does not mistake the
- * wait for a hang. They expose no secret and require no password.
+ * wait for a hang. They expose no secret. Only CLUSTER RAFT-JOIN FOUND changes state, and requires the password.
  */
+import { hash, timingSafeEqual } from 'node:crypto';
 import { createServer } from 'node:http';
 import type { Server, Socket } from 'node:net';
 import { listenersOf } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { SettingName } from '../../../config/settings-table.ts';
+import { addressText, isLoopbackAddress } from '../../../env/addresses.ts';
 import { removeQuietly, systemFiles } from '../../../env/files.ts';
 import { Args } from '../../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
@@ -22,6 +24,8 @@ const MAX_CONNECTIONS = 256;
 const MAX_CONNECTION_BYTES = 32 * 1024;
 const TEXT = 'This server has not founded or joined its group yet. Its log says why.';
 const HEALTH = `# Health\r\nready:0\r\nnot_ready_reasons:raft-no-group\r\nnot_ready_raft_no_group:${TEXT}\r\n`;
+const NOT_TRUSTED =
+  '-NOAUTH The first peer needs the masterauth or requirepass of this peer. Without one, protected mode applies\r\n';
 const PAGES = new Map([
   ['/healthz', 'ok\n'],
   ['/metrics', 'skein_ready 0\nskein_not_ready{reason="raft-no-group"} 1\n'],
@@ -29,17 +33,37 @@ const PAGES = new Map([
 
 const bulk = (text: string): string => `$${Buffer.byteLength(text)}\r\n${text}\r\n`;
 
-function replyTo(args: Args, founding: Founding): string {
+/** Returns the passwords with which peers authenticate. The ACL users are not loaded yet. */
+function passwordsOf(settings: SettingsStore): string[] {
+  return [settings.text('masterauth'), settings.text('requirepass')].filter((password) => password !== '');
+}
+
+function needsNoPassword({ remoteAddress, remotePort }: Socket, settings: SettingsStore): boolean {
+  if (passwordsOf(settings).length > 0) return false;
+  return !settings.flag('protected-mode') || isLoopbackAddress(addressText(remoteAddress, remotePort));
+}
+
+function isValidAuth(args: Args, settings: SettingsStore): boolean {
+  if (args.count < 2 || !args.equalsIgnoreCase(0, 'auth')) return false;
+  const given = hash('sha256', args.bytes(args.count - 1), 'buffer');
+  return passwordsOf(settings).some((own) =>
+    timingSafeEqual(given, hash('sha256', Buffer.from(own, 'latin1'), 'buffer')),
+  );
+}
+
+function replyTo(args: Args, founding: Founding, isTrusted: boolean): string {
   const words = Array.from({ length: args.count }, (_, i) => args.text(i).toUpperCase()).join(' ');
   if (words === 'CLUSTER RAFT-JOIN PEER') return bulk(JSON.stringify(founding.answer('PEER')));
-  if (words === 'CLUSTER RAFT-JOIN FOUND') return bulk(JSON.stringify(founding.answer('FOUND')));
+  if (words === 'CLUSTER RAFT-JOIN FOUND')
+    return isTrusted ? bulk(JSON.stringify(founding.answer('FOUND'))) : NOT_TRUSTED;
   return /^INFO( |$)/.test(words) ? bulk(HEALTH) : `-LOADING raft-no-group: ${TEXT}\r\n`;
 }
 
-function serveCommands(socket: Socket, founding: Founding): void {
+function serveCommands(socket: Socket, settings: SettingsStore, founding: Founding): void {
   const [reader, args] = [new RequestReader(), new Args()];
   let input = Buffer.alloc(0);
   let bytes = 0;
+  let isTrusted = needsNoPassword(socket, settings);
   socket.on('error', () => socket.destroy()).on('end', () => socket.end());
   socket.on('data', (chunk: Buffer) => {
     if ((bytes += chunk.length) > MAX_CONNECTION_BYTES) return socket.destroy();
@@ -47,7 +71,8 @@ function serveCommands(socket: Socket, founding: Founding): void {
       const end = reader.read(input, 0, input.length, args);
       if (end === NEED_MORE) return;
       if (end < 0) return socket.destroy();
-      if (args.count > 0) socket.write(replyTo(args, founding));
+      isTrusted ||= isValidAuth(args, settings);
+      if (args.count > 0) socket.write(replyTo(args, founding, isTrusted));
       input = input.subarray(end);
     }
   });
@@ -89,8 +114,8 @@ export async function openWaitingPorts(
       sockets.add(socket);
       socket.on('error', () => socket.destroy()).on('close', () => sockets.delete(socket));
       try {
-        if (name === 'tls') serveCommands(secured(socket, settings, 'tls-auth-clients'), founding);
-        else if (name !== 'http') serveCommands(socket, founding);
+        if (name === 'tls') serveCommands(secured(socket, settings, 'tls-auth-clients'), settings, founding);
+        else if (name !== 'http') serveCommands(socket, settings, founding);
         else if (settings.flag('http-tls')) http.emit('connection', secured(socket, settings, 'http-tls-auth-clients'));
         else http.emit('connection', socket.resume());
       } catch (error) {
