@@ -6,6 +6,7 @@
  *                  of its own; the followers' ids
  *   descriptions   JSON for each region
  *   receiptLinks   Int32: the number of this node's relay links that expect receipts
+ *   runningTags    for each thread, on a cache line of its own: the connection tag of its running request, as Float64
  *
  * Invariant 1: a region's mode changes under all latches, together with the generation of the state word
  *              (rule "decide under the latch"). The only exception is a log entry that fails to apply: it sets the mode
@@ -14,6 +15,7 @@
  * Invariant 2: only the Raft thread writes the status. It stores `committed` before it advances a durable position.
  */
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
+import { MAX_THREAD } from '../../../native-free-shm/sync/latch.ts';
 import { SharedJson } from '../../../native-free-shm/sync/shared-json.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { PROCESS, type SharedMemory, STATE } from '../../storage/shard/shared-memory.ts';
@@ -71,6 +73,7 @@ const GROUP_FULL_WORD = 50;
 const TICKETS_AT = 448;
 /** The byte offset of the followers' ids, stored as Float64 in the same order as their match indexes. */
 const FOLLOWER_IDS_AT = 512;
+const CACHE_LINE_BYTES = 64;
 const REGION_BYTES = 832;
 const DESCRIPTION_BYTES = 32 * 1024;
 
@@ -103,6 +106,8 @@ export interface RaftNodeInfo {
   readonly electionMs?: number;
   /** Increases when this node loses its leader or majority and when that outage ends, so it is odd during an outage. */
   readonly outageCounter?: number;
+  /** The connections in whose requests a member was recently stuck or has failed (failover/fatal-requests.ts). */
+  readonly fatalTags?: readonly number[];
 }
 
 export interface RaftMemory {
@@ -111,6 +116,7 @@ export interface RaftMemory {
   words: SharedArrayBuffer;
   descriptions: SharedArrayBuffer[];
   receiptLinks: SharedArrayBuffer;
+  runningTags: SharedArrayBuffer;
 }
 
 /** Creates the shared memory, with capacity for one region per shard. Region 0 has all shards at first. */
@@ -120,7 +126,8 @@ export function createRaftMemory(shards: number): RaftMemory {
   const descriptions = Array.from({ length: shards }, () => createGrowingMemory(DESCRIPTION_BYTES));
   const node = createGrowingMemory(DESCRIPTION_BYTES);
   const words = new SharedArrayBuffer(shards * REGION_BYTES);
-  const memory = { node, layout, words, descriptions, receiptLinks: new SharedArrayBuffer(4) };
+  const runningTags = new SharedArrayBuffer((MAX_THREAD + 1) * CACHE_LINE_BYTES);
+  const memory = { node, layout, words, descriptions, runningTags, receiptLinks: new SharedArrayBuffer(4) };
   for (const region of new SharedRaftState(memory).regions) region.forgetData();
   return memory;
 }
@@ -275,13 +282,25 @@ export class SharedRaftState {
   readonly node: SharedJson<RaftNodeInfo>;
   readonly receiptLinks: Int32Array;
   private readonly layout: Int32Array;
+  private readonly runningTags: SharedArrayBuffer;
 
   constructor(memory: RaftMemory) {
     this.regions = memory.descriptions.map((_, number) => new SharedRegionState(memory, number));
     this.node = new SharedJson(memory.node);
     this.receiptLinks = new Int32Array(memory.receiptLinks);
+    this.runningTags = memory.runningTags;
     this.layout = new Int32Array(memory.layout);
     this.regionOfShard = this.layout.subarray(1);
+  }
+
+  /** Returns a view of one word: the connection tag of the request that a thread is executing. */
+  runningTag(thread: number): Float64Array {
+    return new Float64Array(this.runningTags, thread * CACHE_LINE_BYTES, 1);
+  }
+
+  /** Returns the numbers of the threads that are executing a request. */
+  runningThreads(): number[] {
+    return Array.from({ length: MAX_THREAD + 1 }, (_, thread) => thread).filter((one) => this.runningTag(one)[0] !== 0);
   }
 
   /** The highest region number plus 1. */

@@ -43,12 +43,17 @@ export class StuckThreads {
     this.watch.check(uptimeMs);
   }
 
+  /** Returns the number of the thread that has been stuck for the longest time, or 0. */
+  longestStuck(): number {
+    return this.watch.stalledFor(this.limitMs);
+  }
+
   /**
    * Returns the error for PING if a thread is stuck, otherwise null. The error code is not BUSY, because Sentinel
    * reacts to BUSY with SCRIPT KILL.
    */
   error(): string | null {
-    const thread = this.watch.stalledFor(this.limitMs);
+    const thread = this.longestStuck();
     if (thread === 0) return null;
     const who = this.isWorker(thread) ? `Worker ${thread - FIRST_WORKER}` : `Thread ${thread}`;
     return `STUCK ${who} has kept clients waiting for more than ${this.limitMs} ms`;

@@ -143,6 +143,7 @@ test('an unresponsive link is replaced', async () => {
     portOf(1, { ...GROUP, electionMs: 100 }),
     () => {},
     (line) => lines.push(line),
+    () => {},
   );
   const isLinked = () => {
     links.dialMissing();

@@ -18,6 +18,7 @@ import type { ReplyLedger } from '../../../engine/dispatch/replies/reply-ledger.
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { Deposals } from '../failover/deposals.ts';
+import { tagOfSession } from '../failover/fatal-requests.ts';
 import { writeEmptyReceipt, writeServedReceipt } from '../failover/receipt-writer.ts';
 import { NOT_KEPT, RequestRing } from '../failover/request-ring.ts';
 import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
@@ -66,6 +67,7 @@ export class DataReplies implements ReplyLedger {
   private readonly server: ServerContext;
   private readonly raft: SharedRaftState;
   private readonly ctx: OperationContext;
+  private readonly runningTag: Float64Array;
   private readonly marks: number[] = [];
   private count = 0;
   /** The shard and position of the running command's write, or READ. */
@@ -82,6 +84,7 @@ export class DataReplies implements ReplyLedger {
     this.deposals = new Deposals(server.journals);
     this.raft = raft;
     this.ctx = ctx;
+    this.runningTag = raft.runningTag(server.thread);
     this.ledIn = new Float64Array(raft.regionOfShard.length);
     this.provedIn = new Float64Array(raft.regions.length);
   }
@@ -94,8 +97,14 @@ export class DataReplies implements ReplyLedger {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
-  beginBatch({ states }: Session, start: number): void {
-    states.raft?.receipts?.beginBatch(start);
+  /** Shows the Raft thread whose request this worker is executing. A slow script serves other clients meanwhile. */
+  showRunning(session: Session | null): void {
+    if (!this.ctx.inScript) this.runningTag[0] = session === null ? 0 : tagOfSession(session);
+  }
+
+  beginBatch(session: Session, start: number): void {
+    this.showRunning(session);
+    session.states.raft?.receipts?.beginBatch(start);
   }
 
   recordOutput({ states }: Session, buf: Buffer, start: number, end: number): void {
@@ -215,6 +224,7 @@ export class DataReplies implements ReplyLedger {
   }
 
   endBatch(): void {
+    this.showRunning(null);
     this.batch++;
     this.count = 0;
     this.readMode = READ_MODE.lease;

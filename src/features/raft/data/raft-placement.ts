@@ -85,9 +85,14 @@ export class RaftPlacement extends Placement {
 
   resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY {
     const client = session.states.raft;
+    this.ledger.showRunning(session);
     if (client?.isBusy || client?.linkState === LINK_STATE.refused || client?.receipts?.isOutdated(this.raft))
       return RETRY;
     return (bits & STATE.asksPlacement) === 0 || this.gate.admit(session, command, args) === HERE ? RUN : RETRY;
+  }
+
+  override repeat(session: Session): void {
+    this.ledger.showRunning(session);
   }
 
   beginBatch({ states: { raft } }: Session): boolean {

@@ -13,6 +13,7 @@ import { ReplyScanner } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
+import { tagOfLink } from './fatal-requests.ts';
 import { memberOfLink, RECEIPT, UNCOUNTED } from './receipt-record.ts';
 
 /** The maximum size of a write's reply. It is limited because the reply is copied under the latches. */
@@ -56,6 +57,8 @@ interface Run {
 export class ReceiptWriter {
   /** The member of the link's client. */
   readonly member: NodeId;
+  /** The link's connection tag. */
+  readonly tag: number;
   private readonly link: string;
   private readonly terms: readonly number[];
   private readonly scanner = new ReplyScanner();
@@ -72,6 +75,7 @@ export class ReceiptWriter {
 
   constructor({ link, terms, nextReply }: ReceiptOptions) {
     this.link = link;
+    this.tag = tagOfLink(link);
     this.member = memberOfLink(link);
     this.terms = terms;
     this.nextReply = nextReply;

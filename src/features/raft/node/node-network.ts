@@ -38,6 +38,7 @@ export class NodeNetwork {
         thread.log(text);
         thread.publishNode();
       },
+      (tag) => thread.fatalReports.add(tag),
     );
     thread.settings.onChange(() => this.renewTransport());
   }

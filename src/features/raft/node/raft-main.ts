@@ -62,6 +62,10 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
     },
     afterLoad: async () => {
       await node.start(acceptor, users);
+      // A member always owns its process, and its other threads keep running during this event.
+      process.once('exit', (code) => {
+        if (code !== 0 && words.leadsAny && words.runningThreads().length > 0) node.reportFailure();
+      });
       acceptor.host.watch(users.runMaintenance());
     },
     // Do not stop workers while a region is incomplete, because a worker may be loading its shards.

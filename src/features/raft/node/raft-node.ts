@@ -20,6 +20,8 @@ import type { FromRaftThread, RaftThreadData, ThreadRequest, ToRaftThread } from
  * already persisted.
  */
 const SHUTDOWN_STEP_MS = 10_000;
+/** The longest delay of the exit after a failure. The Raft thread may itself have failed. */
+const REPORT_MS = 1000;
 
 /**
  * The acceptor's handle on the Raft thread. Each request gets a RESP reply, which is -LOADING until `start` has
@@ -120,6 +122,13 @@ export class RaftNode {
   /** Runs a step of the shutdown (see ThreadRequest), and waits for it at most SHUTDOWN_STEP_MS. */
   async shutdownStep(kind: 'retire' | 'resume' | 'stop'): Promise<void> {
     await Promise.race([this.ask({ kind }), pause(SHUTDOWN_STEP_MS)]);
+  }
+
+  /** Blocks until the Raft thread has told the other members in which requests this process is failing. */
+  reportFailure(): void {
+    const done = new Int32Array(new SharedArrayBuffer(4));
+    void this.send({ kind: 'report-failure', done });
+    Atomics.wait(done, 0, 0, REPORT_MS);
   }
 
   private send(request: ThreadRequest): Promise<string> {

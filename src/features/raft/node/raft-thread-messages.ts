@@ -39,6 +39,8 @@ export type ThreadRequest =
   | { kind: 'make-room'; bytes: number }
   /** The directory was removed or replaced: mark the disk as failed, and stop writing to the directory. */
   | { kind: 'lose-directory'; reason: string }
+  /** The process is exiting after a failure: report fatal requests to the other members, then set `done[0]` to 1. */
+  | { kind: 'report-failure'; done: Int32Array }
   /** Replies once the regions are open. */
   | { kind: 'start' }
   /** A shutdown is starting: transfer leadership, and do not become leader again. */

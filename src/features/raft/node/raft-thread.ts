@@ -24,6 +24,7 @@ import type { RegionHost, RegionPorts } from '../region-ports.ts';
 import { Regions } from '../regions.ts';
 import { removeCandidate } from '../store/node-identity.ts';
 import { DiskReserve, freeBytesOf } from './disk-reserve.ts';
+import { FatalReports } from './fatal-reports.ts';
 import { GroupRequests } from './group-requests.ts';
 import { GroupVersionManager } from './group-version-manager.ts';
 import { IdentityFile } from './identity-file.ts';
@@ -61,6 +62,7 @@ export class RaftThread implements RegionHost {
   readonly identityFile: IdentityFile;
   readonly versions: GroupVersionManager;
   readonly users: UserReplication;
+  readonly fatalReports: FatalReports;
   readonly requests = new GroupRequests(this);
   readonly addresses = new MemberAddresses(this);
   readonly contact = new LeaderContact(this);
@@ -105,6 +107,7 @@ export class RaftThread implements RegionHost {
     const access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR);
     this.space = this.createReserve(access);
     this.stores.isSpaceLow = () => this.space.isLow;
+    this.fatalReports = new FatalReports(this, this.words, access.heartbeats);
     this.stuckThreads = new StuckThreads(access, this.settings);
     const scripts = new ScriptStore(memory.scripts);
     this.stuckThreads.excuseWorkers(
@@ -138,12 +141,19 @@ export class RaftThread implements RegionHost {
     else if (request.kind === 'retire') await new Promise<void>((resolve) => this.regions.retire(resolve));
     else if (request.kind === 'resume') this.regions.isRetiring = false;
     else if (request.kind === 'stop') await this.stop();
+    else if (request.kind === 'report-failure') await this.reportFailure(request.done);
     else if (request.kind === 'lose-directory') this.directoryLoss = request.reason;
     else if (request.kind === 'await-users') return this.users.awaitFirst();
     else if (request.kind === 'set-users') return this.users.propose(request.users);
     else if (request.kind === 'users-applied') this.recordUsers(request.revision);
     else if (request.kind === 'make-room') await new Promise((resolve) => this.space.release(request.bytes, resolve));
     else return this.requests.answer(request);
+  }
+
+  private async reportFailure(done: Int32Array): Promise<void> {
+    await this.fatalReports.reportUnresponsive(() => this.dataLink.wakeWorkers());
+    Atomics.store(done, 0, 1);
+    Atomics.notify(done, 0);
   }
 
   private recordUsers(revision: number): void {
@@ -221,6 +231,8 @@ export class RaftThread implements RegionHost {
     const stall = this.stuckThreads.error();
     if (stall !== null && !this.isStuck) this.warn(`${stall}. This node lets other members lead meanwhile.`);
     this.isStuck = stall !== null;
+    if (this.isStuck) this.fatalReports.report(this.stuckThreads.longestStuck());
+    this.fatalReports.expire();
   }
 
   publishNode(): void {
@@ -238,6 +250,7 @@ export class RaftThread implements RegionHost {
       lacksAddress: this.addresses.isUnknown,
       usersRevision: this.users.applied,
       electionMs: this.timing.electionMs,
+      fatalTags: this.fatalReports.tags,
       outageCounter: this.contact.outageCounter,
     };
     if (JSON.stringify(facts) === JSON.stringify(this.words.node.read())) return;

@@ -11,8 +11,11 @@ import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { CallRefusedError, receivedError, type SentError } from '../call-refusals.ts';
 import { BadMessageError } from '../message-codec.ts';
 
-/** The frame types. A `long` frame announces the length of a message that follows in fragments of the type `piece`. */
-export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4 } as const;
+/**
+ * The frame types. A `long` frame announces the length of a message that follows in fragments of the type `piece`. A
+ * `fatal` frame contains a connection tag (../failover/fatal-requests.ts).
+ */
+export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4, fatal: 5 } as const;
 export const MAX_FRAME_BYTES = 256 * 1024;
 const HEADER_BYTES = 5;
 const CHECK_MS = 250;

@@ -18,6 +18,7 @@ const MAX_WAITING_BYTES = 64 * 2 ** 20;
 /** The thread yields to the event loop after sending this many fragments. */
 const BURST_FRAGMENTS = 8;
 const LENGTH_BYTES = 6;
+const TAG_BYTES = 6;
 
 export type Deliver = (region: number, message: Message) => void;
 
@@ -72,8 +73,16 @@ export class PeerLink {
     this.deliver = deliver;
   }
 
-  listen(): void {
-    this.frames.follow((type, body) => this.receive(type, body));
+  listen(onFatalTag?: (tag: number) => void): void {
+    this.frames.follow((type, body) => {
+      if (type === FRAME.fatal && body.length === TAG_BYTES) onFatalTag?.(body.readUIntLE(0, TAG_BYTES));
+      else this.receive(type, body);
+    });
+  }
+
+  sendFatalTag(tag: number): void {
+    const body = Buffer.alloc(TAG_BYTES);
+    this.frames.send(FRAME.fatal, [body], body.writeUIntLE(tag, 0, TAG_BYTES));
   }
 
   send(region: number, message: Message): void {

@@ -26,12 +26,14 @@ export class PeerLinks {
   private readonly port: PeerPort;
   private readonly deliver: Deliver;
   private readonly log: (text: string) => void;
+  private readonly onFatalTag: (tag: number) => void;
   private readonly peers = new Map<NodeId, Peer>();
   /** The members of each region. */
   private readonly members: Members[] = [];
   private addresses = new Map<NodeId, Member>();
 
-  constructor(port: PeerPort, deliver: Deliver, log: (text: string) => void) {
+  constructor(port: PeerPort, deliver: Deliver, log: (text: string) => void, onFatalTag: (tag: number) => void) {
+    this.onFatalTag = onFatalTag;
     this.port = port;
     this.deliver = deliver;
     this.log = log;
@@ -105,6 +107,11 @@ export class PeerLinks {
     this.peers.get(message.to)?.links.at(-1)?.send(region, message);
   }
 
+  /** Reports the connection tag of a fatal request to all members. */
+  sendFatalTag(tag: number): void {
+    for (const { links } of this.peers.values()) links.at(-1)?.sendFatalTag(tag);
+  }
+
   /** Dials the members that have no link. Call it several times a second. */
   dialMissing(): void {
     for (const member of this.addresses.values()) {
@@ -131,7 +138,7 @@ export class PeerLinks {
       peer.links = peer.links.filter((other) => other !== link);
       this.recordLoss(id, reason);
     });
-    link.listen();
+    link.listen(this.onFatalTag);
   }
 
   private peer(id: NodeId): Peer {

@@ -22,6 +22,7 @@ import { MINUS } from '../../../resp/ascii.ts';
 import { frameText } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';
+import { FATAL_REQUEST, isReportedFatal, tagOfLink } from '../failover/fatal-requests.ts';
 import type { LinkReceipts, ReceiptInbox } from '../failover/receipt-inbox.ts';
 import { endedOutages, hasOutageSince, isReachable, leaderOf, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
@@ -41,12 +42,12 @@ export const SNAPSHOT_LOST =
  * attempt has executed.
  */
 export const WATCH_LOST = 'TRYAGAIN The watched keys were lost with their leader';
-const LOST_REPEATEDLY = 'TRYAGAIN The leader was lost repeatedly before it replied. The command had no effect';
-const UNKNOWN_CODE = '-UNKNOWN ';
+const LOST_TWICE = 'TRYAGAIN The leader was lost twice before it replied. The command had no effect';
+/** Matches the first LOSS_ERROR_BYTES of the errors that the loss of a leader causes. */
+const LOSS_ERROR = /^-(UNKNOWN|TRYAGAIN) The leader/;
+const LOSS_ERROR_BYTES = 20;
 const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
-/** A request may itself bring down each leader, as a write that fits on no disk does, so it is not resent forever. */
-const MAX_LOSSES = 3;
 const RETRY_MS = 25;
 /** A leader that has accepted no link for this long is reported in the log, because the client may get no error. */
 const WARN_MS = 5000;
@@ -68,6 +69,18 @@ const PUSH = 62;
 
 /** The status of session state (a WATCH or a snapshot) that exists only on the leader. */
 type Held = 'none' | 'requested' | 'open' | 'lost';
+
+/** The requests that were unanswered on a broken link. Any of them may have brought down the leader. */
+interface Loss {
+  /** The connection tag of the link. */
+  readonly tag: number;
+  /** True if the oldest request was blocked, so that the leader was executing none of the requests. */
+  readonly wasBlocked: boolean;
+  /** The requests end at this value of `RequestQueue.removed`. */
+  readonly end: number;
+  /** The same for those requests that have now lost two leaders. */
+  readonly twiceEnd: number;
+}
 
 /**
  * The forwarded requests of one client. Uses at most one link, opened on demand. Requests that find no leader within
@@ -106,8 +119,8 @@ export class LeaderRequests implements LinkEvents {
    */
   private hasBroadcast = false;
   private queuedReplies = 0;
-  /** The number of links that have broken since the last reply, unless the oldest request was blocked. */
-  private losses = 0;
+  /** The last link that broke with unanswered requests. */
+  private loss: Loss | null = null;
   private unacknowledgedBytes = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
@@ -213,6 +226,7 @@ export class LeaderRequests implements LinkEvents {
     // A blocking command that still waits for a leader is blocked, so the disconnect cancels the command.
     if (this.hasInputEnded && queue.sent === 0 && queue.blocking > 0 && (queue.bitsOf(0) & REQUEST.blocks) !== 0)
       this.discardAll();
+    if (queue.sent === 0 && this.loss !== null) this.failFatal(this.loss);
     if (queue.sent === 0 && queue.count > 0) this.region = queue.regionOf(0);
     const leader = leaderOf(raft, this.region);
     if (this.link !== null && this.link.member.id !== leader?.id) this.leaveFormer(leader);
@@ -370,10 +384,12 @@ export class LeaderRequests implements LinkEvents {
     // The leader closes a half-closed link when a command is blocked, so the remaining requests must not be resent.
     if (this.hasInputEnded && queue.sent > 0 && queue.blocking > 0 && !ranNothing) this.discardAll();
     // The time that a command was blocked at a leader does not count towards raft-wait.
-    if (queue.sent > 0 && this.hasTimeout && nowMs - this.timeoutSinceMs > MIN_BLOCKED_MS) this.stalledMs = NEVER;
+    const wasBlocked = queue.sent > 0 && this.hasTimeout && nowMs - this.timeoutSinceMs > MIN_BLOCKED_MS;
+    if (wasBlocked) this.stalledMs = NEVER;
     this.invalidateCache();
     if (ranNothing || queue.sent === 0) this.prepareResend(refusal);
     else {
+      this.recordLoss(wasBlocked);
       const times = { endedMs: nowMs, deadlineMs: Math.min(this.silentMs, nowMs) + leaderWaitMs(this.session) };
       this.unanswered = new UnansweredRequests(worker, queue, this.receipts, link!.replies - this.queuedReplies, times);
       link!.close();
@@ -381,6 +397,26 @@ export class LeaderRequests implements LinkEvents {
     }
     this.flush();
     this.schedule();
+  }
+
+  private recordLoss(wasBlocked: boolean): void {
+    const { queue, receipts, loss } = this;
+    const end = queue.removed + queue.sent;
+    const twiceEnd = loss === null || loss.wasBlocked || wasBlocked ? 0 : Math.min(loss.end, end);
+    this.loss = { tag: receipts === null ? 0 : tagOfLink(receipts.options.link), wasBlocked, end, twiceEnd };
+  }
+
+  /**
+   * Fails the requests that could bring down the next leader too. Runs before each attempt to resend them, because
+   * the former leader's report may arrive after the end of its link.
+   */
+  private failFatal({ tag, end, twiceEnd }: Loss): void {
+    const { queue } = this;
+    const isReported = isReportedFatal(this.worker.server.features.raft!, tag);
+    for (; queue.removed < (isReported ? end : twiceEnd); this.answerKnown())
+      this.fail(isReported ? FATAL_REQUEST : LOST_TWICE);
+    if (queue.removed >= end) this.loss = null;
+    this.flush();
   }
 
   /** Flushes the client-side cache, because only the link's leader knew which keys the client has read. */
@@ -396,8 +432,7 @@ export class LeaderRequests implements LinkEvents {
     if (!unanswered.settle()) return false;
     // A recovered reply may contain a value for which no invalidation will arrive.
     if (this.answerKnown()) this.invalidateCache();
-    if (this.queue.sent > 0 && !this.hasTimeout) this.losses++;
-    this.prepareResend(this.losses >= MAX_LOSSES ? LOST_REPEATEDLY : null);
+    this.prepareResend(null);
     this.flush();
     return true;
   }
@@ -422,14 +457,17 @@ export class LeaderRequests implements LinkEvents {
   }
 
   /**
-   * Returns true if the error at `start` is UNKNOWN for a blocking pop or a PUBLISH. Queue libraries reconnect after a
+   * Returns true if `start` begins a LOSS_ERROR for a blocking pop or a PUBLISH. Queue libraries reconnect after a
    * disconnect, but some exit after an error. No later write may have executed, because the client may resend it.
    */
   private prefersDisconnect(buf: Buffer, start: number): boolean {
     const bits = this.queue.bitsOf(0);
     const isRepeatable = (bits & REQUEST.writes) === 0 ? (bits & REQUEST.publishes) !== 0 : this.hasTimeout;
-    const isUnknown = isRepeatable && buf.toString('latin1', start, start + UNKNOWN_CODE.length) === UNKNOWN_CODE;
-    return isUnknown && !this.queue.hasLaterWrite;
+    return (
+      isRepeatable &&
+      LOSS_ERROR.test(buf.toString('latin1', start, start + LOSS_ERROR_BYTES)) &&
+      !this.queue.hasLaterWrite
+    );
   }
 
   /** Discards the unanswered requests, and closes the client after the replies so far. */
@@ -460,7 +498,7 @@ export class LeaderRequests implements LinkEvents {
     this.startTimeout();
     this.stalledMs = NEVER;
     this.hasLostLeader &&= queue.count > 0 && this.link === null;
-    this.queuedReplies = this.losses = 0;
+    this.queuedReplies = 0;
     try {
       onReply?.(buf.subarray(start, end));
     } catch (error) {

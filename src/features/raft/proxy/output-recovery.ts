@@ -13,6 +13,7 @@ import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { MARK_WORDS, READ, UNKNOWN_OUTCOME, WIDE_WRITE } from '../data/data-replies.ts';
 import { isDataReply, type QuorumWaits, replaceReplies, TRY_AGAIN } from '../data/quorum-waits.ts';
 import type { WriteOutcome } from '../failover/deposals.ts';
+import { FATAL_REQUEST, isReportedFatal, tagOfSession } from '../failover/fatal-requests.ts';
 import type { KeptRequest } from '../failover/request-ring.ts';
 import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
 import { endedOutages, groupVersion, hasOutageSince, leaderOf, openRegions } from '../group-view.ts';
@@ -25,6 +26,7 @@ import type { LeaderRequests } from './leader-requests.ts';
 import type { Call, RequestWriter } from './request-writer.ts';
 import { leaderWaitMs } from './wait-limits.ts';
 
+const FATAL_REPLY = Buffer.from(`-${FATAL_REQUEST}\r\n`);
 const POLL_MS = 10;
 const ALL_REGIONS = -1;
 /** Positions that are never committed, so that the outbox keeps holding an output. */
@@ -186,9 +188,14 @@ export class OutputRecovery {
     const isOvertaken = hasOneRegion ? later.has(region) || later.has(ALL_REGIONS) : later.size > 0;
     if (outcome === 'committed' || isConfirmed) this.deps.worker.counters[COUNTER.recoveredReplies]++;
     else if (outcome === 'pending' || outcome === 'unknown') this.failUnknown(mark);
+    else if (this.isFatal) this.fail(mark, FATAL_REPLY);
     else if (isOvertaken) this.fail(mark, TRY_AGAIN);
     else return true;
     return false;
+  }
+
+  private get isFatal(): boolean {
+    return isReportedFatal(this.deps.worker.server.features.raft!, tagOfSession(this.deps.session));
   }
 
   /** Returns true if a read is known to have used only the region of its mark. */

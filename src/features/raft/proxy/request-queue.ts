@@ -49,6 +49,8 @@ const MAX_UNUSED_ENTRIES = 1024;
 export class RequestQueue {
   /** The number of requests, starting with the oldest, that have been sent on the current link. */
   sent = 0;
+  /** The number of requests that have left the queue. */
+  removed = 0;
   /** The number of requests that may block. */
   blocking = 0;
   /** The number of requests with `onReply`. */
@@ -188,6 +190,7 @@ export class RequestQueue {
     if (this.extrasOf(0)?.onReply !== undefined) this.callbacks--;
     this.extras[this.first] = null;
     const bits = this.bits[this.first++];
+    this.removed++;
     frames.start += length;
     if ((bits & REQUEST.blocks) !== 0) this.blocking--;
     if (this.sent > 0) {
