@@ -1,4 +1,4 @@
-/** Detects changes of leaders, modes, members and their reachability, and notifies the worker's Sentinel clients of a new leader. */
+/** Detects changes of the group, and notifies the worker's Sentinel clients of a new leader. */
 
 import type { Timer } from '../../../env/host.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';

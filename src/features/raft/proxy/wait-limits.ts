@@ -13,7 +13,7 @@ export function boundedWaitMs(settings: SettingsStore): number {
 
 /**
  * Returns the limit in ms for a client's data commands. By default only cluster and HTTP clients have a limit. Other
- * clients do not know CLUSTERDOWN, which makes queue workers exit, and a disconnect would make them repeat their writes.
+ * clients do not know CLUSTERDOWN, which makes queue workers exit, and a disconnect would make them repeat writes.
  */
 export function leaderWaitMs({ server: { settings }, peer }: Session): number {
   const isBounded = settings.number('raft-wait') >= 0 || redirectsByMoved(settings) || peer?.isLocal === true;
