@@ -38,6 +38,7 @@ export class NodeNetwork {
         thread.log(text);
         thread.publishNode();
       },
+      (tag) => thread.fatalReports.add(tag),
     );
     thread.settings.onChange(() => this.renewTransport());
   }
@@ -117,6 +118,7 @@ export class NodeNetwork {
   }
 
   private receive(region: number, message: Message): void {
+    if (message.kind === 'append' || message.kind === 'appended') this.thread.contact.record(region);
     if (message.kind !== 'timeoutNow' || !this.mustNotLead) this.thread.regions.get(region)?.receive(message);
   }
 

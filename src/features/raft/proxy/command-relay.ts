@@ -23,7 +23,7 @@ import type { QuorumWaits } from '../data/quorum-waits.ts';
 import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { ReceiptInbox } from '../failover/receipt-inbox.ts';
-import { dataAgeMs, isReachable, leaderOf, openRegions, ownId } from '../group-view.ts';
+import { dataAgeMs, endedOutages, isReachable, leaderOf, membersOf, openRegions, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { deposedError, LINK_STATE } from '../relayed.ts';
@@ -37,6 +37,7 @@ import { runAck, runStep } from './link-steps.ts';
 import { OutputRecovery } from './output-recovery.ts';
 import { RelayedClient } from './relayed-client.ts';
 import { CHANGES } from './request-writer.ts';
+import { boundedWaitMs, leaderWaitMs } from './wait-limits.ts';
 
 const ONLY_AT_LEADER = 'ERR This command needs the leader and cannot be forwarded: connect to the leader';
 const NO_REDIRECT = 'ERR CLIENT TRACKING with REDIRECT needs BCAST, or a connection to the leader';
@@ -84,11 +85,30 @@ export class CommandRelay implements Relay {
 
   /** Reconnects subscribers to members that are reachable again, and releases the relay state of idle clients. */
   sweep(hasChanged = false): void {
+    // Check again while a member is unreachable, because a link may have been moving between workers.
+    if (hasChanged || this.raft.node.read()?.unreachable.length) this.refuseAbsentMembers();
     for (const client of this.clients.values()) {
       client.closeExpiredLinks();
       client.subscriptions?.connect();
       if (hasChanged || (client.subscriptions === null && !client.requests.hasLink)) client.requests.schedule();
     }
+  }
+
+  /**
+   * Refuses the links of unreachable and removed members, whose clients may have reconnected elsewhere: an element
+   * popped for them would be lost, and a delayed write could overwrite a newer write. The links stay open, so that a
+   * member that returns learns which requests it may resend.
+   */
+  private refuseAbsentMembers(): void {
+    const { raft, worker } = this;
+    const present = membersOf(raft).flatMap(({ id }) => (isReachable(raft, id) ? [id] : []));
+    let hasAny = false;
+    for (const { states } of worker.clients.sessions()) {
+      if (!states.raft?.receipts || present.includes(states.raft.receipts.member)) continue;
+      states.raft.linkState = LINK_STATE.refused;
+      hasAny = true;
+    }
+    if (hasAny) worker.blocked.retry(({ session }) => session.states.raft?.linkState === LINK_STATE.refused);
   }
 
   private clientOf(session: Session): RelayedClient {
@@ -240,7 +260,9 @@ export class CommandRelay implements Relay {
       client.positions = null;
     }
     const waits = route === ROUTE.discovery && this.lacksLeader(command);
-    return waits && this.mayWait(session, 'raft-wait') ? this.clientOf(session).park(args, RETRY_MS) : RUN;
+    return waits && this.mayWait(session, boundedWaitMs(this.worker.settings))
+      ? this.clientOf(session).park(args, RETRY_MS)
+      : RUN;
   }
 
   /**
@@ -348,11 +370,8 @@ export class CommandRelay implements Relay {
       return false;
     if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
     const ageMs = dataAgeMs(this.raft.regions[region], session.server.uptimeMs());
-    return (
-      ageMs >= 0 &&
-      ageMs <= this.worker.settings.number('raft-max-staleness') &&
-      this.mayWait(session, 'raft-max-staleness')
-    );
+    const maxAgeMs = this.worker.settings.number('raft-max-staleness');
+    return ageMs >= 0 && ageMs <= maxAgeMs && this.mayWait(session, maxAgeMs);
   }
 
   private forwardingError({ multi, tracking }: Session, command: CommandInfo): string | null {
@@ -372,17 +391,18 @@ export class CommandRelay implements Relay {
     const nowMs = session.server.uptimeMs();
     if (client.isBusy) return client.park(args);
     if (nowMs >= client.failsUntilMs) {
-      if (this.mayWait(session, 'raft-wait')) return client.parkForLeader(command, args, RETRY_MS);
+      if (this.mayWait(session, leaderWaitMs(session))) return client.parkForLeader(command, args, RETRY_MS);
       client.failsUntilMs = nowMs + PIPELINE_FAILS_MS;
     }
     return this.refuse(session, command, NO_LEADER);
   }
 
-  private mayWait(session: Session, limit: 'raft-wait' | 'raft-max-staleness'): boolean {
+  private mayWait(session: Session, limitMs: number): boolean {
     const client = this.clientOf(session);
     const nowMs = session.server.uptimeMs();
+    if (client.waitsSinceMs === 0) client.outagesBeforeWait = endedOutages(this.raft);
     client.waitsSinceMs ||= nowMs;
-    return nowMs - client.waitsSinceMs < this.worker.settings.number(limit);
+    return nowMs - client.waitsSinceMs < limitMs;
   }
 
   private refuse(session: Session, command: CommandInfo, error: string): typeof RUN | DispatchResult {

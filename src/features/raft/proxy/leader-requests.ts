@@ -9,17 +9,22 @@
  *
  * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
  *              to complete.
+ *
+ * Invariant 4: after the loss of a leader, nothing is sent for a client whose input has ended. That client may have
+ *              timed out and written newer values on another connection.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { afterWaiting } from '../../../engine/api/spec/blocking-timeout.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
+import { MINUS } from '../../../resp/ascii.ts';
 import { frameText } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { type Member, NOBODY } from '../core/raft-types.ts';
+import { FATAL_REQUEST, isReportedFatal, tagOfLink } from '../failover/fatal-requests.ts';
 import type { LinkReceipts, ReceiptInbox } from '../failover/receipt-inbox.ts';
-import { isReachable, leaderOf, ownId } from '../group-view.ts';
+import { endedOutages, hasOutageSince, isReachable, leaderOf, ownId } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { type LinkedState, STEP, stateOf } from './link-protocol.ts';
 import { LinkScripts } from './link-scripts.ts';
@@ -27,6 +32,7 @@ import { BROKEN, FIRST_ADOPT_REPLY, type LinkEnd, type LinkEvents, MemberLink } 
 import { filterInvalidation } from './relayed-invalidations.ts';
 import { REQUEST, type RequestExtras, RequestQueue } from './request-queue.ts';
 import { UnansweredRequests } from './unanswered-requests.ts';
+import { leaderWaitMs } from './wait-limits.ts';
 
 export const NO_LEADER = 'CLUSTERDOWN The group has no leader that this node can reach';
 export const SNAPSHOT_LOST =
@@ -36,13 +42,15 @@ export const SNAPSHOT_LOST =
  * attempt has executed.
  */
 export const WATCH_LOST = 'TRYAGAIN The watched keys were lost with their leader';
-const LOST_REPEATEDLY = 'TRYAGAIN The leader was lost repeatedly before it replied. The command had no effect';
-const UNKNOWN_CODE = '-UNKNOWN ';
+const LOST_TWICE = 'TRYAGAIN The leader was lost twice before it replied. The command had no effect';
+/** Matches the first LOSS_ERROR_BYTES of the errors that the loss of a leader causes. */
+const LOSS_ERROR = /^-(UNKNOWN|TRYAGAIN) The leader/;
+const LOSS_ERROR_BYTES = 20;
 const INVALIDATE_ALL = '>2\r\n$10\r\ninvalidate\r\n_\r\n';
 
-/** A request may itself bring down each leader, as a write that fits on no disk does, so it is not resent forever. */
-const MAX_LOSSES = 3;
 const RETRY_MS = 25;
+/** A leader that has accepted no link for this long is reported in the log, because the client may get no error. */
+const WARN_MS = 5000;
 /** The minimum grace period in which a former leader can send its last replies. */
 const MIN_GRACE_MS = 1000;
 /**
@@ -51,6 +59,8 @@ const MIN_GRACE_MS = 1000;
 const UNREACHABLE_GRACE_MS = 100;
 /** A blocking command whose link ends after this long is taken to have been blocked, rather than rejected. */
 const MIN_BLOCKED_MS = 250;
+/** The time for reading a paused connection up to a possible end of its input, before its requests are resent. */
+const READ_INPUT_MS = 100;
 const OUTPUT_PAUSE_BYTES = 1 << 20;
 /** Replies beyond this size are acknowledged even without a further request, so that the leader frees its copies. */
 const IDLE_ACK_BYTES = 32 << 10;
@@ -60,9 +70,21 @@ const PUSH = 62;
 /** The status of session state (a WATCH or a snapshot) that exists only on the leader. */
 type Held = 'none' | 'requested' | 'open' | 'lost';
 
+/** The requests that were unanswered on a broken link. Any of them may have brought down the leader. */
+interface Loss {
+  /** The connection tag of the link. */
+  readonly tag: number;
+  /** True if the oldest request was blocked, so that the leader was executing none of the requests. */
+  readonly wasBlocked: boolean;
+  /** The requests end at this value of `RequestQueue.removed`. */
+  readonly end: number;
+  /** The same for those requests that have now lost two leaders. */
+  readonly twiceEnd: number;
+}
+
 /**
  * The forwarded requests of one client. Uses at most one link, opened on demand. Requests that find no leader within
- * raft-wait fail with NO_LEADER.
+ * `leaderWaitMs` fail with NO_LEADER.
  */
 export class LeaderRequests implements LinkEvents {
   readonly queue: RequestQueue;
@@ -87,14 +109,18 @@ export class LeaderRequests implements LinkEvents {
   private lastTried = NOBODY;
   private isLinkUsed = false;
   hasInputEnded = false;
+  /** True from the loss of the leader for which requests were waiting, until the next reply of a leader. */
+  hasLostLeader = false;
+  /** The value of `endedOutages` when the requests last made progress. */
+  private outagesBefore = 0;
   /**
    * True if the link may deliver invalidations for BCAST tracking, even if the client has since changed its tracking
    * mode.
    */
   private hasBroadcast = false;
   private queuedReplies = 0;
-  /** The number of links that have broken since the last reply, unless the oldest request was blocked. */
-  private losses = 0;
+  /** The last link that broke with unanswered requests. */
+  private loss: Loss | null = null;
   private unacknowledgedBytes = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
@@ -105,6 +131,8 @@ export class LeaderRequests implements LinkEvents {
   private stalledMs = NEVER;
   private silentMs = NEVER;
   private retryMs = 0;
+  /** The uptime in ms at which the leader is reported, unless a link to that leader becomes ready before. */
+  private warnAtMs = NEVER;
   /** The uptime in ms since which a former leader is silent, unreachable and replaced. */
   private goneMs = NEVER;
   /** If the oldest request has a timeout: the uptime in ms from which that timeout counts. */
@@ -129,7 +157,10 @@ export class LeaderRequests implements LinkEvents {
 
   /** Completes the request that has been written to the queue, and schedules it. `bits` are its REQUEST bits. */
   add(bits: number, region: number, extras: RequestExtras | null = null): void {
-    if (this.queue.count === 0) this.region = region;
+    if (this.queue.count === 0) {
+      this.region = region;
+      this.outagesBefore = endedOutages(this.worker.server.features.raft!);
+    }
     this.checkLayout();
     this.queue.add(bits, region, extras);
     if (this.queue.count === 1) this.startTimeout();
@@ -190,10 +221,12 @@ export class LeaderRequests implements LinkEvents {
     const raft = this.worker.server.features.raft!;
     this.isScheduled = false;
     if (this.session.peer === null) return;
+    if (this.isWithoutLeader) this.cancelIfAbandoned();
     if (this.unanswered !== null && !this.settle(this.unanswered)) return this.retryLater();
     // A blocking command that still waits for a leader is blocked, so the disconnect cancels the command.
     if (this.hasInputEnded && queue.sent === 0 && queue.blocking > 0 && (queue.bitsOf(0) & REQUEST.blocks) !== 0)
       this.discardAll();
+    if (queue.sent === 0 && this.loss !== null) this.failFatal(this.loss);
     if (queue.sent === 0 && queue.count > 0) this.region = queue.regionOf(0);
     const leader = leaderOf(raft, this.region);
     if (this.link !== null && this.link.member.id !== leader?.id) this.leaveFormer(leader);
@@ -205,6 +238,26 @@ export class LeaderRequests implements LinkEvents {
     if (this.hasInputEnded && queue.sent === queue.count) this.link?.endInput();
     this.onProgress();
   };
+
+  /** True if requests have waited during an outage, and no current leader is working on them. */
+  private get isWithoutLeader(): boolean {
+    const { queue, link } = this;
+    const raft = this.worker.server.features.raft!;
+    if (queue.count === 0 || !hasOutageSince(raft, this.outagesBefore)) return false;
+    return (
+      link === null || link.member.id !== leaderOf(raft, this.region)?.id || (this.hasLostLeader && queue.sent === 0)
+    );
+  }
+
+  /** Enforces invariant 4. The client counts as blocked from now on, so that its connection detects a disconnect. */
+  private cancelIfAbandoned(): void {
+    const { peer, parked } = this.session;
+    if (peer!.inputEnded) return this.disconnect();
+    if (this.hasLostLeader) return;
+    this.hasLostLeader = true;
+    if (parked) this.retryMs = this.worker.server.uptimeMs() + READ_INPUT_MS;
+    peer!.waits();
+  }
 
   private retryLater(): void {
     this.timer ??= this.worker.host.after(RETRY_MS, () => {
@@ -225,7 +278,7 @@ export class LeaderRequests implements LinkEvents {
     const graceMs = Math.max(
       MIN_GRACE_MS,
       settings.number('raft-election-timeout'),
-      leader === null ? settings.number('raft-wait') : 0,
+      leader === null ? leaderWaitMs(this.session) : 0,
     );
     const isGone = leader !== null && !isReachable(server.features.raft!, this.link!.member.id);
     this.silentMs = this.isClientSlow ? nowMs : Math.min(this.silentMs, nowMs);
@@ -244,9 +297,14 @@ export class LeaderRequests implements LinkEvents {
     // it.
     if (link !== null) return;
     const isUntried = leader !== null && leader.id !== this.lastTried;
-    if (!isUntried && nowMs - this.stalledMs > worker.settings.number('raft-wait')) return this.failAll(NO_LEADER);
+    if (!isUntried && nowMs - this.stalledMs > leaderWaitMs(session)) return this.failAll(NO_LEADER);
+    if (leader === null || isUntried || this.stalledMs === NEVER) this.warnAtMs = nowMs + WARN_MS;
     this.stalledMs = Math.min(this.stalledMs, nowMs);
     if (leader === null || nowMs < this.retryMs) return this.retryLater();
+    if (nowMs > this.warnAtMs) {
+      worker.control.logAt('warning', `A client waits: the leader accepts no link at ${leader.host}:${leader.port}`);
+      this.warnAtMs = NEVER;
+    }
     this.lastTried = leader.id;
     this.retryMs = nowMs + RETRY_MS;
     this.expectReceipts(FIRST_ADOPT_REPLY);
@@ -290,6 +348,7 @@ export class LeaderRequests implements LinkEvents {
   // ---- LinkEvents
 
   ready(): void {
+    this.warnAtMs = NEVER;
     this.schedule();
   }
 
@@ -307,6 +366,7 @@ export class LeaderRequests implements LinkEvents {
   received(): void {
     const { link, receipts } = this;
     this.silentMs = NEVER;
+    if (this.isLinkUsed && !this.hasLostLeader) this.outagesBefore = endedOutages(this.worker.server.features.raft!);
     if (link !== null && receipts !== null) {
       receipts.acknowledge(link.replies);
       if (this.queue.count === 0 && this.unacknowledgedBytes > IDLE_ACK_BYTES && !this.hasInputEnded)
@@ -324,17 +384,39 @@ export class LeaderRequests implements LinkEvents {
     // The leader closes a half-closed link when a command is blocked, so the remaining requests must not be resent.
     if (this.hasInputEnded && queue.sent > 0 && queue.blocking > 0 && !ranNothing) this.discardAll();
     // The time that a command was blocked at a leader does not count towards raft-wait.
-    if (queue.sent > 0 && this.hasTimeout && nowMs - this.timeoutSinceMs > MIN_BLOCKED_MS) this.stalledMs = NEVER;
+    const wasBlocked = queue.sent > 0 && this.hasTimeout && nowMs - this.timeoutSinceMs > MIN_BLOCKED_MS;
+    if (wasBlocked) this.stalledMs = NEVER;
     this.invalidateCache();
     if (ranNothing || queue.sent === 0) this.prepareResend(refusal);
     else {
-      const times = { endedMs: nowMs, silentSinceMs: Math.min(this.silentMs, nowMs) };
+      this.recordLoss(wasBlocked);
+      const times = { endedMs: nowMs, deadlineMs: Math.min(this.silentMs, nowMs) + leaderWaitMs(this.session) };
       this.unanswered = new UnansweredRequests(worker, queue, this.receipts, link!.replies - this.queuedReplies, times);
       link!.close();
       this.link = null;
     }
     this.flush();
     this.schedule();
+  }
+
+  private recordLoss(wasBlocked: boolean): void {
+    const { queue, receipts, loss } = this;
+    const end = queue.removed + queue.sent;
+    const twiceEnd = loss === null || loss.wasBlocked || wasBlocked ? 0 : Math.min(loss.end, end);
+    this.loss = { tag: receipts === null ? 0 : tagOfLink(receipts.options.link), wasBlocked, end, twiceEnd };
+  }
+
+  /**
+   * Fails the requests that could bring down the next leader too. Runs before each attempt to resend them, because
+   * the former leader's report may arrive after the end of its link.
+   */
+  private failFatal({ tag, end, twiceEnd }: Loss): void {
+    const { queue } = this;
+    const isReported = isReportedFatal(this.worker.server.features.raft!, tag);
+    for (; queue.removed < (isReported ? end : twiceEnd); this.answerKnown())
+      this.fail(isReported ? FATAL_REQUEST : LOST_TWICE);
+    if (queue.removed >= end) this.loss = null;
+    this.flush();
   }
 
   /** Flushes the client-side cache, because only the link's leader knew which keys the client has read. */
@@ -350,8 +432,7 @@ export class LeaderRequests implements LinkEvents {
     if (!unanswered.settle()) return false;
     // A recovered reply may contain a value for which no invalidation will arrive.
     if (this.answerKnown()) this.invalidateCache();
-    if (this.queue.sent > 0 && !this.hasTimeout) this.losses++;
-    this.prepareResend(this.losses >= MAX_LOSSES ? LOST_REPEATEDLY : null);
+    this.prepareResend(null);
     this.flush();
     return true;
   }
@@ -376,9 +457,20 @@ export class LeaderRequests implements LinkEvents {
   }
 
   /**
-   * Closes the client after the replies so far, instead of failing its blocked write: queue libraries reconnect after a
+   * Returns true if `start` begins a LOSS_ERROR for a blocking pop or a PUBLISH. Queue libraries reconnect after a
    * disconnect, but some exit after an error. No later write may have executed, because the client may resend it.
    */
+  private prefersDisconnect(buf: Buffer, start: number): boolean {
+    const bits = this.queue.bitsOf(0);
+    const isRepeatable = (bits & REQUEST.writes) === 0 ? (bits & REQUEST.publishes) !== 0 : this.hasTimeout;
+    return (
+      isRepeatable &&
+      LOSS_ERROR.test(buf.toString('latin1', start, start + LOSS_ERROR_BYTES)) &&
+      !this.queue.hasLaterWrite
+    );
+  }
+
+  /** Discards the unanswered requests, and closes the client after the replies so far. */
   private disconnect(): void {
     this.closeLink();
     this.flush();
@@ -401,12 +493,12 @@ export class LeaderRequests implements LinkEvents {
   private answer(buf: Buffer, start: number, end: number): void {
     const { queue } = this;
     const onReply = queue.extrasOf(0)?.onReply;
-    const isUnknown = this.hasTimeout && buf.toString('latin1', start, start + UNKNOWN_CODE.length) === UNKNOWN_CODE;
-    if (isUnknown && onReply === undefined && queue.countToLast(REQUEST.writes) === 1) return this.disconnect();
+    if (buf[start] === MINUS && onReply === undefined && this.prefersDisconnect(buf, start)) return this.disconnect();
     if ((queue.shift() & REQUEST.silent) === 0) this.deliver(buf, start, end);
     this.startTimeout();
     this.stalledMs = NEVER;
-    this.queuedReplies = this.losses = 0;
+    this.hasLostLeader &&= queue.count > 0 && this.link === null;
+    this.queuedReplies = 0;
     try {
       onReply?.(buf.subarray(start, end));
     } catch (error) {

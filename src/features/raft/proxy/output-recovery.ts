@@ -13,9 +13,10 @@ import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { MARK_WORDS, READ, UNKNOWN_OUTCOME, WIDE_WRITE } from '../data/data-replies.ts';
 import { isDataReply, type QuorumWaits, replaceReplies, TRY_AGAIN } from '../data/quorum-waits.ts';
 import type { WriteOutcome } from '../failover/deposals.ts';
+import { FATAL_REQUEST, isReportedFatal, tagOfSession } from '../failover/fatal-requests.ts';
 import type { KeptRequest } from '../failover/request-ring.ts';
 import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
-import { groupVersion, leaderOf, openRegions } from '../group-view.ts';
+import { endedOutages, groupVersion, hasOutageSince, leaderOf, openRegions } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE } from '../raft-memory.ts';
 import { firstSlot } from './command-regions.ts';
@@ -23,7 +24,9 @@ import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { LastIdQuery } from './last-id-query.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import type { Call, RequestWriter } from './request-writer.ts';
+import { leaderWaitMs } from './wait-limits.ts';
 
+const FATAL_REPLY = Buffer.from(`-${FATAL_REQUEST}\r\n`);
 const POLL_MS = 10;
 const ALL_REGIONS = -1;
 /** Positions that are never committed, so that the outbox keeps holding an output. */
@@ -55,6 +58,9 @@ interface Mark {
 
 /** Recovers the lost outputs of one connection. */
 export class OutputRecovery {
+  /** True once it is clear that the leader change is no planned transfer. A disconnect then cancels all requests. */
+  hasLostLeader = false;
+  private readonly outagesBefore: number;
   private readonly deps: OutputRecoveryDeps;
   private readonly lost = new Map<HeldOutput, LostOutput>();
   private readonly deadlineMs: number;
@@ -68,7 +74,8 @@ export class OutputRecovery {
 
   constructor(deps: OutputRecoveryDeps) {
     this.deps = deps;
-    this.deadlineMs = deps.worker.server.uptimeMs() + deps.worker.settings.number('raft-wait');
+    this.outagesBefore = endedOutages(deps.worker.server.features.raft!);
+    this.deadlineMs = deps.worker.server.uptimeMs() + leaderWaitMs(deps.session);
   }
 
   /** Takes over a lost output, unless it has been added before. */
@@ -82,6 +89,7 @@ export class OutputRecovery {
   /** Does what can be done now. Returns true once all outputs have been released. Must not run during a batch. */
   advance(): boolean {
     const { worker, sink, client } = this.deps;
+    if (this.isAbandoned()) return this.disconnect();
     const isLate = worker.server.uptimeMs() > this.deadlineMs;
     if (this.resent.size > 0 && client.requests.queue.count > 0) return false;
     // Requests are discarded without a reply only after the client's input has ended.
@@ -98,6 +106,17 @@ export class OutputRecovery {
     this.lost.clear();
     worker.outbox.release();
     return this.lost.size === 0;
+  }
+
+  /** Updates `hasLostLeader`, and returns true if that is set and the client has left. */
+  private isAbandoned(): boolean {
+    const { worker, session } = this.deps;
+    if (!this.hasLostLeader) {
+      const hasUncommitted = this.lost.values().some(({ isCommitted }) => !isCommitted);
+      this.hasLostLeader = hasUncommitted || hasOutageSince(worker.server.features.raft!, this.outagesBefore);
+      if (this.hasLostLeader) session.peer?.waits();
+    }
+    return this.hasLostLeader && session.peer?.inputEnded === true;
   }
 
   private pollLater(): false {
@@ -169,9 +188,14 @@ export class OutputRecovery {
     const isOvertaken = hasOneRegion ? later.has(region) || later.has(ALL_REGIONS) : later.size > 0;
     if (outcome === 'committed' || isConfirmed) this.deps.worker.counters[COUNTER.recoveredReplies]++;
     else if (outcome === 'pending' || outcome === 'unknown') this.failUnknown(mark);
+    else if (this.isFatal) this.fail(mark, FATAL_REPLY);
     else if (isOvertaken) this.fail(mark, TRY_AGAIN);
     else return true;
     return false;
+  }
+
+  private get isFatal(): boolean {
+    return isReportedFatal(this.deps.worker.server.features.raft!, tagOfSession(this.deps.session));
   }
 
   /** Returns true if a read is known to have used only the region of its mark. */
