@@ -20,6 +20,7 @@ import {
 } from './client-text.ts';
 import { clearTracking } from './client-tracking.ts';
 
+const STUCK_RETRY_MS = 250;
 const NO_PASSWORD_SET =
   'ERR AUTH <password> called without any password configured for the default user. Are you sure your configuration is correct?';
 const HELLO_NOAUTH =
@@ -36,21 +37,21 @@ function pingSubscriber(args: Args, reply: ReplyWriter): void {
   else reply.bulkText('');
 }
 
-/**
- * Returns the error that PING reports if the server is stalled, or null. Only a PING sent directly by a client checks
- * health; a PING in a script, in a transaction or from a master does not.
- */
-function healthError({ server, isExecuting, user }: Session): string | null {
-  return isExecuting || user === server.users.server ? null : server.control.stuckError();
-}
-
-export function ping(session: Session, args: Args, reply: ReplyWriter): void {
-  const stuck = healthError(session);
-  if (args.count > 2) reply.error("ERR wrong number of arguments for 'ping' command");
-  else if (stuck !== null) reply.error(stuck);
-  else if (session.isSubscriber && session.resp === 2) pingSubscriber(args, reply);
+function pong(session: Session, args: Args, reply: ReplyWriter): void {
+  if (session.isSubscriber && session.resp === 2) pingSubscriber(args, reply);
   else if (args.count === 2) reply.bulk(args.buf, args.starts[1], args.ends[1]);
   else reply.simple('PONG');
+}
+
+/**
+ * Runs PING. A client's PING waits while another thread is stuck (rule "stuck workers"); a PING in a script, in a
+ * transaction or from a master does not.
+ */
+export function ping(session: Session, args: Args, reply: ReplyWriter): void {
+  const { server, isExecuting, user } = session;
+  if (args.count > 2) reply.error("ERR wrong number of arguments for 'ping' command");
+  else if (isExecuting || user === server.users.server || !server.control.isStuck()) pong(session, args, reply);
+  else server.blocked.runAgainAfter(session, args, STUCK_RETRY_MS, pong);
 }
 
 export function echo(_session: Session, args: Args, reply: ReplyWriter): void {

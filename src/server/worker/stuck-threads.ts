@@ -1,5 +1,5 @@
 /**
- * Makes PING fail while another thread is stuck (rule "stuck workers"). A stuck Redis server replies to no client, so
+ * Makes PING wait while another thread is stuck (rule "stuck workers"). A stuck Redis server replies to no client, so
  * Sentinel fails it over. Here the other workers would keep replying PONG while clients wait for the stuck thread or
  * its latches.
  *
@@ -48,14 +48,11 @@ export class StuckThreads {
     return this.watch.stalledFor(this.limitMs);
   }
 
-  /**
-   * Returns the error for PING if a thread is stuck, otherwise null. The error code is not BUSY, because Sentinel
-   * reacts to BUSY with SCRIPT KILL.
-   */
-  error(): string | null {
+  /** Describes the stuck thread for the log, or returns null if there is none. */
+  describe(): string | null {
     const thread = this.longestStuck();
     if (thread === 0) return null;
     const who = this.isWorker(thread) ? `Worker ${thread - FIRST_WORKER}` : `Thread ${thread}`;
-    return `STUCK ${who} has kept clients waiting for more than ${this.limitMs} ms`;
+    return `${who} has kept clients waiting for more than ${this.limitMs} ms`;
   }
 }

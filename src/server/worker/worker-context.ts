@@ -29,7 +29,7 @@ function healthSource({ features, settings, deps, access, durability, control }:
     stateBits: () => deps.facts.stateBits(),
     isStopping: () => Atomics.load(access.process, PROCESS.stopping) !== 0,
     isDiskFull: () => durability.control.isDiskFull(),
-    isStuck: () => control.stuckError() !== null,
+    isStuck: () => control.isStuck(),
     stopsWritesAfterFailedSave: () => deps.facts.stopsWritesAfterFailedSave(),
   };
 }

@@ -104,8 +104,8 @@ export class WorkerControl implements ServerControl {
     return askForClaim((request) => this.send(request), purpose, parent, name);
   }
 
-  stuckError(): string | null {
-    return this.stuckThreads.error();
+  isStuck(): boolean {
+    return this.stuckThreads.longestStuck() !== 0;
   }
 
   setActiveExpire(on: boolean): void {

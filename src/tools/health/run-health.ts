@@ -37,7 +37,8 @@ function timeout(ms: number): Promise<string[]> {
 async function findReasons({ address, isLiveness, login }: HealthOptions): Promise<string[]> {
   try {
     const link = await ServerLink.open(address);
-    link.send(login ?? (isLiveness ? ['PING'] : ['INFO', 'health']));
+    // PING would wait for a long command on another thread, which is no reason to restart the server.
+    link.send(login ?? (isLiveness ? ['ECHO', 'alive'] : ['INFO', 'health']));
     let reply = await link.next();
     // Any reply shows that the process is alive, even an error such as LOADING or NOAUTH.
     if (isLiveness) return [];

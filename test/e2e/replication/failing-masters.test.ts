@@ -38,16 +38,18 @@ describeWith(['redis-server'], 'a master', () => {
     (await master.connect()).send(frame(['DEBUG', 'SLEEP', 600]));
     // A connection that is assigned to the sleeping worker never gets a reply.
     const replies: string[] = [];
-    const ping = async (): Promise<void> => {
+    const askHealth = async (): Promise<void> => {
       const client = await master.connect();
-      replies.push(String(await client.callRaw(['PING'])));
+      replies.push(String(await client.callRaw(['INFO', 'health'])));
       client.close();
     };
-    await eventually('PING fails', () => {
-      ping().catch(() => {});
-      return replies.some((reply) => /^-STUCK Worker \d /.test(reply));
+    await eventually('the stall is detected', () => {
+      askHealth().catch(() => {});
+      return replies.some((reply) => reply.includes('not_ready_stuck'));
     });
     const client = await master.connect();
+    const pinged = (await master.connect()).call('PING', 'late');
+    await eventually('PING waits', async () => String(await client.must('INFO')).includes('blocked_clients:1'));
     expect(await client.call('SET', 'others', 'work')).toBe('OK');
     expect(await client.call('EVAL', "return redis.call('PING')", 0)).toBe('PONG');
 
@@ -56,6 +58,7 @@ describeWith(['redis-server'], 'a master', () => {
     await eventually('the sentinel finds it down', isDown);
     await client.must('CONFIG', 'SET', 'busy-reply-threshold', 0);
     await eventually('the sentinel finds it up', async () => !(await isDown()));
+    expect(await pinged).toBe('late');
   });
 
   test('that lost its last writes in a crash forces a full sync of every replica', async () => {

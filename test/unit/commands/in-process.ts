@@ -217,7 +217,7 @@ class RecordingJournal {
 
 const NO_CONTROL: ServerControl = {
   ask() {},
-  stuckError: () => null,
+  isStuck: () => false,
   setActiveExpire() {},
   skipChecksums() {},
   sleepSync() {},

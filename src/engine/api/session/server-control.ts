@@ -14,8 +14,8 @@ export interface ServerControl {
    * have the noscript flag. If the reply is an error, `onError` runs before it is sent.
    */
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void;
-  /** Returns the error for PING while another thread is stuck, or null. */
-  stuckError(): string | null;
+  /** Returns true while another thread is stuck (rule "stuck workers"). */
+  isStuck(): boolean;
   setActiveExpire(on: boolean): void;
   /** Lets RESTORE accept payloads with wrong checksums. */
   skipChecksums(on: boolean): void;

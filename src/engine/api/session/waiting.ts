@@ -77,6 +77,13 @@ export interface WaitingClients {
     awaited: AwaitedJournals | null,
     reply: ReplyWriter,
   ): void;
+  /** Blocks a client for `ms`, and then runs its command again. `unblocked` writes the reply for CLIENT UNBLOCK. */
+  runAgainAfter(
+    session: Session,
+    args: Args,
+    ms: number,
+    unblocked: (session: Session, args: Args, reply: ReplyWriter) => void,
+  ): void;
   /** Runs CLIENT UNBLOCK for the client with this record and id, on any thread. Returns false if it is not blocked. */
   unblock(record: number, id: number, withError: boolean): boolean;
   /** Returns the number of keys that clients wait for. */

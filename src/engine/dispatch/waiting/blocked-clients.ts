@@ -223,6 +223,17 @@ export class BlockedClients implements WaitingClients {
     this.enter(session, args.copyOwned(), ticket, [], timeoutMs, answer, awaited);
   }
 
+  runAgainAfter(
+    session: Session,
+    args: Args,
+    ms: number,
+    unblocked: (session: Session, args: Args, reply: ReplyWriter) => void,
+  ): void {
+    const ownArgs = args.copyOwned();
+    const ticket = this.clients.newClaimTicket(session.record);
+    this.enter(session, ownArgs, ticket, [], ms, (reply) => unblocked(session, ownArgs, reply), null, true);
+  }
+
   private enter(
     session: Session,
     args: Args,

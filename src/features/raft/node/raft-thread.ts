@@ -228,7 +228,7 @@ export class RaftThread implements RegionHost {
     this.followTimeout();
     this.publishNode();
     this.stuckThreads.check(this.nowMs());
-    const stall = this.stuckThreads.error();
+    const stall = this.stuckThreads.describe();
     if (stall !== null && !this.isStuck) this.warn(`${stall}. This node lets other members lead meanwhile.`);
     this.isStuck = stall !== null;
     if (this.isStuck) this.fatalReports.report(this.stuckThreads.longestStuck());

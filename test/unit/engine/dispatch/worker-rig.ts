@@ -241,7 +241,7 @@ export class RigWorker {
         scripting,
         uptimeMs: () => rig.uptimeMs(),
         thread,
-        control: { log() {}, logAt() {}, stuckError: () => null },
+        control: { log() {}, logAt() {}, isStuck: () => false },
         pushes,
         replication: new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {}),
         cleanup,
