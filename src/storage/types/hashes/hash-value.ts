@@ -82,11 +82,11 @@ export class Hashes implements ValueKind {
   private nextPair = 0;
   /**
    * True if the open hash came from `create` rather than `open`. In that case the `filter` slot of each of its fields
-   * contains `freshVersion`.
+   * contains `freshVersion` (rule "counters outlast 32 bits").
    */
   private isFresh = false;
   private freshVersion = 0;
-  private readonly filter = new Int32Array(FILTER_SLOTS);
+  private readonly filter = new Float64Array(FILTER_SLOTS);
 
   constructor(arena: Arena, hasher: HalfSipHash, limits: SizeLimits) {
     this.arena = arena;
