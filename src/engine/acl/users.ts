@@ -35,6 +35,7 @@ const BODY = { number: 0, textBytes: 4, heapBytes: 8, text: 16 } as const;
 export const DEFAULT_USER = 'default';
 const DEFAULT_NUMBER = 0;
 const SERVER_NUMBER = -1;
+const MAX_NUMBER = 0x7fff_ffff;
 /** Rules that allow everything without a password. The default user has them until settings or commands change it. */
 export const OPEN_TO_ALL: readonly string[] = ['on', 'nopass', '~*', '&*', '+@all'];
 const NO_CAPACITY: RuleError = { rule: null, message: 'The memory limit for ACL users has been reached' };
@@ -325,8 +326,12 @@ export class Users {
     });
   }
 
+  /** Returns a positive 32-bit number that no user has. After MAX_NUMBER, the numbers of deleted users are reused. */
   private newNumber(): number {
-    return ++this.words[NEWEST_NUMBER];
+    const { words } = this;
+    do words[NEWEST_NUMBER] = (words[NEWEST_NUMBER] + 1) & MAX_NUMBER;
+    while (this.has(words[NEWEST_NUMBER]));
+    return words[NEWEST_NUMBER];
   }
 
   private change(decide: () => LogRecord[] | RuleError): RuleError | null {
