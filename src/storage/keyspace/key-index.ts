@@ -3,8 +3,8 @@
  * have changed since the index read them. The keyspace only enqueues names, so a write never runs index code. The index
  * dequeues the names later and reads the current values.
  *
- *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors | progress |
- *            | last stamp | Float64 for each memory rule: the bytes that the index has charged to it |
+ *   words    | followed types | prefixes | table | first | last | added | taken | resets | root of the index | root of its cursors |
+ *            | last stamp | Float64 progress | Float64 for each memory rule: the bytes that the index has charged to it |
  *   prefixes | count | where each ends, after the end of these words | their bytes, in ascending order |
  *   entry    | hash | key bytes | next entry | stamp | key … |   in the table, and in a queue from `first` to `last`
  *
@@ -39,12 +39,7 @@ const TAKEN = 6;
 const RESETS = 7;
 const ROOT = 8;
 const CURSOR_ROOT = 9;
-/**
- * The word that stores the index's progress on the key at the head of the queue. It is 0 until the index starts on that
- * key.
- */
-const PROGRESS = 10;
-const LAST_STAMP = 11;
+const LAST_STAMP = 10;
 const MAX_STAMP = 2 ** 30;
 const WORDS = 12;
 const ENTRY = { hash: 0, keyBytes: 1, next: 2 as HandleField, stamp: 3 } as const;
@@ -69,7 +64,7 @@ export interface KeyIndexMemory {
 
 /** Returns the memory of a KeyIndex that follows nothing, with an arena of its own in `pool`. */
 export function createKeyIndexMemory(pool: PoolMemory): KeyIndexMemory {
-  return { words: new SharedArrayBuffer(WORDS * 4 + MAX_RULES * 8), arena: createArenaIn(pool) };
+  return { words: new SharedArrayBuffer(WORDS * 4 + 8 + MAX_RULES * 8), arena: createArenaIn(pool) };
 }
 
 /** One thread's view of a shard's change queue and index arena. No changes are recorded until `follow` is called. */
@@ -82,6 +77,8 @@ export class KeyIndex {
    */
   dropKey: ((key: Buffer) => void) | null = null;
   private readonly words: Int32Array;
+  /** The index's progress on the key at the head of the queue. It is 0 until the index starts on that key. */
+  private readonly progress: Float64Array;
   private readonly ruleBytes: Float64Array;
   private readonly table: HashTable;
   // These fields describe this thread's operation since `beginUndoable`.
@@ -96,7 +93,8 @@ export class KeyIndex {
 
   constructor(memory: KeyIndexMemory) {
     this.words = new Int32Array(memory.words, 0, WORDS);
-    this.ruleBytes = new Float64Array(memory.words, WORDS * 4);
+    this.progress = new Float64Array(memory.words, WORDS * 4, 1);
+    this.ruleBytes = new Float64Array(memory.words, WORDS * 4 + 8);
     this.arena = new Arena(memory.arena);
     this.table = new HashTable(this.arena, KEY_AT, KEY_AT);
   }
@@ -226,7 +224,7 @@ export class KeyIndex {
   /** Returns true if the name is in the queue. */
   isPending(hash: number, buf: Buffer, start: number, end: number): boolean {
     if (this.findUntouched(hash, buf, start, end) !== 0) return true;
-    if (this.words[PROGRESS] === 0) return false;
+    if (this.progress[0] === 0) return false;
     const first = this.keyOf(this.words[FIRST] as Handle);
     return first.end - first.start === end - start && equalBytes(first.buf, first.start, buf, start, end - start);
   }
@@ -259,10 +257,10 @@ export class KeyIndex {
     const { arena, words } = this;
     const entry = words[FIRST] as Handle;
     const key = this.keyOf(entry);
-    if (words[PROGRESS] === 0) this.table.remove(words[TABLE] as Handle, key.hash, entry);
-    words[PROGRESS] ||= 1;
-    const progress = visit(key, words[PROGRESS] - 1);
-    words[PROGRESS] = progress === null ? 0 : progress + 1;
+    if (this.progress[0] === 0) this.table.remove(words[TABLE] as Handle, key.hash, entry);
+    this.progress[0] ||= 1;
+    const progress = visit(key, this.progress[0] - 1);
+    this.progress[0] = progress === null ? 0 : progress + 1;
     if (progress !== null) return;
     words[FIRST] = this.arena.word(entry, ENTRY.next);
     if (words[FIRST] === 0) words[LAST] = 0;
@@ -311,7 +309,7 @@ export class KeyIndex {
     // Undoing a flush or a swap replaces all keys again.
     if (this.wasReset) this.reset();
     for (const discard of this.discards ?? []) discard();
-    if (words[PROGRESS] !== 0 && this.hasStamp(words[FIRST] as Handle)) this.requeue(words[FIRST] as Handle, keys);
+    if (this.progress[0] !== 0 && this.hasStamp(words[FIRST] as Handle)) this.requeue(words[FIRST] as Handle, keys);
     for (let entry = this.retained; entry !== 0; entry = this.arena.word(entry, ENTRY.next)) this.requeue(entry, keys);
     this.keep();
   }

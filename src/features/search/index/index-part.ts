@@ -135,7 +135,7 @@ export class PartitionTools extends Blocks {
       return 0;
     }
     const part = this.arena.allocateZeroed(bytes);
-    this.setWord(part, PART.serial, serial);
+    this.setDouble(part, PART_F64.serial, serial);
     this.setWord(part, PART.keys, this.table.create());
     this.setWord(part, PART.dictionary, this.dictionary.create());
     this.setWord(part, PART.expiries, this.tree.create());
@@ -181,7 +181,7 @@ export class IndexPartition {
   constructor(tools: PartitionTools, block: Handle, index: IndexDefinition) {
     this.tools = tools;
     this.block = block;
-    this.serial = tools.word(block, PART.serial);
+    this.serial = tools.double(block, PART_F64.serial);
     this.index = index;
   }
 

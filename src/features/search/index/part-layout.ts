@@ -7,8 +7,6 @@ import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 
 export const PART = {
   next: 0 as HandleField,
-  /** A serial number that is unique among all partitions that the shard has had. */
-  serial: 1,
   /** The hash table from key name to document block. */
   keys: 2 as HandleField,
   /**
@@ -41,8 +39,11 @@ export const PART = {
    * The start of two words per field: the root of its numeric tree, and the root of its vector rows. Each is 0 until
    * first needed.
    */
-  fields: 24 + 2 * MAX_RULES,
+  fields: 26 + 2 * MAX_RULES,
 } as const;
-/** The indexes of the block's doubles. `ruleBytes` starts an array with the bytes charged to each memory rule. */
-export const PART_F64 = { id: 7, totalLength: 8, lastUseMs: 9, postings: 10, ruleBytes: 12 } as const;
+/**
+ * The indexes of the block's doubles. `serial` is unique among all partitions that the shard has had. `ruleBytes`
+ * starts an array with the bytes charged to each memory rule.
+ */
+export const PART_F64 = { id: 7, totalLength: 8, lastUseMs: 9, postings: 10, serial: 12, ruleBytes: 13 } as const;
 export const PART_STATE = { building: 0, ready: 1, incomplete: 2 } as const;

@@ -2,7 +2,7 @@
  * The partitions of all indexes in one shard. They are derived from the definitions and the keys; `syncWithCatalog`
  * creates and drops partitions to match the definitions.
  *
- *   KeyIndex.root   | first partition | first dropped partition | Float64: signature of the catalog last synchronized with | last serial number |
+ *   KeyIndex.root   | first partition | first dropped partition | Float64: signature of the catalog last synchronized with | … | Float64: last serial number |
  *                   | 1 if a partition may need building | Float64: index id of the last draft | 1 if a partition could not be allocated |
  *
  * All methods require the shard's latch and charge the context's budget. The cost of indexing a key depends on the
@@ -22,9 +22,11 @@ import { IndexPartition, PartitionTools } from './index-part.ts';
 import { typeOfKeys } from './key-reader.ts';
 import { PART, PART_F64, PART_STATE } from './part-layout.ts';
 
-const ROOT = { parts: 0 as HandleField, dropped: 1 as HandleField, serial: 4, mayBuild: 5, lacksParts: 8 } as const;
+const ROOT = { parts: 0 as HandleField, dropped: 1 as HandleField, mayBuild: 5, lacksParts: 8 } as const;
 const SIGNATURE = 1;
 const DRAFT_ID = 3;
+/** The double of the root block that holds the last serial number. */
+export const LAST_SERIAL = 5;
 const ROOT_BYTES = 48;
 /** A step holds the latch for about this long, unless one document takes longer. */
 export const STEP_MS = 0.4;
@@ -101,7 +103,7 @@ export class ShardIndexes {
       tools.double(keys.root, SIGNATURE) === catalog.signature &&
       (tools.word(keys.root, ROOT.lacksParts) === 0 || !tools.canGrow(-1));
     if (!isInLine) this.changeParts(catalog);
-    const serial = keys.root === 0 ? 0 : tools.word(keys.root, ROOT.serial);
+    const serial = keys.root === 0 ? 0 : tools.double(keys.root, LAST_SERIAL);
     if (
       isInLine &&
       serial === this.knownSerial &&
@@ -166,13 +168,13 @@ export class ShardIndexes {
   /** Makes the next `syncWithCatalog` drop a partition, by giving the partition a unique id that no index has. */
   private invalidate(part: Handle): void {
     const { keys, tools } = this;
-    tools.setDouble(part, PART_F64.id, -tools.word(part, PART.serial));
+    tools.setDouble(part, PART_F64.id, -tools.double(part, PART_F64.serial));
     tools.setDouble(keys.root, SIGNATURE, -1);
   }
 
   private nextSerial(): number {
-    const serial = this.tools.word(this.keys.root, ROOT.serial) + 1;
-    this.tools.setWord(this.keys.root, ROOT.serial, serial);
+    const serial = this.tools.double(this.keys.root, LAST_SERIAL) + 1;
+    this.tools.setDouble(this.keys.root, LAST_SERIAL, serial);
     return serial;
   }
 
