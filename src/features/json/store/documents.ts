@@ -62,9 +62,14 @@ export class Documents extends Blocks implements ValueKind {
     return node;
   }
 
+  /**
+   * Returns an id that no chunk of the node has. Each positive id is used once. After that the ids cycle through the
+   * negative numbers, so only those can be in use. The id 0 marks a free slot in the name table.
+   */
   newChunkId(node: Handle): number {
-    // Ids wrap around after 2^32 splits. Skip 0, which marks a free slot in the name table.
-    const id = (this.word(node, NODE.nextId) + 1) | 0 || 1;
+    let id = this.word(node, NODE.nextId);
+    do id = (id + 1) | 0 || -(2 ** 31);
+    while (id < 0 && this.findChunk(node, id) >= 0);
     this.changeWord(node, NODE.nextId, id);
     return id;
   }
@@ -103,11 +108,18 @@ export class Documents extends Blocks implements ValueKind {
     return low;
   }
 
-  /**
-   * Returns the index of the chunk with this id. Ids are assigned sequentially, so the search starts at the index that
-   * the chunk would have if no chunk had been split or removed.
-   */
+  /** Returns the index of the chunk with this id, which must exist. */
   chunkWithId(node: Handle, id: number): number {
+    const chunk = this.findChunk(node, id);
+    if (chunk < 0) throw new Error('the name table of a JSON object refers to a chunk that is not in its directory');
+    return chunk;
+  }
+
+  /**
+   * Returns the index of the chunk with this id, or -1. Ids are assigned sequentially, so the search starts at the
+   * index that the chunk would have if no chunk had been split or removed.
+   */
+  private findChunk(node: Handle, id: number): number {
     const directory = this.word(node, NODE.directory);
     const chunks = this.chunks(node);
     const guess = Math.min((id - 1) >>> 0, chunks - 1);
@@ -116,7 +128,7 @@ export class Documents extends Blocks implements ValueKind {
       if (before >= 0 && this.word(directory, before * ENTRY_WORDS + ENTRY.id) === id) return before;
       if (after < chunks && this.word(directory, after * ENTRY_WORDS + ENTRY.id) === id) return after;
     }
-    throw new Error('the name table of a JSON object refers to a chunk that is not in its directory');
+    return -1;
   }
 
   /**
