@@ -79,7 +79,8 @@ export class Heartbeat {
    * earliest.
    */
   isOverdue(startTick: number): boolean {
-    const silentTicks = this.ticks - Math.max(startTick, Atomics.load(this.words, LAST_ACTIVITY));
+    const { ticks } = this;
+    const silentTicks = Math.min((ticks - startTick) | 0, (ticks - Atomics.load(this.words, LAST_ACTIVITY)) | 0);
     return silentTicks > Math.ceil(this.timeoutMs / TICK_MS);
   }
 
