@@ -108,6 +108,7 @@ export function restore(ctx: CommandContext, args: Args, reply: ReplyWriter, pre
   const ks = ctx.space(1);
   const build = isWhole ? prepared.build : null;
   const reader = build?.reader ?? new RdbReader(args.buf, start + 1, end - PAYLOAD_TAIL_BYTES);
+  reader.allowsRepeatedFields = ctx.isRecord;
   const value = build?.value ?? new RdbValueReader(ks);
   value.spend = (work) => ctx.budget.spend(work);
   const outcome = build?.take() ?? value.read(payloadType(args.buf, start, end), reader);

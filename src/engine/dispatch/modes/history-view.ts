@@ -64,6 +64,7 @@ export class HistoryView implements ReadView {
     const reader = new RdbValueReader(this.readViews.copies.builder);
     reader.keepsForm = true;
     const from = new RdbReader(bytes, 1, bytes.length - PAYLOAD_TAIL_BYTES);
+    from.allowsRepeatedFields = true;
     if (reader.read(payloadType(bytes, 0, bytes.length), from) !== READ.ok || reader.root === 0)
       throw new ReadViewError(NO_VALUE);
     return { ...facts, type: reader.type, text: null, root: reader.root, encoding: reader.encoding };

@@ -27,7 +27,9 @@ export function beginBuild({ ctx }: Executor, { payloadArg, spec }: Command, arg
   const payload = args.buf.subarray(args.starts[payloadArg], args.ends[payloadArg]);
   const ks = ctx.spaces[shard];
   const source = spec.payloadSource?.(args);
-  return new PayloadBuild(ks, payload, (start, end) => ctx.records.prepare(shard, start, end), source);
+  const build = new PayloadBuild(ks, payload, (start, end) => ctx.records.prepare(shard, start, end), source);
+  build.reader.allowsRepeatedFields = ctx.isRecord;
+  return build;
 }
 
 /**

@@ -64,6 +64,7 @@ export abstract class RdbInput extends RdbReader {
   /** The RDB version, or 0 before the signature is read. */
   version = 0;
   isValkey = false;
+  override allowsRepeatedFields = true;
   /** True if `need` may throw NOT_YET. */
   readonly isArriving: boolean = false;
   private readonly share: SumShare;

@@ -53,7 +53,7 @@ export function readRdbHash(
     hashes.create(1, 0, 0, 0);
     return fill(ks, () =>
       readTemplateHash(rdbType, from, ({ sBuf, sStart, sEnd }, buf, start, end) =>
-        add(ks, sBuf, sStart, sEnd, buf, start, end, reserve),
+        add(ks, from, sBuf, sStart, sEnd, buf, start, end, reserve),
       ),
     );
   }
@@ -62,14 +62,14 @@ export function readRdbHash(
   if (rdbType === RDB_TYPE.hashZipmap || rdbType === RDB_TYPE.hashZiplist) {
     const walk = new ZipWalk(from.sBuf, from.sStart, from.sEnd, rdbType === RDB_TYPE.hashZipmap);
     hashes.create(1, 0, 0, 0);
-    return fill(ks, () => readZip(ks, walk, reserve));
+    return fill(ks, () => readZip(ks, from, walk, reserve));
   }
   const { sBuf, sStart, sEnd } = checkedListpack(from);
   reserve((sEnd - sStart) * 2);
   const source = hashes.list.createFrom(sBuf, sStart, sEnd);
   try {
     hashes.create(1, 0, sEnd - sStart, 0);
-    fill(ks, () => readList(ks, source, rdbType !== RDB_TYPE.hashListpack, reserve));
+    fill(ks, () => readList(ks, from, source, rdbType !== RDB_TYPE.hashListpack, reserve));
   } finally {
     ks.arena.release(source);
   }
@@ -137,35 +137,41 @@ export function readPairs(
     from.heldString();
     const { sBuf, sStart, sEnd } = from;
     from.string();
-    add(ks, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, reserve);
+    const isNew = add(ks, from, sBuf, sStart, sEnd, from.sBuf, from.sStart, from.sEnd, reserve);
     const expiry = isOfValkey ? Math.min(from.millis(), Number.MAX_SAFE_INTEGER) : earliest + span - 1;
-    if (isOfValkey ? expiry !== NO_VALKEY_EXPIRY : span > 0) addExpiry(ks, sBuf, sStart, sEnd, expiry);
+    if (isNew && (isOfValkey ? expiry !== NO_VALKEY_EXPIRY : span > 0)) addExpiry(ks, sBuf, sStart, sEnd, expiry);
   }
 }
 
-function readZip(ks: Keyspace, walk: ZipWalk, reserve: (bytes: number) => void): void {
+function readZip(ks: Keyspace, from: RdbReader, walk: ZipWalk, reserve: (bytes: number) => void): void {
   while (walk.next()) {
     const field = copyOf(walk.vBuf, walk.vStart, walk.vEnd);
     if (!walk.next()) throw new DamagedRdbError('a field without a value');
     const value = copyOf(walk.vBuf, walk.vStart, walk.vEnd);
-    add(ks, field, 0, field.length, value, 0, value.length, reserve);
+    add(ks, from, field, 0, field.length, value, 0, value.length, reserve);
   }
 }
 
-function readList(ks: Keyspace, source: Handle, isTimed: boolean, reserve: (bytes: number) => void): void {
+function readList(
+  ks: Keyspace,
+  from: RdbReader,
+  source: Handle,
+  isTimed: boolean,
+  reserve: (bytes: number) => void,
+): void {
   const { list } = ks.values.hashes;
   for (let at = list.first(source); at !== 0; at = list.next(source, at)) {
     const field = elementOf(list, source, at);
     at = list.next(source, at);
     if (at === 0) throw new DamagedRdbError('a field without a value');
     const value = elementOf(list, source, at);
-    add(ks, field, 0, field.length, value, 0, value.length, reserve);
+    const isNew = add(ks, from, field, 0, field.length, value, 0, value.length, reserve);
     if (!isTimed) continue;
     at = list.next(source, at);
     if (at === 0) throw new DamagedRdbError('a field without an expiry time');
     list.read(source, at);
     if (!list.isInteger) throw new DamagedRdbError('an expiry time is not an integer');
-    if (list.value !== NO_EXPIRY) addExpiry(ks, field, 0, field.length, list.value);
+    if (isNew && list.value !== NO_EXPIRY) addExpiry(ks, field, 0, field.length, list.value);
   }
 }
 
@@ -177,8 +183,10 @@ function elementOf(list: CompactList, source: Handle, at: number): Buffer {
   return copyOf(list.vBuf, list.vStart, list.vEnd);
 }
 
+/** Adds a field to the open hash. Returns false if it has dropped a repeated field. */
 function add(
   ks: Keyspace,
+  from: RdbReader,
   fBuf: Buffer,
   fStart: number,
   fEnd: number,
@@ -186,12 +194,14 @@ function add(
   vStart: number,
   vEnd: number,
   reserve: (bytes: number) => void,
-): void {
+): boolean {
   const { hashes } = ks.values;
   const bytes = fEnd - fStart + vEnd - vStart;
   if (fEnd - fStart > MAX_FIELD_BYTES) throw new DamagedRdbError('a field is too long');
   reserve(hashes.growthBytes(1, bytes));
-  if (!hashes.set(fBuf, fStart, fEnd, vBuf, vStart, vEnd)) throw new DamagedRdbError('duplicate field');
+  const isNew = hashes.set(fBuf, fStart, fEnd, vBuf, vStart, vEnd, 0, false, false);
+  if (!isNew && !from.allowsRepeatedFields) throw new DamagedRdbError('duplicate field');
+  return isNew;
 }
 
 function addExpiry(ks: Keyspace, fBuf: Buffer, fStart: number, fEnd: number, expiry: number): void {

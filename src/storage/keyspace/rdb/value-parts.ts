@@ -70,6 +70,7 @@ function* slices(buf: Buffer, end: number): Parts {
 
 /** An RdbReader that requests parts as it needs them. It trusts lengths, so the parts must not come from a client. */
 export class PartsReader extends RdbReader {
+  override allowsRepeatedFields = true;
   private readonly parts: Parts;
   /** The bytes of the last part that follow `buf`. */
   private rest: Buffer = NO_BYTES;

@@ -59,6 +59,12 @@ export class RdbReader {
   /** The templates that the file has defined so far, by id. */
   hashTemplates: Map<number, HashTemplate> | null = null;
 
+  /**
+   * True if a hash may repeat a field, as earlier versions wrote by mistake. The first value is kept, because HGET
+   * returned that one. It is false for the payloads of clients.
+   */
+  allowsRepeatedFields = false;
+
   // Every RESTORE creates a reader, so these buffers are allocated lazily.
   private number: Buffer = NO_BYTES;
   private expanded: Buffer = NO_BYTES;

@@ -351,7 +351,7 @@ export class Hashes implements ValueKind {
   /**
    * Sets a field, and returns true if it was missing or expired. Removes the field's expiry time, unless `keepsExpiry`
    * is true and the field has not expired. `given` is a private block that already contains the value, or 0. The bytes
-   * must not be in the arena.
+   * must not be in the arena. Without `replaces`, an existing field stays unchanged.
    */
   set(
     fBuf: Buffer,
@@ -362,23 +362,33 @@ export class Hashes implements ValueKind {
     vEnd: number,
     given: Handle = 0,
     keepsExpiry = false,
+    replaces = true,
   ): boolean {
     if (this.encoding === LIST) {
       const longest = this.limits.hashMaxListpackValue;
       if (given === 0 && fEnd - fStart <= longest && vEnd - vStart <= longest) {
-        return this.setInList(fBuf, fStart, fEnd, vBuf, vStart, vEnd);
+        return this.setInList(fBuf, fStart, fEnd, vBuf, vStart, vEnd, replaces);
       }
       this.toTable();
     }
-    return this.setInTable(fBuf, fStart, fEnd, vBuf, vStart, vEnd, given, keepsExpiry);
+    return this.setInTable(fBuf, fStart, fEnd, vBuf, vStart, vEnd, given, keepsExpiry, replaces);
   }
 
-  private setInList(fBuf: Buffer, fStart: number, fEnd: number, vBuf: Buffer, vStart: number, vEnd: number): boolean {
+  private setInList(
+    fBuf: Buffer,
+    fStart: number,
+    fEnd: number,
+    vBuf: Buffer,
+    vStart: number,
+    vEnd: number,
+    replaces: boolean,
+  ): boolean {
     const { list, root } = this;
     const max = this.limits.hashMaxListpackEntries;
     const at = this.surelyAbsent(fBuf, fStart, fEnd) ? 0 : list.findNear(root, this.nextPair, fBuf, fStart, fEnd);
     const count = list.count(root) >> 1;
     if (at !== 0) {
+      if (!replaces) return false;
       const valueAt = list.next(root, at);
       this.root = list.replace(root, valueAt, vBuf, vStart, vEnd);
       this.nextPair = list.next(this.root, valueAt);
@@ -387,7 +397,7 @@ export class Hashes implements ValueKind {
     }
     if (count >= max || list.bytes(root) + fEnd - fStart + vEnd - vStart + LIST_PAIR_BYTES > MAX_LIST_BYTES) {
       this.toTable();
-      return this.setInTable(fBuf, fStart, fEnd, vBuf, vStart, vEnd, 0, false);
+      return this.setInTable(fBuf, fStart, fEnd, vBuf, vStart, vEnd, 0, false, replaces);
     }
     this.root = list.append(list.append(root, fBuf, fStart, fEnd), vBuf, vStart, vEnd);
     return true;
@@ -414,6 +424,7 @@ export class Hashes implements ValueKind {
     vEnd: number,
     given: Handle,
     keepsExpiry: boolean,
+    replaces: boolean,
   ): boolean {
     const { fields } = this;
     const isTimed = this.encoding === TIMED;
@@ -423,6 +434,7 @@ export class Hashes implements ValueKind {
       fields.insertMissing(table, fBuf, fStart, fEnd, vBuf, vStart, vEnd, given);
       return true;
     }
+    if (!replaces) return false;
     const lapsed = isTimed && this.isLapsed(entry);
     const heap = isTimed ? this.arena.word(this.root, WORD_HEAP) : 0;
     fields.setValue(table, heap, entry, vBuf, vStart, vEnd, given, keepsExpiry && !lapsed);
