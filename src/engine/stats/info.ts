@@ -271,7 +271,8 @@ function persistence(source: InfoSource, fields: InfoFields): void {
   addDiskWaitFields(source.diskWaits, fields);
   if (!enabled) return;
   fields.add('aof_base_size', saves[SAVE.baseBytes]);
-  fields.add('aof_current_size', saves[SAVE.baseBytes] + sum(journals, (journal) => journal.fileBytes()));
+  const closedBytes = saves[SAVE.baseBytes] + saves[SAVE.closedIncrementBytes];
+  fields.add('aof_current_size', closedBytes + sum(journals, (journal) => journal.fileBytes()));
   fields.add('aof_pending_rewrite', saves[SAVE.rewriteScheduled]);
   fields.add('aof_pending_bio_fsync', journals.filter((journal) => journal.written() > journal.durable()).length);
   fields.add('aof_delayed_fsync', source.diskWaits.slowWaits('fsync'));

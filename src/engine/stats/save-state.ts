@@ -42,8 +42,10 @@ export const SAVE = {
   expiredKeys: 18,
   /** 1 if the current snapshot must not wait for the readers of its pipe, but continue in `SavePipe.overflow`. */
   overflows: 19,
+  /** The total size of the increments before the current ones. They exist until a rewrite has finished. */
+  closedIncrementBytes: 20,
   /** The first of MAX_WRITERS counters, one per writer thread, of the keys written so far in the current snapshot. */
-  keysDone: 20,
+  keysDone: 21,
 } as const;
 /** The maximum number of threads that write one snapshot. More threads would only wait for the disk. */
 export const MAX_WRITERS = 4;

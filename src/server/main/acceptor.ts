@@ -40,7 +40,7 @@ import { DataDirectory, type DataMode, dataSetLocation } from '../persistence/da
 import { recordClaim } from '../persistence/directory-claim.ts';
 import { DirectoryWatch } from '../persistence/directory-watch.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
-import { baseBytes } from '../persistence/journal-rewrite.ts';
+import { recordFileSizes } from '../persistence/journal-rewrite.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
 import { Saving } from '../persistence/saving.ts';
@@ -439,7 +439,7 @@ export class Acceptor {
       await dataDirectory.takeOver(supervisor, access, journal, snapshots);
       dataDirectory.writeGuard();
       if (dataDirectory.hasDataSet) recordClaim(access.process, dataDirectory.location);
-      if (dataDirectory.hasDataSet) saves[SAVE.baseBytes] = baseBytes(dataSetLocation(this.settings), journal.shards);
+      if (dataDirectory.hasDataSet) recordFileSizes(saves, dataSetLocation(this.settings), journal.shards);
     } catch (error) {
       this.startup.fail(CANNOT_LOAD, error);
     }

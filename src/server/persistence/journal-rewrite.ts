@@ -143,14 +143,17 @@ export function rewriteWhileDisabled(deps: RewriteDeps, started: () => void): Pr
   });
 }
 
-/** Returns the total size of the base files of a data set. */
-export function baseBytes(location: DataSetLocation, shards: number): number {
-  let bytes = 0;
+/** Stores the sizes of the data set's files that no longer grow: the bases, and all increments but the last. */
+export function recordFileSizes(saves: Float64Array, location: DataSetLocation, shards: number): void {
+  let [baseBytes, incrementBytes] = [0, 0];
   for (let shard = 0; shard < shards; shard++) {
-    const { base } = readShardManifest(location, shard);
-    if (base !== null) bytes += statSync(`${shardDirectory(location, shard)}/${base.name}`).size;
+    const sizeOf = ({ name }: ManifestFile): number => statSync(`${shardDirectory(location, shard)}/${name}`).size;
+    const { base, increments } = readShardManifest(location, shard);
+    if (base !== null) baseBytes += sizeOf(base);
+    for (const increment of increments.slice(0, -1)) incrementBytes += sizeOf(increment);
   }
-  return bytes;
+  saves[SAVE.baseBytes] = baseBytes;
+  saves[SAVE.closedIncrementBytes] = incrementBytes;
 }
 
 class Rewrite {
@@ -217,7 +220,7 @@ class Rewrite {
    * use their old increments, or the fsync failed and writes are rejected from now on.
    */
   private async rotate(): Promise<{ cut: Cut; isWhole: boolean } | null> {
-    const { memory, snapshots } = this.deps;
+    const { memory, snapshots, saves } = this.deps;
     const control = new JournalControl(memory);
     const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
     await snapshots.whileRunning(async () => {
@@ -227,11 +230,13 @@ class Rewrite {
     });
     let rotated: Rotated | null = null;
     const rotate = (): boolean => {
+      const sizes = journals.map((journal) => journal.fileBytes());
       rotated = control.rotateJournals(
         journals,
         (shard, start) => beginIncrement(systemFiles, this.plans[shard].fd, { shard, shards: memory.shards, start }),
         (shard) => this.renameManifest(this.plans[shard]),
       );
+      for (const bytes of sizes.slice(0, rotated?.rotated ?? 0)) saves[SAVE.closedIncrementBytes] += bytes;
       return rotated !== null;
     };
     const releaseManifests = this.retainManifests();

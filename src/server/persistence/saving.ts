@@ -16,7 +16,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
-import { baseBytes, rewriteJournals, rewriteWhileDisabled, trackRewrite } from './journal-rewrite.ts';
+import { recordFileSizes, rewriteJournals, rewriteWhileDisabled, trackRewrite } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
@@ -97,7 +97,7 @@ export class Saving {
    * Rewrites the journal, or schedules the rewrite if a snapshot or another data set operation is running. `answer` is
    * null for an automatic or scheduled rewrite.
    */
-  private async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
+  async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
     const { saves, snapshots, access } = this.deps;
     const provider = this.deps.durabilityProvider();
     if (saves[SAVE.rewriteBegunMs] !== 0)
@@ -131,7 +131,7 @@ export class Saving {
       answer?.(REWRITE_STARTED);
     });
     if (errorText !== null && !begun) answer?.(`-ERR Can't rewrite the append only file: ${errorText}\r\n`);
-    if (errorText === null) saves[SAVE.baseBytes] = baseBytes(location, memory.shards);
+    if (errorText === null) recordFileSizes(saves, location, memory.shards);
     this.rewriteDelayMs =
       errorText === null
         ? 0
@@ -143,17 +143,22 @@ export class Saving {
     return new JournalControl(this.deps.journal).policy(0) !== POLICY.none;
   }
 
-  /** Returns true if the journal has reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size. */
-  private isRewriteDue(): boolean {
+  /** Returns the size of the journal's files, or 0 while automatic rewrites are disabled or suspended. */
+  rewritableBytes(): number {
     const { host, settings, saves, journal } = this.deps;
-    const percentage = settings.number('auto-aof-rewrite-percentage');
-    if (journal.hasDurabilityProvider) return false;
-    if (percentage === 0 || !this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return false;
-    const base = saves[SAVE.baseBytes];
-    let bytes = base;
+    if (journal.hasDurabilityProvider || settings.number('auto-aof-rewrite-percentage') === 0) return 0;
+    if (!this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return 0;
+    let bytes = saves[SAVE.baseBytes] + saves[SAVE.closedIncrementBytes];
     for (let shard = 0; shard < journal.shards; shard++) bytes += new Journal(journal, shard, systemFiles).fileBytes();
-    if (bytes < settings.number('auto-aof-rewrite-min-size')) return false;
-    return ((bytes - base) * 100) / Math.max(base, 1) >= percentage;
+    return bytes;
+  }
+
+  /** Returns true if the journal has reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size. */
+  isRewriteDue(): boolean {
+    const { settings, saves } = this.deps;
+    const [base, bytes] = [saves[SAVE.baseBytes], this.rewritableBytes()];
+    if (bytes === 0 || bytes < settings.number('auto-aof-rewrite-min-size')) return false;
+    return ((bytes - base) * 100) / Math.max(base, 1) >= settings.number('auto-aof-rewrite-percentage');
   }
 
   /** Starts a snapshot or rewrite that is scheduled or due. Called ten times a second. */

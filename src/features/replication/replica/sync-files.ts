@@ -43,7 +43,9 @@ export async function replaceJournal(
     if (!isWanted() || rules !== settings.text('durability-rule')) return STOPPED;
     // Close the old journals: any change from here on affects only the old data, which is about to be replaced.
     await underAllLatchesSoon(access, () => closeUnwritten(memory.journal));
-    new Float64Array(memory.saves)[SAVE.baseBytes] = written.fileBytes;
+    const saves = new Float64Array(memory.saves);
+    saves[SAVE.baseBytes] = written.fileBytes;
+    saves[SAVE.closedIncrementBytes] = 0;
     return installDataSet(acceptor, location, written.bases);
   } catch (error) {
     if (isSystemError(error)) return error.message;
