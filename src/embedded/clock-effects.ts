@@ -1,4 +1,5 @@
 /** Applies a change of `server.clock` (server-clock.ts) on the server's thread: fires due timers and expires keys. */
+import { COUNTER } from '../engine/stats/server-counters.ts';
 import { setImmediate } from '../env/real-time.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import type { Keyspace } from '../storage/keyspace/keyspace.ts';
@@ -6,7 +7,7 @@ import type { EmbeddedHost } from './embedded-host.ts';
 import type { ClockListener } from './server-clock.ts';
 
 /**
- * `afterChange` stops waiting after this many event loop iterations in which no key expired. Active expiry is then
+ * `removeExpired` stops waiting after this many event loop iterations in which no key expired. Active expiry is then
  * either disabled (DEBUG SET-ACTIVE-EXPIRE) or suspended because clients are paused.
  */
 const IDLE_ITERATIONS = 16;
@@ -61,14 +62,18 @@ export class ClockEffects implements ClockListener {
   async afterChange(): Promise<void> {
     // Timers fire in the first iteration, and the replies that they produce are sent in the second.
     await turns(2);
-    let expiries = this.expiries();
-    for (let idle = 0; idle < IDLE_ITERATIONS && this.hasExpiredKeys(); idle++) {
+    await this.removeExpired();
+  }
+
+  /** Removes the keys and hash fields that have expired by now, unless expiry stops making progress. */
+  async removeExpired(): Promise<void> {
+    const nowMs = this.host.clock.wallMs();
+    for (let idle = 0; idle < IDLE_ITERATIONS && this.hasExpired(nowMs); idle++) {
+      const before = this.removals();
       // Run maintenance here, because the server's own schedule pauses while clients send commands.
       this.host.soon(() => this.maintain());
       await turns(1);
-      const left = this.expiries();
-      if (left !== expiries) idle = 0;
-      expiries = left;
+      if (this.removals() !== before) idle = 0;
     }
   }
 
@@ -76,17 +81,16 @@ export class ClockEffects implements ClockListener {
     return this.worker?.access.spaces ?? [];
   }
 
-  private hasExpiredKeys(): boolean {
-    const nowMs = this.host.clock.wallMs();
-    return this.spaces.some((space) =>
-      Array.from({ length: space.databases }).some((_, db) => space.expiries.firstExpiry(db) <= nowMs),
-    );
+  private hasExpired(nowMs: number): boolean {
+    for (const { databases, expiries, fieldExpiries } of this.spaces)
+      for (let db = 0; db < databases; db++)
+        if (Math.min(expiries.firstExpiry(db), fieldExpiries.firstExpiry(db)) <= nowMs) return true;
+    return false;
   }
 
-  /** Returns the number of keys that have an expiry time. */
-  private expiries(): number {
-    let sum = 0;
-    for (const space of this.spaces) for (let db = 0; db < space.databases; db++) sum += space.expiries.count(db);
-    return sum;
+  /** Returns the number of expired keys and hash fields that have been removed so far. */
+  private removals(): number {
+    const counters = this.worker?.counters;
+    return counters === undefined ? 0 : counters[COUNTER.expiredKeys] + counters[COUNTER.expiredFields];
   }
 }

@@ -10,17 +10,20 @@
 import type { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
 import { reachableHost } from '../env/addresses.ts';
+import { removeQuietly, systemFiles } from '../env/files.ts';
 import { FEATURES } from '../features/list.ts';
 import { Args } from '../resp/args.ts';
 import { Acceptor } from '../server/main/acceptor.ts';
 import { prepareFeatures } from '../server/main/feature.ts';
 import { claimsOf } from '../server/persistence/directory-claim.ts';
+import { temporaryName } from '../server/persistence/snapshots.ts';
 import type { WorkerThread } from '../server/worker/worker-thread.ts';
 import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkInThread, servePort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
 import { AttachedThreads } from './attach/attached-threads.ts';
 import { ClockEffects } from './clock-effects.ts';
+import { compactFiles } from './compact-files.ts';
 import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
@@ -138,9 +141,12 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     // Also wait for `closed`, because a failure can stop the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
+    if (follows) server.clock.followFakeTimers(host.closed);
+    // A takeover does not wait for a rewrite, because the calls of the joined processes are waiting.
+    if (own.inherited === undefined) await compactFiles(host, acceptor, server.clockEffects);
+    if (host.hasEnded) throw serverClosed();
     ipcServer?.serve({ server, acceptor, worker: worker.thread!, onSettings: own.onSettings });
     if (options.dir !== undefined) host.atExit(addExitHook(() => leaveDirectory(host, acceptor, ipcServer)));
-    if (follows) server.clock.followFakeTimers(host.closed);
     return server;
   } catch (error) {
     host.end(error);
@@ -157,7 +163,10 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
  */
 function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, ipcServer: IpcServer | null): void {
   host.hasEnded = true;
-  if (acceptor.snapshots.running || !acceptor.shutdown.stopAtExit()) return;
+  const { settings, snapshots, shutdown } = acceptor;
+  // The name of an unfinished snapshot contains the process id, so no later run would replace the file.
+  if (snapshots.running) removeQuietly(systemFiles, `${settings.path('dir')}/${temporaryName(settings)}`);
+  if (snapshots.running || !shutdown.stopAtExit()) return;
   claimsOf(host).releaseAll();
   ipcServer?.removeSockets();
 }
@@ -310,7 +319,8 @@ export class EmbeddedServer implements SkeinServer {
       );
     // If the server had already stopped, its failure is reported by `closed`, not by `close()`.
     const wasRunning = !embeddedHost.hasEnded;
-    if (wasRunning) stop(false);
+    if (wasRunning) await compactFiles(embeddedHost, this.acceptor!, this.clockEffects);
+    if (!embeddedHost.hasEnded) stop(false);
     await this.closed.catch(({ message }: Error) => {
       if (wasRunning) errorText ||= message;
     });
