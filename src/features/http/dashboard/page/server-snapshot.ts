@@ -65,6 +65,12 @@ export class InfoFields {
     return this.texts(prefix).map(([name, value]) => [name, numbersOf(value)]);
   }
 
+  /** Returns the number of keys by database. Other fields also start with `db`, such as `db0_distrib_strings_sizes`. */
+  keyCounts(): Map<number, number> {
+    const databases = this.groups('db').filter(([name]) => /^\d+$/.test(name));
+    return new Map(databases.map(([db, { keys }]) => [Number(db), keys]));
+  }
+
   texts(prefix: string): [name: string, value: string][] {
     const found = [...this.fields].filter(([name]) => name.startsWith(prefix));
     return found.map(([name, value]) => [name.slice(prefix.length), value]);

@@ -157,3 +157,8 @@ describe('the history', () => {
     expect(history.samples(RANGES[0]).map(({ timeMs }) => timeMs)).toEqual([51_000]);
   });
 });
+
+test('the histograms of key sizes are not databases', () => {
+  const { info } = snapshot(0, ['db0:keys=3,expires=0', 'db12:keys=1,expires=0', 'db0_distrib_strings_sizes:2=3']);
+  expect(Object.fromEntries(info.keyCounts())).toEqual({ 0: 3, 12: 1 });
+});

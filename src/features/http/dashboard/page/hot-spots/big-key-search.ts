@@ -42,10 +42,10 @@ export class BigKeySearch {
 
   async run(): Promise<void> {
     try {
-      const databases = new InfoFields(String(await this.api.run(['INFO', 'keyspace']))).groups('db');
-      const total = databases.reduce((sum, [, { keys }]) => sum + keys, 0);
+      const databases = new InfoFields(String(await this.api.run(['INFO', 'keyspace']))).keyCounts();
+      const total = [...databases.values()].reduce((sum, keys) => sum + keys, 0);
       this.state.value = { status: 'running', found: [], seen: 0, total, error: null };
-      for (const [db] of databases) await this.searchDatabase(Number(db));
+      for (const [db] of databases) await this.searchDatabase(db);
       if (this.isRunning()) this.change({ status: 'done' });
     } catch (error) {
       this.change({ status: 'stopped', error: error as Error });

@@ -97,7 +97,7 @@ function Tools({ isTree, onTree, onAdd }: { isTree: boolean; onTree: (isTree: bo
 
 function Filter({ session, filter }: { session: Session; filter: KeyFilter }) {
   const { now } = session.live.state.value;
-  const counts = new Map(now?.info.groups('db').map(([db, { keys }]) => [Number(db), keys]));
+  const counts = new Map(now?.info.keyCounts());
   const databases = [...new Set([0, filter.db, ...counts.keys()])].sort((a, b) => a - b);
   const find = (part: Partial<KeyFilter>) => void session.keys.find({ ...filter, ...part });
   return (
