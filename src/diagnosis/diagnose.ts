@@ -3,14 +3,16 @@ import { evidenceBetween } from './evidence.ts';
 import { evidenceLines, integer } from './evidence-text.ts';
 import { Interval, type ServerSample } from './interval.ts';
 import { HEADLINES, type Limit, limitOf } from './limit.ts';
-import { type Problem, problemOfRefusal, problemsOf } from './problems/problems.ts';
+import { type Problem, problemOfRefusal, problemsOf, RULES } from './problems/problems.ts';
 
 /** `skein tune --live --json` prints this object, so docs/guide/diagnosis.md describes its fields. */
 export interface Diagnosis {
   /** The highest severity among the problems. */
-  readonly status: 'healthy' | Problem['severity'];
+  readonly status: 'no-known-problem' | Problem['severity'];
   /** Critical problems first. */
   readonly problems: readonly Problem[];
+  /** The kinds of problem that were looked for. */
+  readonly checked: readonly string[];
   /** Null if the server could not be sampled. */
   readonly limit: (Limit & { readonly headline: string }) | null;
   /** One line of measurements per resource. */
@@ -24,7 +26,7 @@ const LONG_WAIT_MS = 3000;
 
 /** Returns the sentence that introduces the problems. */
 export function statusHeadline({ problems: { length } }: Diagnosis): string {
-  if (length === 0) return 'The server is healthy.';
+  if (length === 0) return 'The server has no known problem.';
   return length === 1 ? 'The server has a problem.' : `The server has ${length} problems.`;
 }
 
@@ -40,8 +42,9 @@ export function diagnose(before: ServerSample, after: ServerSample, generatorBus
   const isPremature = problems.length > 0 && generatorBusy === 0 && GENERAL_LIMITS.includes(limit.kind);
   const nextStep = isPremature ? 'Resolve the problems first, then measure again.' : limit.nextStep;
   return {
-    status: problems[0]?.severity ?? 'healthy',
+    status: problems[0]?.severity ?? 'no-known-problem',
     problems,
+    checked: RULES.map(({ kind }) => kind),
     limit: { ...limit, nextStep, headline: HEADLINES[limit.kind] },
     evidence: evidenceLines(evidence),
   };
@@ -50,7 +53,9 @@ export function diagnose(before: ServerSample, after: ServerSample, generatorBus
 /** Diagnoses a server that answered the sampling tool with this error. Returns null if the error shows no problem. */
 export function diagnoseRefusal(error: string): Diagnosis | null {
   const problem = problemOfRefusal(error);
-  return problem && { status: problem.severity, problems: [problem], limit: null, evidence: [] };
+  return (
+    problem && { status: problem.severity, problems: [problem], checked: [problem.kind], limit: null, evidence: [] }
+  );
 }
 
 /**

@@ -20,6 +20,12 @@ export const RULES: readonly Rule[] = [
   ...REDUNDANCY_RULES,
 ];
 
+/** What RULES cover and what they cannot see. It is shown when they find nothing. */
+export const SCOPE: readonly string[] = [
+  `${RULES.length} rules checked this server's readiness, memory, connections, errors, latency, persistence and replication.`,
+  'They do not see earlier events, the network, the clients, or whether the data is what the application expects.',
+];
+
 /** Returns the name of the alert, and of the runbook, for a kind of problem. */
 export const alertOf = (kind: string) => `Skein${kind.replace(/(?:^|-)(.)/g, (_, letter) => letter.toUpperCase())}`;
 

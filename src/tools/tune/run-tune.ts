@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { statusHeadline } from '../../diagnosis/diagnose.ts';
-import { alertOf } from '../../diagnosis/problems/problems.ts';
+import { alertOf, SCOPE } from '../../diagnosis/problems/problems.ts';
 import { askPassword } from '../cli/ask-password.ts';
 import type { CliOptions } from '../cli/cli-options.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
@@ -31,7 +31,7 @@ const LIMIT_SHARE = 0.05;
 const MIN_LIMIT_MS = 3000;
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT'] as const;
 /** The exit status of --live. 1 means that there is no diagnosis, and 2 is a usage error. */
-const EXIT_STATUS = { healthy: 0, warning: 3, critical: 4 } as const;
+const EXIT_STATUS = { 'no-known-problem': 0, warning: 3, critical: 4 } as const;
 
 class Interrupted extends Error {
   readonly status: number;
@@ -97,6 +97,7 @@ async function showLive(server: CliOptions, { seconds, printsJson }: TuneOptions
   if (printsJson) process.stdout.write(`${JSON.stringify(report)}\n`);
   else {
     process.stdout.write(`${statusHeadline(report)}\n\n`);
+    if (report.problems.length === 0) showSentences('What was checked', SCOPE);
     for (const { kind, severity, evidence, nextStep } of report.problems)
       showSentences(`${kind} (${severity})`, [evidence, `Next step: ${nextStep}`, `Runbook: ${alertOf(kind)}`]);
     showLimit(report);

@@ -8,7 +8,7 @@ it runs. With --live, it only observes a server that is already running.
 Diagnosis of a running Skein server (changes no data and no setting)
   --live <server>        Report what is going wrong, and what limits throughput.
                          The address, login and TLS options are those of --record.
-                         Exit status: 0 healthy, 3 warning, 4 critical, 1 unknown
+                         Exit status: 0 no known problem, 3 warning, 4 critical, 1 unknown
   --seconds 10           How long to watch
   --json                 Print the diagnosis as one JSON object
 

@@ -57,7 +57,7 @@ function startProgram(seconds: number, ...more: string[]) {
 test('the program prints a verdict, sends only INFO and HOTKEYS, and leaves no session', async () => {
   await run('CONFIG RESETSTAT');
   const text = expect.stringMatching(
-    /^The server is healthy\.\n\nThe (server|limit) .*Next step: .*Evidence\n.* 0 commands\/s/s,
+    /^The server has no known problem\.\n\nWhat was checked\n.*\n\nThe (server|limit) .*Next step: .*Evidence\n.* 0 commands\/s/s,
   );
   let result: unknown;
   // An overloaded machine can stall the server, which is a problem and has the status 3.

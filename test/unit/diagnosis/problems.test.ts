@@ -86,7 +86,7 @@ test('every rule has a case, and the rules use the names of the server', () => {
 });
 
 test('the status is the highest severity, and a server that refuses connections is not told to take more', () => {
-  expect(diagnosisOf('').status).toBe('healthy');
+  expect(diagnosisOf('')).toMatchObject({ status: 'no-known-problem', checked: expect.arrayContaining(['stalls']) });
   const busy = 'worker0_busy_usec:9e6 used_cpu_user:9 available_cores:8 available_workers:8';
   expect(diagnosisOf(busy).limit?.nextStep).toContain('more connections');
   const refusing = diagnosisOf(`${busy} evicted_scripts:100 rejected_connections:193`);

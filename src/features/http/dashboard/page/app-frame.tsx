@@ -101,12 +101,12 @@ interface ServerStateProps {
   readonly diagnosis: Diagnosis | null;
 }
 
-const STATUS_CLASSES = { healthy: 'state', warning: 'state degraded', critical: 'state critical' } as const;
+const STATUS_CLASSES = { 'no-known-problem': 'state', warning: 'state degraded', critical: 'state critical' } as const;
 
 function ServerState({ state: { now, failure }, isReady, diagnosis }: ServerStateProps) {
   if (now === null) return <span class="state" />;
   const { info } = now;
-  const readyClass = STATUS_CLASSES[diagnosis?.status ?? 'healthy'];
+  const readyClass = STATUS_CLASSES[diagnosis?.status ?? 'no-known-problem'];
   return (
     <span
       class={failure === null && isReady ? readyClass : 'state gone'}

@@ -1,5 +1,6 @@
 /** Shows the result of src/diagnosis, which `skein tune --live` also prints. */
 import { type Diagnosis, statusHeadline } from '../../../../../diagnosis/diagnose.ts';
+import { SCOPE } from '../../../../../diagnosis/problems/problems.ts';
 
 /** Shows the problems and the bottleneck side by side. `diagnosis` is null while there are too few snapshots. */
 export function DiagnosisCards({ diagnosis }: { diagnosis: Diagnosis | null }) {
@@ -17,7 +18,7 @@ function ProblemsCard({ diagnosis }: { diagnosis: Diagnosis | null }) {
       <header>
         <h2>{diagnosis === null ? 'Looking for problems…' : statusHeadline(diagnosis)}</h2>
       </header>
-      {diagnosis?.status === 'healthy' ? <p class="part">No rule has found a problem in the last seconds.</p> : null}
+      {diagnosis?.status === 'no-known-problem' ? <p class="part">{SCOPE.join(' ')}</p> : null}
       {diagnosis?.problems.map(({ kind, severity, evidence, nextStep }, i) => (
         <div key={i} class="part">
           <h3>
