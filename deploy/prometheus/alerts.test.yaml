@@ -511,7 +511,7 @@ tests:
       - {alertname: SkeinPersistenceFailed, eval_time: 59m}
   - interval: 1m
     input_series:
-      - {series: 'redis_replica_resyncs_full{instance="a"}', values: 0x19 1+1x19 20x19}
+      - {series: 'redis_replica_resyncs_full{instance="a"}', values: 0x14 1+1x24 25x19}
       - {series: 'redis_connected_slaves{instance="a"}', values: 1x59}
     alert_rule_test:
       - {alertname: SkeinFullSyncsRepeated, eval_time: 19m}
@@ -635,3 +635,14 @@ tests:
           - exp_labels: {instance: a, severity: warning}
             exp_annotations: {summary: 'a has requests that wait behind a blocked command', runbook: 'docs/guide/runbooks.md#skeinconnectionblocked'}
       - {alertname: SkeinConnectionBlocked, eval_time: 59m}
+  # Short events fire no alert: a burst of errors, and a rolling restart of five members with two elections each.
+  - interval: 1m
+    input_series:
+      - {series: 'redis_errors_total{instance="a",err="READONLY"}', values: 0x19 1x39}
+      - {series: 'redis_errors_total{instance="a",err="OOM"}', values: 0x19 500 1000x38}
+      - {series: 'redis_rejected_connections_total{instance="a"}', values: 0x19 1x39}
+      - {series: 'skein_stall_seconds_total{instance="a",cause="gc"}', values: 0x19 10 20x38}
+      - {series: 'redis_commands_total{instance="a",cmd="flushdb"}', values: 0x19 2x39}
+      - {series: 'skein_raft_term{instance="a"}', values: 1x19 3 3 5 5 7 7 9 9 11x31}
+    promql_expr_test:
+      - {expr: 'count_over_time(ALERTS{alertstate="firing"}[1h])', eval_time: 59m, exp_samples: []}

@@ -1,4 +1,5 @@
 # Alerting rules for the HTTP port's /metrics endpoint. The name of the scrape job must contain "skein".
+# One event stays in a range such as [5m] for that long, so `for` must be longer than the range.
 groups:
   - name: skein
     rules:
@@ -136,8 +137,8 @@ groups:
           summary: '{{ $labels.instance }} is near the memory limit of its container'
           runbook: docs/guide/runbooks.md#skeincontainermemoryhigh
       - alert: SkeinWritesRefused
-        expr: rate(redis_errors_total{err="OOM"}[5m]) > 0
-        for: 1m
+        expr: rate(redis_errors_total{err="OOM"}[3m]) > 0
+        for: 5m
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} rejects commands because it is out of memory'
@@ -185,7 +186,7 @@ groups:
           runbook: docs/guide/runbooks.md#skeinraftstaledisk
       - alert: SkeinDiskSlow
         expr: avg_over_time(skein_disk_slow[5m]) > 0.25
-        for: 1m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} has a slow disk ({{ $labels.cause }})'
@@ -206,7 +207,7 @@ groups:
           runbook: docs/guide/runbooks.md#skeincachethrashing
       - alert: SkeinScriptChurn
         expr: rate(redis_evicted_scripts_total[5m]) >= 10
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} keeps compiling new scripts'
@@ -219,22 +220,22 @@ groups:
           summary: '{{ $labels.instance }} wastes memory in partly filled pages'
           runbook: docs/guide/runbooks.md#skeinmemoryfragmented
       - alert: SkeinConnectionsRefused
-        expr: rate(redis_rejected_connections_total[5m]) > 0
-        for: 1m
+        expr: rate(redis_rejected_connections_total[3m]) > 0
+        for: 5m
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} refuses connections'
           runbook: docs/guide/runbooks.md#skeinconnectionsrefused
       - alert: SkeinConnectionChurn
         expr: (rate(redis_connections_received_total[5m]) - deriv(redis_connected_clients[5m])) >= 50 and (rate(redis_commands_processed_total[5m]) + rate(skein_raft_relayed_commands_total[5m]) or rate(redis_commands_processed_total[5m])) < 10 * (rate(redis_connections_received_total[5m]) - deriv(redis_connected_clients[5m]))
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} has clients that connect for each request'
           runbook: docs/guide/runbooks.md#skeinconnectionchurn
       - alert: SkeinClientsDropped
         expr: rate(redis_client_output_buffer_limit_disconnections_total[5m]) + rate(redis_client_query_buffer_limit_disconnections_total[5m]) + rate(redis_evicted_clients_total[5m]) + rate(skein_protocol_errors_total[5m]) > 0
-        for: 1m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} disconnects clients'
@@ -255,49 +256,49 @@ groups:
           runbook: docs/guide/runbooks.md#skeinclientspaused
       - alert: SkeinMonitorActive
         expr: skein_monitor_clients > 0 and rate(redis_commands_processed_total[5m]) >= 100
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} is slowed down by MONITOR'
           runbook: docs/guide/runbooks.md#skeinmonitoractive
       - alert: SkeinCommandsRefused
-        expr: rate(redis_errors_total{err=~"BUSY|CLUSTERDOWN|MASTERDOWN|MISCONF|NOREPLICAS|NOSPACE|READONLY|UNKNOWN|UNSAVED"}[5m]) > 0
-        for: 1m
+        expr: rate(redis_errors_total{err=~"BUSY|CLUSTERDOWN|MASTERDOWN|MISCONF|NOREPLICAS|NOSPACE|READONLY|UNKNOWN|UNSAVED"}[3m]) > 0
+        for: 5m
         labels: {severity: critical}
         annotations:
           summary: '{{ $labels.instance }} refuses valid commands ({{ $labels.err }})'
           runbook: docs/guide/runbooks.md#skeincommandsrefused
       - alert: SkeinErrorsFrequent
         expr: (rate(redis_errors_total{err!~"OOM|ASK|BUSYGROUP|BUSY|CLUSTERDOWN|MASTERDOWN|MISCONF|NOREPLICAS|NOSPACE|READONLY|UNKNOWN|UNSAVED"}[5m]) >= 1) >= ignoring (err) group_left 0.01 * (rate(redis_commands_processed_total[5m]) + rate(skein_raft_relayed_commands_total[5m]) or rate(redis_commands_processed_total[5m]))
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} answers many commands with an error ({{ $labels.err }})'
           runbook: docs/guide/runbooks.md#skeinerrorsfrequent
       - alert: SkeinStalls
         expr: rate(skein_stall_seconds_total[5m]) >= 0.02
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} stalls repeatedly ({{ $labels.cause }})'
           runbook: docs/guide/runbooks.md#skeinstalls
       - alert: SkeinSlowCommands
         expr: rate(skein_slow_call_seconds_total[5m]) >= 0.05 and rate(skein_slow_call_seconds_total[5m]) >= 0.01 * rate(skein_slow_calls_total[5m])
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} spends much time in slow calls ({{ $labels.cmd }})'
           runbook: docs/guide/runbooks.md#skeinslowcommands
       - alert: SkeinCpuThrottled
         expr: rate(skein_cpu_quota_throttled_periods_total[5m]) / rate(skein_cpu_quota_periods_total[5m]) >= 0.25
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} exhausts its CPU quota'
           runbook: docs/guide/runbooks.md#skeincputhrottled
       - alert: SkeinWritesThrottled
         expr: rate(skein_snapshot_throttled_writes_total[5m]) + skein_snapshot_waiting_writes + max_over_time(skein_repl_lag_holds_writes[5m]) > 0
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} makes writes wait for a snapshot or a replica'
@@ -311,7 +312,7 @@ groups:
           runbook: docs/guide/runbooks.md#skeinpersistencefailed
       - alert: SkeinFullSyncsRepeated
         expr: floor(increase(redis_replica_resyncs_full[15m])) > clamp_min(max_over_time(redis_connected_slaves[15m]), 1) or increase(redis_replica_resyncs_full[1m]) * increase(redis_client_output_buffer_limit_disconnections_total[1m]) > 0
-        for: 5m
+        for: 20m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} repeats full syncs of its replicas'
@@ -325,20 +326,20 @@ groups:
           runbook: docs/guide/runbooks.md#skeindataomitted
       - alert: SkeinRaftElectionsRepeated
         expr: delta(skein_raft_term[5m]) >= 3
-        for: 1m
+        for: 15m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} sees repeated Raft elections'
           runbook: docs/guide/runbooks.md#skeinraftelectionsrepeated
       - alert: SkeinScansFrequent
         expr: sum without (cmd) (rate(redis_commands_duration_seconds_total{cmd="scan"}[5m])) >= 0.25
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} spends much time in SCAN'
           runbook: docs/guide/runbooks.md#skeinscansfrequent
       - alert: SkeinMemoryFilling
-        expr: predict_linear(redis_allocator_allocated_bytes[5m], 900) > ((redis_memory_max_bytes > 0 or skein_container_max_data_bytes or redis_total_system_memory_bytes) > redis_allocator_allocated_bytes <= 10 * redis_allocator_allocated_bytes) and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
+        expr: predict_linear(redis_allocator_allocated_bytes[3m], 900) > ((redis_memory_max_bytes > 0 or skein_container_max_data_bytes or redis_total_system_memory_bytes) > redis_allocator_allocated_bytes <= 10 * redis_allocator_allocated_bytes) and on (job, instance) redis_instance_info{maxmemory_policy="noeviction"}
         for: 5m
         labels: {severity: warning}
         annotations:
@@ -346,7 +347,7 @@ groups:
           runbook: docs/guide/runbooks.md#skeinmemoryfilling
       - alert: SkeinFlushesRepeated
         expr: sum without (cmd) (increase(redis_commands_total{cmd=~"flushdb|flushall"}[5m])) >= 2
-        for: 1m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} is flushed repeatedly'
@@ -360,14 +361,14 @@ groups:
           runbook: docs/guide/runbooks.md#skeincertificateexpired
       - alert: SkeinHandshakesFailing
         expr: rate(skein_tls_failed_handshakes_total[5m]) >= 1
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} has clients whose TLS handshakes fail'
           runbook: docs/guide/runbooks.md#skeinhandshakesfailing
       - alert: SkeinTransactionsAborted
         expr: (rate(skein_watch_conflicts_total[5m]) >= 10) >= ignoring (cmd) 0.5 * rate(redis_commands_total{cmd="exec"}[5m])
-        for: 5m
+        for: 10m
         labels: {severity: warning}
         annotations:
           summary: '{{ $labels.instance }} aborts most transactions because of WATCH'

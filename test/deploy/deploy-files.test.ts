@@ -47,6 +47,18 @@ test('each health failure reason has an alert, and each alert has a test and a r
   expect(all(RULES, /runbooks\.md#(\w+)/g)).toEqual(alerts.map((name) => name.toLowerCase()));
 });
 
+test('an alert waits for longer than one event stays in its range', () => {
+  const firingEarly = RULES.split('- alert: ')
+    .slice(1)
+    .filter((rule) => {
+      const waitMinutes = Number(/for: (\d+)m/.exec(rule)?.[1] ?? 0);
+      return all(rule, /\[(\d+)m\]/g).some((minutes) => Number(minutes) >= waitMinutes);
+    });
+  // For the first two, one event has damaged a copy of the data. The third uses a median, which ignores one event.
+  const exceptions = ['SkeinRaftStaleDisk', 'SkeinDataOmitted', 'SkeinConnectionBlocked'];
+  expect(firingEarly.map((rule) => rule.split('\n')[0])).toEqual(exceptions);
+});
+
 test('each alert corresponds to a problem of the diagnosis with the same severity, which the guide lists', () => {
   const alerts = [...RULES.matchAll(/- alert: (\w+).*?severity: (\w+)/gs)].map(([, name, level]) => `${name} ${level}`);
   const problems = PROBLEM_RULES.map(({ kind, severity }) => `${alertOf(kind)} ${severity}`);
