@@ -635,6 +635,39 @@ tests:
           - exp_labels: {instance: a, severity: warning}
             exp_annotations: {summary: 'a has requests that wait behind a blocked command', runbook: 'docs/guide/runbooks.md#skeinconnectionblocked'}
       - {alertname: SkeinConnectionBlocked, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_wait_timeouts_total{instance="a"}', values: 0x19 1+1x19 20x19}
+    alert_rule_test:
+      - {alertname: SkeinWaitsTimedOut, eval_time: 19m}
+      - alertname: SkeinWaitsTimedOut
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a has clients whose WAIT times out', runbook: 'docs/guide/runbooks.md#skeinwaitstimedout'}
+      - {alertname: SkeinWaitsTimedOut, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_local_writes_total{instance="a"}', values: 0x19 1+1x19 20x19}
+    alert_rule_test:
+      - {alertname: SkeinReplicaWritten, eval_time: 19m}
+      - alertname: SkeinReplicaWritten
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a is a replica to which clients write', runbook: 'docs/guide/runbooks.md#skeinreplicawritten'}
+      - {alertname: SkeinReplicaWritten, eval_time: 59m}
+  - interval: 1m
+    input_series:
+      - {series: 'skein_indexing_failures_total{instance="a"}', values: 0x19 1+1x19 20x19}
+    alert_rule_test:
+      - {alertname: SkeinIndexingFailed, eval_time: 19m}
+      - alertname: SkeinIndexingFailed
+        eval_time: 39m
+        exp_alerts:
+          - exp_labels: {instance: a, severity: warning}
+            exp_annotations: {summary: 'a cannot index some documents', runbook: 'docs/guide/runbooks.md#skeinindexingfailed'}
+      - {alertname: SkeinIndexingFailed, eval_time: 59m}
   # Short events fire no alert: a burst of errors, and a rolling restart of five members with two elections each.
   - interval: 1m
     input_series:

@@ -387,3 +387,24 @@ groups:
         annotations:
           summary: '{{ $labels.instance }} has requests that wait behind a blocked command'
           runbook: docs/guide/runbooks.md#skeinconnectionblocked
+      - alert: SkeinWaitsTimedOut
+        expr: rate(skein_wait_timeouts_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} has clients whose WAIT times out'
+          runbook: docs/guide/runbooks.md#skeinwaitstimedout
+      - alert: SkeinReplicaWritten
+        expr: rate(skein_local_writes_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} is a replica to which clients write'
+          runbook: docs/guide/runbooks.md#skeinreplicawritten
+      - alert: SkeinIndexingFailed
+        expr: rate(skein_indexing_failures_total[5m]) > 0
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: '{{ $labels.instance }} cannot index some documents'
+          runbook: docs/guide/runbooks.md#skeinindexingfailed

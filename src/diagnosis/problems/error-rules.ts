@@ -1,4 +1,4 @@
-/** Rules about error replies and aborted transactions. */
+/** Rules about error replies, aborted transactions and documents that cannot be indexed. */
 import { commandName, integer } from '../evidence-text.ts';
 import type { Interval } from '../interval.ts';
 import { commandRate, type Finding, findingIf, increaseOf, MIN_SECONDS, type Rule } from './rule.ts';
@@ -95,6 +95,17 @@ export const ERROR_RULES: readonly Rule[] = [
           CONFLICTS.perSecond * Math.max(seconds, MIN_SECONDS),
           CONFLICTS.share * interval.delta('cmdstat_exec', 'calls'),
         ),
+      ),
+  },
+  {
+    kind: 'indexing-failed',
+    severity: 'warning',
+    find: (interval) =>
+      increaseOf(
+        interval,
+        'indexing_failures',
+        'Documents that could not be indexed',
+        'Queries do not find them. FT.INFO shows the last key and its error. Correct the documents or the schema.',
       ),
   },
 ];

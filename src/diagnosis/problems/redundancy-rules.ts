@@ -134,4 +134,26 @@ export const REDUNDANCY_RULES: readonly Rule[] = [
       );
     },
   },
+  {
+    kind: 'waits-timed-out',
+    severity: 'warning',
+    find: (interval) =>
+      increaseOf(
+        interval,
+        'wait_timeouts',
+        'Calls of WAIT or WAITAOF that timed out',
+        'Their writes had fewer copies than requested. Compare the requested number with the connected replicas, and check their lag.',
+      ),
+  },
+  {
+    kind: 'replica-written',
+    severity: 'warning',
+    find: (interval) =>
+      increaseOf(
+        interval,
+        'local_writes',
+        'Writes by clients of this replica',
+        'The master lacks these writes, and a full sync deletes them. Unless they are temporary data, send them to the master.',
+      ),
+  },
 ];

@@ -10,6 +10,7 @@ import { INTEREST, NOTIFY, SHARD } from '../../storage/shard/shared-memory.ts';
 import type { ChangeListeners, OperationContext } from '../api/operation-context.ts';
 import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
+import { COUNTER } from '../stats/server-counters.ts';
 import type { DeferredReports } from './atomic/deferred-reports.ts';
 import type { LocalExpiries } from './local-expiries.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
@@ -64,6 +65,7 @@ export class ModificationNotifier implements ChangeListeners {
   touched(ctx: OperationContext): void {
     const { modified } = ctx;
     let hash = 0;
+    let localEvents = 0;
     let invalidatedBy = Number.NaN;
     for (let i = 0; i < modified.count; i++) {
       const ks = modified.spaces[i];
@@ -79,8 +81,10 @@ export class ModificationNotifier implements ChangeListeners {
       if (this.watchesIn(ctx, ks.shard))
         this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
       if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);
-      if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.origin.obeysUpstream)
+      if ((ctx.listening & NOTIFY.localWrites) !== 0 && !ctx.origin.obeysUpstream) {
         this.localExpiries.record(ks, modified.dbs[i], hash, modified.bytes, start, end);
+        if (!isByServer(event) && localEvents++ === 0) ctx.counters[COUNTER.localWrites]++;
+      }
       const by = isByServer(event) ? -1 : this.pushes.reads.client;
       this.pushes.changes.changed(
         ks.shard,

@@ -30,6 +30,9 @@ export function loadSection(source: InfoSource, fields: InfoFields, commands: re
   fields.add('cpu_quota_throttled_periods', throttledPeriods);
   fields.add('protocol_errors', counters.sum('protocolErrors'));
   fields.add('watch_conflicts', counters.sum('watchConflicts'));
+  fields.add('wait_timeouts', counters.sum('waitTimeouts'));
+  fields.add('indexing_failures', counters.sum('indexingFailures'));
+  fields.add('local_writes', counters.sum('localWrites'));
   fields.add('tls_failed_handshakes', counters.sum('failedHandshakes'));
   const certificateSeconds = source.certificateSeconds();
   if (certificateSeconds !== null) fields.add('tls_server_cert_expires_in_seconds', certificateSeconds);

@@ -103,6 +103,9 @@ export const COUNTER_NAMES = [
   'longLatchWaitMs',
   'failedHandshakes',
   'watchConflicts',
+  'waitTimeouts',
+  'indexingFailures',
+  'localWrites',
   ...STALL_COUNTERS,
 ] as const;
 export type CounterName = (typeof COUNTER_NAMES)[number];

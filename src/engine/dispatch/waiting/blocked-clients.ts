@@ -32,6 +32,7 @@ import type { Session } from '../../api/session/session.ts';
 import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../../api/session/waiting.ts';
 import { afterWaiting } from '../../api/spec/blocking-timeout.ts';
 import { CLIENT_FLAG, type ClientRecords } from '../../stats/client-records.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
@@ -275,6 +276,7 @@ export class BlockedClients implements WaitingClients {
     for (let due = this.deadlines.first; due !== undefined && due.deadlineMs <= now; due = this.deadlines.first) {
       this.deadlines.remove(due);
       if (!this.claim(due)) continue;
+      if (due.awaited?.areDurable() === false) due.session.server.ownCounters[COUNTER.waitTimeouts]++;
       if (due.runsAgain) this.runAgain(due);
       else this.answer(due, due.timedOut, NO_COMMAND);
     }

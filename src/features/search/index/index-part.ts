@@ -10,12 +10,14 @@
  *              and is idempotent. If memory is exhausted, it removes the document and marks the partition as
  *              incomplete.
  */
+
 import type { Handle, HandleField, WordIn } from '../../../../native-free-shm/memory/handle.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
 import { OrderedTree } from '../../../../native-free-shm/tables/ordered-tree.ts';
 import { type Budget, BudgetError } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { MAX_RULES } from '../../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -98,6 +100,11 @@ export class PartitionTools extends Blocks {
   /** The budget of the query or background step that is currently running. */
   get budget(): Budget {
     return this.ctx.budget;
+  }
+
+  /** Counts a document that cannot be indexed, for INFO. */
+  countFailure(): void {
+    this.ctx.counters[COUNTER.indexingFailures]++;
   }
 
   /** Returns the memory rule of a key, or -1. */
@@ -525,7 +532,9 @@ export class IndexPartition {
     }
     this.link(doc);
     this.tools.setWord(this.get(PART.slots), 2 * number, doc);
-    if (contents === UNINDEXABLE) this.set(PART.lastFailed, number + 1);
+    if (contents !== UNINDEXABLE) return;
+    this.set(PART.lastFailed, number + 1);
+    this.tools.countFailure();
   }
 
   /** Returns upper bounds on what `put` allocates: the total bytes, and the size of the largest block. */
