@@ -1,6 +1,6 @@
 /**
- * Starts the byte positions of the journals, the replication stream and the event log, and the client ids, just below
- * 2^31 and 2^32 (rule "counters outlast 32 bits").
+ * Starts the byte positions of the journals, the replication stream and the event log, the client ids and the count of
+ * transactions just below 2^31 and 2^32 (rule "counters outlast 32 bits").
  */
 import { afterEach, describe, expect, test } from 'vitest';
 import { planted } from '../../support/planted-server.ts';
@@ -26,6 +26,16 @@ function startingBelow(limit: number) {
     [
       plant('storage/files/data-set', 'start: 0 }', `start: ${start} }`),
       plant('storage/journal/journal-memory', '{ position: 0,', `{ position: ${start},`),
+      before(
+        'storage/journal/journal-memory',
+        'initChain(words);',
+        `words.i32[GLOBAL.txBegun] = words.i32[GLOBAL.txEnded] = ${limit - 20}`,
+      ),
+      plant(
+        'engine/pubsub/event-log',
+        'Int32Array(memory.control);',
+        `Int32Array(memory.control); this.i32[VERSION] ||= ${limit - 20};`,
+      ),
       before('storage/backlog/replication-memory', 'words.ids.write(', `words.f64[words.head] = ${start}`),
       plant('engine/pubsub/event-log', 'control, 0, 2);', `control, 0, 2); this.f64[HEAD] ||= ${start};`),
       plant('engine/stats/client-records', '1n)) + 1;', `1n)) + ${limit - 1};`),

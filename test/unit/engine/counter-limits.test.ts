@@ -7,6 +7,8 @@ import { RECORD_LOG_WORDS } from '../../../native-free-shm/sync/shared-record-lo
 import { Heartbeat, TICK_MS } from '../../../src/embedded/join/link-data.ts';
 import { createUsers, Users } from '../../../src/engine/acl/users.ts';
 import { aclCatalog } from '../../../src/engine/api/session/permission.ts';
+import { scriptSha } from '../../../src/engine/scripting/script-sha.ts';
+import { createScriptSources, NOT_STORED, ScriptSources } from '../../../src/engine/scripting/script-sources.ts';
 import { ClientRecords, createClientRecords } from '../../../src/engine/stats/client-records.ts';
 import { NODE } from '../../../src/features/json/store/blocks.ts';
 import { documentsOf } from '../../../src/features/json/store/documents.ts';
@@ -45,6 +47,8 @@ describe.each([2 ** 31 - 4, 2 ** 32 - 4])('starting at %i', (start) => {
     server.keys('*');
     const indexes = indexesOf(server.parts().executor.ctx, 0);
     const { tools, keys } = indexes;
+    // Words 5 and 6 count the keys that were added to the queue and taken from it.
+    keys['words'].fill(start, 5, 7);
     tools.setDouble(keys.root, LAST_SERIAL, start);
     [...indexes['parts'].values()][0].set(PART.changes, start);
     for (const i of STEPS) {
@@ -74,6 +78,20 @@ describe.each([2 ** 31 - 4, 2 ** 32 - 4])('starting at %i', (start) => {
     for (let i = 0; i < 300; i++) server.call('JSON.SET', 'k', `$.member${i}`, i);
     expect(calls).toBeGreaterThan(30);
     for (let i = 0; i < 300; i++) expect(server.call('JSON.GET', 'k', `$.member${i}`)).toBe(`[${i}]`);
+  });
+
+  test('the script cache tells a new script from the removed one in its slot', () => {
+    const sources = new ScriptSources(createScriptSources(16 * 1024));
+    // Word 1 is the last serial number, which never exceeds 31 bits.
+    sources['words'][1] = start % 2 ** 31;
+    let removed = NOT_STORED;
+    for (const i of STEPS) {
+      const source = Buffer.from(`return ${i}`);
+      const { handle } = sources.add(scriptSha(source), source, false, Number.POSITIVE_INFINITY);
+      expect([sources.isStored(removed), sources.isStored(handle)]).toEqual([false, true]);
+      sources.flush();
+      removed = handle;
+    }
   });
 
   test('a silent owner is overdue after its timeout, and not before', () => {

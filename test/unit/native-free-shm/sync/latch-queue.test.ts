@@ -75,8 +75,8 @@ describe('operations with tickets', () => {
     expect([a, b].map(({ latches }) => latches[2].held())).toEqual([false, true]);
   });
 
-  test('are served in order with 63 threads, while the tickets and the lock wrap around', () => {
-    const all = threads(MAX_THREAD, 2 ** 31 - 100);
+  test.each([2 ** 31, 2 ** 32])('are served in order with 63 threads, while the lock passes %i', (limit) => {
+    const all = threads(MAX_THREAD, limit - 100);
     for (const thread of all) expect(thread.take([0])).toBe(true);
     for (let turn = 0; turn < 3 * MAX_THREAD; turn++) {
       const thread = all[turn % MAX_THREAD];
