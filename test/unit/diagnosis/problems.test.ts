@@ -67,6 +67,9 @@ const CASES = [
   ['replica-disconnected', 'master_link_status:<up|down>'],
   ['full-syncs-repeated', 'sync_full:2 connected_slaves:<2|1>'],
   ['data-omitted', 'unexpected_error_replies:<0|1>'],
+  ['waits-timed-out', 'wait_timeouts:<0|1>'],
+  ['replica-written', 'local_writes:<0|1>'],
+  ['indexing-failed', 'indexing_failures:<0|1>'],
   ['raft-lag', 'raft_data_age_ms:<1000|1001>'],
   ['raft-member-unreachable', 'raft_member7:host=a,port=1,reachable=<1|0>'],
   ['raft-stale-disk', 'raft_stale_disks:<0|1>'],
@@ -86,7 +89,7 @@ test('every rule has a case, and the rules use the names of the server', () => {
 });
 
 test('the status is the highest severity, and a server that refuses connections is not told to take more', () => {
-  expect(diagnosisOf('').status).toBe('healthy');
+  expect(diagnosisOf('')).toMatchObject({ status: 'no-known-problem', checked: expect.arrayContaining(['stalls']) });
   const busy = 'worker0_busy_usec:9e6 used_cpu_user:9 available_cores:8 available_workers:8';
   expect(diagnosisOf(busy).limit?.nextStep).toContain('more connections');
   const refusing = diagnosisOf(`${busy} evicted_scripts:100 rejected_connections:193`);
