@@ -13,10 +13,7 @@ import { matchesPattern } from './patterns.ts';
 const MAX_MATCHES = 2 ** 20;
 /** The estimated heap that a command retains per match: a result, and entries in lists and sets. */
 const HEAP_BYTES_PER_MATCH = 128;
-/**
- * The recursion limit of path evaluation. A filter can restart at `$`, so the document's depth does not bound the
- * stack. A command that succeeded on a master must also fit in the stack of every replay.
- */
+/** Limits the levels of a path and its filters together. A filter can restart at `$`, whatever the depth. */
 const MAX_NESTING = 160;
 
 /**
@@ -49,94 +46,156 @@ function collect(values: JsonValue[], value: JsonValue): void {
   if (values.push(value) > MAX_MATCHES) throw new JsonError(`ERR a path can match at most ${MAX_MATCHES} values`);
 }
 
+/** Returns the next value with each call, and null after the last value. It must not be called again after that. */
+type Cursor = () => JsonValue | null;
+
+/** The values that are still to be followed, from segment number `at` on. `nesting` levels lead to these values. */
+interface Branch {
+  readonly next: Cursor;
+  readonly at: number;
+  readonly nesting: number;
+}
+
 /**
- * Evaluates a path against one document. Methods that take a visitor return true if the visitor stopped the iteration.
+ * Evaluates a path against one document, depth first. The pending branches are on an explicit stack, because recursion
+ * over the segments would exceed OPERATION_STACK_BYTES. Only nested filters recurse.
  */
 class Selection {
   private readonly root: JsonValue;
-  private nesting = 0;
 
   constructor(root: JsonValue) {
     this.root = root;
   }
 
-  follow(value: JsonValue, segments: readonly Segment[], at: number, visit: Visitor): boolean {
-    if (at === segments.length) return visit(value) === true;
-    if (++this.nesting > MAX_NESTING)
-      throw new JsonError(`ERR the path and its filters descend more than ${MAX_NESTING} levels`);
-    const isEnded = this.followSegment(value, segments, at, visit);
-    this.nesting--;
-    return isEnded;
-  }
-
-  private followSegment(value: JsonValue, segments: readonly Segment[], at: number, visit: Visitor): boolean {
-    const next: Visitor = (child) => this.follow(child, segments, at + 1, visit);
-    for (const selector of segments[at].selectors) if (this.select(value, selector, next)) return true;
-    if (!segments[at].isDeep) return false;
-    return value.each((child) => (child.isArray || child.isObject) && this.follow(child, segments, at, visit));
-  }
-
-  private select(value: JsonValue, selector: Selector, visit: Visitor): boolean {
-    value.place.budget.spend(WORK_PER_VALUE);
-    if (selector.kind === 'all') return value.each(visit);
-    if (selector.kind === 'filter') return value.each((child) => this.passes(child, selector.test) && visit(child));
-    if (selector.kind === 'slice') return value.isArray && slice(value, selector, visit);
-    const child = selector.kind === 'name' ? value.member(selector.name) : value.element(selector.index);
-    return child !== null && visit(child) === true;
-  }
-
-  private passes(value: JsonValue, test: Test): boolean {
-    value.place.budget.spend(WORK_PER_VALUE);
-    switch (test.kind) {
-      case 'and':
-        return test.tests.every((one) => this.passes(value, one));
-      case 'or':
-        return test.tests.some((one) => this.passes(value, one));
-      case 'not':
-        return !this.passes(value, test.test);
-      case 'exists':
-        return this.query(value, test.query, () => true);
-      case 'compare':
-        return compare(this.operand(value, test.left), test.comparison, this.operand(value, test.right));
+  /** Visits the matches below `start`. Returns true if the visitor stopped the iteration. */
+  follow(start: JsonValue, segments: readonly Segment[], nesting: number, visit: Visitor): boolean {
+    const branches: Branch[] = [];
+    let value: JsonValue | null = start;
+    for (let at = 0; ; ) {
+      for (; value !== null && at < segments.length; at++)
+        value = this.descend(value, segments[at], at, ++nesting, branches);
+      if (value !== null && visit(value) === true) return true;
+      if (branches.length === 0) return false;
+      const branch = branches[branches.length - 1];
+      ({ at, nesting } = branch);
+      value = branch.next();
+      if (value === null) branches.pop();
     }
   }
 
-  private query(current: JsonValue, { kind, segments }: Query, visit: Visitor): boolean {
-    return this.follow(kind === 'root' ? this.root : current, segments, 0, visit);
+  /**
+   * Applies segment number `at` to a value. Returns the child that a single name or index selects, or null. All other
+   * results are added to `branches`.
+   */
+  private descend(
+    value: JsonValue,
+    segment: Segment,
+    at: number,
+    nesting: number,
+    branches: Branch[],
+  ): JsonValue | null {
+    if (nesting > MAX_NESTING)
+      throw new JsonError(`ERR the path and its filters descend more than ${MAX_NESTING} levels`);
+    const { selectors, isDeep } = segment;
+    if (isDeep) branches.push({ next: children(value, isContainer), at, nesting });
+    const found =
+      selectors.length === 1 ? this.select(value, selectors[0], nesting) : this.union(value, selectors, nesting);
+    if (typeof found !== 'function') return found;
+    branches.push({ next: found, at: at + 1, nesting });
+    return null;
+  }
+
+  private union(value: JsonValue, selectors: readonly Selector[], nesting: number): Cursor {
+    let index = 0;
+    let cursor: Cursor | null = null;
+    return () => {
+      let child = cursor?.() ?? null;
+      while (child === null && index < selectors.length) {
+        const found = this.select(value, selectors[index++], nesting);
+        cursor = typeof found === 'function' ? found : null;
+        child = typeof found === 'function' ? found() : found;
+      }
+      return child;
+    };
+  }
+
+  private select(value: JsonValue, selector: Selector, nesting: number): Cursor | JsonValue | null {
+    value.place.budget.spend(WORK_PER_VALUE);
+    if (selector.kind === 'all') return children(value, () => true);
+    if (selector.kind === 'filter') return children(value, (child) => this.passes(child, selector.test, nesting));
+    if (selector.kind === 'slice') return value.isArray ? slice(value, selector) : null;
+    return selector.kind === 'name' ? value.member(selector.name) : value.element(selector.index);
+  }
+
+  private passes(value: JsonValue, test: Test, nesting: number): boolean {
+    value.place.budget.spend(WORK_PER_VALUE);
+    switch (test.kind) {
+      case 'and':
+        return test.tests.every((one) => this.passes(value, one, nesting));
+      case 'or':
+        return test.tests.some((one) => this.passes(value, one, nesting));
+      case 'not':
+        return !this.passes(value, test.test, nesting);
+      case 'exists':
+        return this.query(value, test.query, nesting, () => true);
+      case 'compare':
+        return compare(
+          this.operand(value, test.left, nesting),
+          test.comparison,
+          this.operand(value, test.right, nesting),
+        );
+    }
+  }
+
+  private query(current: JsonValue, { kind, segments }: Query, nesting: number, visit: Visitor): boolean {
+    return this.follow(kind === 'root' ? this.root : current, segments, nesting, visit);
   }
 
   /** Evaluates an operand of a comparison. Returns null unless it yields exactly one value. */
-  private operand(current: JsonValue, operand: Operand): JsonValue | null {
+  private operand(current: JsonValue, operand: Operand, nesting: number): JsonValue | null {
     if (operand.kind === 'literal') return JsonValue.ofText(current.place.docs, operand.text, current.place.budget);
     const found: JsonValue[] = [];
-    this.query(current, operand, (value) => found.push(value) > 1);
+    this.query(current, operand, nesting, (value) => found.push(value) > 1);
     return found.length === 1 ? found[0] : null;
   }
 }
 
-function slice(array: JsonValue, { start, end, step }: Extract<Selector, { kind: 'slice' }>, visit: Visitor): boolean {
+function isContainer(value: JsonValue): boolean {
+  return value.isArray || value.isObject;
+}
+
+function children(parent: JsonValue, isSelected: (child: JsonValue) => boolean): Cursor {
+  let child: JsonValue | null = null;
+  return () => {
+    do child = child === null ? parent.child(0) : child.nextSibling();
+    while (child !== null && !isSelected(child));
+    return child;
+  };
+}
+
+function slice(array: JsonValue, { start, end, step }: Extract<Selector, { kind: 'slice' }>): Cursor | null {
   const length = array.length();
   const within = (index: number, min: number): number =>
     Math.min(Math.max(index < 0 ? index + length : index, min), length + min);
-  if (step > 0) return eachStep(array, within(start ?? 0, 0), within(end ?? length, 0), step, visit);
+  if (step > 0) return elements(array, within(start ?? 0, 0), within(end ?? length, 0), step);
   const [last, before] = [within(start ?? length, -1), end === null ? -1 : within(end, -1)];
-  if (step === 0 || last <= before) return false;
+  if (step === 0 || last <= before) return null;
   const values: JsonValue[] = [];
-  eachStep(array, last + Math.floor((last - before - 1) / -step) * step, last + 1, -step, (one) =>
-    collect(values, one),
-  );
-  return values.reverse().some((value) => visit(value) === true);
+  const next = elements(array, last + Math.floor((last - before - 1) / -step) * step, last + 1, -step);
+  for (let value = next(); value !== null; value = next()) collect(values, value);
+  return () => values.pop() ?? null;
 }
 
-function eachStep(array: JsonValue, first: number, end: number, step: number, visit: Visitor): boolean {
-  let index = first;
-  let isEnded = false;
-  const take = (element: JsonValue): boolean => {
-    isEnded = (index - first) % step === 0 && visit(element) === true;
-    return isEnded || ++index >= end;
+/** Returns every `step`th element in [index, end). `end` must not exceed the length of the array. */
+function elements(array: JsonValue, index: number, end: number, step: number): Cursor {
+  let element: JsonValue | null = null;
+  return () => {
+    if (index >= end) return null;
+    if (element === null) element = array.child(index);
+    else for (let i = 0; i < step; i++) element = element!.nextSibling();
+    index += step;
+    return element;
   };
-  if (first < end) array.each(take, first);
-  return isEnded;
 }
 
 function compare(a: JsonValue | null, comparison: Comparison, b: JsonValue | null): boolean {

@@ -170,43 +170,54 @@ export class JsonValue implements Text {
    * stopped the iteration.
    */
   each(visit: Visitor, first = 0): boolean {
-    if (!this.isArray && !this.isObject) return false;
-    if (this.node === 0) return this.eachIn(this.place, this.start + 1, this.end - 1, first, visit);
-    const { docs } = this.place;
-    for (let chunk = docs.chunkWithElement(this.node, first); chunk < docs.chunks(this.node); chunk++) {
-      const place = this.placeOf(chunk);
-      if (this.eachIn(place, place.start, place.end, first - docs.elementsBefore(this.node, chunk), visit)) return true;
-    }
+    for (let child = this.child(first); child !== null; child = child.nextSibling())
+      if (visit(child) === true) return true;
     return false;
   }
 
-  private eachIn(place: Place, at: number, end: number, skipped: number, visit: Visitor): boolean {
-    const { buf, budget } = place;
-    const { isObject } = this;
-    const from = at;
-    for (; skipped > 0 && at < end; skipped--) at = skipValue(buf, at, end) + 1;
-    budget.spend(at - from);
-    while (at < end) {
-      const start = isObject ? skipString(buf, at, end) + 1 : at;
-      const valueEnd = skipValue(buf, start, end);
-      budget.spend(valueEnd - at + WORK_PER_VALUE);
-      if (visit(new JsonValue(place, at, start, valueEnd, this)) === true) return true;
-      at = valueEnd + 1;
+  /** Returns the element of an array at `index`, or with index 0 the first member of an object. Otherwise null. */
+  child(index: number): JsonValue | null {
+    if (!this.isArray && !this.isObject) return null;
+    if (this.node === 0) return this.childIn(this.place, this.start + 1, this.end - 1, index);
+    return this.childFromChunk(this.place.docs.chunkWithElement(this.node, index), index);
+  }
+
+  /** Returns the next element or member of the parent, or null. This value must not be the root. */
+  nextSibling(): JsonValue | null {
+    const { place } = this;
+    const parent = this.parent!;
+    if (!this.isOfNode) return parent.childIn(place, this.end + 1, parent.end - 1, 0);
+    return parent.childIn(place, this.end + 1, place.end, 0) ?? parent.childFromChunk(place.chunk + 1, 0);
+  }
+
+  /** Returns the first child that is in `chunk` or a later chunk and has at least this index, or null. */
+  private childFromChunk(chunk: number, index: number): JsonValue | null {
+    const { docs } = this.place;
+    for (; chunk < docs.chunks(this.node); chunk++) {
+      const place = this.placeOf(chunk);
+      const child = this.childIn(place, place.start, place.end, index - docs.elementsBefore(this.node, chunk));
+      if (child !== null) return child;
     }
-    return false;
+    return null;
+  }
+
+  private childIn(place: Place, from: number, end: number, skipped: number): JsonValue | null {
+    const { buf, budget } = place;
+    let at = from;
+    for (; skipped > 0 && at < end; skipped--) at = skipValue(buf, at, end) + 1;
+    if (at > from) budget.spend(at - from);
+    if (at >= end) return null;
+    const start = this.isObject ? skipString(buf, at, end) + 1 : at;
+    const valueEnd = skipValue(buf, start, end);
+    budget.spend(valueEnd - at + WORK_PER_VALUE);
+    return new JsonValue(place, at, start, valueEnd, this);
   }
 
   /** Returns an element of an array, or null. A negative index counts from the end. */
   element(index: number): JsonValue | null {
     if (!this.isArray) return null;
     if (index < 0) index += this.length();
-    let found: JsonValue | null = null;
-    const take = (element: JsonValue): boolean => {
-      found = element;
-      return true;
-    };
-    if (index >= 0) this.each(take, index);
-    return found;
+    return index < 0 ? null : this.child(index);
   }
 
   /** Returns a member of an object, or null. `name` is compact text with its quotes. */
