@@ -16,6 +16,14 @@ const MAX_RESULT_BYTES = 768 * 1024 * 1024;
 const VALUE_BYTES = 8;
 const VALUE_STEPS = 4;
 const TOO_DEEP = -1;
+const NO_VALUES: readonly LuaValue[] = [];
+
+/** A table that is being written. Its `values` from index `next` up to the first nil remain. */
+interface OpenTable {
+  readonly values: readonly LuaValue[];
+  next: number;
+  readonly outer: OpenTable | null;
+}
 
 /**
  * Writes a script's result to the reply. `scriptResp` is the protocol version set by redis.setresp. In version 2, true
@@ -50,7 +58,7 @@ function addSize(value: LuaValue, bytes: number, depth: number): number {
   return sum;
 }
 
-/** Returns the values that `writeTable` writes for a table, up to the first nil. */
+/** Returns the values that are written for a table, up to the first nil. */
 function partsOf(table: LuaTable): readonly LuaValue[] {
   for (const name of ['err', 'ok']) if (typeof table.field(name) === 'string') return [table.field(name)];
   if (typeof table.field('double') === 'number') return [0];
@@ -63,11 +71,26 @@ function partsOf(table: LuaTable): readonly LuaValue[] {
   return verbatimOf(table) ?? table.array;
 }
 
-function write(value: LuaValue, reply: ReplyWriter, resp: 2 | 3): void {
+/**
+ * Writes a value and all values in it. It does not recurse, because a stack overflow would leave the reply partially
+ * written.
+ */
+function write(result: LuaValue, reply: ReplyWriter, resp: 2 | 3): void {
+  if (!(result instanceof LuaTable)) return writeScalar(result, reply, resp);
+  let open: OpenTable | null = { values: beginTable(result, reply), next: 0, outer: null };
+  // Stop writing at the client's output limit, because the client will be disconnected anyway.
+  while (open !== null && reply.pos <= reply.max) {
+    const value: LuaValue = open.next < open.values.length ? open.values[open.next++] : undefined;
+    if (value === undefined) open = open.outer;
+    else if (value instanceof LuaTable) open = { values: beginTable(value, reply), next: 0, outer: open };
+    else writeScalar(value, reply, resp);
+  }
+}
+
+function writeScalar(value: LuaValue, reply: ReplyWriter, resp: 2 | 3): void {
   if (typeof value === 'string') reply.bulkText(value);
   else if (typeof value === 'number') writeInteger(value, reply);
   else if (typeof value === 'boolean') writeBoolean(value, reply, resp);
-  else if (value instanceof LuaTable) writeTable(value, reply, resp);
   // The value is nil, or has no RESP equivalent.
   else reply.null();
 }
@@ -86,27 +109,24 @@ function writeBoolean(value: boolean, reply: ReplyWriter, resp: 2 | 3): void {
 }
 
 /**
- * Writes a table. It becomes an array unless it has one of the special fields (err, ok, double, map, …), which are
- * checked in the same order as in Redis.
+ * Writes the header of a table, or its whole reply, and returns the values that must follow. A table becomes an array
+ * unless it has one of the special fields (err, ok, double, map, …), which are checked in the same order as in Redis.
  */
-function writeTable(table: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
-  if (table.hash === null) return writeArray(table, reply, resp);
-  const error = table.field('err');
-  // Truncate errors and statuses at the first NUL byte, because Redis copies them as C strings.
-  if (typeof error === 'string') return reply.error(untilNul(error));
-  const status = table.field('ok');
-  if (typeof status === 'string') return reply.simple(untilNul(status).replace(/[\r\n]/g, ' '));
-  const double = table.field('double');
-  if (typeof double === 'number') return reply.double(double);
-  const map = table.field('map');
-  if (map instanceof LuaTable) return writeEntries(map, true, reply, resp);
-  const set = table.field('set');
-  if (set instanceof LuaTable) return writeEntries(set, false, reply, resp);
-  const number = table.field('big_number');
-  if (typeof number === 'string') return reply.bigNumber(number.replace(/[\r\n]/g, ' '));
+function beginTable(table: LuaTable, reply: ReplyWriter): readonly LuaValue[] {
+  if (table.hash === null) return beginArray(table, reply);
+  const [error, status, double] = [table.field('err'), table.field('ok'), table.field('double')];
+  const [map, set, number] = [table.field('map'), table.field('set'), table.field('big_number')];
   const verbatim = verbatimOf(table);
-  if (verbatim === null) writeArray(table, reply, resp);
-  else reply.verbatim(verbatim[0], verbatim[1].padEnd(3).slice(0, 3));
+  // Truncate errors and statuses at the first NUL byte, because Redis copies them as C strings.
+  if (typeof error === 'string') reply.error(untilNul(error));
+  else if (typeof status === 'string') reply.simple(untilNul(status).replace(/[\r\n]/g, ' '));
+  else if (typeof double === 'number') reply.double(double);
+  else if (map instanceof LuaTable) return beginEntries(map, true, reply);
+  else if (set instanceof LuaTable) return beginEntries(set, false, reply);
+  else if (typeof number === 'string') reply.bigNumber(number.replace(/[\r\n]/g, ' '));
+  else if (verbatim !== null) reply.verbatim(verbatim[0], verbatim[1].padEnd(3).slice(0, 3));
+  else return beginArray(table, reply);
+  return NO_VALUES;
 }
 
 function verbatimOf(table: LuaTable): [text: string, format: string] | null {
@@ -116,24 +136,18 @@ function verbatimOf(table: LuaTable): [text: string, format: string] | null {
   return typeof text === 'string' && typeof format === 'string' ? [text, format] : null;
 }
 
-/** Writes the values from index 1 up to the first nil. */
-function writeArray({ array }: LuaTable, reply: ReplyWriter, resp: 2 | 3): void {
+/** An array consists of the values from index 1 up to the first nil. */
+function beginArray({ array }: LuaTable, reply: ReplyWriter): readonly LuaValue[] {
   const end = array.indexOf(undefined);
-  const count = end < 0 ? array.length : end;
-  reply.array(count);
-  writeValues(array, count, reply, resp);
+  reply.array(end < 0 ? array.length : end);
+  return array;
 }
 
-function writeEntries(table: LuaTable, isMap: boolean, reply: ReplyWriter, resp: 2 | 3): void {
+function beginEntries(table: LuaTable, isMap: boolean, reply: ReplyWriter): readonly LuaValue[] {
   const values = entriesOf(table, isMap);
   if (isMap) reply.map(values.length / 2);
   else reply.set(values.length);
-  writeValues(values, values.length, reply, resp);
-}
-
-function writeValues(values: readonly LuaValue[], count: number, reply: ReplyWriter, resp: 2 | 3): void {
-  // Stop writing at the client's output limit, because the client will be disconnected anyway.
-  for (let i = 0; i < count && reply.pos <= reply.max; i++) write(values[i], reply, resp);
+  return values;
 }
 
 /** Returns the keys of a table, each followed by its value if `withValues`. */
