@@ -390,8 +390,8 @@ export class ReadyKeys {
     for (const shard of ctx.commandShards) executor.batch.touch(shard);
     executor.time.batchClockMs = this.nowMs();
     ctx.beginBackground(0, executor.time.enter(), false);
-    this.readyShards.push(...this.unsettledShards);
-    this.readyEntries.push(...this.unsettledEntries);
+    for (const shard of this.unsettledShards) this.readyShards.push(shard);
+    for (const entry of this.unsettledEntries) this.readyEntries.push(entry);
     this.unsettledShards = [];
     this.unsettledEntries = [];
     needed.fill(0);
