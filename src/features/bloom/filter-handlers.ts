@@ -1,7 +1,7 @@
 /** The handlers of the BF commands. */
 
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
-import { MIN_REFUSED_VALUE_BYTES } from '../../engine/api/budget.ts';
+import { MIN_REFUSED_VALUE_BYTES, TOO_MUCH_WORK } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
@@ -90,8 +90,9 @@ export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): 
 }
 
 /**
- * Adds the items in order until the filter is full. The first rejected item gets an error reply, and later items get no
- * reply. The caller must have looked up the key, and must pass the `defaults` from which `shape` was computed.
+ * Adds the items in order until the filter is full or the budget is exhausted. The first rejected item gets an error
+ * reply, and later items get no reply. The caller must have looked up the key, and must pass the `defaults` from which
+ * `shape` was computed.
  */
 function insert(
   ctx: CommandContext,
@@ -106,15 +107,17 @@ function insert(
   const filters = filtersOf(ctx.ks);
   const mark = reply.mark();
   let [end, added] = [firstItem, 0];
+  let result: number = ADD.known;
   for (; end < count; end++) {
     // A record may overfill the filter: a master with a different hash function can accept an item when this filter is
     // already full, and dropping the item would cause a false negative.
-    const result = filters.add(root, buf, starts[end], ends[end], ctx.isRecord);
-    if (result === ADD.full) break;
+    result = filters.add(ctx, root, buf, starts[end], ends[end], ctx.isRecord);
+    if (result === ADD.full || result === ADD.tooMuchWork) break;
     if (result === ADD.added) added++;
     reply.boolean(result === ADD.added);
   }
-  if (end < count) {
+  if (result === ADD.tooMuchWork) reply.error(TOO_MUCH_WORK);
+  else if (result === ADD.full) {
     const isFixed = filters.word(root, ROOT.expansion) === 0;
     reply.error(isFixed ? 'ERR non scaling filter is full' : 'ERR filter is full: it has reached its max size');
   }
@@ -188,7 +191,7 @@ function findFilterRoot(ctx: CommandContext): Handle {
 
 function replyHas(ctx: CommandContext, root: Handle, arg: number, reply: ReplyWriter): void {
   const { buf, starts, ends } = ctx.args;
-  reply.boolean(root !== 0 && filtersOf(ctx.ks).has(root, buf, starts[arg], ends[arg]));
+  reply.boolean(root !== 0 && filtersOf(ctx.ks).has(ctx, root, buf, starts[arg], ends[arg]));
 }
 
 export function bfExists(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {

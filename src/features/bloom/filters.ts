@@ -14,6 +14,8 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Handle, HandleField } from '../../../native-free-shm/memory/handle.ts';
 import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import { BudgetError } from '../../engine/api/budget.ts';
+import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { MurmurHash64 } from '../../storage/types/hyper-log-log/murmur-hash.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
@@ -56,13 +58,21 @@ const ROOT_BYTES = 48;
 const NO_BITS = Buffer.alloc(PAGE_BYTES);
 
 /** The results of `add`. */
-export const ADD = { known: 0, added: 1, full: 2 } as const;
+export const ADD = { known: 0, added: 1, full: 2, tooMuchWork: 3 } as const;
 
 /**
  * The seed, `mix` and `bitOf` are part of the file format: changing them would cause false negatives in saved filters.
  */
 const hasher = new MurmurHash64(0x536b6569);
 const PROBES_PER_LAYER = MAX_HASHES + MAX_LAYERS;
+/**
+ * At most about half of a layer's bits are set, so a lookup finds one set bit per layer on average before the bit that
+ * rules the layer out. A loaded filter can have any bits, and hundreds of times as many probes. Only the probes beyond
+ * these allowances are charged, so that the work limit never affects a filter that was built by adding items.
+ */
+const FREE_PROBES = 64;
+const FREE_PROBES_PER_LAYER = 2;
+const WORK_PER_PROBE = 32;
 
 function mix(x: number): number {
   x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);
@@ -198,34 +208,39 @@ export class Filters implements ValueKind {
 
   /**
    * Returns true if the item buf[start, end) may have been added. False positives are possible; false negatives are
-   * not.
+   * not. Throws BudgetError.
    */
-  has(root: Handle, buf: Buffer, start: number, end: number): boolean {
+  has(ctx: CommandContext, root: Handle, buf: Buffer, start: number, end: number): boolean {
     const directory = this.handle(root, ROOT.directory);
     const table = this.handle(root, ROOT.table);
     const redisLayers = this.word(root, ROOT.redisLayers);
     let first = 0;
+    let isFound = false;
+    let excess = -FREE_PROBES;
     if (redisLayers > 0) hashAsRedis(buf, start, end);
-    for (let at = 0; at < redisLayers * LAYER_WORDS; at += LAYER_WORDS) {
+    for (let at = 0; at < redisLayers * LAYER_WORDS && !isFound; at += LAYER_WORDS) {
       const hashes = this.word(table, at + LAYER.hashes);
       const bits = 8 * this.word(table, at + LAYER.bytes);
       let i = 0;
       while (i < hashes && this.isSet(directory, first + redisBitOf(i, bits))) i++;
-      if (i === hashes) return true;
+      if (i === hashes) isFound = true;
+      else excess += i - FREE_PROBES_PER_LAYER;
       first += bits;
     }
-    hasher.hash(buf, start, end);
+    if (!isFound) hasher.hash(buf, start, end);
     const layers = this.word(root, ROOT.layers) - redisLayers;
     let capacity = this.word(root, ROOT.capacity);
-    for (let layer = 0; layer < layers; layer++, capacity *= this.word(root, ROOT.expansion)) {
+    for (let layer = 0; layer < layers && !isFound; layer++, capacity *= this.word(root, ROOT.expansion)) {
       const hashes = this.word(root, ROOT.hashes) + layer;
       const bits = 8 * layerBytes(capacity, hashes);
       let i = 0;
       while (i < hashes && this.isSet(directory, first + bitOf(layer * PROBES_PER_LAYER + i, bits))) i++;
-      if (i === hashes) return true;
+      if (i === hashes) isFound = true;
+      else excess += i - FREE_PROBES_PER_LAYER;
       first += bits;
     }
-    return false;
+    if (excess > 0) ctx.budget.spend(excess * WORK_PER_PROBE);
+    return isFound;
   }
 
   private isSet(directory: Handle, bit: number): boolean {
@@ -239,8 +254,14 @@ export class Filters implements ValueKind {
    * Adds the item buf[start, end) and returns one of ADD. With `overfills`, a full filter also sets the item's bits,
    * but does not increment its item count.
    */
-  add(root: Handle, buf: Buffer, start: number, end: number, overfills: boolean): number {
-    if (this.has(root, buf, start, end)) return ADD.known;
+  add(ctx: CommandContext, root: Handle, buf: Buffer, start: number, end: number, overfills: boolean): number {
+    try {
+      if (this.has(ctx, root, buf, start, end)) return ADD.known;
+    } catch (error) {
+      // The command must continue, because it has to record the items that it has already added.
+      if (error instanceof BudgetError) return ADD.tooMuchWork;
+      throw error;
+    }
     const items = this.word(root, ROOT.items);
     if (items < this.word(root, ROOT.totalCapacity) || this.grow(root))
       this.arena.changeWord(root, ROOT.items, items + 1);
