@@ -34,6 +34,9 @@ const HEADERS = {
   Vary: 'Accept-Encoding',
 };
 
+/** The size of one TLS record. */
+const PART_BYTES = 16 * 1024;
+
 let files: Promise<ServedFiles> | null = null;
 
 /** Answers GET and HEAD requests for `/dashboard` and the paths below it. */
@@ -65,5 +68,18 @@ function notBuilt(error: unknown): string {
 function end(response: ServerResponse, status: number, headers: Record<string, string>, body?: string | Buffer): void {
   const length = body === undefined ? {} : { 'Content-Length': String(Buffer.byteLength(body)) };
   response.writeHead(status, { ...headers, ...length });
-  response.end(body);
+  if (Buffer.isBuffer(body)) sendInParts(response, body);
+  else response.end(body);
+}
+
+/**
+ * Writes each part after the kernel has accepted the previous part. All connections share `body`, but TLS keeps an
+ * encrypted copy of each write for as long as the client does not read.
+ */
+function sendInParts(response: ServerResponse, body: Buffer): void {
+  if (body.length <= PART_BYTES) return void response.end(body);
+  response.write(body.subarray(0, PART_BYTES), (error) => {
+    if (error) response.destroy();
+    else sendInParts(response, body.subarray(PART_BYTES));
+  });
 }

@@ -6,6 +6,7 @@
  * expose a histogram that was counted elsewhere.
  */
 
+import type { ServerResponse } from 'node:http';
 import { SKEIN_VERSION } from '../../../config/version.ts';
 import type { ServerContext } from '../../../engine/api/session/session.ts';
 import { failedChecks } from '../../../engine/stats/health.ts';
@@ -19,9 +20,27 @@ import { addInfoMetrics } from './info-metrics.ts';
 import { MetricText } from './metric-text.ts';
 import { addRaftMetrics } from './raft-metrics.ts';
 
+const MAX_UNSENT_RESPONSES = 32;
+/** This thread's incompletely sent responses to clients that have not authenticated, oldest first. */
+const unsentResponses = new Set<ServerResponse>();
+
 /** Sends all metrics in one response. The caller must have checked the user's permissions. */
 export function answerMetrics(exchange: HttpExchange): void {
-  exchange.send(200, 'text/plain; version=0.0.4; charset=utf-8', metricsOf(exchange.client.server));
+  const { client, response } = exchange;
+  exchange.send(200, 'text/plain; version=0.0.4; charset=utf-8', metricsOf(client.server));
+  if (!client.hasLoggedIn && response.writableLength > 0) trackUnsent(response);
+}
+
+/**
+ * Aborts the oldest unsent response if there are too many. The metrics can exceed the output limit of an
+ * unauthenticated client, so the number of responses is limited instead.
+ */
+function trackUnsent(response: ServerResponse): void {
+  unsentResponses.add(response.once('close', () => unsentResponses.delete(response)));
+  if (unsentResponses.size <= MAX_UNSENT_RESPONSES) return;
+  const [oldest] = unsentResponses;
+  unsentResponses.delete(oldest);
+  oldest.destroy();
 }
 
 function metricsOf(server: ServerContext): string {
