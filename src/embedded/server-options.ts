@@ -15,7 +15,7 @@ import { randomHex } from '../env/random.ts';
 import { NO_JOURNAL, THREADS_SHARE_FILES } from '../env/runtime.ts';
 import { NO_DIRECTORY_PREFIX } from '../server/persistence/data-directory.ts';
 import { skeinError } from './errors.ts';
-import type { ExplicitSettings } from './join/shared-settings.ts';
+import { type ExplicitSettings, isPath } from './join/shared-settings.ts';
 import type { ServerSettings } from './server-settings.ts';
 
 /**
@@ -39,11 +39,6 @@ export const UNSUPPORTED_WHEN_EMBEDDED: readonly string[] = [
   ...['workers', 'min-workers', 'max-workers', 'worker-idle-time', 'io-backend'],
   ...['shutdown-on-sigterm', 'shutdown-on-sigint', 'supervised', 'daemonize'],
 ];
-/**
- * These settings, and settings with `namesFile` or `fileOf`, are paths. They are resolved against the application's
- * working directory, not against `dir`.
- */
-const PATHS: readonly SettingName[] = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];
 /** The default of `dir`: a nonexistent directory with an unguessable name, so that no data is loaded from it. */
 const NO_DIRECTORY = join(tmpdir(), NO_DIRECTORY_PREFIX + randomHex(8));
 
@@ -128,8 +123,7 @@ function parse(
   let value = values.get(name) as SettingValue;
   // Each array element is parsed like one line of a configuration file.
   for (const [i, text] of (Array.isArray(given) ? given : [wordOf(given as string | number | boolean)]).entries()) {
-    const isPath = text !== '' && (setting.namesFile === true || setting.fileOf !== undefined || PATHS.includes(name));
-    const path = isPath ? resolve(text) : text;
+    const path = text !== '' && isPath(setting) ? resolve(text) : text;
     const context: ParseContext = { previous: value, starting: true, first: i === 0, directory: madeDirectory };
     const parsed = codec.parse(valueWords(codec, toByteString(path)), context);
     const refusal = parsed instanceof Refusal ? parsed.reason : missingFeatureOf(setting, parsed);

@@ -7,7 +7,7 @@ import { existsSync, lstatSync, mkdirSync, realpathSync } from 'node:fs';
 import nodeModule from 'node:module';
 import { dirname, isAbsolute, join } from 'node:path';
 
-const WRITABLE_BY_OTHERS = 0o022;
+export const WRITABLE_BY_OTHERS = 0o022;
 const OPEN_TO_OTHERS = 0o077;
 /** In a directory with this bit, other users cannot rename or remove an entry. */
 const STICKY = 0o1000;
@@ -53,7 +53,8 @@ function trustedDirectory(path: string, user: number): string {
   return real;
 }
 
-function checkUpwards(path: string, user: number): void {
+/** Throws if anyone but `user` and root could replace the entries of the directory `path` or of its ancestors. */
+export function checkUpwards(path: string, user: number): void {
   const { uid, mode } = lstatSync(path);
   const isShared = (mode & WRITABLE_BY_OTHERS) !== 0 && (mode & STICKY) === 0;
   if (isShared || (uid !== user && uid !== 0)) throw new Error(`another user can change ${path}`);

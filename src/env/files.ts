@@ -6,8 +6,9 @@
  */
 import fs from 'node:fs';
 import { constants as osConstants } from 'node:os';
-import { basename, dirname, isAbsolute } from 'node:path';
+import { basename, dirname, isAbsolute, resolve } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
+import { checkUpwards, WRITABLE_BY_OTHERS } from './compile-cache.ts';
 import { IS_NODE } from './runtime.ts';
 import { isError } from './thrown.ts';
 import { IS_WINDOWS, renameInPool, renameOnWindows } from './windows-files.ts';
@@ -64,7 +65,7 @@ export interface Files {
 export const systemFiles: Files = {
   readAheadBytes: () => 1024 * 1024,
   open(path, mode, rights) {
-    if (mode !== OPEN.create) return fs.openSync(path, mode === OPEN.read ? 'r' : 'r+');
+    if (mode !== OPEN.create) return mode === OPEN.read ? fs.openSync(path, 'r') : openToWrite(path);
     const fd = fs.openSync(path, 'wx+', typeof rights === 'number' ? rights : dataPermissions(path));
     try {
       if (typeof rights === 'object') inheritFromModel(path, rights.model);
@@ -127,6 +128,28 @@ export const systemFiles: Files = {
     if (created !== undefined && rights !== undefined) inheritFromModel(path, rights.model);
   },
 };
+
+/** Opens an existing file. Throws ELOOP for a symbolic link that another user may have created. */
+function openToWrite(path: string): number {
+  const mayFollow =
+    fs.lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() && isPrivateDirectory(dirname(path));
+  return fs.openSync(path, fs.constants.O_RDWR | (mayFollow || IS_WINDOWS ? 0 : fs.constants.O_NOFOLLOW));
+}
+
+/**
+ * Returns true if only this process's user and root can create files in the directory, or replace the directory. Always
+ * true on Windows, where Node.js reports no owners.
+ */
+export function isPrivateDirectory(directory: string): boolean {
+  if (IS_WINDOWS) return true;
+  try {
+    checkUpwards(resolve(directory), process.geteuid!());
+    return (fs.statSync(directory).mode & WRITABLE_BY_OTHERS) === 0;
+  } catch {
+    // The check has failed, or the permission model of Node.js hides an ancestor.
+    return false;
+  }
+}
 
 /**
  * A .gitignore that makes Git, and tools that honour it such as Tailwind's scanner, skip the directory that contains

@@ -128,7 +128,7 @@ export class IpcPath {
     await once(listener.listen({ path: address, exclusive: true }), 'listening');
     if (inside === null) {
       if (!IS_WINDOWS) fs.rmSync(this.path, { force: true });
-      fs.writeFileSync(this.path, `${address}\n${this.secret}\n`);
+      fs.writeFileSync(this.path, `${address}\n${this.secret}\n`, { flag: IS_WINDOWS ? 'w' : 'wx' });
     } else {
       changeRights(inside, (socket) => this.setPermissions(socket));
       fs.renameSync(join(this.dir, draft), this.path);

@@ -7,7 +7,7 @@ import net from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
-import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { isPrivateDirectory, removeQuietly, systemFiles } from '../../env/files.ts';
 import { pause } from '../../env/pauses.ts';
 import { randomHex } from '../../env/random.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
@@ -77,7 +77,7 @@ export class IpcServer {
 
   constructor(location: JournalLocation, loaded: LoadedSettings, host: EmbeddedHost) {
     this.location = location;
-    this.settings = new SharedSettings(loaded);
+    this.settings = new SharedSettings(loaded, () => isPrivateDirectory(location.dir));
     this.host = host;
   }
 

@@ -141,7 +141,7 @@ class JoinedServer implements SkeinServer {
     if (message.kind === 'log') log?.(message.line);
     else if (message.kind === 'warning') warnOfOption(message.text);
     else if (message.kind === 'refused')
-      process.emitWarning(`Calls will fail until the new owner exits. ${message.text}`, {
+      process.emitWarning(`Calls will fail until another process owns the directory. ${message.text}`, {
         code: 'SKEIN_OWNER_TIMEOUT',
       });
     else if (message.kind === 'joined') {

@@ -12,7 +12,7 @@ import type { MessagePort } from 'node:worker_threads';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { type FileLock, hasCode } from '../../env/file-lock.ts';
-import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { isPrivateDirectory, removeQuietly, systemFiles } from '../../env/files.ts';
 import { pause } from '../../env/pauses.ts';
 import { setInterval } from '../../env/real-time.ts';
 import { type Channel, Channels } from '../attach/channels.ts';
@@ -62,6 +62,8 @@ export class LinkThread {
   private readonly channels: Channels;
   /** The settings with which this thread starts the server if it takes over. */
   private settings: ExplicitSettings;
+  /** False once `settings` may have come from a less privileged owner. */
+  private trustsOwners = true;
   private readonly forwardingPort = new ForwardingPort((run) => this.withOwner(run));
   private port = 0;
   /** The `join` connection to the owner. `mayPing` is true if the next tick should send a ping on it. */
@@ -151,8 +153,13 @@ export class LinkThread {
   // ---- finding the owner
 
   private async tryToOwn(): Promise<void> {
-    this.lock = lockOwnership(this.data.location);
+    const { location } = this.data;
+    const start = this.trustsOwners ? { settings: this.settings, warnings: [] } : await this.inheritFromUntrusted();
+    if ('refusal' in start) return this.onRefusal(`${location.dir}: ${start.refusal}`);
+    this.lock = this.isEnding ? null : lockOwnership(location);
     if (this.lock === null) return;
+    this.settings = start.settings;
+    for (const text of start.warnings) this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${text}` });
     this.isLoading = true;
     const server = await (this.server = this.startServer());
     this.isLoading = false;
@@ -163,6 +170,14 @@ export class LinkThread {
     );
     const program = server.attachedThreads.admitProgram();
     this.data.lifeline.postMessage(program, [program.lifeline]);
+  }
+
+  private async inheritFromUntrusted() {
+    // The settings table is complete only after the server code has been loaded.
+    this.isLoading = true;
+    const { inheritFromUntrusted } = await import('../server-options.ts').then(() => import('./shared-settings.ts'));
+    this.isLoading = false;
+    return inheritFromUntrusted(this.settings, this.data.settings);
   }
 
   private async startServer(): Promise<EmbeddedServer> {
@@ -208,7 +223,8 @@ export class LinkThread {
   private async handleOwnerMessages(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
     const { location, thread } = this.data;
     const proof = proofPath(location, nonce);
-    writeFileSync(proof, '');
+    // Create the file exclusively, because the owner has chosen its name and may have put a symbolic link there.
+    writeFileSync(proof, '', { flag: 'wx' });
     const startedMs = this.lock === null ? performance.timeOrigin : 0;
     sendMessage(socket, { kind: 'proved', thread, settings: this.settings, isRejoin: this.hasJoined, startedMs });
     for (;;) {
@@ -227,6 +243,7 @@ export class LinkThread {
   private onWelcome(endpoint: Endpoint, welcome: Welcome): void {
     this.endpoint = endpoint;
     this.settings = welcome.settings;
+    this.trustsOwners &&= isPrivateDirectory(this.data.location.dir);
     this.isSuccessor = welcome.isSuccessor;
     this.hasJoined = true;
     this.notifyProgram({ kind: 'joined', endpoint, welcome, port: this.port });

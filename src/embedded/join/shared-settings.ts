@@ -3,7 +3,12 @@
  * settings are applied to the running server, so that a rolling reload can change them, and the next owner inherits
  * them. A setting that cannot be applied causes a warning. The opener is rejected instead if it would rely on a
  * durability guarantee or an access restriction that is not in effect.
+ *
+ * If other OS users can write the directory, any peer may be less privileged than this process. Privileged settings
+ * (`isPrivileged`) are then neither applied nor inherited. The directory decides, because Node.js cannot identify the
+ * peer of a socket.
  */
+import type { Setting } from '../../config/setting.ts';
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { type SettingName, settingByName } from '../../config/settings-table.ts';
@@ -23,6 +28,51 @@ export type Verdict = { refusal: string } | { warnings: string[] };
 const PROTECTS_DATA = /^(appendfilename|(shard-)?appendfsync|durability-rule)$/;
 const PROTECTS_ACCESS =
   /^(requirepass|user|aclfile|rename-command|protected-mode|(http-)?bind|http-tls.*|tls-(?!port$).*)$/;
+const ENABLES_COMMANDS = /^enable-.*-(command|configs)$/;
+const PATHS = ['logfile', 'pidfile', 'unixsocket', 'aclfile'];
+const DATA_LOCATIONS = ['dir', 'dbfilename', 'appenddirname'];
+const UNTRUSTED = 'another OS user can write the directory, so a process uses only its own paths and enable-… settings';
+
+/** Returns true if the setting is a path that is resolved against the application's working directory, not `dir`. */
+export function isPath({ name, namesFile, fileOf }: Setting): boolean {
+  return namesFile === true || fileOf !== undefined || PATHS.includes(name);
+}
+
+/**
+ * Returns true if the value chooses a file that the server accesses, or enables commands that do. The name and the
+ * value come from another process, and have not been validated.
+ */
+function isPrivileged([name, value]: ExplicitSettings[number]): boolean {
+  const setting = settingByName(name);
+  if (setting === undefined) return false;
+  // A value is a byte string. A wider character would be truncated to its low byte, which may be a slash.
+  if (setting.name === 'appendfilename') return typeof value !== 'string' || /[/\\\u0100-\uffff]/.test(value);
+  if (setting.name !== 'dir' && value === setting.defaultValue) return false;
+  return isPath(setting) || DATA_LOCATIONS.includes(setting.name) || ENABLES_COMMANDS.test(setting.name);
+}
+
+/**
+ * Returns the settings with which a process takes over from an untrusted owner: each privileged setting gets the
+ * process's `own` value, or is omitted. Refuses if the omission would remove an access restriction.
+ */
+export function inheritFromUntrusted(
+  inherited: ExplicitSettings,
+  own: ExplicitSettings,
+): { refusal: string } | { settings: ExplicitSettings; warnings: string[] } {
+  const ownValues = new Map(own);
+  const foreign = inherited
+    .filter((one) => isPrivileged(one) && one[1] !== ownValues.get(one[0]))
+    .map(([name]) => name);
+  const missing = foreign.filter((name) => PROTECTS_ACCESS.test(name) && !ownValues.get(name));
+  if (missing.length > 0) return { refusal: `taking over requires ${missing.join(', ')} (${UNTRUSTED})` };
+  return {
+    settings: [
+      ...inherited.filter(([name]) => !foreign.includes(name)),
+      ...own.filter(([name]) => foreign.includes(name)),
+    ],
+    warnings: foreign.map((name) => `the previous owner's ${name} is not inherited (${UNTRUSTED})`),
+  };
+}
 
 /**
  * Returns the explicit settings to share, omitting per-process values: the path of `dir`, and `port` 0 (a free port). A
@@ -46,8 +96,10 @@ export class SharedSettings {
   private readonly configured: Map<SettingName, SettingValue>;
   private readonly named: Map<SettingName, SettingValue>;
   private lastAdoption: Promise<unknown> = Promise.resolve();
+  private readonly trustsOpeners: () => boolean;
 
-  constructor(loaded: LoadedSettings) {
+  constructor(loaded: LoadedSettings, trustsOpeners: () => boolean) {
+    this.trustsOpeners = trustsOpeners;
     this.configured = new Map(loaded.values);
     this.named = new Map(explicitSettings(loaded));
   }
@@ -96,7 +148,8 @@ export class SharedSettings {
   }
 
   private isCritical(name: SettingName, value: SettingValue): boolean {
-    if (/^enable-.*-(command|configs)$|^enable-protected-configs$/.test(name)) return textOf(name, value) !== 'yes';
+    if (ENABLES_COMMANDS.test(name))
+      return textOf(name, value) !== 'yes' && textOf(name, this.configured.get(name)!) !== 'no';
     if (/^unixsocket(perm|group)$/.test(name)) return this.configured.get('unixsocket') !== '';
     return PROTECTS_DATA.test(name) || PROTECTS_ACCESS.test(name);
   }
@@ -106,6 +159,7 @@ export class SharedSettings {
     if (changes.length === 0) return null;
     const reason =
       changes.map(([name]) => immutableReason(name)).find((one) => one !== null) ??
+      (changes.some(isPrivileged) && !this.trustsOpeners() ? UNTRUSTED : null) ??
       (await configSet(changes.flatMap(([name, value]) => [name, textOf(name, value)])));
     if (reason !== null) return reason;
     for (const [name, value] of changes) {

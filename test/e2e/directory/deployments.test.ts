@@ -4,11 +4,13 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, readdirSync, readFileSync, statSync, writeFileSync } from 'node:fs';
+import { chmodSync, chownSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import net, { type AddressInfo } from 'node:net';
 import { join } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { sendMessage } from '../../../src/embedded/join/ipc-messages.ts';
+import { IpcPath, lockOwnership, proofPath } from '../../../src/embedded/join/ipc-path.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
 import { builtLibrary } from '../../support/built-library.ts';
 import { freePort } from '../../support/free-port.ts';
@@ -155,6 +157,90 @@ describe('the next owner', () => {
     youngest.child.kill('SIGSTOP');
     await owner.kill();
     expect(await ownerSeenBy(older)).toBe(older.child.pid);
+  });
+});
+
+describe.skipIf(process.platform === 'win32')('the paths of another process', () => {
+  function sharedDirectory(): string {
+    const dir = newDirectory();
+    chmodSync(dir, 0o770);
+    return dir;
+  }
+
+  function precious(): string {
+    const path = join(newDirectory(), 'precious');
+    writeFileSync(path, 'precious');
+    return path;
+  }
+
+  test.runIf(process.getuid?.() === 0)("are not inherited by root in an application's directory", async () => {
+    const [dir, pidfile, application] = [newDirectory(), precious(), await Opener.start()];
+    chownSync(dir, 65534, 65534);
+    await application.run(
+      'createServer({ ownThread: true }).then((one) => one.close()).then(() => process.setuid(65534))',
+    );
+    await application.open({ dir, pidfile });
+    const server = await open({ dir });
+    await application.kill();
+    await server.db.async.get('k');
+    await server.close();
+    expect(readFileSync(pidfile, 'utf8')).toBe('precious');
+  });
+
+  test.each([
+    ['a private directory', true, newDirectory],
+    ['a shared directory', false, sharedDirectory],
+    ['a directory with a shared parent', false, () => join(sharedDirectory(), 'data')],
+  ])('are inherited in %s: %s', async (_, inherits, makeDirectory) => {
+    const [dir, files, warnings] = [makeDirectory(), newDirectory(), collectWarnings()];
+    const [pidfile, logfile, unixsocket] = ['pid', 'log', 'socket'].map((name) => join(files, name));
+    const foreign = { pidfile, unixsocket, dbfilename: 'other', 'enable-protected-configs': 'local' } as const;
+    const defaults = { pidfile: '', unixsocket: '', dbfilename: 'dump.rdb', 'enable-protected-configs': 'no' };
+    const kept = { logfile, appendfilename: 'own.aof' };
+    const owner = await spawn({ dir, ...foreign, ...kept });
+    const server = await open({ dir, logfile });
+    await owner.kill();
+    await server.db.async.get('k');
+    const expected = { ...(inherits ? foreign : defaults), ...kept };
+    expect(await config(server, ...Object.keys(expected))).toEqual(expected);
+    await waitUntil('the warnings', () => warnings.length === (inherits ? 0 : 4));
+    await spawn({ dir, ...foreign, ...kept });
+  });
+
+  test('are not applied by the owner of a shared directory', async () => {
+    const dir = sharedDirectory();
+    await open({ dir });
+    await expect(spawn({ dir, 'tls-key-file': precious() })).rejects.toThrow('another OS user');
+  });
+
+  test('prevent a takeover without the ACL file, until a process with that file starts', async () => {
+    const [dir, aclfile] = [sharedDirectory(), join(newDirectory(), 'users.acl')];
+    writeFileSync(aclfile, 'user default off\n');
+    const owner = await spawn({ dir, aclfile });
+    const script = await spawn({ dir });
+    await script.run("void (globalThis.warned = new Promise((resolve) => process.on('warning', resolve)))");
+    await owner.kill();
+    expect(await script.run('warned.then(String)')).toContain('taking over requires aclfile');
+    const next = await spawn({ dir, aclfile });
+    expect(await ownerSeenBy(script)).toBe(next.child.pid);
+  });
+
+  test('are not reached through a link in place of the proof file', async () => {
+    const [location, target] = [{ dir: sharedDirectory(), name: 'appendonlydir' }, precious()];
+    symlinkSync(target, proofPath(location, 'ab'));
+    const [lock, path] = [lockOwnership(location)!, new IpcPath(location)];
+    const owner = net.createServer((socket) => {
+      sendMessage(socket.on('error', () => {}).resume(), { kind: 'prove', nonce: 'ab', secret: path.secret });
+      sendMessage(socket, { kind: 'refusal', text: 'done' });
+    });
+    onTestFinished(() => {
+      owner.close();
+      path.close();
+      lock.release();
+    });
+    await path.listen(owner);
+    await expect(spawn({ dir: location.dir })).rejects.toThrow('EEXIST');
+    expect(readFileSync(target, 'utf8')).toBe('precious');
   });
 });
 

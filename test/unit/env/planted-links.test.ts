@@ -9,7 +9,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { IpcPath } from '../../../src/embedded/join/ipc-path.ts';
 import { lockFile } from '../../../src/env/file-lock.ts';
-import { changeRights, systemFiles } from '../../../src/env/files.ts';
+import { changeRights, OPEN, systemFiles } from '../../../src/env/files.ts';
 
 const REFUSED = 'has been replaced by a symbolic link';
 
@@ -73,4 +73,15 @@ describe.runIf(process.platform === 'linux')('a symlink attack does not change t
     });
     expect([modeOf(target), modeOf(join(dir, 'moved'))]).toEqual([0o400, 0o666]);
   });
+});
+
+test.runIf(process.platform === 'linux')('a data file is written through a link only in a private directory', () => {
+  const dir = fs.mkdtempSync(join(tmpdir(), 'skein-links-'));
+  onTestFinished(() => fs.rmSync(dir, { recursive: true }));
+  fs.writeFileSync(join(dir, 'target'), '');
+  fs.symlinkSync('target', join(dir, 'link'));
+  const open = (): void => systemFiles.close(systemFiles.open(join(dir, 'link'), OPEN.update));
+  open();
+  fs.chmodSync(dir, 0o770);
+  expect(open).toThrow('ELOOP');
 });
