@@ -1,7 +1,7 @@
 /** How much memory this process can use and address. */
 import { totalmem } from 'node:os';
 import { committableBytes, processLimit } from '../../native-free-shm/available-memory.ts';
-import { containerMemoryLimit } from './memory-limit.ts';
+import { containerMemoryLimit } from './cgroups.ts';
 
 export interface AddressLimits {
   /** The memory of the machine, or the limit of the container if that is lower. */

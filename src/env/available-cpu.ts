@@ -1,6 +1,7 @@
-/** Measures the CPU time that is available to the process: idle cores, the CPU quota, and waits for a core. */
+/** Measures the CPU time that is available to the process: idle cores, and waits for a core. */
 import { readFileSync } from 'node:fs';
 import { cpus } from 'node:os';
+import { readKernelFile } from './cgroups.ts';
 
 /** CPU times summed over all cores, in ms. */
 interface CpuTimes {
@@ -49,39 +50,6 @@ export function coreUseMeter(): (uptimeMs: number) => CoreUse {
     const elapsedMs = uptimeMs - before.uptimeMs;
     const idle = last.all > before.all ? (last.idle - before.idle) / elapsedMs : Number.POSITIVE_INFINITY;
     return { idle, own: (last.ownMs - before.ownMs) / elapsedMs };
-  };
-}
-
-/** The cumulative throttling statistics of a cgroup. All are 0 if it has no CPU quota. */
-export interface CpuThrottling {
-  readonly periods: number;
-  readonly throttledPeriods: number;
-  readonly throttledMs: number;
-}
-
-/** Returns '' if the file cannot be read, because these statistics exist only on Linux, and not in every sandbox. */
-function readKernelFile(path: string): string {
-  if (process.platform !== 'linux') return '';
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    return '';
-  }
-}
-
-/** Reads `cpu.stat` of the process's cgroup, version 1 or 2. A quota of a parent cgroup is not seen. */
-export function cpuThrottling(read = readKernelFile): CpuThrottling {
-  const groups = read('/proc/self/cgroup');
-  const v1Path = /^\d+:(?:\w+,)*cpu(?:,\w+)*:(.*)$/m.exec(groups)?.[1];
-  const root = v1Path === undefined ? '/sys/fs/cgroup' : '/sys/fs/cgroup/cpu';
-  const path = v1Path ?? /^0::(.*)$/m.exec(groups)?.[1] ?? '';
-  // A container without a cgroup namespace sees the host's path, but has its own cgroup mounted at the root.
-  const stat = read(`${root}${path}/cpu.stat`) || read(`${root}/cpu.stat`);
-  const field = (name: string): number => Number(new RegExp(`^${name} (\\d+)`, 'm').exec(stat)?.[1] ?? 0);
-  return {
-    periods: field('nr_periods'),
-    throttledPeriods: field('nr_throttled'),
-    throttledMs: field('throttled_usec') / 1e3 + field('throttled_time') / 1e6,
   };
 }
 

@@ -5,10 +5,10 @@
  */
 import { writeSync } from 'node:fs';
 import { getHeapStatistics } from 'node:v8';
+import { containerMemoryLimit } from './cgroups.ts';
 import { type Clock, microsecondClock, systemClock } from './clock.ts';
 import { collectGarbage, collector } from './compiler.ts';
 import { makeServerDirectory } from './files.ts';
-import { containerMemoryLimit } from './memory-limit.ts';
 import { trimHeapsOfLibc } from './page-advice.ts';
 
 export interface ProcessEvents {

@@ -2,7 +2,7 @@
  * Settings of glibc's allocator, which it reads from the environment when a process starts. Other C libraries ignore
  * them.
  */
-import { availableParallelism } from 'node:os';
+import { availableCores } from './cgroups.ts';
 import { needsHugePagesFromLibc } from './huge-pages.ts';
 
 /**
@@ -18,7 +18,7 @@ const THRESHOLDS = [`mmap_threshold=${2 ** 20}`, `trim_threshold=${4 * 2 ** 20}`
 
 /** Returns the value for GLIBC_TUNABLES. */
 export function libcTunables(withHugePages = needsHugePagesFromLibc()): string {
-  const heaps = Math.ceil(availableParallelism() / CORES_PER_HEAP);
+  const heaps = Math.ceil(availableCores() / CORES_PER_HEAP);
   const tunables = [`arena_max=${heaps}`, ...THRESHOLDS, ...(withHugePages ? ['hugetlb=1'] : [])];
   return tunables.map((one) => `glibc.malloc.${one}`).join(':');
 }

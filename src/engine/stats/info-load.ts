@@ -1,6 +1,7 @@
 /** INFO load: the counters that src/diagnosis needs beyond the other sections. docs/guide/tuning.md lists them. */
-import { availableParallelism } from 'node:os';
-import { cpuThrottling, cpuTimes } from '../../env/available-cpu.ts';
+
+import { cpuTimes } from '../../env/available-cpu.ts';
+import { availableCores, cpuThrottling } from '../../env/cgroups.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sum } from './memory-use.ts';
@@ -9,7 +10,7 @@ import { STALL_CAUSES } from './stalls.ts';
 /** Writes INFO load. It is not a default section, because it reads operating system files. */
 export function loadSection(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
   const { settings, counters, commandStats } = source;
-  const cores = availableParallelism();
+  const cores = availableCores();
   const machine = cpuTimes();
   // Report the real process uptime as the time base for rates, because a program that embeds the server can shift the
   // server's own clock.

@@ -1,12 +1,13 @@
 /** Resolves the settings `workers`, `min-workers` and `max-workers` to worker counts. */
-import { availableParallelism } from 'node:os';
+
 import { enumWord, SETTINGS, type SettingName } from '../../config/settings-table.ts';
+import { availableCores } from '../../env/cgroups.ts';
 
 /**
  * The number of usable cores, which respects a container's CPU limit. It is cached, because determining it opens files,
  * and the worker pool needs it ten times a second.
  */
-const CORES = availableParallelism();
+const CORES = availableCores();
 
 /** Latches support at most 63 threads, three of which are not workers. */
 const WORKER_LIMIT = 60;

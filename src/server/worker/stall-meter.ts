@@ -6,7 +6,8 @@
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { STALL_MS, type StallCause } from '../../engine/stats/stalls.ts';
-import { cpuThrottling, runQueueMs } from '../../env/available-cpu.ts';
+import { runQueueMs } from '../../env/available-cpu.ts';
+import { cpuThrottling } from '../../env/cgroups.ts';
 import { systemClock, threadCpuMs } from '../../env/clock.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';

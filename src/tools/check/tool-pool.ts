@@ -1,6 +1,7 @@
 /** A thread pool for the CPU-bound work of `skein check` and `skein migrate`. */
-import { availableParallelism } from 'node:os';
+
 import { addressLimits } from '../../env/address-space.ts';
+import { availableCores } from '../../env/cgroups.ts';
 import { newPool, type ThreadPool } from '../../env/new-thread.ts';
 
 /** One disk or connection cannot keep more threads than this busy. */
@@ -49,5 +50,5 @@ function threadLimit(): number {
   const { memoryBytes, addressBytes } = addressLimits();
   // Under `ulimit -v` each thread would reserve a large part of the address space for its values.
   if (Number.isFinite(addressBytes)) return 1;
-  return Math.min(availableParallelism(), Math.floor(memoryBytes / MEMORY_BYTES_PER_THREAD), MAX_THREADS);
+  return Math.min(availableCores(), Math.floor(memoryBytes / MEMORY_BYTES_PER_THREAD), MAX_THREADS);
 }

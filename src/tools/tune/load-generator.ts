@@ -1,7 +1,7 @@
 /** Measures a server under a workload. The load threads are reused across runs, so their code stays JIT-compiled. */
 import { once } from 'node:events';
-import { availableParallelism } from 'node:os';
 import type { Worker } from 'node:worker_threads';
+import { availableCores } from '../../env/cgroups.ts';
 import { newThread } from '../../env/new-thread.ts';
 import type { Load, LoadAnswer, LoadRequest, LoadTarget, ThreadResult } from './load-clients.ts';
 import { askInfo, withLink, withTimeout } from './server-questions.ts';
@@ -22,7 +22,7 @@ export type Run = {
 /**
  * The default is half the cores, because without pipelining a request costs the client about as much CPU as the server.
  */
-export const DEFAULT_LOAD_THREADS = Math.max(1, availableParallelism() >> 1);
+export const DEFAULT_LOAD_THREADS = Math.max(1, availableCores() >> 1);
 
 /**
  * The maximum warm-up time of a run (at most half of it). It is not measured, because the server is still moving the

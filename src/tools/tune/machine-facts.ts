@@ -3,6 +3,7 @@ import { closeSync, fdatasyncSync, openSync, readFileSync, rmSync, statfsSync, w
 import os from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
+import { availableCores, containerFreeMemory, containerMemoryLimit } from '../../env/cgroups.ts';
 import { median } from './rounds.ts';
 import { sumOf } from './workload.ts';
 
@@ -74,9 +75,9 @@ export function freeDiskBytes(directory: string): number {
 /** Measures the machine. `directory` is a directory of the tuner on the disk to measure. */
 export async function machineFacts(directory: string): Promise<MachineFacts> {
   return {
-    cores: os.availableParallelism(),
+    cores: availableCores(),
     busy: await busyShare(),
-    memoryBytes: Math.min(os.totalmem(), process.constrainedMemory() || Infinity),
+    memoryBytes: containerMemoryLimit() || os.totalmem(),
     freeBytes: freeMemoryBytes(),
     hugePages: systemWord('/sys/kernel/mm/transparent_hugepage/enabled', /\[(\w+)\]/),
     governor: systemWord('/sys/devices/system/cpu/cpu0/cpufreq/scaling_governor'),
@@ -92,10 +93,7 @@ export async function machineFacts(directory: string): Promise<MachineFacts> {
 export function freeMemoryBytes(): number {
   // Other platforms do not report available memory including the page cache, so assume at least a quarter of the total.
   if (process.platform !== 'linux') return Math.max(os.freemem(), os.totalmem() / 4);
-  const used =
-    systemWord('/sys/fs/cgroup/memory.stat', /^anon (\d+)/m) ??
-    systemWord('/sys/fs/cgroup/memory/memory.stat', /^total_rss (\d+)/m);
-  return Math.min(os.freemem(), (process.constrainedMemory() || Infinity) - Number(used));
+  return Math.min(os.freemem(), containerFreeMemory());
 }
 
 /** Returns one aligned line for each fact, without line ends. Facts that are null are left out. */

@@ -1,5 +1,6 @@
 /** The command line of `skein tune`. Everything here throws UsageError. */
-import { availableParallelism, tmpdir } from 'node:os';
+import { tmpdir } from 'node:os';
+import { availableCores } from '../../env/cgroups.ts';
 import { type CliOptions, parseCliOptions } from '../cli/cli-options.ts';
 import { parseOptions, UsageError } from '../cli/option-values.ts';
 import { DEFAULT_LOAD_THREADS } from './load-generator.ts';
@@ -114,7 +115,7 @@ function serverOf(given: Given, option: 'record' | 'live'): CliOptions | undefin
 }
 
 function choicesOf(given: Given): Choices {
-  const usual = defaultChoices(availableParallelism());
+  const usual = defaultChoices(availableCores());
   const words = (name: 'connection-routing' | 'cross-shard') => given(name, listOf(oneOf(usual[name]))) ?? usual[name];
   return {
     workers: given('workers', listOf(whole(MAX_WORKERS))) ?? usual.workers,

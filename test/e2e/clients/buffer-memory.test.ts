@@ -50,7 +50,7 @@ test('the buffers of a huge request and its reply go back to the system', async 
 });
 
 test('writes get OOM if the container memory limit is too low, and the log reports the limit', async () => {
-  const plant = { file: 'src/env/memory-limit.ts', text: 'process.constrainedMemory()', replacement: `${20 * MIB}` };
+  const plant = { file: 'src/env/cgroups.ts', text: 'lowest < totalmem() ? lowest : 0', replacement: `${20 * MIB}` };
   const server = await servers.start({ ...planted([plant]), skeinOptions });
   const client = await server.connect();
   expect(String(await client.callRaw(['SET', 'k', 'v']))).toMatch(/^-OOM/);

@@ -2,7 +2,6 @@
 import { expect, test } from 'vitest';
 import { COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
 import type { StallCause } from '../../../../src/engine/stats/stalls.ts';
-import { cpuThrottling } from '../../../../src/env/available-cpu.ts';
 import { type KernelTotals, StallMeter, type StallTotals } from '../../../../src/server/worker/stall-meter.ts';
 
 type Totals = StallTotals & KernelTotals;
@@ -62,16 +61,4 @@ test('a latch wait is attributed to a call that is still running, unless that ca
 
 test('a short delay is no stall', () => {
   expect(countsAfter(99, { slowCallMs: 99 })).toEqual({});
-});
-
-test.each([
-  ['0::/a', '/sys/fs/cgroup/a', 'throttled_usec 7000'],
-  ['3:cpuset:/b\n2:cpu,cpuacct:/a\n0::/', '/sys/fs/cgroup/cpu/a', 'throttled_time 7000000'],
-  ['2:cpu:/docker/a', '/sys/fs/cgroup/cpu', 'throttled_time 7000000'],
-])('reads the throttling of the cgroup %j', (groups, directory, time) => {
-  const files: Record<string, string> = {
-    '/proc/self/cgroup': groups,
-    [`${directory}/cpu.stat`]: `nr_periods 9\nnr_throttled 8\n${time}\n`,
-  };
-  expect(cpuThrottling((path) => files[path] ?? '')).toEqual({ periods: 9, throttledPeriods: 8, throttledMs: 7 });
 });
