@@ -9,6 +9,7 @@
 
 import type { Duplex } from 'node:stream';
 import type { MessagePort } from 'node:worker_threads';
+import { checkStack } from '../../native-free-shm/stack-check.ts';
 import { reachableHost } from '../env/addresses.ts';
 import { FEATURES } from '../features/list.ts';
 import { Args } from '../resp/args.ts';
@@ -256,6 +257,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   private get running(): WorkerThread {
+    checkStack();
     if (this.embeddedHost.hasEnded) throw serverClosed();
     if (this.runner.isInTransaction)
       throw skeinError('SKEIN_INVALID_STATE', 'Only db can be used inside transaction()');

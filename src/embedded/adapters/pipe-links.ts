@@ -1,5 +1,6 @@
 /** Connects the two ends of an in-process connection, within one thread or over a MessagePort (pipe-messages.ts). */
 import { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import { hasStack } from '../../../native-free-shm/stack-check.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { SharedClock } from '../shared-clock.ts';
@@ -14,7 +15,20 @@ export function linkInThread(worker: WorkerThread, prepare?: (session: Session) 
     const send = (message: ToClient): void => void Promise.resolve(message).then(receive);
     const socket = new PipeSocket(worker, { send });
     if (socket.connection !== null) prepare?.(socket.connection.session);
-    return { send: worker.host.guard((message: ToServer) => socket.receive(message), undefined) };
+    return { send: withEnoughStack(worker.host.guard((message: ToServer) => socket.receive(message), undefined)) };
+  };
+}
+
+/** Wraps `handle` so that a message, and every later one, waits for a microtask if the sender has too little stack. */
+function withEnoughStack(handle: (message: ToServer) => void): (message: ToServer) => void {
+  let waiting = 0;
+  return (message) => {
+    if (waiting === 0 && hasStack()) return handle(message);
+    void Promise.resolve().then(() => {
+      waiting--;
+      handle(message);
+    });
+    waiting++;
   };
 }
 

@@ -1,5 +1,6 @@
 /** The CommandRunner of attached threads. */
 import type { MessagePort } from 'node:worker_threads';
+import { checkStack } from '../../../native-free-shm/stack-check.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-runner.ts';
 import { ConnectionPool } from '../db/connection-pool.ts';
@@ -7,7 +8,6 @@ import { DbConnection } from '../db/db-connection.ts';
 import { replyValue } from '../db/reply-values.ts';
 import type { Request } from '../db/request.ts';
 import { checkSize, SMALL_BYTES } from '../db/request-size.ts';
-import { checkStack } from '../db/stack-check.ts';
 import { serverClosed, skeinError } from '../errors.ts';
 import type { SharedClock } from '../shared-clock.ts';
 import { BlockingConnection } from './blocking-connection.ts';
@@ -88,7 +88,7 @@ export class AttachedRunner implements CommandRunner {
   }
 
   run(request: Request): unknown {
-    checkStack(request);
+    checkStack();
     const attachment = this.available;
     if (request.end > SMALL_BYTES) this.checkSize(request);
     if (attachment.pool.active !== null) awaitAsyncCalls(attachment);
@@ -114,7 +114,7 @@ export class AttachedRunner implements CommandRunner {
 
   private transactionsOf({ admission, lifeline }: Attachment): TransactionClient {
     const checkRequest = (request: Request): void => {
-      checkStack(request);
+      checkStack();
       if (request.end > SMALL_BYTES) this.checkSize(request);
     };
     return new TransactionClient({ link: new ServerLink(admission, lifeline, 'transactions'), checkRequest });

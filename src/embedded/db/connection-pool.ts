@@ -7,10 +7,10 @@
  * Invariant 2: a request that may block starts in call order, but later requests do not wait for its reply.
  */
 import Denque from 'denque';
+import { checkStack } from '../../../native-free-shm/stack-check.ts';
 import { mayBlock } from './command-forms.ts';
 import type { CommandRunner, LeasedConnection, PushReceiver } from './command-runner.ts';
 import type { Request } from './request.ts';
-import { checkStack } from './stack-check.ts';
 
 /** The maximum number of idle dedicated connections that are kept per database for later blocking commands. */
 const MAX_IDLE = 4;
@@ -96,7 +96,7 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
     signal: AbortSignal | undefined,
     leased: Lease<Connection> | null,
   ): Promise<unknown> {
-    checkStack(request);
+    checkStack();
     signal?.throwIfAborted();
     if (this.queue.isEmpty() && this.mayStart(request, signal, leased)) return this.start(request, signal, leased);
     const { promise, resolve, reject } = Promise.withResolvers();

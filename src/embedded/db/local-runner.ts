@@ -11,6 +11,7 @@
  * Invariant 2: a call that throws SKEIN_MUST_WAIT has changed nothing.
  */
 
+import { checkStack } from '../../../native-free-shm/stack-check.ts';
 import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ANSWERED } from '../../engine/api/session/verdict.ts';
@@ -38,7 +39,6 @@ import { makeOwnClient } from './own-client.ts';
 import { replyValue, withCause } from './reply-values.ts';
 import { Request } from './request.ts';
 import { checkSize, SMALL_BYTES } from './request-size.ts';
-import { checkStack } from './stack-check.ts';
 import { LocalTransaction, type LocalTransactionDeps } from './transactions/local-transaction.ts';
 
 /** A call throws SKEIN_MUST_WAIT if it cannot start within this time. */
@@ -111,7 +111,7 @@ export class LocalRunner implements CommandRunner {
   }
 
   run(request: Request): unknown {
-    checkStack(request);
+    checkStack();
     this.checkUsable();
     if (request.end > SMALL_BYTES) checkSize(request, this.worker.settings);
     if (request.db >= this.databases) throw replyError('ERR DB index is out of range');

@@ -1,5 +1,6 @@
 /** The CommandRunner of a process that has joined the owner of its directory. */
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import { checkStack } from '../../../native-free-shm/stack-check.ts';
 import { AttachedRunner } from '../attach/attached-runner.ts';
 import type { Admission, ProgramAdmission } from '../attach/link-memory.ts';
 import { ServerLink } from '../attach/server-link.ts';
@@ -7,7 +8,6 @@ import type { CommandRunner, LeasedConnection, RunBody } from '../db/command-run
 import { ConnectionPool } from '../db/connection-pool.ts';
 import type { Request } from '../db/request.ts';
 import { checkSize, type SizeLimits, SMALL_BYTES } from '../db/request-size.ts';
-import { checkStack } from '../db/stack-check.ts';
 import { serverClosed, skeinError } from '../errors.ts';
 import { SharedClock } from '../shared-clock.ts';
 import { addOnMethod } from '../thread-server.ts';
@@ -128,7 +128,7 @@ export class JoinedRunner implements CommandRunner {
   private check(request?: Request): void {
     if (this.link.isClosed) throw serverClosed();
     if (request === undefined) return;
-    checkStack(request);
+    checkStack();
     if (request.end > SMALL_BYTES) checkSize(request, { number: (name) => this.limits[name] });
   }
 }

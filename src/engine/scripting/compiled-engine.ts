@@ -4,6 +4,7 @@
  * Invariant 1: when `ScriptHost.call` has returned false, SCRIPT_ENDED is thrown, which no Lua code can catch.
  */
 
+import { hasStack } from '../../../native-free-shm/stack-check.ts';
 import { isError } from '../../env/thrown.ts';
 import type { Library } from '../../lua/compiler/bindings.ts';
 import { compile, HEAP_BYTES_PER_CHARACTER } from '../../lua/compiler/compile.ts';
@@ -15,7 +16,6 @@ import { codeLength, releaseCode } from '../../lua/runtime/code-files.ts';
 import {
   allocate,
   BYTES_PER_MEASUREMENT,
-  hasCapacity,
   heapBytes,
   isHeapFull,
   resetLimits,
@@ -214,7 +214,7 @@ export class CompiledEngine implements ScriptEngine {
     this.lastPollMs = nowMs;
     // Terminate the script if too little heap or stack remains to run other clients' commands. Otherwise it could block
     // this thread indefinitely.
-    this.shortage = isHeapFull() ? 'not enough memory' : hasCapacity() ? null : 'stack overflow';
+    this.shortage = isHeapFull() ? 'not enough memory' : hasStack() ? null : 'stack overflow';
     run.isInServer = true;
     this.hasEnded = this.shortage !== null || nowMs > this.deadlineMs || !(this.isCompiling || this.deps.host.runsOn());
     run.isInServer = false;

@@ -2,8 +2,9 @@
 
 import { createHash } from 'node:crypto';
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
+import { hasStack } from '../../../native-free-shm/stack-check.ts';
 import { VALKEY_VERSION } from '../../config/version.ts';
-import { allocate, detachedText, hasCapacity, joinedText, run, SCRIPT_ENDED, spend } from '../../lua/runtime/limits.ts';
+import { allocate, detachedText, joinedText, run, SCRIPT_ENDED, spend } from '../../lua/runtime/limits.ts';
 import { LuaError, runningLine } from '../../lua/runtime/lua-errors.ts';
 import { type LuaFunction, type LuaValue, NO_RESULTS } from '../../lua/runtime/lua-values.ts';
 import { argumentText, numberOf, textOfNumber } from '../../lua/runtime/number-texts.ts';
@@ -81,7 +82,7 @@ export class RedisLibrary {
     replies.resp = this.resp;
     const mark = replies.mark();
     replies.max = mark + run.maxHeapBytes;
-    if (!hasCapacity()) throw new LuaError('stack overflow', 1);
+    if (!hasStack()) throw new LuaError('stack overflow', 1);
     run.isInServer = true;
     const isAnswered = this.host.call(args, replies, this.commandOf(values[0] as string));
     run.isInServer = false;

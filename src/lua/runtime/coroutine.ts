@@ -110,8 +110,7 @@ export class Coroutine {
     if (this.outer !== null) this.outer.status = 'normal';
     Coroutine.current = this;
     this.status = 'running';
-    const { below, depth, nested } = run;
-    run.below = below + depth;
+    const { depth, nested } = run;
     let next: CoroutineStatus = 'dead';
     try {
       const isNew = this.running === null;
@@ -120,7 +119,6 @@ export class Coroutine {
       if (step.done !== true) next = 'suspended';
       return all(step.value);
     } finally {
-      run.below = below;
       run.depth = depth;
       run.nested = nested;
       this.status = next;

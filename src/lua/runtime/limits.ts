@@ -8,8 +8,8 @@
  *
  * Invariant 2: pcall never catches `SCRIPT_ENDED`, which terminates a script. Only the engine catches it.
  *
- * Invariant 3: `run.bytes` and `run.spreadValues` only determine when the heap and the stack are measured, and never
- *              fail a script themselves (rule "scripts are measured"). The call depth has fixed limits.
+ * Invariant 3: `run.bytes` only determines when the heap is measured, and never fails a script itself (rule "scripts
+ *              are measured"). The call depth has fixed limits.
  *
  * Invariant 4: every concatenated string passes through `joinedText` before a script receives it.
  */
@@ -49,9 +49,7 @@ const MARGIN_SHARE = 1 / 8;
  * the flattened copy.
  */
 const MAX_UNCOUNTED_TEXT = 256;
-/**
- * Value lists up to this length are not charged, because they fit into the stack space assumed for each nested call.
- */
+/** Value lists up to this length are not charged, because they cost about as much as the call itself. */
 const MAX_UNCOUNTED_VALUES = 16;
 const VALUE_BYTES = 8;
 /** V8 aborts the process when an array grows beyond about twice this length. */
@@ -75,8 +73,6 @@ export const run = {
   stepsPerCheck: STEPS_PER_CHECK,
   /** The number of nested calls. */
   depth: 0,
-  /** The call depth of the code that resumed the running coroutine. `depth` counts only the coroutine's own calls. */
-  below: 0,
   /** The number of nested calls from the library or from operators into Lua functions. */
   nested: 0,
   /** The number of enclosing protected calls: pcall, xpcall and coroutine.resume. */
@@ -101,8 +97,6 @@ export const run = {
   collectGarbage: (_isEnough: () => boolean): void => {},
   /** The remaining budget, in bytes, of concatenated strings that `joinedText` may leave unflattened. */
   lazyBytes: 0,
-  /** The number of values from long lists that may have been pushed on the stack since it was last measured. */
-  spreadValues: 0,
   /**
    * True while the server executes a command for the script. An exception thrown there is not a Lua error, because the
    * data may be partially modified.
@@ -121,10 +115,8 @@ export function resetLimits(mayGoOn = always): void {
   run.failedCollections = 0;
   run.minHeapBytes = Number.POSITIVE_INFINITY;
   run.lazyBytes = 0;
-  run.spreadValues = 0;
   run.isInServer = false;
   run.depth = 0;
-  run.below = 0;
   run.nested = 0;
   run.guards = 0;
   // Drop the reference, because the closure would retain the previous script's variables.
@@ -159,51 +151,8 @@ export function overflow(): never {
   throw new LuaError('stack overflow', 2, 1);
 }
 
-/** Up to this many nested calls take less than 3 MB of stack, not counting long value lists. */
-const SHALLOW = 250;
-/** This many values take at most 4 MB of stack, given that a call can pass them through four functions. */
-const MAX_SPREAD_VALUES = 128 * 1024;
-/** The arguments of one stack probe. Passing them takes 256 KiB of stack, which is more than a command needs. */
-const PROBE_ARGUMENTS: readonly undefined[] = new Array(32_768).fill(undefined);
 /**
- * This many probes need enough stack for SHALLOW calls, MAX_SPREAD_VALUES values and a command. A thread starts with
- * four times as much stack.
- */
-const AMPLE_PROBES = 32;
-const STEPS_PER_PROBE = 5000;
-
-let probesLeft = 0;
-
-function pushProbe(): void {
-  run.steps -= STEPS_PER_PROBE;
-  if (probesLeft-- > 0) Reflect.apply(pushProbe, undefined, PROBE_ARGUMENTS);
-}
-
-/** Returns true if `count` nested probes fit on the stack. It recurses and catches the stack overflow. */
-function probeStack(count: number): boolean {
-  probesLeft = count;
-  try {
-    pushProbe();
-    return true;
-  } catch {
-    return false;
-  }
-}
-
-/**
- * Returns true if enough stack remains to execute a server command. A stack overflow inside a command would leave the
- * data partially modified.
- */
-export function hasCapacity(): boolean {
-  if (run.depth + run.below > SHALLOW) return probeStack(1);
-  if (run.spreadValues <= MAX_SPREAD_VALUES) return true;
-  if (!probeStack(AMPLE_PROBES)) return probeStack(1);
-  run.spreadValues = 0;
-  return true;
-}
-
-/**
- * Charges steps, memory and stack for a value list of arbitrary length that is about to become arguments, results or
+ * Charges steps and memory for a value list of arbitrary length that is about to become arguments, results or
  * table elements. Returns the list.
  */
 export function counted(values: readonly LuaValue[]): readonly LuaValue[] {
@@ -212,9 +161,6 @@ export function counted(values: readonly LuaValue[]): readonly LuaValue[] {
   checkArrayLength(length);
   spend(length >> 3);
   allocate(length * VALUE_BYTES);
-  // Add the values last: `spend` can call `look`, which may measure the stack and reset this counter before the values
-  // are on the stack.
-  run.spreadValues += length;
   return values;
 }
 

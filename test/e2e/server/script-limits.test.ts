@@ -57,6 +57,31 @@ describeSkein('limits of scripts', () => {
     );
   });
 
+  test('a command that indexes a deep document either starts with enough stack or not at all', async () => {
+    const client = await (await servers.start({ command: serverUnderTest() })).connect();
+    const path = `$${'[0:1]'.repeat(125)}[?$${'[0:1]'.repeat(32)}[?$==$]]`;
+    await client.must('FT.CREATE', 'i', 'ON', 'JSON', 'SCHEMA', path, 'AS', 't', 'TAG');
+    const script = `for i = 1, #KEYS do redis.call('JSON.SET', KEYS[i], '$', i == 1 and '1' or ARGV[1]) end
+      local values = {} for i = 1, 2000 do values[i] = i end
+      local function fill(n, ...) if n == 0 then redis.call(unpack(ARGV, 3)) else fill(n - 1, ...) end return 1 end
+      return fill(tonumber(ARGV[2]), unpack(values))`;
+    // Search for the greatest depth at which a command starts. Each level takes 16 KB of the stack's 32 MiB.
+    let depth = 1920;
+    for (let step = 128; step >= 1; step /= 2)
+      if ((await client.call('EVAL', script, '0', '', `${depth + step}`, 'PING')) === 1) depth += step;
+    const array = `${'['.repeat(126)}"a"${']'.repeat(126)}`;
+    // The depth can have become too great, because frame sizes change when V8 optimizes the code.
+    for (; ; depth -= 4) {
+      const words = [script, '2', '{j}1', '{j}2', array, `${depth}`, 'FT.DROPINDEX', 'i', 'DD'];
+      const reply = await client.call('EVAL', ...words);
+      if (reply === 1) break;
+      expect(reply).toMatchObject({ message: expect.stringContaining('stack overflow') });
+      // The periodic timeout check can also abort the script after the command.
+      if ((await client.must('DBSIZE')) === 0) break;
+    }
+    expect([await client.call('DBSIZE'), await client.call('FT._LIST')]).toEqual([0, []]);
+  });
+
   test('a full heap aborts the script', async () => {
     const client = await (await servers.start({ command: serverUnderTest() })).connect();
     expect(await client.call('EVAL', FULL_HEAP, '0')).toMatchObject({

@@ -1,4 +1,6 @@
 /** The body of one `db.transaction()` on the thread of the server. */
+
+import { checkStack } from '../../../../native-free-shm/stack-check.ts';
 import type { Command } from '../../../engine/api/command.ts';
 import type { OpenTransaction, TransactionBody } from '../../../engine/api/session/open-transaction.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -9,7 +11,6 @@ import type { RunBody } from '../command-runner.ts';
 import { replyValue } from '../reply-values.ts';
 import type { Request } from '../request.ts';
 import { checkSize, SMALL_BYTES } from '../request-size.ts';
-import { checkStack } from '../stack-check.ts';
 import { timeoutReason, transactionAborted } from './transaction.ts';
 
 export interface LocalTransactionDeps {
@@ -49,7 +50,7 @@ export class LocalTransaction {
   };
 
   private call(open: OpenTransaction, request: Request): unknown {
-    checkStack(request);
+    checkStack();
     if (this.deps.host.hasEnded) throw serverClosed();
     if (request.end > SMALL_BYTES) checkSize(request, this.deps.worker.settings);
     try {

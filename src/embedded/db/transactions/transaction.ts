@@ -6,10 +6,10 @@
  * Invariant 2: `transaction()` returns only if the transaction has committed.
  */
 import { isAsyncFunction, isGeneratorFunction } from 'node:util/types';
+import { checkStack } from '../../../../native-free-shm/stack-check.ts';
 import { skeinError } from '../../errors.ts';
 import type { RunRequest } from '../command-runner.ts';
-import { Request } from '../request.ts';
-import { checkStack } from '../stack-check.ts';
+import type { Request } from '../request.ts';
 import type { View } from '../view.ts';
 
 /**
@@ -17,7 +17,6 @@ import type { View } from '../view.ts';
  * out.
  */
 const DEFAULT_TIMEOUT_MS = 4000;
-const EMPTY_REQUEST = new Request();
 
 type Outcome = { value: unknown } | { thrown: unknown };
 
@@ -79,7 +78,7 @@ export function runTransaction(view: View, body: unknown, options: unknown, dbOf
   if (scope.isWatching) throw skeinError('SKEIN_INVALID_STATE', 'transaction() cannot run in watch()');
   scope.asyncCalls.checkOpen();
   // A stack overflow between the start and the end of a transaction would leave the transaction open in the server.
-  checkStack(EMPTY_REQUEST);
+  checkStack();
   let outcome = null as Outcome | null;
   try {
     view.runner.transaction(timeoutMs, (runRequest) => {

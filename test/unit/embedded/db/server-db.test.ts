@@ -5,6 +5,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { text } from 'node:stream/consumers';
 import { Worker } from 'node:worker_threads';
 import { afterEach, describe, expect, test } from 'vitest';
 import type { Db } from '../../../../src/embedded/db/db-api.ts';
@@ -13,7 +14,10 @@ import type { ServerOptions, SkeinServer } from '../../../../src/embedded/progra
 import type { SharedClock } from '../../../../src/embedded/shared-clock.ts';
 import type { WorkerThread } from '../../../../src/server/worker/worker-thread.ts';
 import { RespClient } from '../../../support/resp-client.ts';
+import { withStackLeft } from '../../../support/stack-left.ts';
 import { TIMEOUT_MS, waitUntil } from '../../../support/wait-until.ts';
+
+const DEEP_OBJECT = `${'{"a":'.repeat(126)}"${'x'.repeat(9000)}"${'}'.repeat(126)}`;
 
 const servers: SkeinServer[] = [];
 const directories: string[] = [];
@@ -155,6 +159,25 @@ describe('limits', () => {
       expect(recurse).toThrow(RangeError);
       expect(db.hget('h', 'n')).toBe(String(done));
     }
+  });
+
+  test("a script that fills the application's stack with a few calls leaves no command half done", async () => {
+    const { db } = await start({ port: false });
+    const script = `local values = {} for i = 1, 1000 do values[i] = i end
+      local function fill(...) redis.call('JSON.MERGE', 'j', '$', ARGV[1]) fill(...) return 1 end
+      fill(unpack(values))`;
+    expect(() => db.call('EVAL', script, 0, DEEP_OBJECT)).toThrow('stack overflow');
+    expect(db.call('JSON.GET', 'j')).toBe(DEEP_OBJECT);
+  });
+
+  test('connect() and restore() run no command on a nearly exhausted stack', async () => {
+    const server = await start({ port: false });
+    const stream = server.connect();
+    withStackLeft(60_000, () => stream.write(`JSON.SET j $ '${DEEP_OBJECT}'\r\n`));
+    expect(await text(stream.end('EXISTS j\r\n'))).toBe('+OK\r\n:1\r\n');
+    const snapshot = await server.snapshot();
+    await expect(withStackLeft(60_000, () => server.restore(snapshot))).rejects.toThrow(RangeError);
+    expect(server.db.exists('j')).toBe(1);
   });
 
   test('JSON commands handle a document of maximum depth when the call stack is nearly exhausted', async () => {
