@@ -9,7 +9,7 @@ import { InProcess } from '../../../commands/in-process.ts';
 function ask({ server }: InProcess, route: (exchange: HttpExchange) => void): { status: number; text: string } {
   let answer = { status: 0, text: '' };
   const send = (status: number, _type: string, text: string) => (answer = { status, text });
-  route({ client: { server }, send } as unknown as HttpExchange);
+  route({ client: { hasLoggedIn: true, server }, send } as unknown as HttpExchange);
   return answer;
 }
 
