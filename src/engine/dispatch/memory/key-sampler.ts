@@ -36,9 +36,10 @@ export class KeySampler {
   /** The memory rule whose keys are sampled. If null, any key whose policy allows eviction is eligible. */
   private readonly own: RuleLimit | null;
   private readonly sampled = new Int32Array(MAX_SAMPLES) as HandleArray;
-  /** The result of `plan`, and the weights from which it is drawn. Both are indexed by shard. */
+  /** By shard: the result of `plan`, the weights from which it is drawn, and the result of `sizeOf`. */
   private readonly quotas: number[];
   private readonly weights: number[];
+  private readonly sizes: number[];
   private policy: EvictionPolicy = { choice: CHOICE.none, onlyVolatile: false, usage: USAGE.recency };
   /** The usage mode (LRU or LFU) in which the pool's candidates were scored. */
   private usageMode: number = USAGE.recency;
@@ -55,6 +56,7 @@ export class KeySampler {
     this.ctx = ctx;
     this.own = own;
     this.quotas = ctx.spaces.map(() => 0);
+    this.sizes = ctx.spaces.map(() => 0);
     this.weights = ctx.spaces.map(() => 0);
   }
 
@@ -89,8 +91,10 @@ export class KeySampler {
     this.prepared = 0;
     const parts = isRandom ? 1 : PARTS_PER_SAMPLING;
     const keysPerPart = Math.min((isRandom ? 1 : samples) * EVICTIONS_PER_SAMPLING, MAX_SAMPLES) / parts;
-    let total = 0;
-    for (const ks of ctx.spaces) total += weights[ks.shard] = ctx.leads(ks.shard) ? this.weightOf(ks, rules) : 0;
+    weights.fill(0);
+    // Memory rules count only bytes. Weighting by bytes overrates a shard with a few large values, and estimating keys
+    // from bytes underrates a shard with a large protected value. So each method draws half of the parts.
+    const total = this.addWeights(rules, false) + (rules.limits.length > 0 ? this.addWeights(rules, true) : 0);
     const interval = total / parts;
     let point = (ctx.random32() / 2 ** 32) * interval;
     for (let shard = 0, drawn = 0; shard < ctx.shards; point -= weights[shard++])
@@ -104,8 +108,18 @@ export class KeySampler {
     this.prepared = EVICTIONS_PER_SAMPLING - 1;
   }
 
-  /** Returns the number of a shard's evictable keys. Memory rules count no keys, so with rules it estimates bytes. */
-  private weightOf(ks: Keyspace, { limits }: RuleLimits): number {
+  /** Adds each shard's share of the evictable keys or bytes to `weights`. Returns the sum of the shares: 1 or 0. */
+  private addWeights(rules: RuleLimits, inBytes: boolean): number {
+    const { ctx, sizes, weights } = this;
+    let total = 0;
+    for (const ks of ctx.spaces) total += sizes[ks.shard] = ctx.leads(ks.shard) ? this.sizeOf(ks, rules, inBytes) : 0;
+    if (total <= 0) return 0;
+    for (let shard = 0; shard < ctx.shards; shard++) weights[shard] += sizes[shard] / total;
+    return 1;
+  }
+
+  /** Returns the number or the bytes of a shard's evictable keys. With memory rules, both are estimates. */
+  private sizeOf(ks: Keyspace, { limits }: RuleLimits, inBytes: boolean): number {
     let keys = 0;
     let eligible = 0;
     for (const db of ks.openDatabases) {
@@ -115,8 +129,12 @@ export class KeySampler {
     // Without the latch, the counts of a table that is being freed can be any number.
     if (keys <= 0 || eligible <= 0) return 0;
     if (limits.length === 0) return eligible;
+    const evictable = this.evictableBytes(ks, limits);
     // The share of keys with an expiry time is known only for the whole shard, and says little about one rule's keys.
-    return this.evictableBytes(ks, limits) * (this.own === null ? eligible / keys : 1);
+    if (inBytes) return evictable * (this.own === null ? eligible / keys : 1);
+    let bytes = ks.accounts.bytesOf(-1);
+    for (const { rule } of limits) bytes += ks.accounts.bytesOf(rule);
+    return bytes > 0 ? (eligible * evictable) / bytes : 0;
   }
 
   /**

@@ -6,6 +6,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Latch } from '../../../../../native-free-shm/sync/latch.ts';
+import { countByRules } from '../../../../../src/server/persistence/memory-rule-switch.ts';
 import { ACCEPTOR, SHARD } from '../../../../../src/storage/shard/shared-memory.ts';
 import { InProcess, WITH_DEBUG } from '../../../commands/in-process.ts';
 
@@ -19,6 +20,12 @@ function limited(policy: string, options: { shards?: number; spareBytes?: number
   server.run('CONFIG', 'SET', 'maxmemory-policy', policy);
   server.run('CONFIG', 'SET', 'maxmemory', used(server) + (options.spareBytes ?? MIB));
   return server;
+}
+
+/** Sets memory rules, which InProcess does not apply by itself. Sizes must be in bytes. */
+function setRules(server: InProcess, rules: string): void {
+  expect(server.run('CONFIG', 'SET', 'memory-rule', rules)).toBe('+OK\r\n');
+  countByRules(server.access, rules);
 }
 
 const used = (server: InProcess): number => server.parts().executor.memory.usedBytes();
@@ -312,8 +319,21 @@ describe.each([2, 16])('with %i shards, and most keys under one hash tag', (shar
 
   test('a memory rule evicts no session', () => {
     const server = new InProcess({ shards });
-    expect(server.run('CONFIG', 'SET', 'memory-rule', '* 1mb allkeys-lru')).toBe('+OK\r\n');
+    setRules(server, `* ${MIB} allkeys-lru`);
     expect(survivors(server)).toBe(SESSIONS);
+    expect(exists(server, '{page}:0', 100)).toBeLessThan(50);
+  });
+
+  test.each(['other:*', '*'])('with a memory rule for %s, a few large values that are in use survive', (pattern) => {
+    const server = limited('allkeys-lru', { shards, spareBytes: pattern === '*' ? 8 * MIB : 4 * MIB });
+    setRules(server, `${pattern} ${4 * MIB} allkeys-lru`);
+    for (let i = 0; i < 30; i++) server.run('SET', `{a}:${i}`, 'v'.repeat(120_000));
+    for (let round = 0; round < 20; round++) {
+      for (let i = 0; i < 30; i++) server.run('TOUCH', `{a}:${i}`);
+      fill(server, `{page}:${round}`, 100);
+    }
+    expect(exists(server, '{a}', 30)).toBe(30);
+    expect(exists(server, '{page}:0', 100)).toBeLessThan(50);
   });
 
   test('allkeys-random evicts the keys of all shards with the same probability', () => {
