@@ -63,8 +63,9 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
     afterLoad: async () => {
       await node.start(acceptor, users);
       // A member always owns its process, and its other threads keep running during this event.
-      process.once('exit', (code) => {
-        if (code !== 0 && words.leadsAny && words.runningThreads().length > 0) node.reportFailure();
+      // The exit code is ignored, because a shutdown during a busy script exits with 0.
+      process.once('exit', () => {
+        if (words.leadsAny && words.runningThreads().length > 0) node.reportFailure();
       });
       acceptor.host.watch(users.runMaintenance());
     },

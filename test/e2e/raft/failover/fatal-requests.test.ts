@@ -60,6 +60,17 @@ test('a script that writes and then loops is not resent', async () => {
   await leader.kill();
 });
 
+test.each(['SHUTDOWN NOSAVE', 'SIGTERM'])('a busy script is not resent after %s', async (how) => {
+  const operator = await group.connect(leader);
+  await operator.call('CONFIG', 'SET', 'busy-reply-threshold', 100);
+  const reply = ask(follower, 'EVAL', "redis.call('INCR', 'n') while true do end", 0);
+  await group.until('the script is busy', () => leader.log().includes('A slow script'));
+  if (how === 'SIGTERM') leader.signal(how);
+  else operator.send(`${how}\r\n`);
+  expect(await reply).toEqual(NOT_RESENT);
+  expect(await ask(follower, 'INCR', 'n')).toBe(1);
+});
+
 test("a script of the leader's own client is not resent if it ends after the election", async () => {
   const script = "redis.call('INCR', 'n') local began = os.clock() while os.clock() - began < 15 do end";
   expect(await ask(leader, 'EVAL', script, 0)).toEqual(NOT_RESENT);
