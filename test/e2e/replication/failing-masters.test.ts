@@ -50,6 +50,9 @@ describeWith(['redis-server'], 'a master', () => {
     const client = await master.connect();
     const pinged = (await master.connect()).call('PING', 'late');
     await eventually('PING waits', async () => String(await client.must('INFO')).includes('blocked_clients:1'));
+    const piping = await master.connect();
+    const piped = piping.pipeline([['PING'], ['SET', 'piped', 1]]);
+    piping.end();
     expect(await client.call('SET', 'others', 'work')).toBe('OK');
     expect(await client.call('EVAL', "return redis.call('PING')", 0)).toBe('PONG');
 
@@ -59,6 +62,7 @@ describeWith(['redis-server'], 'a master', () => {
     await client.must('CONFIG', 'SET', 'busy-reply-threshold', 0);
     await eventually('the sentinel finds it up', async () => !(await isDown()));
     expect(await pinged).toBe('late');
+    expect(await piped).toEqual(['PONG', 'OK']);
   });
 
   test('that lost its last writes in a crash forces a full sync of every replica', async () => {
