@@ -152,6 +152,22 @@ export function isPrivateDirectory(directory: string): boolean {
 }
 
 /**
+ * Returns a symbolic link, at `path` or up to `depth` levels below it, through which another user could make root
+ * access a file that the user does not own. Returns null if there is none, or if this process is not root.
+ */
+export function findForeignLink(path: string, depth: number): string | null {
+  const entry = process.geteuid?.() === 0 ? fs.lstatSync(path, { throwIfNoEntry: false }) : undefined;
+  if (entry === undefined) return null;
+  const target = entry.isSymbolicLink() ? fs.statSync(path, { throwIfNoEntry: false }) : entry;
+  if (entry.uid !== 0 && entry.uid !== target?.uid) return path;
+  for (const name of depth > 0 && target?.isDirectory() ? fs.readdirSync(path) : []) {
+    const link = findForeignLink(`${path}/${name}`, depth - 1);
+    if (link !== null) return link;
+  }
+  return null;
+}
+
+/**
  * A .gitignore that makes Git, and tools that honour it such as Tailwind's scanner, skip the directory that contains
  * it.
  */

@@ -8,7 +8,7 @@ import { basename, resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { systemFiles } from '../../env/files.ts';
+import { findForeignLink, systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { completeReplacement } from '../../env/windows-files.ts';
@@ -134,6 +134,7 @@ export class DataDirectory {
    * `isShardCountRequired`, throws DataSetError if the two numbers differ. Also throws if the data set cannot be read.
    */
   open(requested: number, isShardCountRequired: boolean): number {
+    this.refuseForeignLinks();
     const inUse = claimData(this.settings, this.host, this.mode);
     if (inUse !== null) throw new DataSetError(inUse);
     completeReplacement(this.snapshotPath);
@@ -167,6 +168,24 @@ export class DataDirectory {
    */
   get isStriped(): boolean {
     return (this.dataSet === null ? this.mode.splitsBySlot : this.dataSet.isStriped) === true;
+  }
+
+  /**
+   * Throws if root would follow another user's link to a file that the user does not own. A link that is created later
+   * is not detected, because Node.js cannot open a file relative to an open directory.
+   */
+  private refuseForeignLinks(): void {
+    if (hasNoDirectory(this.settings)) return;
+    const { parent, directory, prefix } = this.location;
+    const link =
+      findForeignLink(directory, 2) ??
+      findForeignLink(`${directory}.making`, 2) ??
+      findForeignLink(`${parent}/${prefix}`, 0) ??
+      findForeignLink(this.snapshotPath, 0);
+    if (link !== null)
+      throw new DataSetError(
+        `root does not follow the symbolic link ${link}, because the link's owner does not own its target. Run as that user.`,
+      );
   }
 
   /**

@@ -4,9 +4,20 @@
  */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
-import { chmodSync, chownSync, readdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import {
+  chmodSync,
+  chownSync,
+  lchownSync,
+  mkdirSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs';
 import net, { type AddressInfo } from 'node:net';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Redis } from 'ioredis';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { sendMessage } from '../../../src/embedded/join/ipc-messages.ts';
@@ -185,6 +196,36 @@ describe.skipIf(process.platform === 'win32')('the paths of another process', ()
     await server.db.async.get('k');
     await server.close();
     expect(readFileSync(pidfile, 'utf8')).toBe('precious');
+  });
+
+  describe.runIf(process.getuid?.() === 0)("are followed by root only to the link owner's files", () => {
+    function plant(link: string, target: string): void {
+      mkdirSync(dirname(link), { recursive: true });
+      symlinkSync(target, link);
+      lchownSync(link, 65534, 65534);
+    }
+
+    test('when an interrupted move is completed', async () => {
+      const [dir, target] = [newDirectory(), precious()];
+      const journal = join(dir, 'appendonlydir');
+      await (await open({ dir })).close();
+      writeFileSync(join(journal, 'precious'), 'replaced');
+      renameSync(journal, `${journal}.making`);
+      plant(journal, dirname(target));
+      await expect(open({ dir })).rejects.toThrow('does not follow');
+      expect(readFileSync(target, 'utf8')).toBe('precious');
+      chownSync(dirname(target), 65534, 65534);
+      await open({ dir });
+    });
+
+    test.each(['dump.rdb', 'appendonly.aof', 'appendonlydir.making', 'appendonlydir/shard-0/base'])(
+      '%s',
+      async (name) => {
+        const dir = newDirectory();
+        plant(join(dir, name), precious());
+        await expect(open({ dir })).rejects.toThrow('does not follow');
+      },
+    );
   });
 
   test.each([
