@@ -671,8 +671,8 @@ export class Connection implements Peer, OutputOwner {
   /** Discards a blocked command, and sets `ending` unless commands are left to run. */
   private endInput(): void {
     const { isBlocked, parked, busyState, blocked, server } = this.session;
-    // PING waits only for a stuck thread. Redis would run the commands after it, so they are not discarded.
-    if (blocked?.command.fullName === 'ping' && this.input.bytes > 0 && !this.ending) return;
+    // A command that waits for no key and then runs again is merely delayed, so the commands after it must still run.
+    if (blocked?.runsAgain && blocked.requests.length === 0 && this.input.bytes > 0 && !this.ending) return;
     // If another thread has already served the client, wait for the reply: a half-closed client still reads it.
     if (blocked !== null && !server.blocked.cancel(blocked)) return;
     if (!isBlocked && !this.ending && (parked || this.hasBacklog)) return;
