@@ -1,6 +1,7 @@
 /** Clients of a member that has no majority, with the default of `raft-wait`. */
 import { afterAll, afterEach, beforeAll, beforeEach, expect, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
+import { ConnectionLost } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { HttpServer } from '../http/http-server.ts';
 import { ClientGroup, errorLike } from './client-group.ts';
@@ -68,4 +69,14 @@ test('a cluster client gets CLUSTERDOWN', async () => {
   await untilLeaderless(follower);
   expect(await ask(follower, 'GET', 'a')).toEqual(errorLike(/^CLUSTERDOWN/));
   await ask(follower, 'CONFIG', 'SET', 'raft-redirect', 'proxy');
+});
+
+test('a removed member closes the clients that wait for a leader', async () => {
+  const [early, late] = [await group.connect(follower), await group.connect(follower)];
+  const popped = expect(early.call('BRPOP', 'jobs', 0)).rejects.toThrow(ConnectionLost);
+  await group.forget(leader, String(await ask(follower, 'CLUSTER', 'MYID')));
+  await popped;
+  await untilLeaderless(follower);
+  await expect(late.call('SET', 'a', 1)).rejects.toThrow(ConnectionLost);
+  expect(await ask(follower, 'INFO', 'health')).toContain('raft-removed');
 });

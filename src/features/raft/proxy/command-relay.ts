@@ -23,7 +23,16 @@ import type { QuorumWaits } from '../data/quorum-waits.ts';
 import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { ReceiptInbox } from '../failover/receipt-inbox.ts';
-import { dataAgeMs, endedOutages, isReachable, leaderOf, membersOf, openRegions, ownId } from '../group-view.ts';
+import {
+  dataAgeMs,
+  endedOutages,
+  hasOutageSince,
+  isReachable,
+  leaderOf,
+  membersOf,
+  openRegions,
+  ownId,
+} from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { deposedError, LINK_STATE } from '../relayed.ts';
@@ -87,11 +96,22 @@ export class CommandRelay implements Relay {
   sweep(hasChanged = false): void {
     // Check again while a member is unreachable, because a link may have been moving between workers.
     if (hasChanged || this.raft.node.read()?.unreachable.length) this.refuseAbsentMembers();
+    if (this.clients.size > 0) this.closeWaitersIfRemoved();
     for (const client of this.clients.values()) {
       client.closeExpiredLinks();
       client.subscriptions?.connect();
       if (hasChanged || (client.subscriptions === null && !client.requests.hasLink)) client.requests.schedule();
     }
+  }
+
+  /** Closes the clients that would wait for a leader forever, so that they can reconnect to another member. */
+  private closeWaitersIfRemoved(): void {
+    const { raft } = this;
+    const isMember = membersOf(raft).some(({ id }) => id === ownId(raft));
+    // A new member is also missing from the membership at first, but hears from a leader.
+    if (isMember || !hasOutageSince(raft, endedOutages(raft))) return;
+    for (const session of this.clients.keys())
+      if (session.isBlocked && !Number.isFinite(leaderWaitMs(session))) session.peer?.close();
   }
 
   /**
