@@ -7,7 +7,7 @@
  *   records  one pool for all workers: a connection that moves to another worker keeps its record
  *   record   1088 bytes:
  *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that
- *              count for maxmemory, 1: not authenticated
+ *              count for maxmemory, bytes that do not count
  *     64..159  Float64: id, created ms, last used ms, bytes read, bytes sent, commands; bytes of: query, output, all
  *              memory, arguments, free query buffer; ms of the last MULTI
  *     160..    texts with fixed offsets: addr, laddr, name, libName, libVersion, user
@@ -52,7 +52,7 @@ const FD = 6;
 const RESP = 7;
 const LENGTHS = 8;
 const COUNTED = 14;
-const IS_ANONYMOUS = 15;
+const UNCOUNTED = 15;
 const SUBSCRIPTIONS = 256;
 
 const D_ID = 8;
@@ -231,7 +231,7 @@ export class ClientRecords {
     this.f64.fill(0, d + D_READ, d + D_QUERY_FREE + 1);
     i32.fill(0, w + SUBSCRIPTIONS, w + SUBSCRIPTIONS + 3);
     this.f64[d + D_REDIRECT] = -1;
-    i32[w + IS_ANONYMOUS] = 0;
+    i32[w + UNCOUNTED] = 0;
     i32[w + QUEUED] = 0;
     i32[w + WATCHED] = 0;
     i32[w + PREFIXES] = 0;
@@ -324,13 +324,10 @@ export class ClientRecords {
     this.f64[record * RECORD_DOUBLES + D_COMMANDS] += commands;
   }
 
-  /**
-   * Records the sizes of the connection's buffers. If `isAnonymous` is true, the client has not authenticated, and none
-   * of its memory counts towards maxmemory.
-   */
-  buffers(record: number, sizes: ClientBuffers, isAnonymous = false): void {
+  /** Records the sizes of the connection's buffers. `uncountedBytes` of its memory do not count towards maxmemory. */
+  buffers(record: number, sizes: ClientBuffers, uncountedBytes = 0): void {
     const d = record * RECORD_DOUBLES;
-    this.i32[record * RECORD_WORDS + IS_ANONYMOUS] = +isAnonymous;
+    this.i32[record * RECORD_WORDS + UNCOUNTED] = Math.min(uncountedBytes, 2 ** 31 - 1);
     this.f64[d + D_QUERY] = sizes.queryBytes;
     this.f64[d + D_QUERY_FREE] = sizes.queryFreeBytes;
     this.f64[d + D_ARGUMENTS] = sizes.argumentBytes;
@@ -350,7 +347,7 @@ export class ClientRecords {
       RECORD_BYTES + (buffers < MIN_BUFFER_BYTES ? 0 : buffers) + f64[d + D_QUEUED_BYTES] + listed * LISTED_BYTES;
     this.addToHead(HEAD_D_TOTAL, total - f64[d + D_TOTAL]);
     f64[d + D_TOTAL] = total;
-    this.setCounted(record, i32[w + IS_ANONYMOUS] === 0 ? Math.min(total - RECORD_BYTES, MAX_COUNTED_BYTES) : 0);
+    this.setCounted(record, Math.min(Math.max(total - RECORD_BYTES - i32[w + UNCOUNTED], 0), MAX_COUNTED_BYTES));
   }
 
   private setCounted(record: number, bytes: number): void {

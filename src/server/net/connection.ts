@@ -440,7 +440,10 @@ export class Connection implements Peer, OutputOwner {
     const { bytes: outputBytes } = this.output;
     const sizes = { queryBytes, queryFreeBytes, argumentBytes: this.parkedBytes, outputBytes };
     const { session, thread } = this;
-    thread.clientRecords.buffers(session.record, sizes, this.isAnonymous);
+    // No key is evicted for a stranger, or for output that leaves in this event loop turn: another worker could
+    // otherwise evict keys for the invalidation messages of earlier evictions.
+    const stagedBytes = this.output.heldOutputs.length === 0 ? this.output.owedBytes : 0;
+    thread.clientRecords.buffers(session.record, sizes, this.isAnonymous ? Number.POSITIVE_INFINITY : stagedBytes);
     thread.clientRecords.setFlag(session.record, CLIENT_FLAG.inputBlocked, session.isInBlockingCommand);
     this.showsSizes = queryBytes + queryFreeBytes + this.parkedBytes + outputBytes > 0;
     thread.clientMemory.enforce(session.nowMs);
