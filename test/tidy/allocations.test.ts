@@ -29,7 +29,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'native-free-shm/tables/bucket-chains.ts': 1,
   'src/embedded/join/ipc-messages.ts': 1,
   'src/engine/dispatch/modes/once-record.ts': 1,
-  'src/env/openssl.ts': 2,
+  'src/env/tls/openssl.ts': 2,
   'src/features/raft/node/waiting-ports.ts': 1,
   'src/features/raft/peers/frame-socket.ts': 1,
   'src/resp/inline-request.ts': 1,

@@ -1,6 +1,6 @@
 /** Messages that move open connections between workers (src/server/main). */
 import type { ClientStates } from '../../engine/api/session/client-state.ts';
-import type { SslInTransit } from '../../env/ssl-connection.ts';
+import type { SslInTransit } from '../../env/tls/ssl-connection.ts';
 
 /** The destination that lets the acceptor choose the worker. */
 export const ANY_WORKER = -1;

@@ -9,7 +9,7 @@ import net from 'node:net';
 import { join } from 'node:path';
 import type tls from 'node:tls';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
-import { STAGING_BYTES } from '../../../src/env/openssl.ts';
+import { STAGING_BYTES } from '../../../src/env/tls/openssl.ts';
 import { uringError } from '../../../src/server/net/io-backend.ts';
 import { makeCertificate } from '../../support/certificates.ts';
 import { ReplyError } from '../../support/reply-reader.ts';

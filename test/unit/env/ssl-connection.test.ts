@@ -3,9 +3,9 @@
  * queue.
  */
 import { describe, expect, test } from 'vitest';
-import { type OpenSsl, OpenSslError, openSsl, STAGING_BYTES } from '../../../src/env/openssl.ts';
-import { RECORD_BYTES, SSL_RESULT, SslConnection } from '../../../src/env/ssl-connection.ts';
-import { SSL_TICKET_KEY_BYTES, SslContext, type SslContextOptions } from '../../../src/env/ssl-context.ts';
+import { type OpenSsl, OpenSslError, openSsl, STAGING_BYTES } from '../../../src/env/tls/openssl.ts';
+import { RECORD_BYTES, SSL_RESULT, SslConnection } from '../../../src/env/tls/ssl-connection.ts';
+import { SSL_TICKET_KEY_BYTES, SslContext, type SslContextOptions } from '../../../src/env/tls/ssl-context.ts';
 import { makeCertificate } from '../../support/certificates.ts';
 
 const { cert, key } = makeCertificate('server');

@@ -4,7 +4,7 @@ import type { PeerCertificate, TLSSocket } from 'node:tls';
 import { logIn } from '../../../engine/api/session/authentication.ts';
 import { recordRefusal } from '../../../engine/api/session/refusals.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { SslConnection } from '../../../env/ssl-connection.ts';
+import { SslConnection } from '../../../env/tls/ssl-connection.ts';
 import { certificateError } from '../node-internals/tls-accepting.ts';
 import { tlsLibrary } from './tls-library.ts';
 

@@ -4,7 +4,7 @@
  * worker.
  */
 import type { Socket } from 'node:net';
-import { SSL_RESULT, type SslConnection } from '../../../env/ssl-connection.ts';
+import { SSL_RESULT, type SslConnection } from '../../../env/tls/ssl-connection.ts';
 import { releaseHandle, socketOf } from '../node-internals/handles.ts';
 
 export const DISCONNECTED = 'the client has disconnected during the TLS handshake';

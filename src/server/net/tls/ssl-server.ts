@@ -2,9 +2,9 @@
  * Decides whether a worker's TLS connections call OpenSSL directly instead of using node:tls, and provides their
  * contexts.
  */
-import { type OpenSsl, OpenSslError, openSsl } from '../../../env/openssl.ts';
-import { SslConnection, type SslCountListener, type SslInTransit } from '../../../env/ssl-connection.ts';
-import { SslContext, type SslContextOptions } from '../../../env/ssl-context.ts';
+import { type OpenSsl, OpenSslError, openSsl } from '../../../env/tls/openssl.ts';
+import { SslConnection, type SslCountListener, type SslInTransit } from '../../../env/tls/ssl-connection.ts';
+import { SslContext, type SslContextOptions } from '../../../env/tls/ssl-context.ts';
 import { clientAuthOptions } from './tls-material.ts';
 import type { TlsStore } from './tls-store.ts';
 

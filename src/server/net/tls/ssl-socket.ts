@@ -12,8 +12,8 @@
  */
 import type { Socket } from 'node:net';
 import type { Host } from '../../../env/host.ts';
-import { STAGING_BYTES } from '../../../env/openssl.ts';
-import { MAX_ENCRYPTED_BYTES, RECORD_BYTES, SSL_RESULT, type SslConnection } from '../../../env/ssl-connection.ts';
+import { STAGING_BYTES } from '../../../env/tls/openssl.ts';
+import { MAX_ENCRYPTED_BYTES, RECORD_BYTES, SSL_RESULT, type SslConnection } from '../../../env/tls/ssl-connection.ts';
 import type { OutputWriter } from '../local-socket.ts';
 import { closeWith, TOO_MANY } from '../refused-connections.ts';
 import type { ByteSink } from '../socket-adoption.ts';

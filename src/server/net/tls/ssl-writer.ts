@@ -7,7 +7,7 @@
  * Invariant: while bytes are queued, either the underlying writer has pending bytes, or the next pass is scheduled.
  */
 import type { Host } from '../../../env/host.ts';
-import { MAX_ENCRYPTED_BYTES, RECORD_BYTES, type SslConnection } from '../../../env/ssl-connection.ts';
+import { MAX_ENCRYPTED_BYTES, RECORD_BYTES, type SslConnection } from '../../../env/tls/ssl-connection.ts';
 import type { OutputWriter } from '../local-socket.ts';
 import { OutputQueue } from '../output-queue.ts';
 import type { ClientSocket } from '../transport.ts';

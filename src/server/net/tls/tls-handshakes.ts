@@ -15,7 +15,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { SettingName } from '../../../config/settings-table.ts';
 import { addressText } from '../../../env/addresses.ts';
 import type { Host, Timer } from '../../../env/host.ts';
-import type { SslConnection } from '../../../env/ssl-connection.ts';
+import type { SslConnection } from '../../../env/tls/ssl-connection.ts';
 import { acceptTls, certificateError } from '../node-internals/tls-accepting.ts';
 import { notifyOnDestroy } from '../node-internals/tls-closing.ts';
 import { ServerContext } from './server-context.ts';

@@ -10,7 +10,7 @@ import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.
 import { SharedJson } from '../../../../native-free-shm/sync/shared-json.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { RealDate } from '../../../env/real-time.ts';
-import { SSL_TICKET_KEY_BYTES } from '../../../env/ssl-context.ts';
+import { SSL_TICKET_KEY_BYTES } from '../../../env/tls/ssl-context.ts';
 import { readTlsMaterial, type TlsMaterial, TlsSettingsError } from './tls-material.ts';
 
 /** The capacity of the store. For comparison, a bundle of all public CAs takes 250 KB. */

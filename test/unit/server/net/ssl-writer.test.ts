@@ -1,6 +1,6 @@
 /** Tests how much data an SslWriter buffers for a client that does not read. */
 import { expect, test } from 'vitest';
-import type { SslConnection } from '../../../../src/env/ssl-connection.ts';
+import type { SslConnection } from '../../../../src/env/tls/ssl-connection.ts';
 import { SslWriter } from '../../../../src/server/net/tls/ssl-writer.ts';
 import type { ClientSocket } from '../../../../src/server/net/transport.ts';
 

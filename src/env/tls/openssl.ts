@@ -6,8 +6,8 @@
  *              wrong offset causes an exception rather than memory corruption.
  * Invariant 2: this thread's OpenSSL error queue, which node:crypto shares, is cleared after every failed call.
  */
-import { copyByView, LastView, MAX_VIEW_COPY } from '../../native-free-shm/bytes.ts';
-import { type Libc, libc } from './libc.ts';
+import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
+import { type Libc, libc } from '../libc.ts';
 
 /**
  * Size of the staging buffer. It fits 16 KB of plaintext after encryption, even as 512-byte records, which a client may
