@@ -5,8 +5,8 @@ import { informationWanted } from '../src/config/settings-parser.ts';
 import type { SettingName } from '../src/config/settings-table.ts';
 import { releaseCompileCache } from '../src/env/compile-cache.ts';
 import { favourInlining } from '../src/env/compiler.ts';
-import { processHost } from '../src/env/host.ts';
 import { needsHugePagesFromLibc } from '../src/env/huge-pages.ts';
+import { processHost } from '../src/env/process-host.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
 import { maxWorkers, workerRange } from '../src/server/threads/worker-count.ts';
 
@@ -15,9 +15,10 @@ import { maxWorkers, workerRange } from '../src/server/threads/worker-count.ts';
  * if startup fails.
  */
 export async function startServer(args: readonly string[]): Promise<void> {
+  const { threads, machine } = processHost;
   // Start the first worker early, so that it loads its modules in parallel with this thread. This thread must load the
   // features before it can parse the arguments, because features define settings.
-  const first = informationWanted(args) === null ? [startWorkerThread(0)] : [];
+  const first = informationWanted(args) === null ? [startWorkerThread(threads, 0)] : [];
   const [{ FEATURES }, { prepareStart, enterBackground }] = await Promise.all([
     import('../src/features/list.ts'),
     import('../src/server/main/start-options.ts'),
@@ -26,8 +27,9 @@ export async function startServer(args: readonly string[]): Promise<void> {
   if (start === null) return;
   await enterBackground(start);
   const number = (name: SettingName) => start.values.get(name) as number;
-  const length = workerRange({ number }, maxWorkers(number('max-workers'), number('workers'))).min;
-  const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(worker));
+  const capacity = maxWorkers(number('max-workers'), number('workers'), machine.cores);
+  const length = workerRange({ number }, capacity, machine.cores).min;
+  const workers = Array.from({ length }, (_, worker) => first[worker] ?? startWorkerThread(threads, worker));
   // Changing V8 flags invalidates the code cache of Node.js's built-in modules. So change them after the workers have
   // loaded their modules, but before the data is loaded.
   void Promise.all(workers.map((worker) => new Promise((resolve) => worker.once('message', resolve)))).then(

@@ -1,7 +1,7 @@
 /** A worker thread: connections and commands. See src/server/worker/worker-thread.ts. */
 import { parentPort, receiveMessageOnPort } from 'node:worker_threads';
 import { releaseCompileCache } from '../src/env/compile-cache.ts';
-import { processHost } from '../src/env/host.ts';
+import { processHost } from '../src/env/process-host.ts';
 import { findModulesByPath } from '../src/env/source-modules.ts';
 import type { ThreadStart } from '../src/server/threads/thread-messages.ts';
 

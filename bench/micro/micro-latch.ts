@@ -6,6 +6,8 @@
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch } from '../../native-free-shm/sync/latch.ts';
+import { systemScheduler } from '../../native-free-shm/sync/scheduler.ts';
+import { SpinLimits } from '../../native-free-shm/sync/spin-limits.ts';
 
 interface Job {
   me: number;
@@ -33,7 +35,7 @@ function attach(job: Job): { latches: Latch[]; bell: Doorbell } {
   const words = new Int32Array(job.latches);
   const latches = Array.from(
     { length: job.latchCount },
-    (_, i) => new Latch(words, i * LATCH_WORDS, job.me, doorbells),
+    (_, i) => new Latch(words, i * LATCH_WORDS, job.me, doorbells, new SpinLimits(systemScheduler)),
   );
   return { latches, bell: doorbells[job.me] };
 }

@@ -6,6 +6,7 @@
 import { isMainThread, parentPort, Worker, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../native-free-shm/sync/doorbell.ts';
 import { createRingMemory, RingReader, RingWriter } from '../../native-free-shm/sync/ring.ts';
+import { systemScheduler } from '../../native-free-shm/sync/scheduler.ts';
 
 interface Job {
   style: 'poll' | 'echo';
@@ -61,7 +62,7 @@ function echo(job: Job): void {
       clearInterval(alive);
     }
     return false;
-  });
+  }, systemScheduler);
 }
 
 async function started(job: Job): Promise<Worker> {
@@ -118,7 +119,7 @@ async function roundTrips(): Promise<void> {
     bell.listen(() => {
       reader.drain(onMessage);
       return false;
-    });
+    }, systemScheduler);
     send();
   });
   await new Promise((resolve) => worker.once('exit', resolve));

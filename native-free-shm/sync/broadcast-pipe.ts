@@ -7,7 +7,9 @@
  *
  * Invariant: bytes are overwritten only after every reader has read them or has been removed.
  */
+
 import { beginChange, isUnchanged } from './memory-order.ts';
+import type { Scheduler } from './scheduler.ts';
 
 const WRITTEN = 0;
 const ENDED = 1;
@@ -81,8 +83,8 @@ export class BroadcastPipe {
   }
 
   /** Blocks for at most `ms` until a reader has read bytes or has been removed. Call it after `write` returned 0. */
-  awaitCapacity(ms: number): void {
-    Atomics.wait(this.words, PROGRESS, this.progress, ms);
+  awaitCapacity(scheduler: Pick<Scheduler, 'wait'>, ms: number): void {
+    scheduler.wait(this.words, PROGRESS, this.progress, ms);
   }
 
   /** Signals end of data to the readers. */

@@ -23,10 +23,7 @@
  */
 
 import { fenceAfterWrite } from './memory-order.ts';
-import { realTimer } from './real-timers.ts';
-
-const setImmediate = realTimer('setImmediate');
-const clearImmediate = realTimer('clearImmediate');
+import type { Scheduler } from './scheduler.ts';
 
 export const DOORBELL_WORDS = 16;
 
@@ -46,13 +43,16 @@ export class Doorbell {
    * True while a waitAsync promise is pending, including after it has been notified but before its callback has run.
    */
   private armed = false;
-  private immediate: NodeJS.Immediate | null = null;
+  /** True while `onImmediate` is scheduled. */
+  private isPollDue = false;
+  /** Set by `listen`. */
+  private scheduler: Scheduler | null = null;
   private readonly onWake = (): void => {
     this.armed = false;
-    if (this.listening && this.immediate === null) this.runPoll();
+    if (this.listening && !this.isPollDue) this.runPoll();
   };
   private readonly onImmediate = (): void => {
-    this.immediate = null;
+    this.isPollDue = false;
     if (this.listening) this.runPoll();
   };
 
@@ -77,9 +77,10 @@ export class Doorbell {
    * Calls `poll` soon, and then after every ring. The owner needs an event loop. While `poll` returns true it runs
    * again in the next event loop iteration.
    */
-  listen(poll: () => boolean): void {
+  listen(poll: () => boolean, scheduler: Scheduler): void {
     if (this.listening) throw new Error('this doorbell already has a listener');
     this.poll = poll;
+    this.scheduler = scheduler;
     this.listening = true;
     this.pollSoon();
   }
@@ -88,8 +89,6 @@ export class Doorbell {
   close(): void {
     this.listening = false;
     this.poll = neverPoll;
-    if (this.immediate !== null) clearImmediate(this.immediate);
-    this.immediate = null;
     if (this.armed) {
       Atomics.store(this.words, this.index, RUNG);
       Atomics.notify(this.words, this.index);
@@ -129,16 +128,18 @@ export class Doorbell {
       return;
     }
     if (this.armed) return;
-    const wait = Atomics.waitAsync(words, index, ASLEEP);
-    if (wait.async) {
+    const woken = this.scheduler!.waitAsync(words, index, ASLEEP);
+    if (woken !== null) {
       this.armed = true;
-      wait.value.then(this.onWake);
+      woken.then(this.onWake);
     } else {
       this.pollSoon();
     }
   }
 
   private pollSoon(): void {
-    if (this.immediate === null) this.immediate = setImmediate(this.onImmediate);
+    if (this.isPollDue) return;
+    this.isPollDue = true;
+    this.scheduler!.setImmediate(this.onImmediate);
   }
 }

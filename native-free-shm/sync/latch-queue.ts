@@ -28,7 +28,6 @@
  *              So threads do not pile up behind a thread that is slow or has lost its core.
  */
 
-import { performance } from 'node:perf_hooks';
 import { type Latch, SPINS_PER_STEP } from './latch.ts';
 import { loadAfterWrite } from './memory-order.ts';
 import type { SpinLimits } from './spin-limits.ts';
@@ -102,13 +101,13 @@ export class LatchQueue {
       spinPause();
       seen = Atomics.load(words, at);
       if ((seen & 1) === 0 || spins % SPINS_PER_STEP !== 0) continue;
-      beganMs ||= performance.now();
-      if (seen !== this.slowLock && performance.now() < beganMs + this.spinLimits.queueSpinMs) continue;
+      beganMs ||= this.spinLimits.nowMs();
+      if (seen !== this.slowLock && this.spinLimits.nowMs() < beganMs + this.spinLimits.queueSpinMs) continue;
       this.slowLock = seen;
       seen = -1;
       break;
     }
-    if (beganMs !== 0) this.waitedMs += performance.now() - beganMs;
+    if (beganMs !== 0) this.waitedMs += this.spinLimits.nowMs() - beganMs;
     return (seen + 1) | 0;
   }
 
@@ -197,7 +196,7 @@ export class LatchQueue {
 
   /** Spins for as long as the queues advance. Returns false, with the queues marked as stalled, once they do not. */
   private spinUntil(isDone: () => boolean): boolean {
-    const beganMs = performance.now();
+    const beganMs = this.spinLimits.nowMs();
     let nowMs = beganMs;
     let ahead = Number.POSITIVE_INFINITY;
     let endMs = Number.POSITIVE_INFINITY;
@@ -212,7 +211,7 @@ export class LatchQueue {
         hasSucceeded = isDone();
       }
       this.whileSpinning?.();
-      nowMs = performance.now();
+      nowMs = this.spinLimits.nowMs();
     }
     this.waitedMs += nowMs - beganMs;
     this.spinLimits.recordSpin(hasSucceeded);
@@ -223,11 +222,11 @@ export class LatchQueue {
 
   private sleepUntil(isDone: () => boolean): void {
     const { words, index } = this;
-    const beganMs = performance.now();
+    const beganMs = this.spinLimits.nowMs();
     Atomics.add(words, index + SLEEPERS, 1);
     for (let seen = Atomics.load(words, index + WAKE_UPS); !isDone(); seen = Atomics.load(words, index + WAKE_UPS))
-      Atomics.wait(words, index + WAKE_UPS, seen);
+      this.spinLimits.scheduler.wait(words, index + WAKE_UPS, seen);
     Atomics.sub(words, index + SLEEPERS, 1);
-    this.waitedMs += performance.now() - beganMs;
+    this.waitedMs += this.spinLimits.nowMs() - beganMs;
   }
 }

@@ -59,11 +59,10 @@
  * acquirer's compare-exchange that reads it.
  */
 
-import { performance } from 'node:perf_hooks';
 import type { Doorbell } from './doorbell.ts';
 import type { Heartbeats } from './heartbeats.ts';
 import { loadAfterWrite } from './memory-order.ts';
-import { SpinLimits } from './spin-limits.ts';
+import type { SpinLimits } from './spin-limits.ts';
 import { spinPause } from './spin-pause.ts';
 
 export const MAX_THREAD = 63;
@@ -133,10 +132,10 @@ export class Latch {
     index: number,
     me: number,
     doorbells: readonly Doorbell[],
+    spinLimits: SpinLimits,
     heartbeats: Heartbeats | null = null,
     awaitReaders: () => void = () => {},
     memory: { follow(): void } | null = null,
-    spinLimits = new SpinLimits(),
   ) {
     if (!(me >= 1 && me <= MAX_THREAD)) throw new RangeError(`thread number ${me} is not in 1..${MAX_THREAD}`);
     if (index < 0 || index + LATCH_WORDS > words.length) throw new RangeError(`no latch at word ${index}`);
@@ -400,8 +399,8 @@ export class Latch {
       if (sharer === this.me || (sharer === this.slowSharer && flag === this.slowFlag)) break;
       spinPause();
       if (spins % SPINS_PER_STEP !== 0) continue;
-      beganMs ||= performance.now();
-      if (performance.now() < beganMs + this.spinLimits.holderMs) continue;
+      beganMs ||= this.spinLimits.nowMs();
+      if (this.spinLimits.nowMs() < beganMs + this.spinLimits.holderMs) continue;
       this.slowSharer = sharer;
       this.slowFlag = flag;
     }
@@ -416,7 +415,7 @@ export class Latch {
   /** Waits for the holder or the queue, and acquires the latch. Returns false if the latch stays busy. */
   private spin(shares: boolean, closes: boolean): boolean {
     const { words, index, me } = this;
-    const endMs = performance.now() + this.spinLimits.holderMs;
+    const endMs = this.spinLimits.nowMs() + this.spinLimits.holderMs;
     while (this.spinUntilOpen(endMs)) {
       if (this.followQueue()) {
         if (!this.taken(closes)) return false;
@@ -425,7 +424,7 @@ export class Latch {
       }
       if (shares ? this.tryShare() : Atomics.compareExchange(words, index, 0, me) === 0)
         return shares || this.taken(closes);
-      if (performance.now() >= endMs) break;
+      if (this.spinLimits.nowMs() >= endMs) break;
     }
     return false;
   }
@@ -436,7 +435,7 @@ export class Latch {
    */
   private spinUntilOpen(endMs: number): boolean {
     const { words, index, me, heartbeats } = this;
-    const beganMs = performance.now();
+    const beganMs = this.spinLimits.nowMs();
     let holderEndMs = endMs;
     let hasDrained = false;
     let word = Atomics.load(words, index);
@@ -448,16 +447,17 @@ export class Latch {
       if (this.wantedByOther()) break;
       if ((word & TICKETS) !== 0 && !hasDrained) {
         hasDrained = this.awaitLastTicket();
-        holderEndMs = performance.now() + this.spinLimits.holderMs;
+        holderEndMs = this.spinLimits.nowMs() + this.spinLimits.holderMs;
         if (!hasDrained) break;
-      } else if (performance.now() >= holderEndMs || (holder !== 0 && heartbeats?.fresh(holder, me) === false)) break;
+      } else if (this.spinLimits.nowMs() >= holderEndMs || (holder !== 0 && heartbeats?.fresh(holder, me) === false))
+        break;
     }
     this.countSpin(beganMs);
     return (word & CLOSING_BITS) === 0 && !this.wantedByOther();
   }
 
   private countSpin(beganMs: number): void {
-    this.spunMs += performance.now() - beganMs;
+    this.spunMs += this.spinLimits.nowMs() - beganMs;
   }
 
   // ---- following the queue
@@ -477,7 +477,7 @@ export class Latch {
       // A stream of tickets could change the word before every attempt.
       if (spins % SPINS_PER_STEP === 0) return false;
     }
-    const beganMs = performance.now();
+    const beganMs = this.spinLimits.nowMs();
     this.awaitLastTicket();
     this.countSpin(beganMs);
     do {
@@ -501,8 +501,8 @@ export class Latch {
       if ((word & TICKETS) === 0 || (word & CLOSING_BITS) === 0) return true;
       spinPause();
       if (spins % SPINS_PER_STEP !== 0) continue;
-      if ((word & TICKETS) < fewest) endMs = performance.now() + this.spinLimits.queueSpinMs;
-      else if (performance.now() >= endMs) this.stallQueue();
+      if ((word & TICKETS) < fewest) endMs = this.spinLimits.nowMs() + this.spinLimits.queueSpinMs;
+      else if (this.spinLimits.nowMs() >= endMs) this.stallQueue();
       fewest = Math.min(fewest, word & TICKETS);
     }
   }
@@ -522,7 +522,7 @@ export class Latch {
   awaitOpenQueue(): boolean {
     if ((this.words[this.index] & CLOSING_BITS) === 0) return !this.wantedByOther();
     this.collisions++;
-    return this.spinUntilOpen(performance.now() + this.spinLimits.holderMs);
+    return this.spinUntilOpen(this.spinLimits.nowMs() + this.spinLimits.holderMs);
   }
 
   /** Takes the next ticket, under the lock of LatchQueue. Returns false if the latch stays unavailable or shared. */

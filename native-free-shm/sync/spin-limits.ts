@@ -10,6 +10,8 @@
  * A race between two threads loses one sample.
  */
 
+import type { Scheduler } from './scheduler.ts';
+
 export const SPIN_LIMITS_WORDS = 16;
 
 /** The unit before the first sample, and its range. The maximum bounds the delay of a spinning thread's other work. */
@@ -28,15 +30,23 @@ const MAX_TIMEOUTS = 4;
 
 /** One thread's access to the spin limits of the process. */
 export class SpinLimits {
+  /** Provides the clock that the limits refer to, and the waits that follow a spin. */
+  readonly scheduler: Scheduler;
   private readonly words: Int32Array;
   private readonly index: number;
   /** The number of this thread's last spins that have timed out, up to MAX_TIMEOUTS. */
   private timeouts = 0;
 
-  /** Without arguments, the object has its own unit. */
-  constructor(words: Int32Array = new Int32Array(1), index = 0) {
+  /** Without `words`, the object has its own unit. */
+  constructor(scheduler: Scheduler, words: Int32Array = new Int32Array(1), index = 0) {
+    this.scheduler = scheduler;
     this.words = words;
     this.index = index;
+  }
+
+  /** Reads the clock for spin loops, in ms. */
+  nowMs(): number {
+    return this.scheduler.spinClockMs();
   }
 
   /** How long to spin for a holder or a sharer, in ms. */

@@ -11,6 +11,7 @@
 import { microsecondClock } from '../env/clock.ts';
 import { type Host, type ProcessEvents, ServerEndedError, type Timer } from '../env/host.ts';
 import { forgetServers } from '../env/module-state.ts';
+import { systemPlatform } from '../env/process-host.ts';
 import { clearTimeout, setImmediate, setTimeout } from '../env/real-time.ts';
 import { isError } from '../env/thrown.ts';
 import { skeinError } from './errors.ts';
@@ -47,6 +48,19 @@ export class EmbeddedHost implements Host {
   readonly closed: Promise<void>;
   readonly clock: SharedClock;
   readonly nowMicros: () => number;
+  readonly realClock = systemPlatform.realClock;
+  readonly random = systemPlatform.random;
+  readonly files = systemPlatform.files;
+  readonly network = systemPlatform.network;
+  readonly threads = systemPlatform.threads;
+  readonly machine = systemPlatform.machine;
+  readonly spinClockMs = systemPlatform.spinClockMs;
+  readonly pause = systemPlatform.pause;
+  readonly nextIteration = systemPlatform.nextIteration;
+  readonly sleep = systemPlatform.sleep;
+  readonly setImmediate = systemPlatform.setImmediate;
+  readonly wait = systemPlatform.wait;
+  readonly waitAsync = systemPlatform.waitAsync;
   letsProcessEnd = false;
   /**
    * If true, `soon` runs its callback in a microtask of the current event loop iteration. Tests written for a mock
@@ -162,6 +176,10 @@ export class EmbeddedHost implements Host {
 
   // ---- the process
 
+  /** These do nothing, because signals and the exit of the process belong to the application. */
+  readonly onStopSignal = () => (): void => {};
+  readonly onProcessExit = (): void => {};
+
   readonly print = (line: string): void => this.onLine(line);
 
   /** Does nothing, because `closed` rejects with the cause of the failure. */
@@ -169,6 +187,7 @@ export class EmbeddedHost implements Host {
 
   /** Does nothing, because the paths of an embedded server are absolute (server-options.ts). */
   readonly enterDirectory = (): void => {};
+  readonly currentDirectory = (): string => process.cwd();
 
   readonly exit = (code: number, cause: string): never => {
     this.end(code === 0 ? null : (this.failure ?? cause));

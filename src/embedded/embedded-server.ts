@@ -166,7 +166,8 @@ function leaveDirectory(host: EmbeddedHost, acceptor: Acceptor, ipcServer: IpcSe
   host.hasEnded = true;
   const { settings, snapshots, shutdown } = acceptor;
   // The name of an unfinished snapshot contains the process id, so no later run would replace the file.
-  if (snapshots.running) removeQuietly(systemFiles, `${settings.path('dir')}/${temporaryName(settings)}`);
+  if (snapshots.running)
+    removeQuietly(systemFiles, `${settings.path('dir')}/${temporaryName(settings, host.machine.pid)}`);
   if (snapshots.running || !shutdown.stopAtExit()) return;
   claimsOf(host).releaseAll();
   ipcServer?.removeSockets();

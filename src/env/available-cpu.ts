@@ -4,7 +4,7 @@ import { cpus } from 'node:os';
 import { readKernelFile } from './cgroups.ts';
 
 /** CPU times summed over all cores, in ms. */
-interface CpuTimes {
+export interface CpuTimes {
   readonly idle: number;
   readonly all: number;
 }
@@ -40,12 +40,15 @@ export interface CoreUse {
  * Returns a function that reports the CPU usage since its previous call, or zeros on the first call. Its argument is
  * the current uptime in ms.
  */
-export function coreUseMeter(): (uptimeMs: number) => CoreUse {
+export function coreUseMeter(machine: {
+  cpuUsage(): NodeJS.CpuUsage;
+  cpuTimes(): CpuTimes;
+}): (uptimeMs: number) => CoreUse {
   let last: (CpuTimes & { ownMs: number; uptimeMs: number }) | null = null;
   return (uptimeMs) => {
     const before = last;
-    const { user, system } = process.cpuUsage();
-    last = { ...cpuTimes(), ownMs: (user + system) / 1000, uptimeMs };
+    const { user, system } = machine.cpuUsage();
+    last = { ...machine.cpuTimes(), ownMs: (user + system) / 1000, uptimeMs };
     if (before === null) return { idle: 0, own: 0 };
     const elapsedMs = uptimeMs - before.uptimeMs;
     const idle = last.all > before.all ? (last.idle - before.idle) / elapsedMs : Number.POSITIVE_INFINITY;

@@ -6,12 +6,12 @@
  */
 import fs from 'node:fs';
 import { constants as osConstants } from 'node:os';
-import { basename, dirname, isAbsolute, resolve } from 'node:path';
+import { dirname, resolve } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
 import { checkUpwards, WRITABLE_BY_OTHERS } from './compile-cache.ts';
 import { IS_NODE } from './runtime.ts';
 import { isError } from './thrown.ts';
-import { IS_WINDOWS, renameInPool, renameOnWindows } from './windows-files.ts';
+import { IS_WINDOWS, renameOnWindows } from './windows-files.ts';
 
 /** The open modes: read-only, read and write an existing file, or create a file that must not exist yet. */
 export const OPEN = { read: 0, update: 1, create: 2 } as const;
@@ -390,76 +390,6 @@ export function replaceFile(files: Files, directory: string, name: string, conte
   writeSynced(files, temporary, content, rights);
   files.rename(temporary, `${directory}/${name}`);
   files.syncDirectory(directory);
-}
-
-/**
- * Like `replaceFile`, for an operator's configuration file that may contain passwords. If `path` is a symbolic link,
- * its target is replaced, so that other readers of the target see the change.
- */
-export function replaceSettingsFile(path: string, content: Buffer): void {
-  const target = linkTarget(path);
-  replaceFile(systemFiles, dirname(target), basename(target), content, OWNER_ONLY);
-}
-
-/**
- * Resolves symbolic links and returns the final target, which need not exist. Throws the system error on failure,
- * including for a link loop.
- */
-function linkTarget(path: string): string {
-  if (fs.statSync(path, { throwIfNoEntry: false }) !== undefined) return fs.realpathSync.native(path);
-  if (fs.lstatSync(path, { throwIfNoEntry: false }) === undefined) return path;
-  const next = fs.readlinkSync(path);
-  // Do not normalize the path: `..` after a symlinked directory refers to the parent of the link's target.
-  return linkTarget(isAbsolute(next) ? next : `${dirname(path)}/${next}`);
-}
-
-/** Like `replaceFile`, but runs in libuv's thread pool, so that a slow disk does not block the calling thread. */
-export async function replaceFileInPool(path: string, content: Buffer, permissions?: number): Promise<void> {
-  const temporary = `${dirname(path)}/temp-${basename(path)}`;
-  // Remove any temporary file left by a crash, because overwriting it would keep its old permissions.
-  await fs.promises.rm(temporary, { force: true });
-  await fs.promises.writeFile(temporary, content, { flush: true, mode: permissions ?? dataPermissions(path) });
-  inheritPermissions(temporary, path);
-  await renameInPool(temporary, path);
-  await syncDirectoryInPool(dirname(path));
-}
-
-/**
- * Keeps a file open, so that removing or replacing it frees no disk blocks. Freeing them is slow for a large file, and
- * can wait for the disk even for a small one (the mount option `discard`). Returns a function that closes the file in
- * libuv's thread pool; its promise never rejects. Windows cannot replace an open file, so there it has no effect.
- */
-export function retainBlocks(path: string): () => Promise<void> {
-  try {
-    if (IS_WINDOWS) return async () => {};
-    const fd = fs.openSync(path, 'r');
-    return () => new Promise((resolve) => fs.close(fd, () => resolve()));
-  } catch {
-    // If the file cannot be opened, its blocks are freed synchronously.
-    return async () => {};
-  }
-}
-
-/**
- * Unlinks a file immediately, and frees its disk blocks in the background. Throws synchronously like
- * `systemFiles.remove`. The promise never rejects.
- */
-export function removeInBackground(path: string): Promise<void> {
-  const release = retainBlocks(path);
-  try {
-    systemFiles.remove(path);
-  } catch (error) {
-    void release();
-    throw error;
-  }
-  return release();
-}
-
-/** Works like `systemFiles.syncDirectory` in the thread pool. */
-export async function syncDirectoryInPool(path: string): Promise<void> {
-  if (IS_WINDOWS) return;
-  const directory = await fs.promises.open(path, 'r');
-  await directory.sync().finally(() => directory.close());
 }
 
 /** Creates or replaces a small file and syncs it. Removes it if that fails. */

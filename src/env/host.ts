@@ -1,15 +1,19 @@
 /**
- * The server's interface to its environment: time, the event loop and the process. `processHost` is for a standalone
- * server, which may reconfigure and exit its process. An embedded server uses a host that does neither
- * (src/embedded/embedded-host.ts).
+ * The server's interface to its environment: time, randomness, files, sockets, threads, the event loop and the process.
+ * Server code reaches none of these in any other way (rule "everything comes from the host"). There are three hosts:
+ *
+ *   processHost     a standalone server, which may reconfigure and exit its process (process-host.ts)
+ *   EmbeddedHost    a server inside an application, which does neither (src/embedded/embedded-host.ts)
+ *   SimulatedHost   one of many threads on many machines, all of which run in one real thread (test/simulation/server)
  */
-import { writeSync } from 'node:fs';
-import { getHeapStatistics } from 'node:v8';
-import { containerMemoryLimit } from './cgroups.ts';
-import { type Clock, microsecondClock, systemClock } from './clock.ts';
-import { collectGarbage, collector } from './compiler.ts';
-import { makeServerDirectory } from './files.ts';
-import { trimHeapsOfLibc } from './page-advice.ts';
+import type net from 'node:net';
+import type { MessageChannel, ResourceLimits, Worker, WorkerOptions } from 'node:worker_threads';
+import type { Scheduler } from '../../native-free-shm/sync/scheduler.ts';
+import type { Clock } from './clock.ts';
+import type { FileSystem } from './file-system.ts';
+import type { Machine } from './machine.ts';
+import type { PoolOptions, ThreadPool } from './new-thread.ts';
+import type { Random } from './random.ts';
 
 export interface ProcessEvents {
   onSignal(name: 'SIGTERM' | 'SIGINT'): void;
@@ -28,7 +32,48 @@ export type Timer = Pick<NodeJS.Timeout, 'close' | 'unref'>;
  */
 export class ServerEndedError extends Error {}
 
-export interface Host {
+/** TCP sockets. The methods work like their namesakes in `node:net`. */
+export interface Network {
+  createServer(options: net.ServerOpts, accept?: (socket: net.Socket) => void): net.Server;
+  connect(options: net.NetConnectOpts, onConnect?: () => void): net.Socket;
+  /** Works like `new net.Socket(options)`. */
+  createSocket(options: net.SocketConstructorOpts): net.Socket;
+  /** Returns the IP addresses of the machine's network interfaces. */
+  addresses(): string[];
+}
+
+/** The other threads of the process. A thread's name is the name of its entry file in `workers`. */
+export interface Threads {
+  /** Starts a thread. Throws if the thread cannot be created; later failures are emitted as its 'error' event. */
+  start(name: string, options?: WorkerOptions): Worker;
+  /** Starts a pool of threads that run tasks. Throws if the threads cannot be created. */
+  pool<Task, Result>(name: string, options: PoolOptions): ThreadPool<Task, Result>;
+  /** Creates two connected ports, which can be transferred to other threads. */
+  channel(): MessageChannel;
+  /** Returns true if the process has enough memory left for `count` more threads with these limits. */
+  hasMemoryFor(count: number, limits: ResourceLimits): boolean;
+}
+
+/** The parts of a host that a standalone and an embedded server both take from the operating system. */
+export interface Platform extends Scheduler {
+  readonly random: Random;
+  readonly files: FileSystem;
+  readonly network: Network;
+  readonly threads: Threads;
+  readonly machine: Machine;
+  /**
+   * The clock that all threads share. It is `Host.clock`, except in an embedded server, whose application can freeze
+   * and step that clock. Use it to measure real durations, and for deadlines of loops that block the thread.
+   */
+  readonly realClock: Clock;
+  /** Resolves after `ms` milliseconds. Unlike `Host.after`, it also resolves after an embedded server has stopped. */
+  pause(ms: number): Promise<void>;
+  /** Resolves in the next iteration of the event loop. */
+  nextIteration(): Promise<void>;
+}
+
+/** The environment of one thread of a server. */
+export interface Host extends Platform {
   readonly clock: Clock;
   /** True if the periodic tasks must not keep the process alive. */
   readonly letsProcessEnd?: boolean;
@@ -52,6 +97,10 @@ export interface Host {
   watch(work: Promise<unknown>): void;
   /** Subscribes `events` to signals and uncaught errors. */
   follow(events: ProcessEvents): void;
+  /** Calls `run` on SIGTERM and SIGINT, until the returned function is called. For use before `follow`. */
+  onStopSignal(run: () => void): () => void;
+  /** Calls `run` when a standalone server exits its process, while the other threads are still running. */
+  onProcessExit(run: () => void): void;
   /** Writes a log line. Used when the `logfile` setting is empty. */
   print(line: string): void;
   /** Reports why the server is exiting, as a line on standard error. */
@@ -61,6 +110,8 @@ export interface Host {
    * failure.
    */
   enterDirectory(dir: string, creates?: boolean): void;
+  /** Returns the base for relative paths. */
+  currentDirectory(): string;
   /**
    * Terminates the server, together with the process or thread that it owns. `cause` describes the failure, or is ''
    * for a clean exit.
@@ -96,44 +147,12 @@ export interface Host {
   afterThreads(free: () => void): void;
 }
 
-export const processHost: Host = {
-  clock: systemClock,
-  nowMicros: microsecondClock(systemClock),
-  soon: (run) => void setImmediate(run),
-  after: (ms, run) => setTimeout(run, ms),
-  guard: (run) => run,
-  watch() {},
-  follow({ onSignal, onAbort, onError }) {
-    process.on('SIGTERM', () => onSignal('SIGTERM'));
-    process.on('SIGINT', () => onSignal('SIGINT'));
-    // As in Redis: the server continues when its terminal closes.
-    process.on('SIGHUP', () => {});
-    const abort = (): void => {
-      onAbort();
-      process.off('SIGABRT', abort);
-      process.kill(process.pid, 'SIGABRT');
-    };
-    process.on('SIGABRT', abort);
-    process.on('uncaughtException', onError);
-    process.on('unhandledRejection', onError);
-    // The server continues when standard output is closed.
-    process.stdout.on('error', () => {});
-  },
-  print: (line) => void writeSync(1, line),
-  printError: (text) => void process.stderr.write(`${text}\n`),
-  enterDirectory(dir, creates = false) {
-    if (creates) makeServerDirectory(dir);
-    process.chdir(dir);
-  },
-  exit: (code) => process.exit(code),
-  trimMemory() {
-    collectGarbage();
-    trimHeapsOfLibc();
-  },
-  memoryLimit: containerMemoryLimit,
-  bufferBytes: () => getHeapStatistics().external_memory,
-  collectBuffers: () => collector()(),
-  kill: (signal) => void process.kill(process.pid, signal),
-  atExit() {},
-  afterThreads() {},
-};
+/** Runs `run` every `ms` milliseconds, until the returned timer is closed. Works like `setInterval`. */
+export function repeat(host: Pick<Host, 'after'>, ms: number, run: () => void): Pick<Timer, 'close'> {
+  const tick = (): void => {
+    timer = host.after(ms, tick);
+    run();
+  };
+  let timer = host.after(ms, tick);
+  return { close: () => timer.close() };
+}

@@ -1,4 +1,6 @@
 /** Delays between steps of work. They use real timers, even if a test has installed fake timers. */
+
+import { systemScheduler } from '../../native-free-shm/sync/scheduler.ts';
 import { setImmediate, setTimeout } from './real-time.ts';
 
 /** Resolves after `ms` milliseconds. */
@@ -11,12 +13,8 @@ export function nextIteration(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }
 
-const neverChanged = new Int32Array(new SharedArrayBuffer(4));
-
 /** Blocks the calling thread for `ms` milliseconds, which may be fractional. */
-export function sleep(ms: number): void {
-  Atomics.wait(neverChanged, 0, 0, ms);
-}
+export const { sleep } = systemScheduler;
 
 /** Runs an iterator of steps to completion without pausing between them, and returns its result. */
 export function runToEnd<Result>(steps: Iterator<unknown, Result>): Result {

@@ -1,5 +1,13 @@
-/** Random numbers from the system's secure generator. */
+/** Random numbers. A server takes them from the system's secure generator, and a simulation from its seed. */
 import { randomBytes, randomFillSync } from 'node:crypto';
+
+export interface Random {
+  /** Returns an integer from 0 to 2^32 - 1. Fast enough for the hot path, and may be called without its receiver. */
+  readonly uint32: () => number;
+  /** Returns `bytes` random bytes as hexadecimal digits. */
+  hex(bytes: number): string;
+  bytes(length: number): Buffer;
+}
 
 /** Returns a random integer from 0 to 2^32 - 1. */
 export function random32(): number {
@@ -23,3 +31,5 @@ export function quickRandom32(): number {
 export function randomHex(bytes: number): string {
   return randomBytes(bytes).toString('hex');
 }
+
+export const systemRandom: Random = { uint32: quickRandom32, hex: randomHex, bytes: randomBytes };

@@ -4,6 +4,7 @@
  */
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
+import type { Files } from './files.ts';
 import { pause, sleep } from './pauses.ts';
 import { randomHex } from './random.ts';
 import { isSystemError } from './thrown.ts';
@@ -77,6 +78,6 @@ export function replaceOpenFile(error: unknown, from: string, to: string): void 
 const successorOf = (path: string): string => `${path}.next`;
 
 /** Completes a `replaceOpenFile` that a crash has interrupted, on any system. Throws the system's error. */
-export function completeReplacement(path: string): void {
-  if (!fs.existsSync(path) && fs.existsSync(successorOf(path))) fs.renameSync(successorOf(path), path);
+export function completeReplacement(files: Files, path: string): void {
+  if (!files.exists(path) && files.exists(successorOf(path))) files.rename(successorOf(path), path);
 }

@@ -6,6 +6,8 @@ import {
   banned,
   CODE_DIRECTORIES,
   crowdedDirectories,
+  HOST_EXEMPTIONS,
+  hostBypasses,
   longComments,
   misshapen,
   projectSources,
@@ -24,7 +26,16 @@ describe('the project', () => {
     expect(sources.flatMap(upwardImports)).toEqual([]);
   });
 
-  test('clock, randomness, timers, files and sockets are used only in I/O modules; no any, no barrels', () => {
+  test('server code reaches the outside world only through its host', () => {
+    expect(sources.flatMap((source) => hostBypasses(source))).toEqual([]);
+  });
+
+  test.each(HOST_EXEMPTIONS)('an exemption from that rule is still needed: $reason', ({ path, uses = [''] }) => {
+    const found = sources.filter((source) => path.test(source.path)).flatMap((source) => hostBypasses(source, []));
+    expect(uses.filter((use) => !found.some((line) => line.endsWith(use)))).toEqual([]);
+  });
+
+  test('no banned constructs, such as any and barrels', () => {
     expect(sources.flatMap(banned)).toEqual([]);
   });
 
@@ -123,6 +134,16 @@ describe('the checks detect', () => {
     ['native-free-shm/a.ts', 'Math.random()'],
     ['src/engine/dispatch/a.ts', 'setTimeout(run, 5)'],
     ['src/storage/journal/a.ts', "import fs from 'node:fs';"],
+    ['src/server/main/a.ts', "import { type Clock, systemClock } from '../../env/clock.ts';"],
+    ['src/server/main/a.ts', "import { OPEN, systemFiles } from '../../env/files.ts';"],
+    ['src/server/main/shutdown.ts', 'process.pid + process.ppid'],
+    ['src/features/raft/a.ts', "import { connect, isIP } from 'node:net';"],
+    ['src/features/raft/a.ts', 'Atomics.wait(words, 0, 0); host.setImmediate(run);'],
+  ])('a bypass of the host in %s: %s', (path, text) => {
+    expect(hostBypasses(code(path, text))).toHaveLength(1);
+  });
+
+  test.each([
     ['test/unit/a.test.ts', 'await new Promise((r) => setTimeout(r, 100));'],
     ['test/unit/a.test.ts', "test('a', { timeout: 10_000 }, run);"],
     ['test/unit/a.test.ts', "test('a', () => {\n}, 5000);"],
@@ -150,7 +171,7 @@ describe('the checks detect', () => {
   });
 
   test('no banned construct in text that is only a comment', () => {
-    expect(banned(code('src/resp/a.ts', '// never Date.now()\n/* nor Math.random */ f(any(1));'))).toEqual([]);
+    expect(banned(code('src/resp/a.ts', '// never x as any\n/* nor y as any */ f(any(1));'))).toEqual([]);
   });
 
   test('long comments, missing comments, and crowded directories', () => {

@@ -46,23 +46,7 @@ interface Ban {
 }
 
 const nowhere = () => false;
-/**
- * The directories that may perform I/O. All other code receives the clock, randomness, files and sockets as parameters.
- */
-const EDGES =
-  /^(workers|bench|build|test|src\/(env|server|embedded|tools|features\/(migrate|replication|http|vectors\/cache|raft\/(node|peers|proxy|data)|cluster\/(node|slot-migration|cluster-ports))))[/.]/;
-const edges = (path: string) => EDGES.test(path);
 const BANS: readonly Ban[] = [
-  { what: 'the clock belongs to src/env', pattern: /\bDate\.now\b|\bnew Date\(\)/, allowed: edges },
-  { what: 'randomness belongs to src/env', pattern: /\bMath\.random\b|\brandomBytes\b/, allowed: edges },
-  { what: 'timers belong to the edges', pattern: /\bset(Timeout|Interval)\b/, allowed: edges },
-  {
-    what: 'files and sockets belong to the edges',
-    pattern: /^import (?!type)[^;]*'node:(fs|net)(\/promises)?'/m,
-    // Every thread checks the system's available memory before it commits memory, so this module must not depend on an
-    // injected file system.
-    allowed: (path) => edges(path) || path === 'native-free-shm/available-memory.ts',
-  },
   {
     what: 'a test waits for a condition (test/support/wait-until.ts)',
     pattern: /\bsetTimeout\b/,
@@ -105,6 +89,86 @@ export function banned(source: Source): string[] {
     const line = code.slice(0, code.search(ban.pattern)).split('\n').length;
     return `${source.path}:${line}: ${ban.what}`;
   });
+}
+
+/** The code that a simulation must be able to run. The rest of `src` creates hosts, or is not part of a server. */
+const HOSTED = /^(native-free-shm|src\/(?!main\.ts|(env|embedded|tools|diagnosis|features\/http)\/))/;
+/** Expressions that reach the outside world. The parts of `process` that never change are allowed. */
+const WORLD_EXPRESSIONS = [
+  /\b(Real)?Date\.now\b|\bnew (Real)?Date\(\)|\bMath\.random\b|\bAbortSignal\.timeout\b|\bAtomics\.wait(Async)?\b/,
+  /(?<![.\w])(set(Timeout|Interval|Immediate)(?=\()|performance(?=\.)|crypto(?=\.)|new MessageChannel)/,
+  /\.setTimeout\b/,
+  /(?<![.\w])process\.(pp?id|on|once|off|exit|kill|cwd|chdir|std\w+|uptime|hrtime|\w+(Usage|Memory))\b/,
+];
+/** The modules that reach the outside world, each with the values that may still be imported from it. */
+const WORLD_MODULES: readonly (readonly [module: RegExp, harmless: RegExp])[] = [
+  [/^node:(fs|os|v8|tls|dns|dgram|https?|timers|perf_hooks|child_process|worker_threads)\b/, /^constants$/],
+  [/^node:net$/, /^(isIP\w*|SocketAddress|BlockList)$/],
+  [/^node:crypto$/, /^(?!random|crypto$)/],
+  [/\/(scheduler|real-timers|env\/(process-host|machine|clock|random|new-thread|thread-memory|cgroups))\.ts$/, /^$/],
+  [/\/env\/(address-space|available-cpu|pauses|real-time)\.ts$/, /^(coreUseMeter|runToEnd|RealDate)$/],
+  [/\/env\/file(s|-system|-lock)\.ts$/, /^(?!system|lockFile|fileIdentity|realDirectory|findForeignLink|makeServer)/],
+];
+
+/** Returns the names by which a file reaches the outside world without a host: expressions and imported values. */
+function worldUses(text: string): string[] {
+  const code = codeOf(text);
+  const uses = WORLD_EXPRESSIONS.flatMap((pattern) => code.match(new RegExp(pattern, 'g')) ?? []);
+  for (const [, clause, from] of code.matchAll(/^import (?!type )([^;]*) from '([^']+)'/gm)) {
+    const harmless = WORLD_MODULES.find(([module]) => module.test(from))?.[1];
+    const names = clause.split(/[,{}]/).map((name) => name.trim());
+    if (harmless)
+      uses.push(...names.filter((name) => name !== '' && !name.startsWith('type ') && !harmless.test(name)));
+  }
+  return [...new Set(uses)];
+}
+
+/** The exceptions to rule "everything comes from the host". An exception without `uses` covers the whole file. */
+export const HOST_EXEMPTIONS: readonly { path: RegExp; uses?: readonly string[]; reason: string }[] = [
+  { path: /^native-free-shm\/sync\/(scheduler|real-timers)\./, reason: 'the scheduler of the real hosts' },
+  { path: /^src\/server\/net\/(tls|uring|passage|node-internals)\//, reason: 'only real sockets get there' },
+  { path: /^src\/server\/main\/(start-options|daemon|service-manager)\./, reason: 'the start of a real process' },
+  { path: /^(native-free-shm\/layout-doc|src\/lua\/compiler\/print-code)\./, reason: 'programs for developers' },
+  {
+    path: /^(native-free-shm\/(available-memory|shared-bytes|heap-budget)|src\/lua\/(runtime\/limits|library\/base-library))\./,
+    uses: ['readFileSync', 'performance', 'getHeapStatistics', 'resourceLimits'],
+    reason: 'memory is real under every host, so its limits must be real too',
+  },
+  {
+    path: /\/(sync\/(word-lock|reader-flags)|config\/settings-store|journal\/journal-(control|memory))\.ts$/,
+    uses: ['Atomics.wait'],
+    reason: 'a lock that is never held across a wait, so only real threads contend for it',
+  },
+  {
+    path: /^(native-free-shm\/sync\/doorbell|src\/storage\/journal\/sync-lanes)\./,
+    uses: ['Atomics.wait'],
+    reason: 'threads without an event loop, such as the sync lanes, are always real',
+  },
+  {
+    path: /^src\/server\/net\/(listener|socket-adoption)\./,
+    uses: ['chmodSync', 'chownSync', 'readFileSync', 'readSync'],
+    reason: 'Unix sockets, and reads from a real file descriptor',
+  },
+  {
+    path: /^src\/server\/main\/shutdown\./,
+    uses: ['writeSync', 'process.ppid'],
+    reason: 'the exit of an embedding application, and the parent process under `npm start`',
+  },
+  { path: /\/backlog\/link-notifier\./, uses: ['Atomics.waitAsync'], reason: 'only an embedding application waits' },
+  { path: /\/raft\/node\/waiting-ports\./, uses: ['createServer'], reason: 'the HTTP port' },
+  {
+    path: /\/(vectors\/row-graphs|vector-sets\/vector-sets)\./,
+    uses: ['threadId'],
+    reason: 'with a counter of the module, it forms an identity that is unique in the real process',
+  },
+];
+
+/** Returns the violations of rule "everything comes from the host". */
+export function hostBypasses({ path, text }: Source, exemptions = HOST_EXEMPTIONS): string[] {
+  if (!HOSTED.test(path)) return [];
+  const isExempt = (use: string): boolean =>
+    exemptions.some((one) => one.path.test(path) && (one.uses?.includes(use) ?? true));
+  return worldUses(text).flatMap((use) => (isExempt(use) ? [] : `${path}: ${use}`));
 }
 
 /** Returns violations of the rules for file names and sizes. */

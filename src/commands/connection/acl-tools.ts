@@ -4,7 +4,6 @@ import { CATEGORIES } from '../../engine/acl/categories.ts';
 import { wrongFormError } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Session } from '../../engine/api/session/session.ts';
-import { randomHex } from '../../env/random.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { namesInCategory } from '../server/command-introspection.ts';
@@ -23,13 +22,13 @@ export function aclCat(session: Session, args: Args, reply: ReplyWriter): void {
   else reply.bulkTexts(names);
 }
 
-export function aclGenpass(_session: Session, args: Args, reply: ReplyWriter): void {
+export function aclGenpass(session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count > 3) return reply.error(wrongFormError(args, 'ACL'));
   const bits = args.count === 2 ? DEFAULT_PASSWORD_BITS : longArgument(args, 2, reply);
   if (Number.isNaN(bits)) return;
   if (bits <= 0 || bits > MAX_PASSWORD_BITS) return reply.error(BAD_BITS);
   const digits = Math.ceil(bits / BITS_PER_DIGIT);
-  reply.bulkText(randomHex(Math.ceil(digits / 2)).slice(0, digits));
+  reply.bulkText(session.server.random.hex(Math.ceil(digits / 2)).slice(0, digits));
 }
 
 /** Runs ACL LOG [count | RESET]. A negative count shows no entries. */

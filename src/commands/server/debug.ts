@@ -32,7 +32,7 @@ export function debugReplicate(session: Session, args: Args, reply: ReplyWriter)
 }
 
 export function debugChangeReplId(session: Session, _args: Args, reply: ReplyWriter): void {
-  session.server.replication.resetReplicationIds(newHistoryId());
+  session.server.replication.resetReplicationIds(newHistoryId(session.server.random));
   reply.ok();
 }
 

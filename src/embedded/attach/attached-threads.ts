@@ -56,7 +56,10 @@ export class AttachedThreads {
       for (const latch of access.latches) latch.admitReaders();
     });
     this.doorbell = new Doorbell(this.control, CONTROL.doorbell);
-    this.doorbell.listen(host.guard(() => this.poll(), false));
+    this.doorbell.listen(
+      host.guard(() => this.poll(), false),
+      host,
+    );
     worker.featureParts.push({ onWake: () => this.threads.forEach(({ reads }) => void reads.collectIfDue()) });
     host.atExit(() => this.close());
   }

@@ -5,6 +5,7 @@
 import { EventEmitter } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { ByteStream } from '../db/db-connection.ts';
 import { serverClosed, skeinError } from '../errors.ts';
@@ -92,7 +93,7 @@ export class ServerLink {
       onSent() {},
       onClosed: () => events.emit('close'),
     });
-    if (!this.isListening) this.loopBell.listen(() => channels.poll());
+    if (!this.isListening) this.loopBell.listen(() => channels.poll(), systemScheduler);
     this.isListening = true;
     return Object.assign(events, {
       write: (bytes: Buffer) => channels.send(channel, bytes, 0, bytes.length),

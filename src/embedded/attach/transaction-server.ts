@@ -10,6 +10,7 @@
 import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { OpenTransaction } from '../../engine/api/session/open-transaction.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplySplitter } from '../../resp/reply-splitter.ts';
@@ -100,7 +101,10 @@ export class TransactionServer {
       accept: (channel) => (channel.listener = new Caller(channel, (caller) => this.ready.add(caller))),
     });
     this.reader.authenticated = true;
-    this.beginBell.listen(worker.host.guard(() => this.poll(), false));
+    this.beginBell.listen(
+      worker.host.guard(() => this.poll(), false),
+      systemScheduler,
+    );
   }
 
   /** Stops serving. With `isServerRunning` it also closes the callers' connections. */

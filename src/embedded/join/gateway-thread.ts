@@ -6,6 +6,7 @@
 import net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { type ChannelListener, Channels } from '../attach/channels.ts';
 import { SLOT, type SlotMemory, transactionBellOf } from '../attach/link-memory.ts';
 import { relayChannel } from './channel-socket.ts';
@@ -55,7 +56,7 @@ export async function runGateway(owner: MessagePort, { location, token, slot }: 
   // reconnects.
   listener.on('error', () => {});
   const doorbell = new Doorbell(new Int32Array(slot.words), SLOT.loopBell);
-  doorbell.listen(() => channels.poll());
+  doorbell.listen(() => channels.poll(), systemScheduler);
   owner.once('message', () => {
     // Drain the ring first, because it may still contain the reply to a final commit.
     while (channels.poll());

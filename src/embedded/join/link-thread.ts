@@ -11,6 +11,7 @@ import net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { type FileLock, hasCode } from '../../env/file-lock.ts';
 import { isPrivateDirectory, removeQuietly, systemFiles } from '../../env/files.ts';
 import { pause } from '../../env/pauses.ts';
@@ -100,7 +101,7 @@ export class LinkThread {
     program.on('message', (message: ToLink) => (message === 'close' ? this.end(null) : exitThread()));
     // Discard the application's liveness probes, which would otherwise accumulate in the port's queue.
     data.lifeline.on('message', () => {});
-    new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll());
+    new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll(), systemScheduler);
     setInterval(() => this.tick(), TICK_MS);
     try {
       if (data.forwards) this.port = await this.forwardingPort.listen();

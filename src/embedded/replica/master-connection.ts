@@ -6,6 +6,7 @@
  */
 import type net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
+import { systemNetwork } from '../../env/process-host.ts';
 import { setImmediate } from '../../env/real-time.ts';
 import { dial } from '../../server/net/outgoing/dial.ts';
 import { DbConnection, type SentRequest } from '../db/db-connection.ts';
@@ -91,7 +92,9 @@ export class MasterConnection {
   constructor(access: MasterAccess, address: string, db: number) {
     const { settings, connections } = access;
     const [host, port] = address.split(' ');
-    const socket = (this.socket = dial(settings, host, Number(port), { tls: settings.flag('tls-replication') }));
+    const socket = (this.socket = dial(systemNetwork, settings, host, Number(port), {
+      tls: settings.flag('tls-replication'),
+    }));
     socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
     socket.on('close', () => connections.delete(this));
     connections.add(this);

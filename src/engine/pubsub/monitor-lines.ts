@@ -26,8 +26,8 @@ function writeShown({ buf, starts, ends }: Args, arg: number, line: Buffer, offs
   return offset;
 }
 
-/** True if the monitors have been closed in the current burst of this thread. */
-let isOverrun = false;
+/** The logs, one for each worker, in whose current burst the monitors have been closed. */
+const overrun = new WeakSet<EventLog>();
 
 /**
  * Appends the MONITOR line for a command, unless the line is too long for the log. `origin` is the client's address, or
@@ -42,9 +42,9 @@ export function appendMonitorLine(
   args: Args,
   isSecret: (arg: number) => boolean,
 ): void {
-  if (log.isInBurst && !isOverrun) log.append(EVENT.overrun, -1, MONITOR_TOPIC, 0, args.buf, 0, 0);
-  isOverrun = log.isInBurst;
-  if (isOverrun) return;
+  if (log.isInBurst && !overrun.has(log)) log.append(EVENT.overrun, -1, MONITOR_TOPIC, 0, args.buf, 0, 0);
+  if (log.isInBurst) return void overrun.add(log);
+  overrun.delete(log);
   const seconds = Math.floor(micros / 1_000_000);
   const head = `+${seconds}.${String(micros - seconds * 1_000_000).padStart(6, '0')} [${db} ${origin.replace(/[\r\n]/g, ' ')}]`;
   // Compute the length first and write into a Buffer, because building the line for a large value as a string could

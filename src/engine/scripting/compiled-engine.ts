@@ -16,7 +16,6 @@ import { codeLength, releaseCode } from '../../lua/runtime/code-files.ts';
 import {
   allocate,
   BYTES_PER_MEASUREMENT,
-  heapBytes,
   isHeapFull,
   resetLimits,
   run,
@@ -78,6 +77,8 @@ export interface EngineDeps {
   /** Redis's version, for redis.REDIS_VERSION. */
   version: string;
   uptimeMs: () => number;
+  /** See Machine.heapBytes. The growth while a library loads counts as that library's memory. */
+  heapBytes: () => number;
   /** The sequence of math.random. If it is omitted, each script gets the same numbers, as before Redis 7. */
   randomSequence?: RandomSequence;
 }
@@ -279,13 +280,13 @@ export class CompiledEngine implements ScriptEngine {
   loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string {
     const main = this.compileLibrary(code);
     if (typeof main === 'string') return `ERR Error compiling function: ${main}`;
-    const heapBefore = heapBytes();
+    const heapBefore = this.deps.heapBytes();
     const functions = this.register(main, timeoutMs);
     if (typeof functions === 'string') {
       releaseCode(main);
       return functions;
     }
-    const variableBytes = Math.max(heapBytes() - heapBefore, 0);
+    const variableBytes = Math.max(this.deps.heapBytes() - heapBefore, 0);
     this.heap.recordCall(variableBytes);
     return {
       functions: functions.map(({ name, description, flags }) => ({ name, description, flags })),

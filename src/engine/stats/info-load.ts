@@ -1,7 +1,5 @@
 /** INFO load: the counters that src/diagnosis needs beyond the other sections. docs/guide/tuning.md lists them. */
 
-import { cpuTimes } from '../../env/available-cpu.ts';
-import { availableCores, cpuThrottling } from '../../env/cgroups.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';
 import { sum } from './memory-use.ts';
@@ -9,24 +7,24 @@ import { STALL_CAUSES } from './stalls.ts';
 
 /** Writes INFO load. It is not a default section, because it reads operating system files. */
 export function loadSection(source: InfoSource, fields: InfoFields, commands: readonly InfoCommand[]): void {
-  const { settings, counters, commandStats } = source;
-  const cores = availableCores();
-  const machine = cpuTimes();
+  const { settings, counters, commandStats, machine } = source;
+  const cores = machine.availableCores();
+  const times = machine.cpuTimes();
   // Report the real process uptime as the time base for rates, because a program that embeds the server can shift the
   // server's own clock.
-  fields.add('process_uptime_usec', Math.round(process.uptime() * 1e6));
+  fields.add('process_uptime_usec', Math.round(machine.uptimeMs() * 1000));
   fields.add('stat_resets', commandStats.resets);
   fields.add(
     'total_changes',
     source.samples.marks.raise('changes', () => counters.sum('changes')),
   );
-  fields.add('machine_cpu_ms', `idle=${machine.idle},total=${machine.all}`);
+  fields.add('machine_cpu_ms', `idle=${times.idle},total=${times.all}`);
   fields.add('available_cores', cores);
   fields.add(
     'available_workers',
     settings.number('workers') || Math.min(cores, settings.number('max-workers') || cores),
   );
-  const { periods, throttledPeriods } = cpuThrottling();
+  const { periods, throttledPeriods } = machine.cpuThrottling();
   fields.add('cpu_quota_periods', periods);
   fields.add('cpu_quota_throttled_periods', throttledPeriods);
   fields.add('protocol_errors', counters.sum('protocolErrors'));

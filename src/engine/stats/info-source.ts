@@ -6,6 +6,7 @@
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Machine } from '../../env/machine.ts';
 import type { LinkState } from '../../storage/backlog/link-state.ts';
 import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
 import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
@@ -71,6 +72,7 @@ export interface InfoJournal {
 export interface FeatureContext {}
 
 export interface InfoSource {
+  readonly machine: Machine;
   readonly settings: SettingsStore;
   readonly clients: ClientRecords;
   readonly commandStats: CommandStats;

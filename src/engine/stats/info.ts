@@ -3,7 +3,6 @@
  * Skein is reported as 0 if that is accurate (the event never occurs in Skein), and is omitted otherwise.
  */
 
-import os from 'node:os';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { supervisorOf } from '../../config/supervisor-of.ts';
 import { SKEIN_VERSION } from '../../config/version.ts';
@@ -22,15 +21,6 @@ import type { CounterName } from './server-counters.ts';
 import { addDiskWaitFields } from './slow-disk.ts';
 
 const SECONDS_PER_DAY = 86_400;
-let machine: { readonly system: string; readonly memoryBytes: number } | undefined;
-
-/**
- * Returns the operating system name and total memory. As in Redis, they are read only once, because that requires
- * system calls.
- */
-function machineFacts(): NonNullable<typeof machine> {
-  return (machine ??= { system: `${os.type()} ${os.release()} ${os.machine()}`, memoryBytes: os.totalmem() });
-}
 
 /**
  * For each shard, whether its keys are included in the statistics of the client's node. Null if the client did not
@@ -69,7 +59,7 @@ function server(source: InfoSource, fields: InfoFields, _commands: unknown, coun
   fields.add('redis_version', source.settings.text('redis-version'));
   fields.add('skein_version', SKEIN_VERSION);
   fields.add('redis_mode', modeName(source, counted !== null));
-  fields.add('os', machineFacts().system);
+  fields.add('os', source.machine.facts().system);
   fields.add('arch_bits', 64);
   fields.add('node_version', process.versions.node);
   fields.add('process_id', source.pid);
@@ -166,7 +156,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('used_memory_vm_total', heapBytes);
   fields.add('used_memory_functions', libraryBytes);
   fields.bytes('used_memory_scripts', scriptBytes + libraryBytes);
-  fields.bytes('total_system_memory', machineFacts().memoryBytes);
+  fields.bytes('total_system_memory', source.machine.facts().memoryBytes);
   fields.bytes('maxmemory', source.settings.number('maxmemory'));
   fields.add('maxmemory_policy', source.settings.text('maxmemory-policy'));
   memoryRules(source, fields);
@@ -411,8 +401,8 @@ function stats(source: InfoSource, fields: InfoFields): void {
   fields.zeros(...UNUSED_STATS);
 }
 
-function cpu(_source: InfoSource, fields: InfoFields): void {
-  const { system, user } = process.cpuUsage();
+function cpu(source: InfoSource, fields: InfoFields): void {
+  const { system, user } = source.machine.cpuUsage();
   fields.add('used_cpu_sys', (system / 1e6).toFixed(6));
   fields.add('used_cpu_user', (user / 1e6).toFixed(6));
   fields.add('used_cpu_sys_children', '0.000000');

@@ -8,7 +8,6 @@
  */
 import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import type { InfoSource, InfoSpace } from './info-source.ts';
-import { residentBytes } from './resident-memory.ts';
 
 /** Returns the distinct page pools of the shards. */
 export function poolsOf({ spaces }: Pick<InfoSource, 'spaces'>): PagePool[] {
@@ -30,7 +29,7 @@ export function slotIndexBytes(space: InfoSpace): number {
 
 /** A measurement of the memory usage at construction time. All sizes are in bytes. */
 export class MemoryUse {
-  readonly rss = residentBytes();
+  readonly rss: number;
   /** The blocks of keys, values and their tables. */
   readonly dataBytes: number = 0;
   /** The free blocks in the slabs of the data. Defragmentation reduces them. */
@@ -46,7 +45,8 @@ export class MemoryUse {
   /** Redis's used_memory: everything that counts towards maxmemory, plus `notCountedBytes`. */
   readonly usedBytes: number;
 
-  constructor(source: Pick<InfoSource, 'spaces' | 'journals' | 'replication' | 'usedBytes'>) {
+  constructor(source: Pick<InfoSource, 'spaces' | 'journals' | 'replication' | 'usedBytes' | 'machine'>) {
+    this.rss = source.machine.residentBytes();
     for (const { arena, index } of source.spaces) {
       this.dataBytes += arena.liveBytes() + (index?.arena.liveBytes() ?? 0);
       this.slabFreeBytes += arena.usedPageBytes() + (index?.arena.usedPageBytes() ?? 0);

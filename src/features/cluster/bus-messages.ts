@@ -7,6 +7,7 @@
 
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import {
   createEventLog,
   EVENT,
@@ -65,7 +66,7 @@ export class BusMessages {
    * Calls `send` for each message that this node's clients publish. Calls `onLoss` if the cluster thread fell behind by
    * the whole capacity of the log and skipped messages.
    */
-  listen(send: (publication: Publication) => void, onLoss: () => void): void {
+  listen(send: (publication: Publication) => void, onLoss: () => void, scheduler: Scheduler): void {
     const show = ({ kind, buf, aStart, aEnd, bEnd }: LogRecord): void => {
       const own = Buffer.from(buf.subarray(aStart, bEnd));
       const edge = aEnd - aStart;
@@ -76,7 +77,7 @@ export class BusMessages {
       const outcome = this.outgoing.read(show);
       if (outcome === READ_LOST) onLoss();
       return outcome !== READ_ALL;
-    });
+    }, scheduler);
   }
 
   /**

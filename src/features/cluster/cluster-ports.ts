@@ -4,11 +4,9 @@
  */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
-import { randomHex } from '../../env/random.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { MainPart } from '../../server/main/feature.ts';
 import { type NodePorts, portOfNode } from '../../server/net/tcp-listeners.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
 import { openTopology, type TopologyTable } from '../../storage/shard/topology.ts';
 import { refuseStripedData } from '../nodes/striped-data.ts';
@@ -27,7 +25,7 @@ const MAX_ADDRESS_LENGTH = 255;
  */
 export function clusterPortsPart(acceptor: Acceptor): MainPart {
   refuseStripedData(acceptor);
-  acceptor.listeners.useNodePorts(new ClusterPorts(acceptor.settings, acceptor.access, acceptor.memory.topology));
+  acceptor.listeners.useNodePorts(new ClusterPorts(acceptor));
   return {};
 }
 
@@ -37,11 +35,11 @@ class ClusterPorts implements NodePorts {
   private readonly table: TopologyTable;
   private readonly nodes: WorkerNodes;
 
-  constructor(settings: SettingsStore, access: ShardAccess, memory: SharedArrayBuffer) {
+  constructor({ host, settings, access, memory }: Acceptor) {
     this.settings = settings;
     this.owners = access.owners;
-    this.table = openTopology(memory);
-    this.nodes = new WorkerNodes(access.shardOfSlot, access.owners.ofShard, () => randomHex(20));
+    this.table = openTopology(memory.topology);
+    this.nodes = new WorkerNodes(access.shardOfSlot, access.owners.ofShard, () => host.random.hex(20));
   }
 
   /** The number of nodes that need a port. */

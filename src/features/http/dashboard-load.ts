@@ -11,7 +11,6 @@ import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts
 import type { ServerContext } from '../../engine/api/session/session.ts';
 import { COMMAND_CAPACITY } from '../../engine/stats/command-stats.ts';
 import { BUCKETS } from '../../engine/stats/latency-histograms.ts';
-import { residentBytes } from '../../engine/stats/resident-memory.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { CommandWords } from './command-frames.ts';
 import type { Totals } from './dashboard/load-sample.ts';
@@ -71,7 +70,7 @@ export class DashboardLoad {
       evicted: counters.sum('evictedKeys'),
       expired: counters.sum('expiredKeys'),
       memory: server.usedBytes(),
-      resident: residentBytes(),
+      resident: server.machine.residentBytes(),
       clients: Math.max(0, server.clients.count() - server.replication.replicas.all().length - words[COUNTS.clients]),
       latency: server.latencyHistograms.distribution(called, words.subarray(LATENCY_AT, COMMANDS_AT)),
     };

@@ -17,7 +17,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { GLOBAL, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
 import { ENTRY_HEAD_BYTES, PART_HEAD_BYTES, writeEntryHead, writePartHead } from './data-entry.ts';
-import { inSlices } from './long-work.ts';
+import { inSlices, type OnSlice } from './long-work.ts';
 
 const TRIES_PER_NAP = 64;
 
@@ -63,7 +63,7 @@ export class EntryCutter {
    * Copies the newly published records into the payload of the log entry at `index`. Returns null if there are none.
    * `nowMs` is in Unix ms.
    */
-  cut(index: number, nowMs: number): Buffer | null {
+  cut(index: number, nowMs: number, onSlice?: OnSlice): Buffer | null {
     if (this.hasFence) this.hasFence = false;
     else this.captureHeads();
     let bytes = 0;
@@ -76,7 +76,7 @@ export class EntryCutter {
       const length = this.lengthOf(i);
       if (length === 0) return start;
       at = writePartHead(entry, at, this.first + i, length);
-      inSlices(length, (from, to) => this.chains[i].copyOut(start + from, start + to, entry, at + from));
+      inSlices(length, onSlice, (from, to) => this.chains[i].copyOut(start + from, start + to, entry, at + from));
       at += length;
       words.storeWritten(start + length);
       return start + length;

@@ -1,7 +1,6 @@
 /** Replication on the main thread: the role, full synchronizations and failovers. */
 
 import type { Requester } from '../../engine/api/session/acceptor-requests.ts';
-import { systemFiles } from '../../env/files.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import { oneReply } from '../../server/main/acceptor-failures.ts';
 import type { MainPart } from '../../server/main/feature.ts';
@@ -31,14 +30,14 @@ export interface ReplicationMain {
 /** Creates the part, and sets `acceptor.features.replication`. */
 export function replicationMainPart(acceptor: Acceptor): MainPart {
   const { host, settings, log, access, stream, clientPause, saves, snapshots, supervisor } = acceptor;
-  const replicaWatch = new ReplicaWatch(settings, access, stream);
+  const replicaWatch = new ReplicaWatch(host, settings, access, stream);
   const role = new ReplicaRole(acceptor);
   const failover = new Failover({ host, settings, stream, clientPause, role, log });
   const fullSyncs = new FullSyncs({
     host,
     settings,
     log,
-    files: systemFiles,
+    files: host.files,
     access,
     saves,
     snapshots,
@@ -54,11 +53,11 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
     recoverable: { failover: oneReply },
     tasks: periodicTasks(acceptor, main),
     async beforeLoad() {
-      if (acceptor.durabilityProvider !== undefined) stream.beginStandby(newHistoryId());
+      if (acceptor.durabilityProvider !== undefined) stream.beginStandby(newHistoryId(host.random));
     },
     async afterLoad() {
       await replicaWatch.countGoodReplicas(host.clock.monotonicMs());
-      restoreApplyError(settings, stream, log);
+      restoreApplyError(host.files, settings, stream, log);
     },
     endLoading: () => resumeHistory(acceptor),
     async afterStart() {
@@ -82,12 +81,12 @@ export function replicationMainPart(acceptor: Acceptor): MainPart {
  * Starts or ends the replication history when Raft leadership changes: only the leader has a replication stream
  * (rule "only commits leave a group"). Runs under all latches.
  */
-function changeLead({ settings, access, stream }: Acceptor, fullSyncs: FullSyncs, leads: boolean): void {
+function changeLead({ host, settings, access, stream }: Acceptor, fullSyncs: FullSyncs, leads: boolean): void {
   if (leads) {
     stream.endStandby();
-    return switchFeed(settings, access, stream);
+    return switchFeed(settings, access, stream, host.random);
   }
-  stream.beginStandby(newHistoryId());
+  stream.beginStandby(newHistoryId(host.random));
   Atomics.and(access.process, PROCESS.notify, ~NOTIFY.stream);
   fullSyncs.recordLostLead();
 }

@@ -4,7 +4,6 @@
  */
 
 import { NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
-import { realDirectory, systemFiles } from '../../env/files.ts';
 import { shardsOf } from '../../server/persistence/loading/load-shares.ts';
 import type { LoadJob } from '../../server/persistence/loading/worker-replay.ts';
 import { underAllLatches } from '../../server/threads/all-latches.ts';
@@ -28,7 +27,7 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
   const { host, start, executor, limits, settings, control, durability, counters } = worker;
   const feeds = new ReplicaFeeds({
     host,
-    files: systemFiles,
+    files: host.files,
     log: worker.replication,
     worker: start.worker,
     access: worker.access,
@@ -89,11 +88,11 @@ function messageHandlers(
 }
 
 /** Loads the worker's share of the shards from the snapshot of the master. */
-function* loadSnapshot({ access, loader, settings }: WorkerThread, request: SyncLoadRequest): LoadJob {
+function* loadSnapshot({ host, access, loader, settings }: WorkerThread, request: SyncLoadRequest): LoadJob {
   const reader = request.share.part;
   const wakeWorker = (worker: number): void => access.wakeWorker(worker);
   const parts = loader.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
-  const hasDirectory = realDirectory(settings.path('dir')) !== null;
+  const hasDirectory = host.files.realDirectory(settings.path('dir')) !== null;
   const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, hasDirectory, wakeWorker });
   yield* loader.waitForDelay();
   return { kind: 'sync-loaded', outcome };
@@ -113,7 +112,7 @@ function settingEffects({
     return null;
   };
   const replicate = (): null => {
-    underAllLatches(access, () => switchRole(settings, access, stream));
+    underAllLatches(access, () => switchRole(settings, access, stream, host.random));
     checkReplicas();
     control.send({ kind: 'replicate', worker: start.worker, session: NO_SESSION });
     return null;
@@ -129,12 +128,12 @@ function settingEffects({
     'replica-serve-stale-data': replicate,
     'replica-ignore-apply-errors': replicate,
     'repl-dialect': () => {
-      underAllLatches(access, () => applyDialectSetting(settings, stream));
+      underAllLatches(access, () => applyDialectSetting(settings, stream, host.random));
       return null;
     },
     'feed-backlog-size': () => {
       if ((access.stateBits() & STATE.loading) !== 0) return 'the data set is being loaded';
-      underAllLatches(access, () => switchFeed(settings, access, stream));
+      underAllLatches(access, () => switchFeed(settings, access, stream, host.random));
       return null;
     },
   };

@@ -96,6 +96,7 @@ async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
   if (acceptor.shutdown.hasBegun) await acceptor.shutdown.untilCancelled();
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is already being loaded\r\n';
   const errorText = await reloadJournals({
+    host: acceptor.host,
     supervisor,
     access,
     memory: memory.journal,

@@ -30,7 +30,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     clock: acceptor.host.clock,
   });
   const slowDisk = new SlowDiskReport({
-    waits: new DiskWaits(acceptor.memory.journal),
+    waits: new DiskWaits(acceptor.memory.journal, acceptor.host.realClock),
     events: new LatencyEvents(acceptor.memory.latencyEvents),
     log,
     thresholdMs: () => settings.number('latency-monitor-threshold'),

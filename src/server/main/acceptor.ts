@@ -3,7 +3,6 @@
  * connections to the workers.
  */
 
-import { unlinkSync } from 'node:fs';
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { settingsConflict } from '../../config/settings-config.ts';
@@ -24,7 +23,6 @@ import { ServerSamples } from '../../engine/stats/server-samples.ts';
 import { ShardLoads } from '../../engine/stats/shard-loads.ts';
 import { coreUseMeter } from '../../env/available-cpu.ts';
 import type { Host } from '../../env/host.ts';
-import { randomHex } from '../../env/random.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { unknownShardError } from '../../storage/journal/journal-policies.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -50,7 +48,7 @@ import { commandsNamedBy } from '../threads/command-names.ts';
 import { FreePages } from '../threads/free-pages.ts';
 import { IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage } from '../threads/message-handlers.ts';
-import { maxClients, openFileLimit } from '../threads/open-files.ts';
+import { maxClients } from '../threads/open-files.ts';
 import { runPeriodically } from '../threads/periodic-tasks.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
 import { wantedShards } from '../threads/shard-count.ts';
@@ -143,7 +141,7 @@ export class Acceptor {
     const startup = (this.startup = new Startup(settings, host, loaded.configFile === ''));
     const log = (this.log = startup.log);
     for (const feature of unused) {
-      const refusal = feature.refuseOwnData?.(settings.path('dir')) ?? null;
+      const refusal = feature.refuseOwnData?.(host.files, settings.path('dir')) ?? null;
       if (refusal !== null) startup.fatal(refusal);
     }
     const dataMode: DataMode = Object.assign({}, ...starts.map((start) => start.dataMode));
@@ -152,12 +150,15 @@ export class Acceptor {
     // Only an explicitly configured shard count is enforced on an existing data set. A default, such as the library's
     // single shard, applies only to a new data set.
     const isShardCountExplicit = wanted !== 0 && loaded.mentioned.has('shards');
-    const shards = startup.step(CANNOT_LOAD, () => dataDirectory.open(wantedShards(wanted), isShardCountExplicit));
+    const shards = startup.step(CANNOT_LOAD, () =>
+      dataDirectory.open(wantedShards(wanted, host.machine.availableCores()), isShardCountExplicit),
+    );
     const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
     if (policyError !== null) startup.fatal(policyError);
     this.firstWorkers = workerLinks;
     const memory = (this.memory = startup.step('The shared memory cannot be reserved', () =>
       createProcessMemory(
+        host,
         settings,
         settingsMemory,
         workerLinks.length,
@@ -169,10 +170,10 @@ export class Acceptor {
     const { shared, journal } = memory;
     const workers = shared.maxWorkers;
     this.threads = FIRST_WORKER + workers;
-    const access = (this.access = new ShardAccess(shared, ACCEPTOR, this.threads));
+    const access = (this.access = new ShardAccess(shared, ACCEPTOR, this.threads, host));
     this.commands = commandsNamedBy(commands, settings.text('rename-command'));
     const users = (this.users = threadUsers(memory.users, this.commands, settings, access));
-    const errorText = loadUsers(settings, users);
+    const errorText = loadUsers(host.files, settings, users);
     if (errorText !== null) startup.fatal(`The users cannot be loaded: ${errorText}`);
     const saves = (this.saves = new Float64Array(memory.saves));
     const counters = (this.counters = new Counters(memory.counters, COUNTER_NAMES, workers + 1));
@@ -181,7 +182,7 @@ export class Acceptor {
       shared: this.samples.container,
       log,
       readLimit: host.memoryLimit,
-      measure: () => measureMemory(access),
+      measure: () => measureMemory(access, host.machine),
       returnPages: (bytes) => this.freePages.returnNow(bytes),
       maxmemory: () => settings.number('maxmemory'),
     });
@@ -293,7 +294,7 @@ export class Acceptor {
       owners: access.owners,
       counters: counters.own(workers),
       uptimeMs: host.clock.uptimeMs,
-      coreUse: coreUseMeter(),
+      coreUse: coreUseMeter(host.machine),
       hasBackgroundJob: () => snapshots.running,
       heldMicros: (shard) => shardLoads.heldMicros(shard),
       openConnections: () => this.newConnections.open,
@@ -302,6 +303,7 @@ export class Acceptor {
       send: (worker, message) => supervisor.send(worker, message),
     });
     this.listeners = new TcpListeners({
+      host,
       settings,
       tls,
       accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
@@ -342,7 +344,7 @@ export class Acceptor {
     // `readerWorks` opens a port and waits for the event loop. Skip that probe for a server without a port, such as a
     // mock, which must do neither.
     const listens = listenersOf(settings).length > 0;
-    const staticReader = listens ? process.env['SKEIN_READER'] !== 'data' && (await readerWorks()) : null;
+    const staticReader = listens ? process.env['SKEIN_READER'] !== 'data' && (await readerWorks(host)) : null;
     if (staticReader === false)
       log.line(
         'notice',
@@ -379,11 +381,14 @@ export class Acceptor {
       wakeTasks();
       return false;
     }, false);
-    access.doorbells[ACCEPTOR].listen(onWake);
+    access.doorbells[ACCEPTOR].listen(onWake, host);
     host.atExit(() => access.doorbells[ACCEPTOR].close());
     const timeout = host.after(TIMEOUT_MS, () => this.acceptClients());
     await this.load();
-    const errorText = switchRules({ access, memory: this.memory.journal }, settings.text('durability-rule'));
+    const errorText = switchRules(
+      { host: this.host, access, memory: this.memory.journal },
+      settings.text('durability-rule'),
+    );
     if (errorText !== null) startup.fatal(`The durability rules cannot be applied: ${errorText}`);
     switchMemoryRules(access, settings.text('memory-rule'));
     startup.hasWriters = true;
@@ -408,7 +413,7 @@ export class Acceptor {
     const workers = min === max ? max : `${min} to ${max}`;
     log.line(
       'notice',
-      `Workers: ${workers}, shards: ${access.spaces.length}, port: ${mainPort(settings)}, PID: ${process.pid}`,
+      `Workers: ${workers}, shards: ${access.spaces.length}, port: ${mainPort(settings)}, PID: ${this.host.machine.pid}`,
     );
     const notice = NOTICES[this.sockets.mode];
     if (notice !== '') log.line('notice', notice);
@@ -439,7 +444,7 @@ export class Acceptor {
       await dataDirectory.takeOver(supervisor, access, journal, snapshots);
       dataDirectory.writeGuard();
       if (dataDirectory.hasDataSet) recordClaim(access.process, dataDirectory.location);
-      if (dataDirectory.hasDataSet) recordFileSizes(saves, dataSetLocation(this.settings), journal.shards);
+      if (dataDirectory.hasDataSet) recordFileSizes(saves, dataSetLocation(this.settings, this.host), journal.shards);
     } catch (error) {
       this.startup.fail(CANNOT_LOAD, error);
     }
@@ -462,7 +467,7 @@ export class Acceptor {
     const path = settings.path('unixsocket');
     if (path === '') return;
     try {
-      unlinkSync(path);
+      this.host.files.remove(path);
     } catch {
       // The socket file does not exist, or it cannot be removed, in which case listening fails below.
     }
@@ -479,10 +484,11 @@ export class Acceptor {
   /** Lowers `maxclients` if that many clients would exhaust the file descriptors that the server needs for itself. */
   private limitClients(): void {
     const { settings, startup, log } = this;
+    const { machine } = this.host;
     const laterWorkers = this.pool.range.max - this.firstWorkers.length;
-    const max = maxClients(this.newConnections.waiting, this.memory.shared.shards.length, laterWorkers);
+    const max = maxClients(machine, this.newConnections.waiting, this.memory.shared.shards.length, laterWorkers);
     if (settings.number('maxclients') <= max) return;
-    const allowed = `the system allows ${openFileLimit()} open files (ulimit -n)`;
+    const allowed = `the system allows ${machine.openFileLimit()} open files (ulimit -n)`;
     if (max < 1) startup.fatal(`No file descriptors are left for clients: ${allowed}. Raise that limit.`);
     settings.change(() => new Map([['maxclients', max]]));
     log.line('warning', `maxclients has been reduced to ${max}: ${allowed}`);
@@ -491,8 +497,8 @@ export class Acceptor {
   private async startThreads(staticReader: boolean | null, usesUring: boolean): Promise<void> {
     const { memory, threads } = this;
     const identity: Identity = {
-      pid: process.pid,
-      runId: randomHex(20),
+      pid: this.host.machine.pid,
+      runId: this.host.random.hex(20),
       startedMs: this.startedMs,
       executablePath: process.argv[1] ?? '',
       configFile: this.loaded.configFile,

@@ -17,7 +17,7 @@
 import type { ContainerLimit, DataBounds } from '../../engine/stats/container-limit.ts';
 import { humanBytes } from '../../engine/stats/human-bytes.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { residentBytes } from '../../engine/stats/resident-memory.ts';
+import type { Machine } from '../../env/machine.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 const MIB = 2 ** 20;
@@ -55,10 +55,10 @@ export interface ProcessUse {
 }
 
 /** Measures the memory usage of this process. Acquires no latch. */
-export function measureMemory(access: ShardAccess): ProcessUse {
+export function measureMemory(access: ShardAccess, machine: Machine): ProcessUse {
   const reusableBytes = access.pools.reduce((sum, pool) => sum + pool.sizes().readyBytes, 0);
   return {
-    neededBytes: residentBytes() - reusableBytes,
+    neededBytes: machine.residentBytes() - reusableBytes,
     reusableBytes,
     pageBytes: access.spaces.reduce(
       (sum, { arena, index }) => sum + arena.usedPageBytes() + index!.arena.usedPageBytes(),

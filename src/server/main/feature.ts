@@ -17,6 +17,7 @@ import { addHelp } from '../../engine/api/help-reply.ts';
 import { addWrappedRecord } from '../../engine/api/records/dialect-records.ts';
 import { addMissingCommands } from '../../engine/api/spec/unknown-commands.ts';
 import { addModule } from '../../engine/stats/modules.ts';
+import type { Files } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { addDataTypes } from '../../storage/keyspace/data-type-table.ts';
 import type { SharedMemory } from '../../storage/shard/shared-memory.ts';
@@ -36,7 +37,7 @@ export interface Feature extends WorkerFeature {
    * Called instead of `main` if the feature is disabled. Returns an error message if the directory `dir` contains data
    * that only this feature can read, otherwise null.
    */
-  refuseOwnData?(dir: string): string | null;
+  refuseOwnData?(files: Files, dir: string): string | null;
 }
 
 /**

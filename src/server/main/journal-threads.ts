@@ -4,14 +4,13 @@ import type { Worker } from 'node:worker_threads';
 import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { errnoText, systemFiles } from '../../env/files.ts';
+import { errnoText } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { newThread } from '../../env/new-thread.ts';
-import { hasMemoryForThreads } from '../../env/thread-memory.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { JournalReport } from '../../storage/journal/committer.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { JOURNAL_STATE, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { JournalMessage } from '../../storage/journal/journal-thread.ts';
 import { takeLaneRequest } from '../../storage/journal/sync-lanes.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { JournalRenewal } from '../persistence/journal-renewal.ts';
@@ -47,7 +46,7 @@ export class JournalThreads {
   constructor(deps: JournalThreadsDeps) {
     this.deps = deps;
     this.control = new JournalControl(deps.memory.journal);
-    deps.host.afterThreads(() => this.control.closeFiles(systemFiles));
+    deps.host.afterThreads(() => this.control.closeFiles(deps.host.files));
   }
 
   /** Starts the journal thread. Throws a system error (with `syscall`) if there is not enough memory for the thread. */
@@ -60,8 +59,7 @@ export class JournalThreads {
     this.hasStarted = true;
     const { host } = this.deps;
     this.running = new Promise((resolve) => {
-      const onMessage = (message: JournalReport | 'running') =>
-        message === 'running' ? resolve() : this.onReport(message);
+      const onMessage = (message: JournalMessage) => (message === 'running' ? resolve() : this.onReport(message));
       thread.on('message', host.guard(onMessage, undefined));
     });
   }
@@ -96,14 +94,15 @@ export class JournalThreads {
       return;
     }
     // Sync lanes are only an optimization, so start them only if enough memory remains for the snapshot thread.
-    if (!takeLaneRequest(journal, () => hasMemoryForThreads(journal.lanes + 1, JOURNAL_THREAD_LIMITS))) return;
+    if (!takeLaneRequest(journal, () => this.deps.host.threads.hasMemoryFor(journal.lanes + 1, JOURNAL_THREAD_LIMITS)))
+      return;
     for (let lane = 0; lane < journal.lanes; lane++)
       this.startThread('sync-lane', { journal, lane }, `skein-sync-${lane}`, `sync lane ${lane}`);
   }
 
   private startThread(file: string, workerData: object, name: string, title: string): Worker {
     // Disable file descriptor tracking, because other threads may close the files that this thread opens.
-    const thread = newThread(file, {
+    const thread = this.deps.host.threads.start(file, {
       workerData,
       name,
       trackUnmanagedFds: false,

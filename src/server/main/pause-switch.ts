@@ -7,7 +7,6 @@
  * Invariant 2: ending a pause only allows commands to run, so it needs no latch.
  */
 import type { Host, Timer } from '../../env/host.ts';
-import { pause } from '../../env/pauses.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { INTEREST, PAUSE_BITS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -23,14 +22,14 @@ const POLL_MS = 1;
 export class ClientPause {
   private readonly access: ShardAccess;
   private readonly wakeWorkers: () => void;
-  private readonly host: Pick<Host, 'clock' | 'after'>;
+  private readonly host: Pick<Host, 'clock' | 'after' | 'pause'>;
   private queue: Promise<void> = Promise.resolve();
   /** The current holders of a write pause: a failover or a shutdown. CLIENT UNPAUSE does not end such a pause. */
   private readonly holders = new Set<object>();
   private timer: Timer | undefined;
 
   /** `wakeWorkers` must wake all workers, so that they run their paused commands. */
-  constructor(access: ShardAccess, wakeWorkers: () => void, host: Pick<Host, 'clock' | 'after'>) {
+  constructor(access: ShardAccess, wakeWorkers: () => void, host: Pick<Host, 'clock' | 'after' | 'pause'>) {
     this.access = access;
     this.wakeWorkers = wakeWorkers;
     this.host = host;
@@ -55,7 +54,7 @@ export class ClientPause {
 
   /** Resolves when no MIGRATE is in progress, or when `mayWait` returns false. */
   async waitForMoves(mayWait: () => boolean): Promise<void> {
-    while (mayWait() && this.isMovingKeys) await pause(POLL_MS);
+    while (mayWait() && this.isMovingKeys) await this.host.pause(POLL_MS);
   }
 
   /** Pauses new writes until `release` is called with the same `holder`. Resolves when the pause is in effect. */

@@ -18,8 +18,7 @@ import { createServerSamples } from '../../engine/stats/server-samples.ts';
 import { createShardLoads } from '../../engine/stats/shard-loads.ts';
 import { createSlotLoads } from '../../engine/stats/slot-loads.ts';
 import { createSlowLog } from '../../engine/stats/slow-log.ts';
-import { addressLimits } from '../../env/address-space.ts';
-import { random32 } from '../../env/random.ts';
+import type { Host } from '../../env/host.ts';
 import { newHistoryId } from '../../storage/backlog/history-id.ts';
 import { createReplicationMemory } from '../../storage/backlog/replication-memory.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
@@ -49,6 +48,7 @@ export type ProcessMemory = Omit<
  * number of workers that the settings allow; `firstWorkers` is the number initially in service.
  */
 export function createProcessMemory(
+  { machine, random }: Pick<Host, 'machine' | 'random'>,
   settings: SettingsStore,
   settingsMemory: SettingsMemory,
   firstWorkers: number,
@@ -56,10 +56,11 @@ export function createProcessMemory(
   startedMs: number,
   starts: readonly MainStart[],
 ): ProcessMemory {
-  const workers = maxWorkers(settings.number('max-workers'), settings.number('workers'));
-  const capacity = poolCapacity(addressLimits(), shards);
+  const workers = maxWorkers(settings.number('max-workers'), settings.number('workers'), machine.cores);
+  const capacity = poolCapacity(machine.addressLimits(), shards);
   const databases = settings.number('databases');
-  const hashKey = starts.find((start) => start.hashKey !== undefined)?.hashKey ?? [random32() | 0, random32() | 0];
+  const given = starts.find((start) => start.hashKey !== undefined)?.hashKey;
+  const hashKey = given ?? [random.uint32() | 0, random.uint32() | 0];
   const shared = createSharedMemory({
     shards,
     workers: firstWorkers,
@@ -84,7 +85,7 @@ export function createProcessMemory(
     }),
     // Reserve enough client records for any value that CONFIG SET maxclients can accept, except under a low `ulimit
     // -v`.
-    clients: createClientRecords(workers, clientCapacity()),
+    clients: createClientRecords(workers, clientCapacity(machine)),
     counters: Counters.createMemory(COUNTER_NAMES, workers + 1),
     commandStats: createCommandStats(COMMAND_CAPACITY, workers),
     errorStats: createErrorStats(workers),
@@ -105,6 +106,6 @@ export function createProcessMemory(
     topology: createTopologyMemory(splitsBySlot),
     features: Object.assign({}, ...starts.map((start) => start.createMemory?.(shared))),
     saves: createSaveState(startedMs),
-    replication: createReplicationMemory(workers, newHistoryId(), capacity.arenaBytes / 4, pools[0]),
+    replication: createReplicationMemory(workers, newHistoryId(random), capacity.arenaBytes / 4, pools[0]),
   };
 }

@@ -15,13 +15,12 @@
  *              detected.
  */
 
-import { rmSync, writeSync } from 'node:fs';
+import { writeSync } from 'node:fs';
 import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShutdownRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import type { Host } from '../../env/host.ts';
-import { pause } from '../../env/pauses.ts';
 import { stackOf } from '../../env/thrown.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -284,7 +283,7 @@ export class Shutdown {
   private async finish(): Promise<never> {
     this.deps.checkDirectory();
     const outcome = this.stopJournal(JOURNAL_STOP_MS);
-    while (outcome() === 'pending') await pause(1);
+    while (outcome() === 'pending') await this.deps.host.pause(1);
     const clean = outcome() === 'synced';
     if (clean) this.deps.removeCommitLog();
     if (clean) for (const hook of this.deps.hooks) hook.afterStop?.();
@@ -355,17 +354,17 @@ export class Shutdown {
   private exitNow(code: number): never {
     // Stop listening first, so that clients whose connections close cannot reconnect.
     this.deps.stopListening();
-    writeOutJournals(this.deps.journal);
+    writeOutJournals(this.deps.host, this.deps.journal);
     this.removeFiles();
     this.deps.host.exit(code, code === 0 ? '' : 'The server was terminated by a second signal');
   }
 
   private removeFiles(): void {
     const { settings } = this.deps;
-    const snapshot = `${settings.path('dir')}/${temporaryName(settings)}`;
+    const snapshot = `${settings.path('dir')}/${temporaryName(settings, this.deps.host.machine.pid)}`;
     for (const path of [settings.path('pidfile'), settings.path('unixsocket'), snapshot]) {
       try {
-        if (path !== '') rmSync(path, { force: true });
+        if (path !== '') this.deps.host.files.remove(path);
       } catch {
         // Ignore failures; the path may be a directory, for instance.
       }
@@ -393,7 +392,7 @@ export class Shutdown {
     const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left partially modified) `}${this.deps.log.shown(text)}`;
     this.report(shown);
     this.deps.host.printError(`=== ${shown}`);
-    writeOutJournals(this.deps.journal);
+    writeOutJournals(this.deps.host, this.deps.journal);
     this.deps.host.exit(1, shown);
   }
 
@@ -412,6 +411,6 @@ export class Shutdown {
    */
   private onAbort(): void {
     this.report(stackOf(new Error('Skein crashed by signal: SIGABRT')));
-    writeOutJournals(this.deps.journal);
+    writeOutJournals(this.deps.host, this.deps.journal);
   }
 }

@@ -2,7 +2,6 @@
  * Startup steps that precede serving: the log, the working directory, the pid file, and the handling of fatal errors.
  */
 
-import { writeFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
@@ -40,7 +39,7 @@ export class Startup {
     this.host = host;
     // Change the directory first, because a relative log file path is resolved against it.
     const errorText = this.enterDirectory(createsDirectory);
-    this.log = new Log(process.pid, host.clock.wallMs, this.openLog(), settings);
+    this.log = new Log(host.machine.pid, host.clock.wallMs, this.openLog(), settings);
     if (errorText !== null) this.fatal(errorText);
   }
 
@@ -50,7 +49,7 @@ export class Startup {
     if (file === '') return logSink('', host);
     const path = resolve(file);
     try {
-      writeFileSync(path, '', { flag: 'a' });
+      host.files.writeText(path, '', 'a');
     } catch (error) {
       const errorText = `Can't open the log file: ${(error as Error).message}`;
       host.printError(errorText);
@@ -94,7 +93,7 @@ export class Startup {
     const path = this.settings.path('pidfile');
     if (path === '') return;
     try {
-      writeFileSync(path, `${process.pid}\n`);
+      this.host.files.writeText(path, `${this.host.machine.pid}\n`, 'w');
     } catch (error) {
       this.log.line('warning', `Cannot write ${path}: ${(error as Error).message}`);
     }
@@ -108,7 +107,7 @@ export class Startup {
     this.announced = true;
     this.log.line(
       'notice',
-      `Skein ${SKEIN_VERSION} (Redis ${REDIS_VERSION}) on Node.js ${process.versions.node} is starting, PID: ${process.pid}`,
+      `Skein ${SKEIN_VERSION} (Redis ${REDIS_VERSION}) on Node.js ${process.versions.node} is starting, PID: ${this.host.machine.pid}`,
     );
   }
 

@@ -64,7 +64,8 @@ export class WorkerPool {
   }
 
   get range(): WorkerRange {
-    return workerRange(this.acceptor.settings, this.acceptor.memory.shared.maxWorkers);
+    const { settings, memory, host } = this.acceptor;
+    return workerRange(settings, memory.shared.maxWorkers, host.machine.cores);
   }
 
   /**
@@ -195,9 +196,12 @@ export class WorkerPool {
       await supervisor.nextOfAll('rings-added');
     }
     const missing = [...Array(workers).keys()].filter((worker) => !access.owners.isRunning(worker));
-    if (!hasMemoryForWorkers(missing.length)) return 'the system has no memory for another thread';
+    if (!hasMemoryForWorkers(this.acceptor.host.threads, missing.length))
+      return 'the system has no memory for another thread';
     const starts = await Promise.allSettled(
-      missing.map(async (worker) => this.start(worker, this.sockets.prepare(worker), startWorkerThread(worker))),
+      missing.map(async (worker) =>
+        this.start(worker, this.sockets.prepare(worker), startWorkerThread(this.acceptor.host.threads, worker)),
+      ),
     );
     const failure = starts.find((start) => start.status === 'rejected');
     return failure === undefined ? null : `a thread did not start: ${String(failure.reason).split(/[\r\n]/)[0]}`;

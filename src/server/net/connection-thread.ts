@@ -18,7 +18,7 @@ import type { ReleasedSocket } from './transport.ts';
 
 /** The worker components that all connections of a worker share. */
 export interface ConnectionThread {
-  readonly host: Pick<Host, 'soon' | 'guard'>;
+  readonly host: Pick<Host, 'soon' | 'guard' | 'network'>;
   readonly dispatcher: Dispatcher;
   readonly outbox: Outbox;
   readonly executor: Pick<Executor, 'batch' | 'ctx'>;

@@ -4,13 +4,15 @@
  * servers.
  */
 import { chmodSync, chownSync, readFileSync } from 'node:fs';
-import net from 'node:net';
-import { systemClock } from '../../env/clock.ts';
+import type net from 'node:net';
+import type { Clock } from '../../env/clock.ts';
+import type { Host } from '../../env/host.ts';
 import { listenInTwoSteps } from './node-internals/unix-binding.ts';
 
 /** Receives each new connection, paused and not yet read. */
 type Accept = (socket: net.Socket) => void;
 type Warn = (text: string) => void;
+type ListenHost = Pick<Host, 'network' | 'clock'>;
 
 export interface ListenOptions {
   /** The addresses of the setting `bind`. An address prefixed with '-' is skipped if it is unavailable. */
@@ -23,15 +25,20 @@ export interface ListenOptions {
 }
 
 /** Listens on every address of `bind`. If one fails, closes the others and throws its error. */
-export async function listenTcp(options: ListenOptions, accept: Accept, warn: Warn): Promise<net.Server[]> {
+export async function listenTcp(
+  host: ListenHost,
+  options: ListenOptions,
+  accept: Accept,
+  warn: Warn,
+): Promise<net.Server[]> {
   const { backlog, keepAliveSeconds } = options;
   let { port } = options;
   const servers: net.Server[] = [];
   for (const address of options.bind) {
     const optional = address.startsWith('-');
     const name = optional ? address.slice(1) : address;
-    const host = name === '*' ? '0.0.0.0' : name === '::*' ? '::' : name;
-    const server = net.createServer(
+    const ip = name === '*' ? '0.0.0.0' : name === '::*' ? '::' : name;
+    const server = host.network.createServer(
       {
         pauseOnConnect: true,
         noDelay: true,
@@ -43,8 +50,13 @@ export async function listenTcp(options: ListenOptions, accept: Accept, warn: Wa
     );
     try {
       // Set `ipv6Only`, so that `*` and `::*` can both bind the same port.
-      const ipv6Only = host.includes(':');
-      await listen(server, () => server.listen({ host, port, backlog, ipv6Only, exclusive: true }), warn);
+      const ipv6Only = ip.includes(':');
+      await listen(
+        host.clock,
+        server,
+        () => server.listen({ host: ip, port, backlog, ipv6Only, exclusive: true }),
+        warn,
+      );
       servers.push(server);
       ({ port } = server.address() as net.AddressInfo);
     } catch (error) {
@@ -68,9 +80,10 @@ export interface SocketFile {
 /**
  * Listens on a Unix socket. A worker does this, because such connections cannot be transferred to another thread.
  */
-export async function listenUnix(file: SocketFile, accept: Accept, warn: Warn): Promise<net.Server> {
-  const server = net.createServer({ pauseOnConnect: true, allowHalfOpen: true }, accept);
+export async function listenUnix(host: ListenHost, file: SocketFile, accept: Accept, warn: Warn): Promise<net.Server> {
+  const server = host.network.createServer({ pauseOnConnect: true, allowHalfOpen: true }, accept);
   await listen(
+    host.clock,
     server,
     () =>
       file.mode === 0 && file.group === ''
@@ -93,12 +106,12 @@ function listenWithPermissions(server: net.Server, { path, mode, group }: Socket
 }
 
 /** Calls `begin`, and resolves when `server` listens. */
-function listen(server: net.Server, begin: () => void, warn: Warn): Promise<void> {
+function listen(clock: Clock, server: net.Server, begin: () => void, warn: Warn): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject);
     server.once('listening', () => {
       server.off('error', reject);
-      logAcceptErrors(server, warn);
+      logAcceptErrors(clock, server, warn);
       resolve();
     });
     begin();
@@ -111,10 +124,10 @@ const ACCEPT_ERRORS_EVERY_MS = 1000;
  * Logs accept errors, at most one per second. The socket keeps listening after an error, such as running out of file
  * descriptors.
  */
-function logAcceptErrors(server: net.Server, warn: Warn): void {
+function logAcceptErrors(clock: Clock, server: net.Server, warn: Warn): void {
   let nextMs = 0;
   server.on('error', (error) => {
-    const now = systemClock.uptimeMs();
+    const now = clock.uptimeMs();
     if (now < nextMs) return;
     nextMs = now + ACCEPT_ERRORS_EVERY_MS;
     warn(`Error accepting a client connection: ${error.message}`);

@@ -1,8 +1,7 @@
 /** Measures the load of a worker and of each of its connections, for the acceptor's decisions and for statistics. */
-import { performance } from 'node:perf_hooks';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { isLoopbackAddress } from '../../env/addresses.ts';
-import { threadCpuMs } from '../../env/clock.ts';
+import type { Machine } from '../../env/machine.ts';
 import type { LoadReport } from '../threads/routing-messages.ts';
 import type { Connection } from './connection.ts';
 import type { Transport } from './transport.ts';
@@ -24,6 +23,7 @@ export class LoadMeter {
   isOn = false;
   private readonly counters: Float64Array;
   private readonly transport: Pick<Transport, 'waitedMs' | 'waits'>;
+  private readonly machine: Machine;
   /** The connections that have run a batch since the last report. */
   private active: Connection[] = [];
   private last = { activeMs: 0, idleMs: 0, cpuMs: 0, commands: 0, contended: 0 };
@@ -33,7 +33,8 @@ export class LoadMeter {
   private backgroundMs = 0;
   private counted = { cycles: 0, activeMs: 0 };
 
-  constructor(counters: Float64Array, transport: Pick<Transport, 'waitedMs' | 'waits'>) {
+  constructor(counters: Float64Array, transport: Pick<Transport, 'waitedMs' | 'waits'>, machine: Machine) {
+    this.machine = machine;
     this.transport = transport;
     this.counters = counters;
   }
@@ -60,9 +61,9 @@ export class LoadMeter {
    */
   countLoop(): void {
     const { counters, counted, transport } = this;
-    // Bun does not count the cycles of its loop.
-    const cycles = (performance.nodeTiming.uvMetricsInfo?.loopCount ?? 0) + transport.waits;
-    const activeMs = performance.eventLoopUtilization().active - transport.waitedMs;
+    const loop = this.machine.eventLoop();
+    const cycles = loop.cycles + transport.waits;
+    const activeMs = loop.activeMs - transport.waitedMs;
     counters[COUNTER.loopCycles] += cycles - counted.cycles;
     counters[COUNTER.loopMs] += activeMs - counted.activeMs;
     counters[COUNTER.busyMs] += activeMs - counted.activeMs;
@@ -100,11 +101,11 @@ export class LoadMeter {
   private totals(): typeof this.last {
     const { counters } = this;
     const { waitedMs } = this.transport;
-    const { active, idle } = performance.eventLoopUtilization();
+    const { activeMs, idleMs } = this.machine.eventLoop();
     return {
-      activeMs: active - waitedMs,
-      idleMs: idle + waitedMs,
-      cpuMs: threadCpuMs(),
+      activeMs: activeMs - waitedMs,
+      idleMs: idleMs + waitedMs,
+      cpuMs: this.machine.threadCpuMs(),
       commands: counters[COUNTER.commandsProcessed],
       contended: counters[COUNTER.latchCollisions] + counters[COUNTER.forwardedCommands],
     };

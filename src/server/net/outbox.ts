@@ -21,6 +21,7 @@
  */
 
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
+import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { OperationContext } from '../../engine/api/operation-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
@@ -103,6 +104,7 @@ export interface OutboxDeps {
   unsaved: () => Buffer;
   transport: Pick<Transport, 'afterTurn' | 'flush'>;
   pacing: SyncPacing;
+  scheduler: Pick<Scheduler, 'waitAsync'>;
 }
 
 interface Staged {
@@ -454,7 +456,7 @@ export class Outbox {
 
   /** Schedules a flush for when the thread that is writing this shard's journal has finished. */
   private flushAfter(shard: number): void {
-    const free = this.journals[shard].whenDrainFree();
+    const free = this.journals[shard].whenDrainFree(this.deps.scheduler);
     if (free === null) return this.scheduleFlush();
     this.scheduled = true;
     free.then(this.flush);

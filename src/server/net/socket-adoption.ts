@@ -7,9 +7,8 @@
  */
 import { once } from 'node:events';
 import { readSync } from 'node:fs';
-import net from 'node:net';
-import type { Host } from '../../env/host.ts';
-import { clearTimeout, setTimeout } from '../../env/real-time.ts';
+import type net from 'node:net';
+import type { Host, Network } from '../../env/host.ts';
 import { IS_NODE } from '../../env/runtime.ts';
 import { socketFd, socketOf, takeHandle } from './node-internals/handles.ts';
 import { decryptInto, decryptNow } from './node-internals/tls-reading.ts';
@@ -63,8 +62,13 @@ export function readNow(socket: net.Socket, buf: Buffer): number {
   }
 }
 
-function wrap(handle: object, buffer: Buffer, callback: (bytes: number, buf: Uint8Array) => boolean): net.Socket {
-  return socketOf(handle, { onread: { buffer, callback }, allowHalfOpen: true });
+function wrap(
+  network: Network,
+  handle: object,
+  buffer: Buffer,
+  callback: (bytes: number, buf: Uint8Array) => boolean,
+): net.Socket {
+  return socketOf(network, handle, { onread: { buffer, callback }, allowHalfOpen: true });
 }
 
 /**
@@ -72,7 +76,7 @@ function wrap(handle: object, buffer: Buffer, callback: (bytes: number, buf: Uin
  * input. If `readBuffer` is null, `data` events are used.
  */
 export function adoptSocket(
-  host: Pick<Host, 'guard'>,
+  host: Pick<Host, 'guard' | 'network'>,
   socket: net.Socket,
   readBuffer: ReadBuffer | null,
   makeSink: (socket: net.Socket) => ByteSink,
@@ -80,7 +84,8 @@ export function adoptSocket(
   let sink: ByteSink | null = null;
   let adopted = socket;
   const onRead = host.guard((bytes: number) => sink!.onBytes(readBuffer!.whole, LEAD_BYTES, LEAD_BYTES + bytes), false);
-  if (readBuffer !== null && !isEncrypted(socket)) adopted = wrap(takeHandle(socket), readBuffer.capacity, onRead);
+  if (readBuffer !== null && !isEncrypted(socket))
+    adopted = wrap(host.network, takeHandle(socket), readBuffer.capacity, onRead);
   else if (readBuffer === null || !decryptInto(socket, readBuffer.capacity, onRead)) {
     socket.allowHalfOpen = true;
     const onData = host.guard((chunk: Buffer) => sink!.onBytes(chunk, 0, chunk.length), false);
@@ -111,38 +116,41 @@ export function watchForClose(host: Pick<Host, 'guard'>, socket: net.Socket, sin
 }
 
 const TRIAL_TIMEOUT_MS = 10_000;
-let outcome: Promise<boolean> | null = null;
+const outcomes = new WeakMap<Network, boolean>();
 
 /**
  * Probes over the loopback interface whether a wrapped handle reads into a static buffer. The probe takes a few
- * milliseconds, and its result is cached.
+ * milliseconds, and its result is cached for each network.
  */
-export function readerWorks(): Promise<boolean> {
+export async function readerWorks(host: Host): Promise<boolean> {
   // Skip the probe on Bun and Deno, which only emulate Node's handles: they accept a wrapped handle, but may never read
   // from it.
-  return (outcome ??= IS_NODE ? tryReader() : Promise.resolve(false));
+  const outcome = outcomes.get(host.network) ?? (IS_NODE && (await tryReader(host)));
+  outcomes.set(host.network, outcome);
+  return outcome;
 }
 
 /**
  * Runs the probe with a timeout, because a sandbox may have no loopback interface, and a firewall may drop its packets.
  */
-async function tryReader(): Promise<boolean> {
-  const server = net.createServer({ pauseOnConnect: true });
+async function tryReader(host: Host): Promise<boolean> {
+  const { network } = host;
+  const server = network.createServer({ pauseOnConnect: true });
   const sockets: net.Socket[] = [];
   const { promise, resolve } = Promise.withResolvers<boolean>();
   const watch = (socket: net.Socket): net.Socket => {
     sockets.push(socket);
     return socket.on('error', () => resolve(false));
   };
-  const timeout = setTimeout(() => resolve(false), TRIAL_TIMEOUT_MS);
+  const timeout = host.after(TRIAL_TIMEOUT_MS, () => resolve(false));
   try {
     await once(server.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
     const { port } = server.address() as net.AddressInfo;
-    watch(net.connect(port, '127.0.0.1')).write('ping');
+    watch(network.connect({ host: '127.0.0.1', port })).write('ping');
     const arrived = await Promise.race([once(server, 'connection'), promise]);
     if (typeof arrived === 'boolean') return arrived;
     const buffer = Buffer.alloc(64);
-    const wrapped = wrap(takeHandle(arrived[0]), buffer, (bytes, buf) => {
+    const wrapped = wrap(network, takeHandle(arrived[0]), buffer, (bytes, buf) => {
       resolve(buf === buffer && buffer.toString('latin1', 0, bytes) === 'ping');
       return false;
     });
@@ -152,7 +160,7 @@ async function tryReader(): Promise<boolean> {
   } catch {
     return false;
   } finally {
-    clearTimeout(timeout);
+    timeout.close();
     for (const socket of sockets) socket.destroy();
     server.close();
   }

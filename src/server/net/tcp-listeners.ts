@@ -8,6 +8,7 @@ import { allPorts, type PortKind } from '../../config/listeners.ts';
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
+import type { Host } from '../../env/host.ts';
 import { listenTcp } from './listener.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls/tls-store.ts';
 
@@ -50,6 +51,7 @@ export interface NodePorts {
 }
 
 export interface TcpListenersDeps {
+  host: Host;
   settings: SettingsStore;
   tls: TlsStore;
   accept: (socket: net.Socket, port: PortKind, nodePort: number) => void;
@@ -266,6 +268,6 @@ export class TcpListeners {
       if (seconds > 0) socket.setKeepAlive(true, seconds * 1000);
       accept(socket, kind, node);
     };
-    return listenTcp(options, onSocket, warn);
+    return listenTcp(this.deps.host, options, onSocket, warn);
   }
 }

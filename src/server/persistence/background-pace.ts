@@ -1,10 +1,10 @@
 /**
  * Throttles the background thread while it writes a snapshot, so that worker threads get CPU time and shard latches.
  */
+
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import { systemClock } from '../../env/clock.ts';
-import { sleep } from '../../env/pauses.ts';
+import type { Host } from '../../env/host.ts';
 import { type SnapshotPace, SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
@@ -43,6 +43,8 @@ const MICROS_PER_MS = 1000;
  */
 export class BackgroundPace implements SnapshotPace {
   isHurried = false;
+  readonly uptimeMs: () => number;
+  private readonly host: Pick<Host, 'clock' | 'sleep'>;
   private readonly access: ShardAccess;
   private readonly thread: number;
   private readonly workers: number;
@@ -62,7 +64,9 @@ export class BackgroundPace implements SnapshotPace {
   private beats = 0;
   private servedMs = 0;
 
-  constructor(access: ShardAccess, { thread, writer, shared, saves }: SaveTask) {
+  constructor(host: Pick<Host, 'clock' | 'sleep'>, access: ShardAccess, { thread, writer, shared, saves }: SaveTask) {
+    this.host = host;
+    this.uptimeMs = host.clock.uptimeMs;
     this.access = access;
     this.thread = thread + writer;
     this.workers = shared.maxWorkers;
@@ -70,8 +74,6 @@ export class BackgroundPace implements SnapshotPace {
     this.progressAt = SAVE.keysDone + writer;
     this.keysBefore = this.saves[this.progressAt];
   }
-
-  readonly uptimeMs = systemClock.uptimeMs;
 
   awaitLatch(latch: Latch): number {
     const { latchPriority } = this.access;
@@ -88,8 +90,8 @@ export class BackgroundPace implements SnapshotPace {
   }
 
   private sleep(ms: number): void {
-    this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
-    sleep(ms);
+    this.access.heartbeats.beat(this.thread, this.host.clock.monotonicMs());
+    this.host.sleep(ms);
   }
 
   /**
@@ -97,7 +99,7 @@ export class BackgroundPace implements SnapshotPace {
    * and while the thread waits for replicas.
    */
   whileWaiting(): void {
-    this.access.heartbeats.beat(this.thread, systemClock.monotonicMs());
+    this.access.heartbeats.beat(this.thread, this.host.clock.monotonicMs());
     if (this.saves[SAVE.stop] !== 0) throw new SnapshotStopped();
   }
 

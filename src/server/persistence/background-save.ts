@@ -1,7 +1,9 @@
 /** The tasks that run on the background thread: writing one RDB file of a snapshot, and syncing files. */
 
+import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import { errnoOf, type Files, systemFiles } from '../../env/files.ts';
+import { errnoOf, type Files } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
 import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
 import { rdbRightsIn } from '../../storage/files/data-set-rights.ts';
 import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
@@ -26,47 +28,51 @@ import {
   STOPPED,
   type SyncResult,
   type SyncTask,
+  type TaskRequest,
 } from '../threads/background-tasks.ts';
 import { BackgroundPace } from './background-pace.ts';
 import { PipeSink } from './pipe-sink.ts';
 
-/**
- * Caches one ShardAccess per writer number, so that it is not rebuilt for each file. This is safe because a thread only
- * ever works for one server.
- */
-const accesses: ShardAccess[] = [];
+/** The environment of the background thread or of one of its helpers. */
+export type BackgroundHost = Scheduler & Pick<Host, 'clock' | 'pause'> & { readonly files: Files };
+
+/** Returns the function that runs the tasks of one thread. It blocks the thread until the task has finished. */
+export function backgroundTaskRunner(host: BackgroundHost): (request: TaskRequest) => SaveResult | SyncResult {
+  // One ShardAccess per writer number, so that it is not rebuilt for each file. A thread only works for one server.
+  const accesses: ShardAccess[] = [];
+  return ({ name, task }) =>
+    name === 'runSave'
+      ? runSave(host, task, (accesses[task.writer] ??= accessFor(host, task)))
+      : runSync(host.files, task);
+}
 
 /**
  * Writes the task's RDB file completely or not at all. In both cases the snapshot of the task's shards has been
  * released on return.
  */
-export function runSave(task: SaveTask): SaveResult {
+export function runSave(host: BackgroundHost, task: SaveTask, access = accessFor(host, task)): SaveResult {
   const memory = 'pipe' in task.file ? undefined : task.file.waitsMemory;
-  const files = memory === undefined ? systemFiles : new DiskWaits(memory).measuredFiles('admin');
-  return saveInto(files, task, (accesses[task.writer] ??= accessFor(task)));
-}
-
-/** Works like runSave, but through the given file system, and for any shared memory. */
-export function saveInto(files: Files, task: SaveTask, access = accessFor(task)): SaveResult {
-  const result = new SaveRun(files, task, access).run();
+  const files =
+    memory === undefined ? host.files : new DiskWaits(memory, host.clock).measuredFiles('admin', host.files);
+  const result = new SaveRun(host, files, task, access).run();
   access.mustHoldNothing();
   return result;
 }
 
-function accessFor({ shared, thread, writer }: SaveTask): ShardAccess {
-  return new ShardAccess(shared, thread + writer, thread + writer);
+function accessFor(host: BackgroundHost, { shared, thread, writer }: SaveTask): ShardAccess {
+  return new ShardAccess(shared, thread + writer, thread + writer, host);
 }
 
 /**
  * Syncs the files, then the directories. On failure, returns the errno and the descriptor that failed (-1 for a
  * directory). It runs on the background thread so that threads that serve clients do not block.
  */
-export function runSync({ fds, directories }: SyncTask): SyncResult {
+function runSync(files: Files, { fds, directories }: SyncTask): SyncResult {
   let fd = -1;
   try {
-    for (fd of fds) systemFiles.syncData(fd);
+    for (fd of fds) files.syncData(fd);
     fd = -1;
-    for (const directory of directories) systemFiles.syncDirectory(directory);
+    for (const directory of directories) files.syncDirectory(directory);
     return { errno: 0, fd };
   } catch (error) {
     return { errno: errnoOf(error), fd };
@@ -74,6 +80,7 @@ export function runSync({ fds, directories }: SyncTask): SyncResult {
 }
 
 class SaveRun {
+  private readonly host: BackgroundHost;
   private readonly files: Files;
   private readonly task: SaveTask;
   private readonly access: ShardAccess;
@@ -83,11 +90,12 @@ class SaveRun {
   private readonly captured: Set<number>;
   private open: RdbFileWriter | null = null;
 
-  constructor(files: Files, task: SaveTask, access: ShardAccess) {
+  constructor(host: BackgroundHost, files: Files, task: SaveTask, access: ShardAccess) {
+    this.host = host;
     this.files = files;
     this.task = task;
     this.access = access;
-    this.pace = new BackgroundPace(access, task);
+    this.pace = new BackgroundPace(host, access, task);
     this.captured = new Set(task.file.shards);
   }
 
@@ -132,7 +140,7 @@ class SaveRun {
   }
 
   private writePipe(target: SavePipe): void {
-    const sink = new PipeSink(target, this.access, this.pace, (file) => this.openFile(file));
+    const sink = new PipeSink(this.host, target, this.access, this.pace, (file) => this.openFile(file));
     this.pace.isHurried = true;
     const { shards, asCommands } = target;
     this.write(shards, asCommands ? new RestoreOutput(sink, this.task.packs) : this.beginFile(shards, sink));

@@ -12,9 +12,9 @@
  */
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { removeQuietly } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { newPool, type ThreadPool } from '../../env/new-thread.ts';
+import type { ThreadPool } from '../../env/new-thread.ts';
 import { featureTypeNames } from '../../storage/keyspace/data-type-table.ts';
 import {
   emptySaveResult,
@@ -100,7 +100,7 @@ export class BackgroundThread {
       throw error;
     });
     this.isSaving = false;
-    if (total.errorText !== '') for (const path of written) removeQuietly(systemFiles, path);
+    if (total.errorText !== '') for (const path of written) removeQuietly(this.host.files, path);
     return total;
   }
 
@@ -137,7 +137,7 @@ export class BackgroundThread {
   private async open(threads: number): Promise<Pool> {
     leaveMissingDirectory(this.host);
     let hasStarted = false;
-    const pool: Pool = newPool('background', {
+    const pool: Pool = this.host.threads.pool('background', {
       minThreads: threads,
       maxThreads: threads,
       // An error in an idle thread is fatal, because the next snapshot could not be written, and that may be the final
@@ -184,8 +184,8 @@ function addResult(total: SaveResult, result: SaveResult): void {
  */
 function leaveMissingDirectory(host: Host): void {
   try {
-    // process.cwd() returns a cached path, so chdir() is needed to find out whether the directory still exists.
-    host.enterDirectory(process.cwd());
+    // The current directory is a cached path, so chdir() is needed to find out whether the directory still exists.
+    host.enterDirectory(host.currentDirectory());
   } catch {
     host.enterDirectory('/');
   }

@@ -2,10 +2,11 @@
  * Creates the commit log (src/storage/journal/commit-log.ts) on demand, once a group commit has found that it could use
  * one. Runs on the acceptor.
  */
-import { fstatSync, statfsSync, statSync } from 'node:fs';
+
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { closeQuietly, errnoText, removeQuietly, systemFiles } from '../../env/files.ts';
+import { type FileSystem, statusIfExists } from '../../env/file-system.ts';
+import { closeQuietly, errnoText, removeQuietly } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { commitLogPath, createCommitLog } from '../../storage/files/commit-log-file.ts';
@@ -73,7 +74,7 @@ export class CommitLogManager {
     if (!control.wantsCommitLog || lockDataSet(access.process, WORK.commitLog) !== 0) return;
     try {
       if (this.file?.state === 'ready') this.use(this.file);
-      else this.create(dataSetLocation(this.deps.settings));
+      else this.create(dataSetLocation(this.deps.settings, host));
     } catch (error) {
       this.giveUp(error);
     } finally {
@@ -88,7 +89,7 @@ export class CommitLogManager {
   remove(): void {
     const { control, file } = this;
     if (file === null || (file.state === 'in use' && !control.hasCommitLog && !control.isCommitLogObsolete)) return;
-    removeQuietly(systemFiles, commitLogPath(file.location));
+    removeQuietly(this.deps.host.files, commitLogPath(file.location));
   }
 
   private create(location: DataSetLocation): void {
@@ -97,8 +98,8 @@ export class CommitLogManager {
     // The `dir` setting can change while the journal files stay where they are. Recovery would not find a log in
     // another directory.
     if (!this.hasJournals(location)) return this.warn('the AOF is not in the current dir');
-    const { bavail, bsize } = statfsSync(location.directory);
-    if (bavail * bsize < MIN_FREE_BYTES) return this.warn('the disk is nearly full');
+    const { freeBytes } = this.deps.host.files.space(location.directory);
+    if (freeBytes < MIN_FREE_BYTES) return this.warn('the disk is nearly full');
     this.close();
     const fd = createCommitLog(location);
     this.file = { fd, location, state: 'syncing' };
@@ -117,7 +118,11 @@ export class CommitLogManager {
    */
   private use(file: LogFile): void {
     const { fd, location } = file;
-    if (this.journalFd < 0 || !isFileAt(fd, commitLogPath(location)) || !this.hasJournals(location))
+    if (
+      this.journalFd < 0 ||
+      !isFileAt(this.deps.host.files, fd, commitLogPath(location)) ||
+      !this.hasJournals(location)
+    )
       return this.close();
     file.state = 'in use';
     this.control.useCommitLog(fd);
@@ -129,7 +134,8 @@ export class CommitLogManager {
   }
 
   private hasJournals(location: DataSetLocation): boolean {
-    return isFileAt(this.journalFd, shardFiles(location, 0, readShardManifest(location, 0)).at(-1)!.path);
+    const { path } = shardFiles(location, 0, readShardManifest(location, 0)).at(-1)!;
+    return isFileAt(this.deps.host.files, this.journalFd, path);
   }
 
   private giveUp(error: unknown): void {
@@ -140,7 +146,7 @@ export class CommitLogManager {
   }
 
   private close(): void {
-    if (this.file !== null) closeQuietly(systemFiles, this.file.fd);
+    if (this.file !== null) closeQuietly(this.deps.host.files, this.file.fd);
     this.file = null;
   }
 
@@ -154,7 +160,7 @@ export class CommitLogManager {
   }
 }
 
-function isFileAt(fd: number, path: string): boolean {
-  const [open, named] = [fstatSync(fd), statSync(path, { throwIfNoEntry: false })];
+function isFileAt(files: FileSystem, fd: number, path: string): boolean {
+  const [open, named] = [files.statusOfOpen(fd), statusIfExists(files, path)];
   return named?.ino === open.ino && named.dev === open.dev;
 }

@@ -3,12 +3,11 @@
  * journals. The acceptor calls the methods in this order: open, recover, load, takeOver, writeGuard.
  */
 
-import { statSync } from 'node:fs';
 import { basename, resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { findForeignLink, systemFiles } from '../../env/files.ts';
+import type { FileSystem } from '../../env/file-system.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { completeReplacement } from '../../env/windows-files.ts';
@@ -73,11 +72,19 @@ export interface DataMode {
   readonly splitsBySlot?: boolean;
 }
 
+/** The location of a running server's data set. */
+export interface ServerLocation extends DataSetLocation {
+  files: FileSystem;
+}
+
 /** Returns the location of the data set according to the current settings. */
-export function dataSetLocation(settings: SettingsStore): DataSetLocation {
+export function dataSetLocation(
+  settings: SettingsStore,
+  { files, random }: Pick<Host, 'files' | 'random'>,
+): ServerLocation {
   const parent = resolve(settings.path('dir'));
   const directory = resolve(parent, settings.path('appenddirname'));
-  return { files: systemFiles, parent, directory, prefix: settings.path('appendfilename') };
+  return { files, random, parent, directory, prefix: settings.path('appendfilename') };
 }
 
 /**
@@ -86,7 +93,7 @@ export function dataSetLocation(settings: SettingsStore): DataSetLocation {
  */
 export function claimData(settings: SettingsStore, host: Host, mode: DataMode): string | null {
   const claims = claimsOf(host);
-  const { parent, directory } = dataSetLocation(settings);
+  const { parent, directory } = dataSetLocation(settings, host);
   // With a durability provider the AOF directory is locked as well, because the Redis guard is written there.
   const keepsLog = settings.flag('appendonly') || mode.hasDurabilityProvider;
   const inUse = keepsLog ? claims.takePath('journal', directory) : null;
@@ -107,7 +114,7 @@ export function claimData(settings: SettingsStore, host: Host, mode: DataMode): 
  * order.
  */
 export class DataDirectory {
-  readonly location: DataSetLocation;
+  readonly location: ServerLocation;
   /** The replication id and offset of the loaded data, or null if the files do not record them. */
   streamPosition: StreamPosition | null = null;
   private readonly mode: DataMode;
@@ -126,7 +133,7 @@ export class DataDirectory {
     this.settings = settings;
     this.log = log;
     this.host = host;
-    this.location = dataSetLocation(settings);
+    this.location = dataSetLocation(settings, host);
   }
 
   /**
@@ -137,7 +144,7 @@ export class DataDirectory {
     this.refuseForeignLinks();
     const inUse = claimData(this.settings, this.host, this.mode);
     if (inUse !== null) throw new DataSetError(inUse);
-    completeReplacement(this.snapshotPath);
+    completeReplacement(this.host.files, this.snapshotPath);
     const { hasDurabilityProvider, skipsFiles } = this.mode;
     if (skipsFiles || (!hasDurabilityProvider && !this.settings.flag('appendonly'))) return requested;
     this.dataSet = readDataSet(this.location);
@@ -176,12 +183,12 @@ export class DataDirectory {
    */
   private refuseForeignLinks(): void {
     if (hasNoDirectory(this.settings)) return;
-    const { parent, directory, prefix } = this.location;
+    const { files, parent, directory, prefix } = this.location;
     const link =
-      findForeignLink(directory, 2) ??
-      findForeignLink(`${directory}.making`, 2) ??
-      findForeignLink(`${parent}/${prefix}`, 0) ??
-      findForeignLink(this.snapshotPath, 0);
+      files.findForeignLink(directory, 2) ??
+      files.findForeignLink(`${directory}.making`, 2) ??
+      files.findForeignLink(`${parent}/${prefix}`, 0) ??
+      files.findForeignLink(this.snapshotPath, 0);
     if (link !== null)
       throw new DataSetError(
         `root does not follow the symbolic link ${link}, because the link's owner does not own its target. Run as that user.`,
@@ -194,7 +201,7 @@ export class DataDirectory {
    */
   private refuseTwoSources(): void {
     const { location, snapshotPath } = this;
-    if (!systemFiles.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(location) === null)) return;
+    if (!location.files.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(location) === null)) return;
     throw new DataSetError(
       `Both an AOF and the RDB file ${snapshotPath} exist, and only one can be imported. To import the AOF, set appendonly yes. ` +
         'To import the RDB file, move the AOF out of the directory.',
@@ -231,7 +238,7 @@ export class DataDirectory {
   bytesToLoad(): number {
     const { location, dataSet, redis, snapshotPath } = this;
     const sizeOf = (files: readonly { path: string }[]): number =>
-      files.reduce((sum, { path }) => sum + (systemFiles.exists(path) ? statSync(path).size : 0), 0);
+      files.reduce((sum, { path }) => sum + (location.files.exists(path) ? location.files.status(path).size : 0), 0);
     if (redis !== null) return sizeOf(redis.files);
     if (dataSet !== null) return sizeOf(scanRequests(location, dataSet).flatMap(({ files }) => files));
     return this.mode.skipsFiles ? 0 : sizeOf([{ path: snapshotPath }]);
@@ -264,9 +271,9 @@ export class DataDirectory {
    * data, or null if it loaded the data set or nothing.
    */
   async load(supervisor: Supervisor, access: ShardAccess): Promise<LoadTotals | null> {
-    const { settings, log } = this;
+    const { host, settings, log } = this;
     const checksSums = settings.flag('rdbchecksum');
-    const loaders = { supervisor, access, log };
+    const loaders = { host, supervisor, access, log };
     if (this.redis !== null) {
       const onError = enumWord('propagation-error-behavior', settings.number('propagation-error-behavior'));
       const loadTruncated = settings.flag('aof-load-truncated');
@@ -277,8 +284,8 @@ export class DataDirectory {
       return null;
     }
     const path = this.snapshotPath;
-    if (this.mode.skipsFiles || !systemFiles.exists(path)) return null;
-    this.streamPosition = positionOfFields(readAuxFields(systemFiles, path), settings.number('databases'));
+    if (this.mode.skipsFiles || !host.files.exists(path)) return null;
+    this.streamPosition = positionOfFields(readAuxFields(host.files, path), settings.number('databases'));
     // Data that is part of a replication history keeps its expired keys, because only a DEL from the master may remove
     // a key.
     return loadRdbFile(path, { checksSums, keepsExpired: this.streamPosition !== null }, loaders);

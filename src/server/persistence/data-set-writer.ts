@@ -10,7 +10,7 @@ import {
   finishCreation,
   type Sharding,
 } from '../../storage/files/data-set.ts';
-import { type HiddenData, type Snapshots, WORKING_NAME } from './snapshots.ts';
+import type { HiddenData, Snapshots } from './snapshots.ts';
 
 export interface WrittenDataSet {
   dataSet: DataSet;
@@ -54,7 +54,7 @@ export async function writeBases(
   const files = directories.map((directory, shard) => ({
     shards: [shard],
     directory,
-    workingName: WORKING_NAME,
+    workingName: snapshots.workingName,
     finalName: base.name,
   }));
   const { errorText, keys, fileBytes } = await snapshots.write(cut, files, false);

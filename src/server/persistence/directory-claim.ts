@@ -7,12 +7,13 @@
  *              exit at run time.
  * Invariant 2: a lock is released before exit only when no thread writes its files any more.
  */
+
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type FileLock, fileIdentity, LockError, lockFile } from '../../env/file-lock.ts';
+import { type FileLock, LockError } from '../../env/file-lock.ts';
+import type { FileSystem } from '../../env/file-system.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
-import type { DataSetLocation } from '../../storage/files/data-set.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { ClaimRequest } from '../threads/thread-messages.ts';
 
@@ -29,9 +30,16 @@ const ANSWER_TIMEOUT_MS = 60_000;
  */
 export type Purpose = string;
 
+type Directory = { readonly files: FileSystem; readonly directory: string };
+
 /** The locks of one server or tool. */
 export class Claims {
   private readonly held = new Map<Purpose, { path: string; lock: FileLock }>();
+  private readonly files: FileSystem;
+
+  constructor(files: FileSystem) {
+    this.files = files;
+  }
 
   /**
    * Locks the file or directory `name` in `parent`, replacing the previous claim for this purpose. Returns null on
@@ -44,9 +52,9 @@ export class Claims {
     // The previous lock is kept until the new one is acquired, unless it has been lost or covers the same file and
     // would block the new one.
     const last = this.held.get(purpose);
-    if (last !== undefined && (last.lock.isLost() || isSamePlace(last.path, path))) this.release(purpose);
+    if (last !== undefined && (last.lock.isLost() || isSamePlace(this.files, last.path, path))) this.release(purpose);
     try {
-      const lock = lockFile(parent, name);
+      const lock = this.files.lock(parent, name);
       if (lock === null)
         return (
           inUse ?? `The data in ${path} is in use by another server. Stop that server, or set dir to another directory.`
@@ -99,9 +107,9 @@ export class Claims {
 }
 
 /** Returns true if two paths lead to the same name in the same directory, or to the same file. */
-function isSamePlace(a: string, b: string): boolean {
-  if (fileIdentity(a) !== '' && fileIdentity(a) === fileIdentity(b)) return true;
-  return basename(a) === basename(b) && fileIdentity(dirname(a)) === fileIdentity(dirname(b));
+function isSamePlace(files: FileSystem, a: string, b: string): boolean {
+  if (files.identity(a) !== '' && files.identity(a) === files.identity(b)) return true;
+  return basename(a) === basename(b) && files.identity(dirname(a)) === files.identity(dirname(b));
 }
 
 const claimsByHost = new WeakMap<Host, Claims>();
@@ -110,7 +118,7 @@ const claimsByHost = new WeakMap<Host, Claims>();
 export function claimsOf(host: Host): Claims {
   const known = claimsByHost.get(host);
   if (known !== undefined) return known;
-  const claims = new Claims();
+  const claims = new Claims(host.files);
   claimsByHost.set(host, claims);
   host.atExit(() => claims.releaseAll());
   return claims;
@@ -121,6 +129,7 @@ export function claimsOf(host: Host): Claims {
  * answers. The caller must not hold a latch.
  */
 export function askForClaim(
+  host: Pick<Host, 'wait'>,
   send: (request: ClaimRequest) => void,
   purpose: Purpose,
   parent: string,
@@ -129,7 +138,7 @@ export function askForClaim(
   const answer = new SharedArrayBuffer(ANSWER_BYTES);
   const word = new Int32Array(answer, 0, 1);
   send({ kind: 'claim', purpose, parent, name, answer });
-  if (Atomics.wait(word, 0, 0, ANSWER_TIMEOUT_MS) === 'timed-out')
+  if (host.wait(word, 0, 0, ANSWER_TIMEOUT_MS) === 'timed-out')
     return `timed out while locking the data files in ${parent}`;
   return word[0] === 1 ? null : Buffer.from(answer, 4, word[0] - 1).toString();
 }
@@ -147,15 +156,15 @@ export function answerClaim(claims: Claims, { purpose, parent, name, answer }: C
 /**
  * Records, for all threads, that the journals have been opened in `directory`. `process` is the shared PROCESS array.
  */
-export function recordClaim(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): void {
-  process[PROCESS.claimedDirectory] = crc32(fileIdentity(directory)) | 1;
+export function recordClaim(process: Int32Array, { files, directory }: Directory): void {
+  process[PROCESS.claimedDirectory] = crc32(files.identity(directory)) | 1;
 }
 
 /**
  * Returns true if `directory` is the same directory (by file identity, not by path) in which the journals were last
  * opened, and its claim has not been lost.
  */
-export function isClaimed(process: Int32Array, { directory }: Pick<DataSetLocation, 'directory'>): boolean {
-  const identity = fileIdentity(directory);
+export function isClaimed(process: Int32Array, { files, directory }: Directory): boolean {
+  const identity = files.identity(directory);
   return identity !== '' && process[PROCESS.claimedDirectory] === (crc32(identity) | 1);
 }

@@ -3,11 +3,9 @@
  * case: writes and syncs of open files succeed, although a restart will not find the files.
  */
 
-import { fstatSync } from 'node:fs';
 import { join } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { fileIdentity } from '../../env/file-lock.ts';
 import { ERRNO } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -80,19 +78,20 @@ export class DirectoryWatch {
 
   private checkJournal(): void {
     const { claims, control } = this;
-    const { access, log } = this.deps;
+    const { host, access, log } = this.deps;
+    const { files } = host;
     if (access.process[PROCESS.claimedDirectory] === 0 && (control.state & JOURNAL_STATE.syncFailed) !== 0) return;
     const directory = claims.pathOf('journal');
-    const isRemoved = ({ i32, fd }: JournalWords): boolean => i32[fd] >= 0 && fstatSync(i32[fd]).nlink === 0;
+    const isRemoved = ({ i32, fd }: JournalWords): boolean => i32[fd] >= 0 && files.statusOfOpen(i32[fd]).nlink === 0;
     // A manifest in the `.making` directory also counts, because the next start completes an interrupted move of a new
     // data set.
     const lacksManifest = (): boolean =>
-      [directory, `${directory}.making`].every((one) => fileIdentity(join(one, TOP_MANIFEST)) === '');
+      [directory, `${directory}.making`].every((one) => files.identity(join(one, TOP_MANIFEST)) === '');
     const loss = describeDataLoss(
       directory,
       () =>
         claims.isLost('journal') ||
-        !isClaimed(access.process, { directory }) ||
+        !isClaimed(access.process, { files, directory }) ||
         this.journals.some(isRemoved) ||
         lacksManifest(),
     );

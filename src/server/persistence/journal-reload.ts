@@ -1,8 +1,6 @@
 /** Implements DEBUG RELOAD and DEBUG LOADAOF: removes all keys from memory and replays the journal files. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
-import { systemFiles } from '../../env/files.ts';
-import { pause } from '../../env/pauses.ts';
 import {
   type DataSetLocation,
   readDataSet,
@@ -44,7 +42,7 @@ export interface ReloadDeps extends Loaders {
  */
 export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
   const { access, snapshots } = deps;
-  for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await pause(LOCK_POLL_MS))
+  for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await deps.host.pause(LOCK_POLL_MS))
     if (work === WORK.rewrite) await snapshots.stop();
   const setLoading = (on: boolean) => underAllLatchesSoon(access, () => access.setState(STATE.loading, on));
   try {
@@ -60,10 +58,10 @@ export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
 }
 
 async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
-  const { settings, access, memory, loadsAof } = deps;
+  const { host, settings, access, memory, loadsAof } = deps;
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
   // The location is computed again, because `dir` may have changed since startup.
-  const home = dataSetLocation(settings);
+  const home = dataSetLocation(settings, host);
   if (!isOn && !hasNoDirectory(settings)) {
     const inUse = deps.claims.attempt('journal', home.parent, settings.path('appenddirname'));
     if (inUse !== null) return inUse;
@@ -78,16 +76,22 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   const isTemporary = location !== home;
   let errorText: string | null = null;
   if (isTemporary)
-    errorText = await turnJournalOnSoon(location, access, memory, new Array<Policy>(memory.shards).fill(POLICY.no));
+    errorText = await turnJournalOnSoon(
+      host,
+      location,
+      access,
+      memory,
+      new Array<Policy>(memory.shards).fill(POLICY.no),
+    );
   // Memory is cleared next, so all published records must be in the files first.
-  if (errorText === null && !writeOutJournals(memory)) errorText = CANNOT_WRITE;
+  if (errorText === null && !writeOutJournals(host, memory)) errorText = CANNOT_WRITE;
   if (errorText === null) {
     const files = currentFiles(location, memory, written === null);
     await empty(access);
     await replayShards(files, deps);
   }
   if (isTemporary) {
-    await turnJournalOffSoon(access, memory);
+    await turnJournalOffSoon(host, access, memory);
     removeDataSet(location);
   }
   return errorText;
@@ -102,9 +106,9 @@ export async function replayOpenJournals(
   memory: JournalMemory,
   loaders: Loaders,
 ): Promise<void> {
-  if (!writeOutJournals(memory))
+  if (!writeOutJournals(loaders.host, memory))
     loaders.log.line('warning', 'The AOF cannot be written, so the latest changes are missing from the reloaded data');
-  const files = currentFiles(dataSetLocation(settings), memory, true);
+  const files = currentFiles(dataSetLocation(settings, loaders.host), memory, true);
   await empty(loaders.access);
   await replayShards(files, loaders);
 }
@@ -130,7 +134,7 @@ function currentFiles(location: DataSetLocation, memory: JournalMemory, areOpen:
       path,
       end: Number.POSITIVE_INFINITY,
     }));
-    if (areOpen) files[files.length - 1].end = new Journal(memory, shard, systemFiles).fileBytes();
+    if (areOpen) files[files.length - 1].end = new Journal(memory, shard, location.files).fileBytes();
     return { shard, files };
   });
 }

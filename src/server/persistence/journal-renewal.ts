@@ -16,7 +16,7 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { closeQuietly, systemFiles } from '../../env/files.ts';
+import { closeQuietly } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { ManifestFile } from '../../storage/files/aof-manifest.ts';
@@ -93,7 +93,7 @@ export class JournalRenewal {
     const { access, settings, memory } = this.deps;
     if ((this.control.state & JOURNAL_STATE.syncFailed) === 0 || (access.stateBits() & STATE.shuttingDown) !== 0)
       return false;
-    const location = dataSetLocation(settings);
+    const location = dataSetLocation(settings, this.deps.host);
     return (
       settings.flag('appendonly') &&
       !usesAlwaysPolicy(access, memory) &&
@@ -109,7 +109,7 @@ export class JournalRenewal {
   private async attempt(): Promise<string | null> {
     const { access, snapshots } = this.deps;
     if (snapshots.running || lockDataSet(access.process, WORK.renewal) !== 0) return null;
-    const location = dataSetLocation(this.deps.settings);
+    const location = dataSetLocation(this.deps.settings, this.deps.host);
     try {
       return await this.renew(location);
     } catch (error) {
@@ -128,7 +128,7 @@ export class JournalRenewal {
     let failure: unknown = null;
     await underAllLatchesSoon(access, () => {
       try {
-        this.switchFiles({ ...location, files: systemFiles }, written.bases);
+        this.switchFiles(location, written.bases);
       } catch (error) {
         failure = error; // Rethrown below, after the latches have been released.
       }
@@ -148,7 +148,7 @@ export class JournalRenewal {
     const recovered = recoverShards(location, dataSet, { loadTruncated: false, warn() {} });
     const journalStarts = recovered.map((shard) => startOf(shard, policies[shard.shard]));
     reopenJournals(memory, journalStarts);
-    for (const fd of oldFds) if (fd >= 0) closeQuietly(systemFiles, fd);
+    for (const fd of oldFds) if (fd >= 0) closeQuietly(location.files, fd);
     this.control.clearErrors();
   }
 }

@@ -17,22 +17,13 @@
  *              every durable position.
  * Invariant 4: all syncs run on the background thread, so the acceptor accepts new connections while fsync is slow.
  */
-import { statSync } from 'node:fs';
+
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import {
-  closeQuietly,
-  errnoText,
-  OPEN,
-  removeInBackground,
-  removeQuietly,
-  retainBlocks,
-  systemFiles,
-  writeAllParts,
-} from '../../env/files.ts';
+import { type FileSystem, removeInBackground, retainBlocks } from '../../env/file-system.ts';
+import { closeQuietly, errnoText, OPEN, removeQuietly, writeAllParts } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { pause } from '../../env/pauses.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import {
   formatManifest,
@@ -59,11 +50,11 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SaveFile, STOPPED } from '../threads/background-tasks.ts';
-import { dataSetLocation } from './data-directory.ts';
+import { dataSetLocation, type ServerLocation } from './data-directory.ts';
 import { writeBases } from './data-set-writer.ts';
 import { AOF_DIRECTORY_CHANGED, claimsOf, isClaimed } from './directory-claim.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
-import { type Cut, type Snapshots, WORKING_NAME } from './snapshots.ts';
+import type { Cut, Snapshots } from './snapshots.ts';
 
 export interface RewriteDeps {
   host: Host;
@@ -129,13 +120,15 @@ export async function trackRewrite(
 export function rewriteWhileDisabled(deps: RewriteDeps, started: () => void): Promise<string | null> {
   const { host, settings, memory, snapshots } = deps;
   return trackRewrite(deps, async () => {
-    const location = dataSetLocation(settings);
+    const location = dataSetLocation(settings, host);
     const inUse = claimsOf(host).takePath('journal', location.directory);
     if (inUse !== null) return inUse;
     try {
       const written = await writeBases(location, memory.shards, snapshots, started);
       if (typeof written === 'string') return written;
-      new DiskWaits(memory).measure('rewrite', () => finishReplacing(location, memory, written.bases, []));
+      new DiskWaits(memory, host.realClock).measure('rewrite', () =>
+        finishReplacing(location, memory, written.bases, []),
+      );
       return null;
     } finally {
       dropUnfinished(location);
@@ -144,10 +137,11 @@ export function rewriteWhileDisabled(deps: RewriteDeps, started: () => void): Pr
 }
 
 /** Stores the sizes of the data set's files that no longer grow: the bases, and all increments but the last. */
-export function recordFileSizes(saves: Float64Array, location: DataSetLocation, shards: number): void {
+export function recordFileSizes(saves: Float64Array, location: ServerLocation, shards: number): void {
   let [baseBytes, incrementBytes] = [0, 0];
   for (let shard = 0; shard < shards; shard++) {
-    const sizeOf = ({ name }: ManifestFile): number => statSync(`${shardDirectory(location, shard)}/${name}`).size;
+    const sizeOf = ({ name }: ManifestFile): number =>
+      location.files.status(`${shardDirectory(location, shard)}/${name}`).size;
     const { base, increments } = readShardManifest(location, shard);
     if (base !== null) baseBytes += sizeOf(base);
     for (const increment of increments.slice(0, -1)) incrementBytes += sizeOf(increment);
@@ -158,17 +152,19 @@ export function recordFileSizes(saves: Float64Array, location: DataSetLocation, 
 
 class Rewrite {
   private readonly deps: RewriteDeps;
+  private readonly files: FileSystem;
   private readonly location: DataSetLocation;
   private readonly plans: ShardPlan[];
   private readonly waits: DiskWaits;
 
   constructor(deps: RewriteDeps) {
     this.deps = deps;
-    const { settings, access, memory } = deps;
-    const location = dataSetLocation(settings);
+    const { host, settings, access, memory } = deps;
+    const location = dataSetLocation(settings, host);
     if (!isClaimed(access.process, location)) throw new DataSetError(AOF_DIRECTORY_CHANGED);
+    this.files = host.files;
     this.location = location;
-    this.waits = new DiskWaits(memory);
+    this.waits = new DiskWaits(memory, host.realClock);
     this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(location, shard));
   }
 
@@ -209,7 +205,7 @@ class Rewrite {
     return this.plans.map(({ directory, base }, shard) => ({
       shards: [shard],
       directory,
-      workingName: WORKING_NAME,
+      workingName: this.deps.snapshots.workingName,
       finalName: base.name,
     }));
   }
@@ -222,18 +218,18 @@ class Rewrite {
   private async rotate(): Promise<{ cut: Cut; isWhole: boolean } | null> {
     const { memory, snapshots, saves } = this.deps;
     const control = new JournalControl(memory);
-    const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+    const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, this.files));
     await snapshots.whileRunning(async () => {
       await this.prepare();
       control.requestGap();
-      while (!control.hasGap()) await pause(GAP_POLL_MS);
+      while (!control.hasGap()) await this.deps.host.pause(GAP_POLL_MS);
     });
     let rotated: Rotated | null = null;
     const rotate = (): boolean => {
       const sizes = journals.map((journal) => journal.fileBytes());
       rotated = control.rotateJournals(
         journals,
-        (shard, start) => beginIncrement(systemFiles, this.plans[shard].fd, { shard, shards: memory.shards, start }),
+        (shard, start) => beginIncrement(this.location, this.plans[shard].fd, { shard, shards: memory.shards, start }),
         (shard) => this.renameManifest(this.plans[shard]),
       );
       for (const bytes of sizes.slice(0, rotated?.rotated ?? 0)) saves[SAVE.closedIncrementBytes] += bytes;
@@ -259,7 +255,7 @@ class Rewrite {
    * would free a disk block, and all clients could wait for a busy disk.
    */
   private retainManifests(): () => void {
-    const releases = this.directories.map((directory) => retainBlocks(`${directory}/${this.manifest}`));
+    const releases = this.directories.map((directory) => retainBlocks(this.files, `${directory}/${this.manifest}`));
     return () => {
       for (const release of releases) void release();
     };
@@ -275,7 +271,7 @@ class Rewrite {
         increments: [...old.increments, increment],
       }));
       for (const plan of this.plans) {
-        const order = { files: systemFiles, directory: plan.directory, prefix, sequence: plan.increment.sequence };
+        const order = { files: this.files, directory: plan.directory, prefix, sequence: plan.increment.sequence };
         plan.fd = this.blocking(() => prepareIncrement(order));
       }
       await this.sync([], this.directories);
@@ -300,7 +296,7 @@ class Rewrite {
       control.reportSyncFailure(Math.max(index, 0), errno);
     }
     control.endRotation(errno === 0 ? heads : null);
-    for (const old of oldFds.slice(0, rotated)) if (old >= 0) closeQuietly(systemFiles, old);
+    for (const old of oldFds.slice(0, rotated)) if (old >= 0) closeQuietly(this.files, old);
     return errno === 0;
   }
 
@@ -319,17 +315,17 @@ class Rewrite {
     try {
       this.blocking(() => {
         for (const [shard, path] of paths.entries()) {
-          systemFiles.remove(path);
-          fds.push(systemFiles.open(path, OPEN.create));
-          writeAllParts(systemFiles, fds[shard], [formatManifest(manifestOf(this.plans[shard]))], 0);
+          this.files.remove(path);
+          fds.push(this.files.open(path, OPEN.create));
+          writeAllParts(this.files, fds[shard], [formatManifest(manifestOf(this.plans[shard]))], 0);
         }
       });
       await this.sync(fds, []);
     } catch (error) {
-      for (const path of paths) removeQuietly(systemFiles, path);
+      for (const path of paths) removeQuietly(this.files, path);
       throw error;
     } finally {
-      for (const fd of fds) closeQuietly(systemFiles, fd);
+      for (const fd of fds) closeQuietly(this.files, fd);
     }
   }
 
@@ -353,7 +349,7 @@ class Rewrite {
   }
 
   private renameManifest({ directory }: ShardPlan): void {
-    systemFiles.rename(`${directory}/temp-${this.manifest}`, `${directory}/${this.manifest}`);
+    this.files.rename(`${directory}/temp-${this.manifest}`, `${directory}/${this.manifest}`);
   }
 
   /**
@@ -362,9 +358,9 @@ class Rewrite {
    */
   private forgetIncrements(first = 0): void {
     for (const { directory, fd, increment } of this.plans.slice(first)) {
-      if (fd >= 0) closeQuietly(systemFiles, fd);
-      removeQuietly(systemFiles, `${directory}/${increment.name}`);
-      removeQuietly(systemFiles, `${directory}/temp-${this.manifest}`);
+      if (fd >= 0) closeQuietly(this.files, fd);
+      removeQuietly(this.files, `${directory}/${increment.name}`);
+      removeQuietly(this.files, `${directory}/temp-${this.manifest}`);
     }
   }
 
@@ -379,7 +375,7 @@ class Rewrite {
   private async removeObsoleteFiles(shard: number): Promise<void> {
     for (const path of obsoleteFiles(this.location, shard)) {
       try {
-        await this.blocking(() => removeInBackground(path));
+        await this.blocking(() => removeInBackground(this.files, path));
       } catch (error) {
         if (!isSystemError(error)) throw error;
         this.deps.log.line(

@@ -3,10 +3,12 @@
  * data set while holding the latches of all shards. The new data set replaces the old one, which lacks the writes made
  * while the journal was disabled.
  */
+
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import { closeQuietly, systemFiles } from '../../env/files.ts';
+import { closeQuietly } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
 import { type DataSetLocation, replaceDataSet } from '../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../storage/files/recovery.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
@@ -43,6 +45,7 @@ export function wantedPolicies(settings: SettingsStore, shards: number): Policy[
  * Returns null on success, or an error message.
  */
 export function turnJournalOn(
+  host: Host,
   location: DataSetLocation,
   access: ShardAccess,
   memory: JournalMemory,
@@ -52,7 +55,7 @@ export function turnJournalOn(
   try {
     underAllLatches(access, () => {
       const rules = new DurabilityRules(rulesText(access.process, DURABILITY_RULES));
-      writeAndOpen(location, access, memory, policies, rules, libraries());
+      writeAndOpen(host, location, access, memory, policies, rules, libraries());
     });
     return null;
   } catch (error) {
@@ -65,6 +68,7 @@ export function turnJournalOn(
  * set includes keys whose durability rule is `none`, but no function libraries, because a reload keeps those in memory.
  */
 export async function turnJournalOnSoon(
+  host: Host,
   location: DataSetLocation,
   access: ShardAccess,
   memory: JournalMemory,
@@ -72,7 +76,7 @@ export async function turnJournalOnSoon(
 ): Promise<string | null> {
   try {
     await underAllLatchesSoon(access, () =>
-      writeAndOpen(location, access, memory, policies, new DurabilityRules(''), []),
+      writeAndOpen(host, location, access, memory, policies, new DurabilityRules(''), []),
     );
     return null;
   } catch (error) {
@@ -87,6 +91,7 @@ function undo(access: ShardAccess, memory: JournalMemory, error: unknown): strin
 }
 
 function writeAndOpen(
+  host: Host,
   where: DataSetLocation,
   access: ShardAccess,
   memory: JournalMemory,
@@ -94,8 +99,8 @@ function writeAndOpen(
   rules: DurabilityRules,
   libraries: readonly string[],
 ): void {
-  const location = { ...where, files: new DiskWaits(memory).measuredFiles('admin') };
-  const journals = allJournals(memory);
+  const location = { ...where, files: new DiskWaits(memory, host.realClock).measuredFiles('admin', host.files) };
+  const journals = allJournals(host, memory);
   // The new files continue at the current positions instead of 0, because pending replies may be waiting for those
   // positions.
   const starts = journals.map((journal) => journal.head());
@@ -112,8 +117,8 @@ function writeAndOpen(
   for (const shard of shards) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
 }
 
-function allJournals(memory: JournalMemory): Journal[] {
-  return Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
+function allJournals(host: Host, memory: JournalMemory): Journal[] {
+  return Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, host.files));
 }
 
 function setAll(memory: JournalMemory, policy: Policy): void {
@@ -126,27 +131,29 @@ function setAll(memory: JournalMemory, policy: Policy): void {
  * are, and the missing records exist only in memory; but if any shard or durability rule has the policy `always`, the
  * journal stays enabled. Returns null, or an error message if it stays enabled.
  */
-export function turnJournalOff(access: ShardAccess, memory: JournalMemory): string | null {
+export function turnJournalOff(host: Host, access: ShardAccess, memory: JournalMemory): string | null {
   let closed = false;
   underAllLatches(access, () => {
-    closed = close(memory);
+    closed = close(host, memory);
     if (closed || usesAlwaysPolicy(access, memory)) return;
-    closeUnwritten(memory);
+    closeUnwritten(host, memory);
     closed = true;
   });
   return closed ? null : CANNOT_WRITE;
 }
 
 /** Disables the journal from the acceptor, even on a disk error. Use it only if the files are no longer needed. */
-export async function turnJournalOffSoon(access: ShardAccess, memory: JournalMemory): Promise<void> {
+export async function turnJournalOffSoon(host: Host, access: ShardAccess, memory: JournalMemory): Promise<void> {
   await underAllLatchesSoon(access, () => {
-    if (!close(memory)) closeUnwritten(memory);
+    if (!close(host, memory)) closeUnwritten(host, memory);
   });
 }
 
-function close(memory: JournalMemory): boolean {
+function close(host: Host, memory: JournalMemory): boolean {
   const control = new JournalControl(memory);
-  return new DiskWaits(memory).measure('admin', () => control.closeJournals(allJournals(memory), systemFiles));
+  return new DiskWaits(memory, host.realClock).measure('admin', () =>
+    control.closeJournals(allJournals(host, memory), host.files),
+  );
 }
 
 /** Returns true if any shard or rule has the policy `always`. */
@@ -157,12 +164,12 @@ export function usesAlwaysPolicy(access: ShardAccess, memory: JournalMemory): bo
 }
 
 /** Closes the journal files and discards the unwritten records. The caller must hold all latches. */
-export function closeUnwritten(memory: JournalMemory): void {
+export function closeUnwritten(host: Host, memory: JournalMemory): void {
   const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
   const fds = words.map(({ i32, fd }) => i32[fd]);
   const closed = { fd: -1, fileBytes: 0, salt: 0, policy: POLICY.none };
   const starts = words.map((one) => ({ ...closed, position: one.loadHead() }));
   reopenJournals(memory, starts);
-  for (const fd of fds) if (fd >= 0) closeQuietly(systemFiles, fd);
+  for (const fd of fds) if (fd >= 0) closeQuietly(host.files, fd);
   new JournalControl(memory).clearErrors();
 }

@@ -1,8 +1,7 @@
 /**
  * Writes pending journal records to the files when no other thread will do so: at process exit, and before a reload.
  */
-import { systemClock } from '../../env/clock.ts';
-import { systemFiles } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
@@ -13,15 +12,18 @@ const MAX_WAIT_MS = 1000;
  * Writes all published records to the files, without fsync. Blocks the thread, and gives up after a second if another
  * thread is in the middle of a write or died during one. Returns false if some records could not be written.
  */
-export function writeOutJournals(memory: JournalMemory): boolean {
+export function writeOutJournals(
+  { files, realClock }: Pick<Host, 'files' | 'realClock'>,
+  memory: JournalMemory,
+): boolean {
   const control = new JournalControl(memory);
-  const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
-  const endMs = systemClock.uptimeMs() + MAX_WAIT_MS;
+  const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, files));
+  const endMs = realClock.uptimeMs() + MAX_WAIT_MS;
   for (;;) {
     let left = false;
     for (const journal of journals) left = (journal.enabled && journal.undrained() && !journal.drain()) || left;
     if (!left) return true;
-    if (control.state !== 0 || systemClock.uptimeMs() > endMs) return false;
+    if (control.state !== 0 || realClock.uptimeMs() > endMs) return false;
     control.nap();
   }
 }

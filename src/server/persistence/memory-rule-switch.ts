@@ -7,7 +7,7 @@ import { MEMORY_RULES, rulesText, setRulesText } from '../../storage/shard/rules
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
 
-type Shards = Pick<ShardAccess, 'latches' | 'latchPriority' | 'spaces' | 'process'>;
+type Shards = Pick<ShardAccess, 'latches' | 'latchPriority' | 'scheduler' | 'spaces' | 'process'>;
 
 /**
  * Applies a new `memory-rule` value. If it changed, recounts the memory of every key while holding all shard latches,

@@ -1,5 +1,7 @@
 /** Passes a snapshot from the background thread to the workers that send it to replicas. */
+
 import { BroadcastPipe } from '../../../native-free-shm/sync/broadcast-pipe.ts';
+import type { Host } from '../../env/host.ts';
 import type { RdbSink } from '../../storage/files/rdb/rdb-output.ts';
 import { SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -16,6 +18,7 @@ const POLL_MS = 2;
  * SnapshotStopped when no reader is left.
  */
 export class PipeSink implements RdbSink {
+  private readonly host: Pick<Host, 'wait'>;
   private readonly target: SavePipe;
   private readonly pipe: BroadcastPipe;
   private readonly access: ShardAccess;
@@ -24,7 +27,14 @@ export class PipeSink implements RdbSink {
   private overflow: RdbSink | null = null;
 
   /** The caller owns the file that `openFile` returns. */
-  constructor(target: SavePipe, access: ShardAccess, pace: BackgroundPace, openFile: (file: SaveFile) => RdbSink) {
+  constructor(
+    host: Pick<Host, 'wait'>,
+    target: SavePipe,
+    access: ShardAccess,
+    pace: BackgroundPace,
+    openFile: (file: SaveFile) => RdbSink,
+  ) {
+    this.host = host;
     this.target = target;
     this.pipe = new BroadcastPipe(target.pipe);
     this.access = access;
@@ -49,7 +59,7 @@ export class PipeSink implements RdbSink {
     const isTooSlow = target.dropsSlowReaders && (access.stateBits() & STATE.snapshotFull) !== 0;
     if (target.overflow && (isTooSlow || this.pace.mustOverflow)) this.overflow = this.openFile(target.overflow);
     else if (isTooSlow) this.dropSlowest();
-    else pipe.awaitCapacity(POLL_MS);
+    else pipe.awaitCapacity(this.host, POLL_MS);
   }
 
   private dropSlowest(): void {

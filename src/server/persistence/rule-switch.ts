@@ -5,9 +5,10 @@
  *
  * Invariant 1: the journal contains the value of every journalled key, and no value of any other key.
  */
+
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import { systemClock } from '../../env/clock.ts';
-import { type Files, systemFiles } from '../../env/files.ts';
+import type { Files } from '../../env/files.ts';
+import type { Host } from '../../env/host.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
@@ -20,7 +21,8 @@ import { dumpChanged, type RecordSink } from './keyspace-dump.ts';
 
 /** The shards and journals that the rules apply to. */
 export interface RuleTargets {
-  access: Pick<ShardAccess, 'latches' | 'latchPriority' | 'spaces' | 'process' | 'headers'>;
+  host: Host;
+  access: Pick<ShardAccess, 'latches' | 'latchPriority' | 'scheduler' | 'spaces' | 'process' | 'headers'>;
   memory: JournalMemory;
 }
 
@@ -46,17 +48,21 @@ export function switchRules(targets: RuleTargets, text: string): string | null {
 }
 
 /** Journals the keys that the change of rules adds or removes (see dumpChanged). Returns false on a disk error. */
-function journalChanges({ access, memory }: RuleTargets, before: DurabilityRules, after: DurabilityRules): boolean {
+function journalChanges(
+  { host, access, memory }: RuleTargets,
+  before: DurabilityRules,
+  after: DurabilityRules,
+): boolean {
   if (!before.hasNone && !after.hasNone) return true;
   // With a durability provider the rules are set only once, before the regions are loaded, so there is nothing to
   // journal.
   if (memory.hasDurabilityProvider) return true;
   const control = new JournalControl(memory);
-  const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, systemFiles));
-  const files = new DiskWaits(memory).measuredFiles('admin');
+  const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, host.files));
+  const files = new DiskWaits(memory, host.realClock).measuredFiles('admin', host.files);
   for (const journal of journals) {
     if (!journal.enabled) continue;
-    const writer = new LiveSink(journal, control, systemClock.monotonicMs());
+    const writer = new LiveSink(journal, control, host.realClock.monotonicMs());
     dumpChanged(access.spaces[journal.shard], writer, before, after);
     if (!writer.finish(files)) return false;
   }

@@ -7,7 +7,6 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SaveMode } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import { systemFiles } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
@@ -121,7 +120,7 @@ export class Saving {
 
   private async rewriteLocked(answer: ((reply: string) => void) | null): Promise<void> {
     const { host, saves, snapshots, log, journal: memory, settings, access } = this.deps;
-    const location = dataSetLocation(settings);
+    const location = dataSetLocation(settings, host);
     let begun = false;
     const write = this.isJournalOn() ? rewriteJournals : rewriteWhileDisabled;
     const errorText = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
@@ -147,7 +146,7 @@ export class Saving {
     if (journal.hasDurabilityProvider || settings.number('auto-aof-rewrite-percentage') === 0) return 0;
     if (!this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return 0;
     let bytes = saves[SAVE.baseBytes] + saves[SAVE.closedIncrementBytes];
-    for (let shard = 0; shard < journal.shards; shard++) bytes += new Journal(journal, shard, systemFiles).fileBytes();
+    for (let shard = 0; shard < journal.shards; shard++) bytes += new Journal(journal, shard, host.files).fileBytes();
     return bytes;
   }
 

@@ -17,7 +17,6 @@ import { needsUsage, readKeyUsage } from '../../engine/api/key-usage-setting.ts'
 import type { Log } from '../../engine/stats/log.ts';
 import { MAX_WRITERS, SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
-import { nextIteration, pause } from '../../env/pauses.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { positionFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
@@ -51,15 +50,14 @@ const PREFAULTED_BYTES = 4 * 1024 * 1024;
  */
 const BYTES_PER_HELPER = 128 * 1024 * 1024;
 const STOP_POLL_MS = 2;
-/** The temporary name of a base file while it is being written. */
-export const WORKING_NAME = `temp-${process.pid}.rdb`;
 
 /**
- * Returns the name of a temporary RDB file in `dir`. For the default dbfilename it is the name that Redis uses;
- * otherwise it includes a hash of dbfilename. Servers that share `dir` may have the same process id (in one program, or
- * in two containers), but the file lock guarantees that their dbfilename differs.
+ * Returns the name of a temporary RDB file in `dir`. With the process id as `stem` and the default dbfilename, it is
+ * the name that Redis uses. For any other dbfilename it includes a hash of that name. Servers that share `dir` may have
+ * the same process id (in one program, or in two containers), but the file lock guarantees that their dbfilename
+ * differs.
  */
-export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem = String(process.pid)): string {
+export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem: string | number): string {
   const name = settings.path('dbfilename');
   return `temp-${stem}${name === 'dump.rdb' ? '' : `-${crc32(name).toString(16)}`}.rdb`;
 }
@@ -152,6 +150,11 @@ export class Snapshots {
     this.lastSaveMs = this.nowMs();
   }
 
+  /** The temporary name of a base file while it is being written. */
+  get workingName(): string {
+    return `temp-${this.deps.host.machine.pid}.rdb`;
+  }
+
   /** True while a snapshot of any kind is in progress. */
   get running(): boolean {
     return this.busy;
@@ -198,7 +201,12 @@ export class Snapshots {
     this.savesInBackground = inBackground;
     started();
     const shards = access.spaces.map((_, shard) => shard);
-    const file = { shards, directory, workingName: temporaryName(this.deps.settings), finalName: name };
+    const file = {
+      shards,
+      directory,
+      workingName: temporaryName(settings, this.deps.host.machine.pid),
+      finalName: name,
+    };
     const result = await this.write(cut, [inBackground ? file : { ...file, waitsMemory: this.deps.journal }], true);
     saves[SAVE.begunMs] = 0;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
@@ -290,7 +298,7 @@ export class Snapshots {
   private async prefaultStores(): Promise<void> {
     for (const pool of this.deps.access.pools) {
       const keeper = new PoolMaintainer(pool, () => null);
-      for (keeper.prepare(PREFAULTED_BYTES); keeper.hasWork; await nextIteration()) keeper.step();
+      for (keeper.prepare(PREFAULTED_BYTES); keeper.hasWork; await this.deps.host.nextIteration()) keeper.step();
     }
   }
 
@@ -365,7 +373,10 @@ export class Snapshots {
     const { settings, shared, access, thread, isMemoryShort, isServing } = this.deps;
     if (isMemoryShort()) return 0;
     const usedCores = access.owners.inService + (isServing() ? 1 : 0);
-    const unusedWorkers = Math.max(workerRange(settings, shared.maxWorkers).max - usedCores, 0);
+    const unusedWorkers = Math.max(
+      workerRange(settings, shared.maxWorkers, this.deps.host.machine.cores).max - usedCores,
+      0,
+    );
     const useful = Math.min(files - 1, MAX_WRITERS - 1, Math.floor(access.liveBytes() / BYTES_PER_HELPER));
     return Math.min(useful, unusedWorkers, MAX_THREAD - thread);
   }
@@ -412,7 +423,7 @@ export class Snapshots {
   async stop(): Promise<void> {
     while (this.busy) {
       this.deps.saves[SAVE.stop] = 1;
-      await pause(STOP_POLL_MS);
+      await this.deps.host.pause(STOP_POLL_MS);
     }
   }
 

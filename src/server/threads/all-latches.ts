@@ -8,7 +8,6 @@
  */
 
 import { acquireAllOrBusy, releaseAll } from '../../../native-free-shm/sync/latch.ts';
-import { pause, sleep } from '../../env/pauses.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 /** How long this thread sleeps between two rounds. */
@@ -17,14 +16,14 @@ const PAUSE_MS = 1;
 const ROUNDS_BEFORE_PRIORITY = 8;
 
 /** The members of ShardAccess that are needed to acquire all latches. */
-export type LatchAccess = Pick<ShardAccess, 'latches' | 'latchPriority'>;
+export type LatchAccess = Pick<ShardAccess, 'latches' | 'latchPriority' | 'scheduler'>;
 
 /**
  * Runs `change` while this thread holds the latches of all shards. Blocks the thread until it has acquired them, so use
  * it on workers for rare changes, never for a client's data command. If `change` throws, the latches stay held.
  */
 export function underAllLatches(access: LatchAccess, change: () => void): void {
-  for (let round = 0; !takeAll(access, round); round++) sleep(NAP_MS);
+  for (let round = 0; !takeAll(access, round); round++) access.scheduler.sleep(NAP_MS);
   change();
   releaseAll(access.latches, access.latches.length);
 }
@@ -34,7 +33,7 @@ export function underAllLatches(access: LatchAccess, change: () => void): void {
  * deaths.
  */
 export async function underAllLatchesSoon(access: LatchAccess, change: () => void): Promise<void> {
-  for (let round = 0; !takeAll(access, round); round++) await pause(PAUSE_MS);
+  for (let round = 0; !takeAll(access, round); round++) await access.scheduler.pause(PAUSE_MS);
   change();
   releaseAll(access.latches, access.latches.length);
 }

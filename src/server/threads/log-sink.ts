@@ -1,13 +1,12 @@
 /** Writes log lines to a file, or to the host's output. */
-import { writeFileSync } from 'node:fs';
 import type { Host } from '../../env/host.ts';
 
 /** Returns a function that appends a line to the file `path`, or prints it through the host if `path` is empty. */
-export function logSink(path: string, host: Pick<Host, 'print'>): (line: string) => void {
+export function logSink(path: string, host: Pick<Host, 'print' | 'files'>): (line: string) => void {
   return (line) => {
     try {
       if (path === '') host.print(line);
-      else writeFileSync(path, line, { flag: 'a' });
+      else host.files.writeText(path, line, 'a');
     } catch {
       // Ignore write errors: the server keeps running without a log.
     }

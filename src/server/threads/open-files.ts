@@ -2,7 +2,7 @@
  * Computes how many clients the open file limit (ulimit -n) allows. Some descriptors are reserved for the server
  * itself: for snapshots, and per shard for AOF rewrites.
  */
-import { readdirSync, readFileSync } from 'node:fs';
+import type { Machine } from '../../env/machine.ts';
 
 /**
  * The maximum number of rejected connections that may be open in addition to the clients (src/server/main/refusals.ts).
@@ -16,28 +16,18 @@ const RESERVED_PER_SHARD = 2;
 const FILES_PER_WORKER = 7;
 const MAX_CLIENT_RECORDS = 1 << 20;
 
-/** Returns how many files this process may have open, or Infinity if that is unknown. */
-export function openFileLimit(): number {
-  try {
-    const found = /^Max open files +(\d+)/m.exec(readFileSync('/proc/self/limits', 'latin1'));
-    return found === null ? Number.POSITIVE_INFINITY : Number(found[1]);
-  } catch {
-    return Number.POSITIVE_INFINITY;
-  }
-}
-
 /** Returns the number of client records to reserve, which is enough for any later value of `maxclients`. */
-export function clientCapacity(): number {
-  return Math.min(openFileLimit(), MAX_CLIENT_RECORDS);
+export function clientCapacity(machine: Machine): number {
+  return Math.min(machine.openFileLimit(), MAX_CLIENT_RECORDS);
 }
 
 /**
  * Returns the maximum number of simultaneous connections that the open file limit allows. `clients` is the current
  * number of connections, and `laterWorkers` the number of workers that may still be started.
  */
-export function maxClients(clients: number, shards: number, laterWorkers: number): number {
-  const limit = openFileLimit();
+export function maxClients(machine: Machine, clients: number, shards: number, laterWorkers: number): number {
+  const limit = machine.openFileLimit();
   if (limit === Number.POSITIVE_INFINITY) return MAX_CLIENT_RECORDS - RESERVED;
-  const own = readdirSync('/proc/self/fd').length - clients + FILES_PER_WORKER * laterWorkers;
+  const own = machine.openFiles() - clients + FILES_PER_WORKER * laterWorkers;
   return Math.max(Math.min(limit - own, MAX_CLIENT_RECORDS) - RESERVED - RESERVED_PER_SHARD * shards, 0);
 }

@@ -1,5 +1,4 @@
 /** Resolves the setting `shards` to a shard count. */
-import { availableCores } from '../../env/cgroups.ts';
 
 /**
  * The maximum default shard count. Each shard adds a journal write to a flush, and a latch acquisition to commands such
@@ -9,6 +8,6 @@ import { availableCores } from '../../env/cgroups.ts';
 const MAX_DEFAULT_SHARDS = 16;
 
 /** Returns the number of shards for a new data set. The setting 0 means one shard per core, up to 16. */
-export function wantedShards(setting: number, cores = availableCores()): number {
+export function wantedShards(setting: number, cores: number): number {
   return setting || Math.min(cores, MAX_DEFAULT_SHARDS);
 }

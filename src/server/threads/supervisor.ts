@@ -3,8 +3,7 @@
  * acceptor.
  */
 import type { Worker } from 'node:worker_threads';
-import { newThread } from '../../env/new-thread.ts';
-import { hasMemoryForThreads } from '../../env/thread-memory.ts';
+import type { Threads } from '../../env/host.ts';
 import { stackOf } from '../../env/thrown.ts';
 import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
 
@@ -56,8 +55,8 @@ interface Expected {
 }
 
 /** Spawns a worker thread, which loads its modules and then waits for the shared memory (`Supervisor.start`). */
-export function startWorkerThread(worker: number): Worker {
-  return newThread('shard', {
+export function startWorkerThread(threads: Threads, worker: number): Worker {
+  return threads.start('shard', {
     name: `skein-worker-${worker}`,
     trackUnmanagedFds: false, // One thread may close a file that another opened.
     resourceLimits: WORKER_LIMITS,
@@ -65,8 +64,8 @@ export function startWorkerThread(worker: number): Worker {
 }
 
 /** Returns true if `count` more workers would leave memory for the thread that writes snapshots. */
-export function hasMemoryForWorkers(count: number): boolean {
-  return count === 0 || hasMemoryForThreads(count + 1, WORKER_LIMITS);
+export function hasMemoryForWorkers(threads: Threads, count: number): boolean {
+  return count === 0 || threads.hasMemoryFor(count + 1, WORKER_LIMITS);
 }
 
 /**

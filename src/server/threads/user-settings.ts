@@ -1,12 +1,11 @@
 /** Loads and saves ACL users, from the settings or from the ACL file. */
-import { readFileSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { userLines } from '../../config/settings-codec-security.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { joinWords } from '../../config/settings-words.ts';
 import { aclLine, parseAclFile } from '../../engine/acl/acl-file.ts';
 import { DEFAULT_USER, passwordRules, type UserLine, type Users } from '../../engine/acl/users.ts';
-import { replaceSettingsFile } from '../../env/files.ts';
+import { type FileSystem, replaceSettingsFile } from '../../env/file-system.ts';
 
 const TWO_SOURCES =
   'Configuring users in the configuration file and setting an ACL file at the same time is not possible: choose one of them';
@@ -15,11 +14,11 @@ const NO_ACL_FILE =
   'CONFIG REWRITE (assuming you have a Redis configuration file set) in order to store users in the Redis configuration.';
 
 /** Creates the users at startup, from the settings or the ACL file. Returns null, or an error message. */
-export function loadUsers(settings: SettingsStore, users: Users): string | null {
+export function loadUsers(files: FileSystem, settings: SettingsStore, users: Users): string | null {
   const historyError = users.protectHistories(settings.text('history-rule'));
   if (historyError !== null) return historyError.message;
   const lines = userLines(settings.text('user'));
-  if (settings.text('aclfile') !== '') return lines.length > 0 ? TWO_SOURCES : loadAclFile(settings, users);
+  if (settings.text('aclfile') !== '') return lines.length > 0 ? TWO_SOURCES : loadAclFile(files, settings, users);
   setDefaultPassword(users, settings.text('requirepass'));
   const errors = lines.flatMap(([name, ...rules]) => {
     const error = users.set(name, ['reset', ...rules], true);
@@ -36,19 +35,19 @@ export function setDefaultPassword(users: Users, password: string): void {
 }
 
 /** Runs ACL LOAD. Returns null, or an error text, in which case no user has changed. */
-export function loadAclFile(settings: SettingsStore, users: Users): string | null {
-  const lines = readAclFile(settings, users);
+export function loadAclFile(files: FileSystem, settings: SettingsStore, users: Users): string | null {
+  const lines = readAclFile(files, settings, users);
   if (typeof lines === 'string') return lines;
   return users.replaceAll(lines)?.message ?? null;
 }
 
 /** Parses the ACL file without changing any user. Returns its user definitions, or an error message. */
-export function readAclFile(settings: SettingsStore, users: Users): UserLine[] | string {
+export function readAclFile(files: FileSystem, settings: SettingsStore, users: Users): UserLine[] | string {
   if (settings.text('aclfile') === '') return NO_ACL_FILE;
   const path = resolve(settings.path('aclfile'));
   let text: string;
   try {
-    text = readFileSync(path, 'latin1');
+    text = files.readToEnd(path).toString('latin1');
   } catch (error) {
     return `Error loading ACLs, opening file '${path}': ${(error as Error).message}`;
   }
@@ -56,7 +55,7 @@ export function readAclFile(settings: SettingsStore, users: Users): UserLine[] |
 }
 
 /** Runs ACL SAVE. Returns null, or an error text. */
-export function saveAclFile(settings: SettingsStore, users: Users): string | null {
+export function saveAclFile(files: FileSystem, settings: SettingsStore, users: Users): string | null {
   if (settings.text('aclfile') === '') return NO_ACL_FILE;
   const path = resolve(settings.path('aclfile'));
   const text = users
@@ -64,7 +63,7 @@ export function saveAclFile(settings: SettingsStore, users: Users): string | nul
     .map((user) => `${aclLine(user)}\n`)
     .join('');
   try {
-    replaceSettingsFile(path, Buffer.from(text, 'latin1'));
+    replaceSettingsFile(files, path, Buffer.from(text, 'latin1'));
     return null;
   } catch (error) {
     return `There was an error trying to save the ACLs: ${(error as Error).message}`;

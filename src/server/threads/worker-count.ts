@@ -1,13 +1,6 @@
 /** Resolves the settings `workers`, `min-workers` and `max-workers` to worker counts. */
 
 import { enumWord, SETTINGS, type SettingName } from '../../config/settings-table.ts';
-import { availableCores } from '../../env/cgroups.ts';
-
-/**
- * The number of usable cores, which respects a container's CPU limit. It is cached, because determining it opens files,
- * and the worker pool needs it ten times a second.
- */
-const CORES = availableCores();
 
 /** Latches support at most 63 threads, three of which are not workers. */
 const WORKER_LIMIT = 60;
@@ -17,13 +10,13 @@ const MIN_CAPACITY = 8;
  * Returns the number of workers that shared memory is sized for, given the startup values of `max-workers` (`setting`)
  * and `workers`.
  */
-export function maxWorkers(setting: number, workers: number): number {
-  return Math.max(workers, setting || Math.min(Math.max(MIN_CAPACITY, CORES), WORKER_LIMIT));
+export function maxWorkers(setting: number, workers: number, cores: number): number {
+  return Math.max(workers, setting || Math.min(Math.max(MIN_CAPACITY, cores), WORKER_LIMIT));
 }
 
 /** Resolves the setting `workers` to a count. 0 means one worker per core, up to `max`. */
-export function wantedWorkers(workers: number, max: number): number {
-  return workers || Math.min(CORES, max);
+export function wantedWorkers(workers: number, max: number, cores: number): number {
+  return workers || Math.min(cores, max);
 }
 
 /** The minimum and maximum number of workers in service. Within this range, the load determines the number. */
@@ -35,8 +28,12 @@ export interface WorkerRange {
 }
 
 /** Returns the range that the settings allow. `capacity` is the result of `maxWorkers`. */
-export function workerRange(settings: { number(name: SettingName): number }, capacity: number): WorkerRange {
-  const max = wantedWorkers(settings.number('workers'), capacity);
+export function workerRange(
+  settings: { number(name: SettingName): number },
+  capacity: number,
+  cores: number,
+): WorkerRange {
+  const max = wantedWorkers(settings.number('workers'), capacity, cores);
   // These settings send connections or commands to every worker, whatever the load is.
   const needsAll =
     enumWord('connection-routing', settings.number('connection-routing')) === 'even' ||

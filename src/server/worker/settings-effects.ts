@@ -10,9 +10,7 @@ import type { Users } from '../../engine/acl/users.ts';
 import { setHistoryRules } from '../../engine/api/rules/history-rules.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
-import { sleep } from '../../env/pauses.ts';
 import { NO_JOURNAL, THREADS_SHARE_FILES } from '../../env/runtime.ts';
-import { hasMemoryForThreads } from '../../env/thread-memory.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -71,8 +69,8 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   workers: checkWorkers,
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
-  'durability-rule': ({ settings, access, journalMemory }) =>
-    switchRules({ access, memory: journalMemory }, settings.text('durability-rule')),
+  'durability-rule': ({ host, settings, access, journalMemory }) =>
+    switchRules({ host, access, memory: journalMemory }, settings.text('durability-rule')),
   'history-rule': ({ settings, access, host }) => {
     underAllLatches(access, () => setHistoryRules(access.process, settings.text('history-rule'), host.clock.wallMs()));
     return null;
@@ -115,14 +113,14 @@ function configureTls({ settings, tls, log }: SettingsTargets): string | null {
 }
 
 /** Returns the number of workers that the setting `workers` allows but that are not running. */
-function laterWorkers({ settings, access, maxWorkers }: SettingsTargets): number {
-  const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
+function laterWorkers({ host, settings, access, maxWorkers }: SettingsTargets): number {
+  const wanted = wantedWorkers(settings.number('workers'), maxWorkers, host.machine.cores);
   return wanted - access.owners.running().filter((worker) => worker < wanted).length;
 }
 
 function checkClients(targets: SettingsTargets): string | null {
-  const { settings, journal, clients } = targets;
-  const max = maxClients(clients(), journal.shards, laterWorkers(targets));
+  const { host, settings, journal, clients } = targets;
+  const max = maxClients(host.machine, clients(), journal.shards, laterWorkers(targets));
   if (settings.number('maxclients') <= max) return null;
   return `The operating system is not able to handle the specified number of clients, try with ${max}`;
 }
@@ -132,12 +130,12 @@ function checkClients(targets: SettingsTargets): string | null {
  * (src/server/main/worker-pool.ts).
  */
 function checkWorkers(targets: SettingsTargets): string | null {
-  const { settings, journal, clients, maxWorkers } = targets;
-  const wanted = wantedWorkers(settings.number('workers'), maxWorkers);
+  const { host, settings, journal, clients, maxWorkers } = targets;
+  const wanted = wantedWorkers(settings.number('workers'), maxWorkers, host.machine.cores);
   if (wanted > maxWorkers) return `this server was started with max-workers ${maxWorkers}`;
   const added = laterWorkers(targets);
   if (added === 0) return null;
-  const max = maxClients(clients(), journal.shards, added);
+  const max = maxClients(host.machine, clients(), journal.shards, added);
   if (settings.number('maxclients') <= max) return null;
   return `more threads need more open files than the system allows, try with maxclients ${Math.max(max, 1)}`;
 }
@@ -158,17 +156,18 @@ function switchJournal(targets: SettingsTargets): string | null {
   if (hasNoDirectory(settings) && !isDone()) return NEEDS_DIRECTORY;
   const work = dataSetLockHolder(access.process);
   if ((work === 0 || work === WORK.rewrite) && isDone()) return null;
-  const busy = waitForDataSet(access.process, saves);
+  const busy = waitForDataSet(targets.host, access.process, saves);
   if (busy !== null) return busy;
   try {
     if (isDone()) return null;
-    if (!settings.flag('appendonly')) return turnJournalOff(access, journalMemory);
-    if (!hasMemoryForThreads(1, JOURNAL_THREAD_LIMITS)) return 'the system has no memory for the AOF writer thread';
-    const location = dataSetLocation(settings);
+    if (!settings.flag('appendonly')) return turnJournalOff(targets.host, access, journalMemory);
+    if (!targets.host.threads.hasMemoryFor(1, JOURNAL_THREAD_LIMITS))
+      return 'the system has no memory for the AOF writer thread';
+    const location = dataSetLocation(settings, targets.host);
     const policies = wantedPolicies(settings, journal.shards);
     const errorText =
       targets.claimJournal(location.parent, settings.path('appenddirname')) ??
-      turnJournalOn(location, access, journalMemory, policies, libraries);
+      turnJournalOn(targets.host, location, access, journalMemory, policies, libraries);
     if (errorText === null) recordClaim(access.process, location);
     return errorText;
   } catch (error) {
@@ -184,13 +183,13 @@ function switchJournal(targets: SettingsTargets): string | null {
  * whose files would belong to the old data set. Fails immediately during a reload, because the reload needs this
  * thread.
  */
-function waitForDataSet(process: Int32Array, saves: Float64Array): string | null {
+function waitForDataSet(host: Host, process: Int32Array, saves: Float64Array): string | null {
   for (let i = 0; i < RETRIES; i++) {
     const work = lockDataSet(process, WORK.journalSwitch);
     if (work === 0) return null;
     if (work === WORK.reload) return 'the data set is being loaded';
     if (work === WORK.rewrite) saves[SAVE.stop] = 1;
-    sleep(RETRY_MS);
+    host.sleep(RETRY_MS);
   }
   return 'an AOF rewrite is in progress and did not stop in time';
 }

@@ -6,12 +6,8 @@
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { STALL_MS, type StallCause } from '../../engine/stats/stalls.ts';
-import { runQueueMs } from '../../env/available-cpu.ts';
-import { cpuThrottling } from '../../env/cgroups.ts';
-import { systemClock, threadCpuMs } from '../../env/clock.ts';
 import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
 import type { PeriodicTask } from '../threads/periodic-tasks.ts';
-import { observeGcPauses } from './gc-pauses.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 /** A stall is measured from the time at which the task was due, so its duration is too low by up to this interval. */
@@ -119,11 +115,12 @@ export class StallMeter {
 
 /** Creates the periodic task that measures a worker's stalls. */
 export function stallTask({ host, server, counters, access }: WorkerThread): PeriodicTask {
-  const gcPauses = observeGcPauses();
+  const { machine } = host;
+  const gcPauses = machine.observeGcPauses();
   host.atExit(gcPauses.stop);
   const isInCall = (worker: number): boolean => access.heartbeats.taskWord(FIRST_WORKER + worker)[0] !== 0;
   const read = (): StallTotals => ({
-    cpuMs: threadCpuMs(),
+    cpuMs: machine.threadCpuMs(),
     gcMs: gcPauses.totalMs(),
     slowCallMs: counters[COUNTER.slowCallMs],
     longLatchWaits: counters[COUNTER.longLatchWaits],
@@ -135,17 +132,20 @@ export function stallTask({ host, server, counters, access }: WorkerThread): Per
     snapshots: +(server.saves[SAVE.begunMs] + server.saves[SAVE.rewriteBegunMs] > 0),
     runningCalls: +access.owners.running().some(isInCall),
   });
-  const readKernel = (): KernelTotals => ({ throttledMs: cpuThrottling().throttledMs, runQueueMs: runQueueMs() });
+  const readKernel = (): KernelTotals => ({
+    throttledMs: machine.cpuThrottling().throttledMs,
+    runQueueMs: machine.runQueueMs(),
+  });
   const meter = new StallMeter(counters, read, readKernel);
   // A worker that is loading data, or has not run a command yet, delays no client.
   const isServing = (): boolean => !server.loading && counters[COUNTER.commandsProcessed] > 0;
-  let lastRunMs = systemClock.uptimeMs();
+  let lastRunMs = machine.uptimeMs();
   return {
     name: 'measure stalls',
     everyMs: EVERY_MS,
     run(_, lateMs = 0) {
       // An application can advance the clock of an embedded server, which makes the timer late without any stall.
-      const elapsedMs = systemClock.uptimeMs() - lastRunMs;
+      const elapsedMs = machine.uptimeMs() - lastRunMs;
       lastRunMs += elapsedMs;
       meter.run(isServing() && lateMs <= elapsedMs ? lateMs : 0);
     },

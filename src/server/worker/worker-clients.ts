@@ -213,7 +213,7 @@ export class WorkerClients {
     const { server, thread, sslServer } = this.deps;
     const session = unpackSession(server, packed);
     for (const part of this.deps.featureParts) part.restoreClient?.(session, packed.states);
-    const socket = socketOf(handle, { pauseOnCreate: true });
+    const socket = socketOf(thread.host.network, handle, { pauseOnCreate: true });
     this.records.takeOver(session.record, socketFd(socket));
     thread.counters[COUNTER.connectionMoves]++;
     const established = tls ? { ...tls, ssl: sslServer.takeOver(tls.ssl), records: Buffer.from(tls.records) } : null;

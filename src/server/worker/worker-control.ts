@@ -12,9 +12,7 @@ import type { Session } from '../../engine/api/session/session.ts';
 import { ClientRecords } from '../../engine/stats/client-records.ts';
 import { Log, type LogLevel } from '../../engine/stats/log.ts';
 import { shownText } from '../../engine/stats/user-data.ts';
-import { realDirectory } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { sleep } from '../../env/pauses.ts';
 import { stackOf } from '../../env/thrown.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
@@ -101,7 +99,7 @@ export class WorkerControl implements ServerControl {
    * success, or an error message.
    */
   claim(purpose: Purpose, parent: string, name: string): string | null {
-    return askForClaim((request) => this.send(request), purpose, parent, name);
+    return askForClaim(this.host, (request) => this.send(request), purpose, parent, name);
   }
 
   isStuck(): boolean {
@@ -117,11 +115,11 @@ export class WorkerControl implements ServerControl {
   }
 
   sleepSync(ms: number): void {
-    sleep(ms);
+    this.host.sleep(ms);
   }
 
   directory(base: string, path: string): string | null {
-    return realDirectory(resolve(base, path));
+    return this.host.files.realDirectory(resolve(base, path));
   }
 
   rewriteConfig(): string | null {
@@ -129,17 +127,19 @@ export class WorkerControl implements ServerControl {
     const values = { ...this.settings.all(), user };
     for (const { rewrittenSettings } of this.featureParts) Object.assign(values, rewrittenSettings);
     const forced = this.featureParts.flatMap(({ alwaysRewritten }) => alwaysRewritten ?? []);
-    return new DiskWaits(this.start.journal).measure('admin', () =>
-      rewriteConfigFile(this.start.identity.configFile, values, forced),
+    return new DiskWaits(this.start.journal, this.host.realClock).measure('admin', () =>
+      rewriteConfigFile(this.host.files, this.start.identity.configFile, values, forced),
     );
   }
 
   loadUsers(): string | null {
-    return loadAclFile(this.settings, this.users);
+    return loadAclFile(this.host.files, this.settings, this.users);
   }
 
   saveUsers(): string | null {
-    return new DiskWaits(this.start.journal).measure('admin', () => saveAclFile(this.settings, this.users));
+    return new DiskWaits(this.start.journal, this.host.realClock).measure('admin', () =>
+      saveAclFile(this.host.files, this.settings, this.users),
+    );
   }
 
   settingsChanged(names: readonly string[]): string | null {
@@ -174,7 +174,7 @@ export class WorkerControl implements ServerControl {
     if (!this.settings.flag('crash-log-enabled')) return;
     const { host, start, access } = this;
     const { wallMs } = host.clock;
-    const log = new Log(process.pid, wallMs, logSink(this.settings.path('logfile'), host), this.settings);
+    const log = new Log(host.machine.pid, wallMs, logSink(this.settings.path('logfile'), host), this.settings);
     log.line('warning', crashReport(`worker ${start.worker}: ${text}`, access, host.clock.monotonicMs()));
   }
 

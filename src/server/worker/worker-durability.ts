@@ -1,6 +1,6 @@
 /** A worker's access to the journals: disk errors, syncs, and waits for durable positions. */
-import { systemClock } from '../../env/clock.ts';
-import { systemFiles } from '../../env/files.ts';
+
+import type { Host } from '../../env/host.ts';
 import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { GroupCommit } from '../../storage/journal/group-commit.ts';
 import { Journal } from '../../storage/journal/journal.ts';
@@ -19,14 +19,15 @@ export class WorkerDurability implements Durability {
   private readonly thread: number;
   private readonly hasDurabilityProvider: boolean;
 
-  constructor(memory: JournalMemory, access: ShardAccess, thread: number) {
+  constructor(memory: JournalMemory, access: ShardAccess, thread: number, host: Host) {
     this.thread = thread;
     this.hasDurabilityProvider = memory.hasDurabilityProvider;
     this.control = new JournalControl(memory);
     this.groupCommit = new GroupCommit({
       memory,
-      files: systemFiles,
-      clock: systemClock,
+      files: host.files,
+      clock: host.realClock,
+      sleep: host.sleep,
       // Also wake this thread itself: the group commit has consumed its registration, and the replies that it held
       // earlier still wait for that wake-up.
       ring: (waiter) => access.doorbells[waiter].ring(),
@@ -34,7 +35,7 @@ export class WorkerDurability implements Durability {
     this.waits = this.groupCommit.waits;
     this.journals = Array.from(
       { length: memory.shards },
-      (_, shard) => new Journal(memory, shard, systemFiles, this.waits),
+      (_, shard) => new Journal(memory, shard, host.files, this.waits),
     );
   }
 

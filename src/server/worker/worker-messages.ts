@@ -69,7 +69,7 @@ export function workerHandlers(worker: WorkerThread): MessageHandlers<CoreToWork
     'listen-unix': async (file) => {
       const accept = host.guard((socket: Socket) => clients.adopt(socket, file.path), undefined);
       try {
-        const server = await listenUnix(file, accept, (text) => control.logAt('warning', text));
+        const server = await listenUnix(worker.host, file, accept, (text) => control.logAt('warning', text));
         unixServer = server;
         host.atExit(() => server.close());
         control.send({ kind: 'listening' });

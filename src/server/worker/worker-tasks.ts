@@ -75,7 +75,8 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
         worker.access.latchQueue.waitedMs = 0;
         const report = loadMeter.report();
         if (report !== null) control.send({ kind: 'load-report', worker: start.worker, report });
-        const hasChoice = wantedWorkers(settings.number('workers'), start.shared.maxWorkers) > 1;
+        const hasChoice =
+          wantedWorkers(settings.number('workers'), start.shared.maxWorkers, worker.host.machine.cores) > 1;
         loadMeter.isOn = start.movesConnections && hasChoice && settings.text('connection-routing') === 'slot';
       },
     },

@@ -21,9 +21,7 @@ import { CLIENT_FLAG, ClientRecords } from '../../engine/stats/client-records.ts
 import { LatencyEvents } from '../../engine/stats/latency-events.ts';
 import { COUNTER, COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { hidesUserData, REDACTED } from '../../engine/stats/user-data.ts';
-import { threadCpuMs } from '../../env/clock.ts';
 import type { Host, Timer } from '../../env/host.ts';
-import { quickRandom32 } from '../../env/random.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
@@ -141,16 +139,16 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     const { wallMs, uptimeMs, monotonicMs } = host.clock;
     this.cleanup = new DeferredCleanup(uptimeMs, host.soon);
     const { shared, worker, thread } = start;
-    const access = (this.access = new ShardAccess(shared, thread, start.threads));
+    const access = (this.access = new ShardAccess(shared, thread, start.threads, host));
     this.doorbell = access.doorbells[thread];
     this.rings = new RingEnds(worker, access, start.rings);
     const settings = (this.settings = new SettingsStore(start.settings));
-    const engineParts = { version: settings.text('redis-version'), uptimeMs };
+    const engineParts = { version: settings.text('redis-version'), uptimeMs, heapBytes: host.machine.heapBytes };
     const commands = (this.commands = commandsNamedBy(allCommands, settings.text('rename-command')));
     this.allCounters = new Counters(start.counters, COUNTER_NAMES, shared.maxWorkers + 1);
     this.counters = this.allCounters.own(worker);
     this.latency = new LatencyMonitor(new LatencyEvents(start.latencyEvents), host.clock);
-    const durability = (this.durability = new WorkerDurability(start.journal, access, thread));
+    const durability = (this.durability = new WorkerDurability(start.journal, access, thread, host));
     const users = threadUsers(start.users, commands, settings, access);
     this.replication = new StreamLog(start.replication, (to) => access.wakeWorker(to));
     const control = (this.control = new WorkerControl(host, start, port, access, settings, users, this.featureParts));
@@ -185,10 +183,10 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       },
       args: this.args,
       reply: this.reply,
-      random32: quickRandom32,
+      random32: host.random.uint32,
       nowMs: wallMs,
       uptimeMs,
-      cpuMs: threadCpuMs,
+      cpuMs: host.machine.threadCpuMs,
       monotonicMs,
       scheduleBlocked: timerAt(host, () => {
         this.readClock();
@@ -217,6 +215,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.localExpiries = localExpiries;
     this.maintenance = shardMaintenance(this);
     this.outbox = new Outbox({
+      scheduler: host,
       reply: this.reply,
       batch: executor.batch,
       ctx: executor.ctx,
@@ -240,7 +239,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
         forgetLongViews();
       },
     });
-    this.loadMeter = new LoadMeter(this.counters, transport);
+    this.loadMeter = new LoadMeter(this.counters, transport, host.machine);
     this.tls = new TlsStore(start.tls);
     this.handshakes = new TlsHandshakes({
       host,
@@ -297,7 +296,10 @@ export class WorkerThread implements ConnectionThread, TurnListener {
       this.slowScripts.handleLater();
       this.onMessage(message);
     });
-    this.doorbell.listen(host.guard(() => this.onWake(), false));
+    this.doorbell.listen(
+      host.guard(() => this.onWake(), false),
+      host,
+    );
     const idleMode = new IdleMode(host, access, start.thread, this.allCounters);
     this.wakeTasks = runPeriodically(
       host,

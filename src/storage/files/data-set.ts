@@ -19,7 +19,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
-import { randomHex } from '../../env/random.ts';
+import type { Random } from '../../env/random.ts';
 import {
   formatManifest,
   isJournalFile,
@@ -38,6 +38,8 @@ import type { ShardFile } from './scan.ts';
 /** Where a data set is. */
 export interface DataSetLocation {
   files: Files;
+  /** The source of the data set's id and of the salts of new files. */
+  random: Random;
   /** The existing parent directory (`dir`). */
   parent: string;
   directory: string;
@@ -224,11 +226,20 @@ export function finishCreation(
   starts: readonly number[] = [],
   asideName = BACKUP_PREFIX,
 ): { dataSet: DataSet; aside: string | null } {
-  const { files, directory, prefix } = location;
+  const { files, random, directory, prefix } = location;
   const making = `${directory}.making`;
   for (let shard = 0; shard < shards; shard++) {
     const shardPath = `${making}/${shardDirectoryName(shard)}`;
-    const order = { files, directory: shardPath, prefix, sequence: 1, shard, shards, start: starts[shard] ?? 0 };
+    const order = {
+      files,
+      random,
+      directory: shardPath,
+      prefix,
+      sequence: 1,
+      shard,
+      shards,
+      start: starts[shard] ?? 0,
+    };
     const increment = createIncrement(order);
     files.close(increment.fd);
     const manifest = formatManifest({ base: bases[shard] ?? null, increments: [increment.file] });
@@ -236,7 +247,7 @@ export function finishCreation(
   }
   const known = describeRedisFiles(location);
   if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known, fileRightsIn(making));
-  const dataSet = { shards, ...(isStriped && { isStriped }), id: randomHex(16) };
+  const dataSet = { shards, ...(isStriped && { isStriped }), id: random.hex(16) };
   replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet), fileRightsIn(making));
   const aside = moveToFinalPath(location, asideName);
   writeRedisGuard(location);
@@ -244,7 +255,7 @@ export function finishCreation(
 }
 
 function writeBases(
-  { files, directory, prefix }: DataSetLocation,
+  { files, random, directory, prefix }: DataSetLocation,
   shards: number,
   source: StateSource,
 ): ManifestFile[] {
@@ -252,7 +263,7 @@ function writeBases(
   return Array.from({ length: shards }, (_, shard) => {
     const shardPath = `${directory}.making/${shardDirectoryName(shard)}`;
     const writer = new BaseWriter(
-      { files, directory: shardPath, prefix, sequence: 1, shard, shards, start: 0 },
+      { files, random, directory: shardPath, prefix, sequence: 1, shard, shards, start: 0 },
       memory,
     );
     try {
@@ -280,7 +291,7 @@ function moveToFinalPath(location: DataSetLocation, asideName = BACKUP_PREFIX): 
   }
   const { shards } = parseTopManifest(making, readWhole(files, `${making}/${TOP_MANIFEST}`));
   const incoming = new Set(files.list(making));
-  const aside = `${directory}/${asideName}${randomHex(4)}`;
+  const aside = `${directory}/${asideName}${location.random.hex(4)}`;
   const present = files.list(directory);
   const old = present.filter((name) => {
     if (name === TOP_MANIFEST || name === COMMIT_LOG) return true;

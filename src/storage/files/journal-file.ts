@@ -5,7 +5,7 @@
  *              are on stable storage, so a manifest may list the file.
  */
 import { closeQuietly, type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
-import { random32 } from '../../env/random.ts';
+import type { Random } from '../../env/random.ts';
 import { Journal } from '../journal/journal.ts';
 import { createJournalMemory, type JournalMemory, openJournal, POLICY } from '../journal/journal-memory.ts';
 import { type FileLine, formatFileLine, MAX_FILE_LINE_BYTES, parseFileLine } from './aof-lines.ts';
@@ -15,6 +15,7 @@ import { fileRightsIn } from './data-set-rights.ts';
 /** Describes a file to create. `start` is the position of its first record. */
 export interface JournalFileSpec {
   files: Files;
+  random: Random;
   directory: string;
   prefix: string;
   sequence: number;
@@ -45,7 +46,7 @@ export function prepareIncrement({
   directory,
   prefix,
   sequence,
-}: Omit<JournalFileSpec, 'start' | 'shard' | 'shards'>): number {
+}: Omit<JournalFileSpec, 'random' | 'start' | 'shard' | 'shards'>): number {
   const path = `${directory}/${incrementFileName(prefix, sequence)}`;
   files.remove(path);
   return files.open(path, OPEN.create, fileRightsIn(directory));
@@ -53,11 +54,11 @@ export function prepareIncrement({
 
 /** Writes the first line of a prepared increment. Does not sync. */
 export function beginIncrement(
-  files: Files,
+  { files, random }: Pick<JournalFileSpec, 'files' | 'random'>,
   fd: number,
   { shard, shards, start }: Pick<JournalFileSpec, 'shard' | 'shards' | 'start'>,
 ): { fd: number; salt: number; fileBytes: number } {
-  const salt = random32();
+  const salt = random.uint32();
   const line = formatFileLine({ shard, shards, start, salt });
   writeAllParts(files, fd, [line], 0);
   return { fd, salt, fileBytes: line.length };
@@ -91,8 +92,9 @@ export function readFileLine(files: Files, path: string): FileLine | null {
   }
 }
 
-function createFile({ files, directory, sequence, shard, shards, start }: JournalFileSpec, name: string): NewFile {
-  const salt = random32();
+function createFile(order: JournalFileSpec, name: string): NewFile {
+  const { files, random, directory, sequence, shard, shards, start } = order;
+  const salt = random.uint32();
   const line = formatFileLine({ shard, shards, start, salt });
   const fileBytes = line.length;
   files.remove(`${directory}/${name}`);

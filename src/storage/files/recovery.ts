@@ -179,7 +179,7 @@ function applyCut(
     truncatePreviousIncrement(files, scan.files[lastIndex - 1].path, emptied ? at.end : Number.POSITIVE_INFINITY);
   }
   const begin = scan.unbegun || emptied;
-  const begun = begin ? beginIncrement(files, fd, { shard: scan.shard, shards, start: cut }) : null;
+  const begun = begin ? beginIncrement(location, fd, { shard: scan.shard, shards, start: cut }) : null;
   if (!begin) upgradeFileLine(files, fd);
   files.syncData(fd);
   return {

@@ -1,5 +1,5 @@
 /**
- * The logic of the journal thread (workers/journal.ts): schedules group commits, and retries failed writes. There is
+ * The logic of the journal thread (journal-thread.ts): schedules group commits, and retries failed writes. There is
  * one instance per process.
  *
  * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is failing

@@ -6,8 +6,8 @@
  * Durations are measured with a clock that has a resolution of 1 ms. Most fast waits measure 0 and update no shared
  * statistic. The few that span a clock tick measure 1, so the totals are correct on average.
  */
-import { type Clock, systemClock } from '../../env/clock.ts';
-import { type Files, systemFiles } from '../../env/files.ts';
+import type { Clock } from '../../env/clock.ts';
+import type { Files } from '../../env/files.ts';
 import { GLOBAL, type JournalMemory, JournalWords, POLICY } from './journal-memory.ts';
 
 /** The causes of waits. INFO and the metrics show these names; docs/guide/health.md explains them. */
@@ -70,10 +70,10 @@ export class DiskWaits {
   private readonly clock: Pick<Clock, 'monotonicMs'>;
 
   /**
-   * All threads must use the same clock. An embedded server's clock is unsuitable, because the application can change
-   * it.
+   * All threads must use the same clock (`Platform.realClock`). An embedded server's own clock is unsuitable, because
+   * the application can change it.
    */
-  constructor(memory: JournalMemory, clock: Pick<Clock, 'monotonicMs'> = systemClock) {
+  constructor(memory: JournalMemory, clock: Pick<Clock, 'monotonicMs'>) {
     this.i32 = new Int32Array(memory.control);
     this.i64 = new BigInt64Array(memory.control);
     this.shards = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
@@ -112,14 +112,14 @@ export class DiskWaits {
   }
 
   /**
-   * Returns a Files implementation that measures each sync as a wait. Use it for work whose CPU time must not count as
-   * a disk wait.
+   * Returns a variant of `files` that measures each sync as a wait. Use it for work whose CPU time must not count as a
+   * disk wait.
    */
-  measuredFiles(cause: ServerWideCause): Files {
+  measuredFiles<F extends Files>(cause: ServerWideCause, files: F): F {
     return {
-      ...systemFiles,
-      syncData: (fd) => this.measure(cause, () => systemFiles.syncData(fd)),
-      syncDirectory: (path) => this.measure(cause, () => systemFiles.syncDirectory(path)),
+      ...files,
+      syncData: (fd: number) => this.measure(cause, () => files.syncData(fd)),
+      syncDirectory: (path: string) => this.measure(cause, () => files.syncDirectory(path)),
     };
   }
 

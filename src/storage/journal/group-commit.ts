@@ -46,11 +46,14 @@ const FAST_SYNC_MS = 1;
  * but its duration adds to the age of unsynced records, which must stay well below the 2 s of `aof-strict-everysec`.
  */
 const SLOW_ROUND_MS = 500;
+const LOCK_POLL_MS = 0.05;
 
 export interface GroupCommitDeps {
   memory: JournalMemory;
   files: Files;
   clock: Clock;
+  /** Blocks the thread while another thread holds the lock. A journal rewrite holds it during its syncs. */
+  sleep: (ms: number) => void;
   /** Wakes a thread that waits for a durable position. */
   ring: (thread: number) => void;
 }
@@ -102,7 +105,7 @@ export class GroupCommit {
    * regardless of its policy. Returns false if the round failed; see JournalControl.state.
    */
   run(due: boolean, all: boolean): boolean {
-    while (!this.take()) this.control.nap();
+    while (!this.take()) this.deps.sleep(LOCK_POLL_MS);
     return this.finish(due, all);
   }
 
@@ -131,7 +134,7 @@ export class GroupCommit {
    * thread may append after this is called.
    */
   seal(): void {
-    while (!this.take()) this.control.nap();
+    while (!this.take()) this.deps.sleep(LOCK_POLL_MS);
     const sealed: number[] = [];
     for (let shard = 0; shard < this.journals.length; shard++)
       if (this.journals[shard].batches() > 0 && this.journals[shard].seal()) sealed.push(shard);

@@ -7,7 +7,9 @@
  * Invariant: everything before the written position survives a kill of the process, because it is in the page cache, as
  *            are all other parts of its transactions (rule "consistent cut").
  */
+
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
+import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { Files } from '../../env/files.ts';
 import { BatchWriter } from './batch-writer.ts';
 import type { DiskWaits } from './disk-waits.ts';
@@ -76,11 +78,10 @@ export class JournalDrain implements FlushRequester {
   }
 
   /** See Journal.whenDrainFree. */
-  whenFree(): Promise<unknown> | null {
+  whenFree(scheduler: Pick<Scheduler, 'waitAsync'>): Promise<unknown> | null {
     const { i32 } = this.words;
     if (Atomics.compareExchange(i32, this.busyLock, 1, 2) === 0) return null;
-    const wait = Atomics.waitAsync(i32, this.busyLock, 2);
-    return wait.async ? wait.value : null;
+    return scheduler.waitAsync(i32, this.busyLock, 2);
   }
 
   /**

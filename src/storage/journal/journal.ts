@@ -19,6 +19,7 @@
  */
 
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
+import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { errnoText, type Files } from '../../env/files.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { ChangeTable } from './change-table.ts';
@@ -235,8 +236,8 @@ export class Journal extends RecordLog {
    * Returns a promise that resolves when the other thread has finished writing, or null if it has already. Call it
    * after drain() returned false.
    */
-  whenDrainFree(): Promise<unknown> | null {
-    return this.drainer.whenFree();
+  whenDrainFree(scheduler: Pick<Scheduler, 'waitAsync'>): Promise<unknown> | null {
+    return this.drainer.whenFree(scheduler);
   }
 
   /** Works like `drain`, but also tries again after a failed write. The journal thread calls it. */

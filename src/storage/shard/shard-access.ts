@@ -12,9 +12,11 @@ import { LatchPriority } from '../../../native-free-shm/sync/latch-priority.ts';
 import { LatchQueue } from '../../../native-free-shm/sync/latch-queue.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { ReaderFlags } from '../../../native-free-shm/sync/reader-flags.ts';
+import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { SpinLimits } from '../../../native-free-shm/sync/spin-limits.ts';
 import { TicketLock } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import type { Platform } from '../../env/host.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { KeyIndex } from '../keyspace/key-index.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
@@ -50,6 +52,9 @@ class AssertingArena extends Arena {
   }
 }
 
+/** The part of a thread's host with which the thread waits for latches. */
+type LatchScheduler = Scheduler & Pick<Platform, 'pause'>;
+
 /** Opens the shared memory for one thread. Its arrays are indexed by shard, unless they say otherwise. */
 export class ShardAccess {
   readonly process: Int32Array;
@@ -60,6 +65,7 @@ export class ShardAccess {
   readonly latched: LatchSet;
   readonly latchQueue: LatchQueue;
   readonly spinLimits: SpinLimits;
+  readonly scheduler: LatchScheduler;
   readonly readers: ReaderFlags;
   readonly spaces: readonly Keyspace[];
   /** The distinct page pools that the shards allocate from. */
@@ -85,7 +91,8 @@ export class ShardAccess {
   readonly usage: KeyUsage;
 
   /** `thread` is the number of this thread, and `threads` the highest thread number in use. */
-  constructor(shared: SharedMemory, thread: number, threads: number) {
+  constructor(shared: SharedMemory, thread: number, threads: number, scheduler: LatchScheduler) {
+    this.scheduler = scheduler;
     this.process = new Int32Array(shared.process);
     this.usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
     this.pauseEnd = new Float64Array(shared.process, PROCESS.pauseEndMs * 4, 1);
@@ -96,7 +103,7 @@ export class ShardAccess {
     );
     this.heartbeats = new Heartbeats(this.process, PROCESS.heartbeats);
     const readers = (this.readers = new ReaderFlags(shared.readers));
-    const spinLimits = (this.spinLimits = new SpinLimits(this.process, PROCESS.spinLimits));
+    const spinLimits = (this.spinLimits = new SpinLimits(scheduler, this.process, PROCESS.spinLimits));
     this.latches = this.headers.map(({ i32 }, shard) => {
       const pool = PagePool.of(shared.shards[shard].arena.pool);
       return new Latch(
@@ -104,10 +111,10 @@ export class ShardAccess {
         SHARD.latch,
         thread,
         this.doorbells,
+        spinLimits,
         this.heartbeats,
         () => readers.awaitReaders(shard),
         pool,
-        spinLimits,
       );
     });
     this.latchQueue = new LatchQueue(this.process, PROCESS.latchQueue, this.latches, spinLimits);

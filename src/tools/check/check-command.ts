@@ -6,6 +6,7 @@
 import { readSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
+import { systemFileSystem } from '../../env/file-system.ts';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
@@ -83,7 +84,7 @@ export async function runCheck(args: readonly string[]): Promise<number> {
   const begun = fix || replay ? [] : paths.map((path) => verify(path, pool, paths.length > 1));
   let allValid = true;
   for (const [i, path] of paths.entries()) {
-    const claims = new Claims();
+    const claims = new Claims(systemFileSystem);
     try {
       allValid = (await checkPath(path, begun[i], pool, options, claims)) && allValid;
     } catch (error) {

@@ -1,7 +1,9 @@
 /** Runs `skein check --replay` for the data set of a single server. */
+
 import { dirname } from 'node:path';
 import { HalfAppliedError, NO_SUCH_DATABASE } from '../../engine/dispatch/record-errors.ts';
 import { readWhole, systemFiles } from '../../env/files.ts';
+import { systemRandom } from '../../env/random.ts';
 import type { Args } from '../../resp/args.ts';
 import { JournalRecords } from '../../server/persistence/loading/journal-records.ts';
 import { manifestFileName, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
@@ -81,7 +83,13 @@ function locationOfDirectory(directory: string): DataSetLocation {
   const names = systemFiles.list(`${directory}/${shardDirectoryName(0)}`);
   const manifest = names.find((name) => name.endsWith(ending) && !name.startsWith('temp-'));
   if (manifest === undefined) throw new ReplayRefusedError(`${directory}/${shardDirectoryName(0)} has no manifest`);
-  return { files: systemFiles, parent: dirname(directory), directory, prefix: manifest.slice(0, -ending.length) };
+  return {
+    files: systemFiles,
+    random: systemRandom,
+    parent: dirname(directory),
+    directory,
+    prefix: manifest.slice(0, -ending.length),
+  };
 }
 
 function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Trial): void {

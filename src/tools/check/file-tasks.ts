@@ -1,6 +1,7 @@
 /** The tasks of `skein check`. Each task verifies one file, or the consecutive files of one shard. */
 import { addressLimits } from '../../env/address-space.ts';
 import { systemFiles } from '../../env/files.ts';
+import { systemPlatform } from '../../env/process-host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { COMMANDS } from '../../features/list.ts';
 import { loadableCommand } from '../../server/persistence/loading/redis-records.ts';
@@ -41,7 +42,7 @@ export function runFileTask(task: FileTask): Finding {
 export function valueValidator(): ValueValidator {
   const capacity = poolCapacity(addressLimits(), 1);
   const shared = createSharedMemory({ shards: 1, workers: 1, databases: 1, ...capacity, hashKey: [1, 2] });
-  const [space] = new ShardAccess(shared, THREAD, THREAD).spaces;
+  const [space] = new ShardAccess(shared, THREAD, THREAD, systemPlatform).spaces;
   const { values } = space;
   const reader = new RdbValueReader(space);
   return (rdbType, from) => {

@@ -16,7 +16,7 @@ import { DONE } from '../../engine/api/session/verdict.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { systemClock } from '../../env/clock.ts';
 import { OPEN, systemFiles } from '../../env/files.ts';
-import { randomHex } from '../../env/random.ts';
+import { randomHex, systemRandom } from '../../env/random.ts';
 import { EntryApplier } from '../../features/raft/data/entry-applier.ts';
 import { beginsWithKeys, isRegionFilled, isSplitOf, restoreLog } from '../../features/raft/driver/restore-log.ts';
 import { shardsOfRegion } from '../../features/raft/region-layout.ts';
@@ -121,7 +121,7 @@ class MemberFiles {
       systemFiles.removeDirectory(copy);
       throw new ReplayRefusedError(`this member lacks the keys of region ${lacking}. Run --fix on another member`);
     }
-    const group = { ...identity.group, ...newGroupKeys() };
+    const group = { ...identity.group, ...newGroupKeys(systemRandom) };
     // Keep the origin of an earlier rescue, because the server may still be started with raft-rescue set to that
     // group's ID.
     const rescue = { from: identity.rescue?.from ?? identity.group.id, isDone: false };

@@ -16,6 +16,7 @@ import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { addressLimits } from '../../env/address-space.ts';
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
+import { systemPlatform } from '../../env/process-host.ts';
 import { random32 } from '../../env/random.ts';
 import { COMMANDS } from '../../features/list.ts';
 import type { UserLines } from '../../features/raft/core/raft-types.ts';
@@ -57,7 +58,7 @@ export class OfflineData implements StoredState {
     const hashKey: [number, number] = [random32() | 0, random32() | 0];
     const capacity = poolCapacity(addressLimits(), shards);
     const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, ...capacity, hashKey });
-    const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER);
+    const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER, systemPlatform);
     const counters = new Float64Array(COUNTER_NAMES.length);
     const ctx = new OperationContext({
       access,

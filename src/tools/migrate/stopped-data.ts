@@ -2,7 +2,9 @@
  * Loads the data from the directory of a stopped server, as the server does at startup, but without modifying any data
  * file.
  */
+
 import { basename, dirname, join, resolve } from 'node:path';
+import { systemFileSystem } from '../../env/file-system.ts';
 import { realDirectory, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
@@ -51,7 +53,7 @@ export function loadStoppedData(settings: DataSettings): StoppedData {
   const { dir } = settings;
   if (realDirectory(dir) === null)
     throw new ReplayRefusedError(`${resolve(dir)} is not a directory. Specify the server's directory with --dir.`);
-  const claims = new Claims();
+  const claims = new Claims(systemFileSystem);
   try {
     for (const directory of [raftDirectory(dir), resolve(dir, settings.appenddirname)])
       keepServersOut(claims, directory);

@@ -2,6 +2,7 @@
 import { afterAll, expect, test } from 'vitest';
 import '../../../src/features/list.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
+import { processHost } from '../../../src/env/process-host.ts';
 import type { NodeRecord } from '../../../src/features/cluster/bus/bus-types.ts';
 import { LocalWatch } from '../../../src/features/cluster/node/local-watch.ts';
 import { createProcessMemory } from '../../../src/server/main/process-memory.ts';
@@ -44,9 +45,9 @@ test('a replica promoted while loading makes redirected clients wait, and keeps 
 test('a replica without the data of its group reports an infinite data age', () => {
   const settingsMemory = SettingsStore.create(new Map());
   const settings = new SettingsStore(settingsMemory);
-  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, []);
+  const memory = createProcessMemory(processHost, settings, settingsMemory, 1, { shards: 1 }, 0, []);
   const stream = new StreamLog(memory.replication, () => {});
-  const watch = new LocalWatch(memory, settings, () => {});
+  const watch = new LocalWatch(memory, settings, processHost, () => {});
   const inGroup = (groupId: string, ...ids: string[]) => ids.map((id) => ({ id, groupId }) as NodeRecord);
   const hasData = () => watch.facts(0).masterSilenceMs < Infinity;
   stream.followMaster();

@@ -2,6 +2,7 @@
 import { afterAll, expect, test } from 'vitest';
 import '../../../src/features/list.ts';
 import { SettingsStore } from '../../../src/config/settings-store.ts';
+import { processHost } from '../../../src/env/process-host.ts';
 import { LocalWatch } from '../../../src/features/cluster/node/local-watch.ts';
 import { createProcessMemory } from '../../../src/server/main/process-memory.ts';
 import { ACCEPTOR, FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
@@ -39,8 +40,8 @@ test('a master with a stuck acceptor is replaced', async () => {
 test('repeated acceptor pauses shorter than the node timeout do not count as stuck', () => {
   const settingsMemory = SettingsStore.create(new Map());
   const settings = new SettingsStore(settingsMemory);
-  const memory = createProcessMemory(settings, settingsMemory, 1, { shards: 1 }, 0, []);
-  const watch = new LocalWatch(memory, settings, () => {});
+  const memory = createProcessMemory(processHost, settings, settingsMemory, 1, { shards: 1 }, 0, []);
+  const watch = new LocalWatch(memory, settings, processHost, () => {});
   const { heartbeats } = watch.access;
   let nowMs = 0;
   const isStuckAfter = (pauseMs: number, tickMs = 100) => {

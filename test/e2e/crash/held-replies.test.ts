@@ -165,7 +165,7 @@ afterAll(() => rmSync(directory, { recursive: true, force: true }));
 /** The hash seeds are fixed, so that no two keys of the stories collide by chance. */
 const FIXED_HASHES: Plant = {
   file: 'src/server/main/process-memory.ts',
-  text: '[random32() | 0, random32() | 0]',
+  text: '[random.uint32() | 0, random.uint32() | 0]',
   replacement: '[1, 2]',
 };
 

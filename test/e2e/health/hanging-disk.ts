@@ -29,11 +29,6 @@ fs.fdatasyncSync = (fd) => {
   if (threadName === 'skein-journal') block('journal-sync');
   fdatasyncSync(fd);
 };
-const { writeFile } = fs.promises;
-fs.promises.writeFile = async (path, data, options) => {
-  while (options?.flush && hangs('sync')) await new Promise((resolve) => setTimeout(resolve, 10));
-  return writeFile(path, data, options);
-};
 fs.writeSync = (...args) => {
   if (typeof args[4] === 'number') block('write');
   return writeSync(...args);

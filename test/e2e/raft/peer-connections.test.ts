@@ -6,6 +6,7 @@ import net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
+import { processHost } from '../../../src/env/process-host.ts';
 import type { Append } from '../../../src/features/raft/core/raft-types.ts';
 import { FRAME, FrameSocket } from '../../../src/features/raft/peers/frame-socket.ts';
 import { PeerLink } from '../../../src/features/raft/peers/peer-link.ts';
@@ -16,11 +17,12 @@ import {
   type SnapshotNotice,
   sendSnapshot,
 } from '../../../src/features/raft/peers/snapshot-transfer.ts';
-import { PLAIN_TRANSPORT } from '../../../src/server/net/outgoing/peer-transport.ts';
+import { plainTransport } from '../../../src/server/net/outgoing/peer-transport.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const GROUP = { id: 'group', secret: 'secret', electionMs: 20_000 };
-const portOf = (node: number, group = GROUP) => new PeerPort({ node, group }, PLAIN_TRANSPORT);
+const portOf = (node: number, group = GROUP) =>
+  new PeerPort(processHost, { node, group }, plainTransport(processHost.network));
 
 /** Listens as node 2, or as an impostor of it. */
 async function listen(accept: (socket: net.Socket) => void) {
@@ -74,7 +76,7 @@ test('dialing a peer needs the right group, secret and node id', async () => {
 
 test('a listener cannot authenticate by echoing the proof of the caller', async () => {
   const impostor = await listen(async (socket) => {
-    const frames = new FrameSocket(socket, 60_000);
+    const frames = new FrameSocket(processHost, socket, 60_000);
     frames.sendJson(await frames.nextJson());
     frames.sendJson(await frames.nextJson());
   });
@@ -166,11 +168,11 @@ test('a snapshot arrives even if its file is deleted during the transfer, and a 
   writeFileSync(`${directory}/sent`, content);
   const head = { index: 5, term: 1, members: { nodes: [] }, shards: { first: 0, end: 1 } };
   const offer = { from: 1, to: 2, term: 1, head };
-  const sent = sendSnapshot(() => portOf(1).dial(callee, 'snapshot'), 3, offer, `${directory}/sent`);
+  const sent = sendSnapshot(processHost.files, () => portOf(1).dial(callee, 'snapshot'), 3, offer, `${directory}/sent`);
   rmSync(`${directory}/sent`);
   await waitUntil('the connection', () => accepted.length === 1);
   expect(await accepted[0].nextJson<SnapshotNotice>()).toEqual({ region: 3, offer, bytes: content.length });
-  await receiveSnapshotFile(accepted[0], content.length, `${directory}/received`);
+  await receiveSnapshotFile(processHost.files, accepted[0], content.length, `${directory}/received`);
   accepted[0].sendJson({});
   await sent;
   expect(readFileSync(`${directory}/received`).equals(content)).toBe(true);
@@ -178,5 +180,7 @@ test('a snapshot arrives even if its file is deleted during the transfer, and a 
   const frames = await portOf(1).dial(callee, 'snapshot');
   frames.send(FRAME.piece, [Buffer.from('x')], 1);
   frames.sendJson({ sum: 1 });
-  await expect(receiveSnapshotFile(accepted[1], 1, `${directory}/damaged`)).rejects.toThrow('checksum');
+  await expect(receiveSnapshotFile(processHost.files, accepted[1], 1, `${directory}/damaged`)).rejects.toThrow(
+    'checksum',
+  );
 });

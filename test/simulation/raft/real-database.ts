@@ -2,6 +2,7 @@
  * A simulated node's database built from production code: commands, sessions, admission gate, keyspace, journals and
  * outbox. It runs as one worker without sockets.
  */
+import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { Session } from '../../../src/engine/api/session/session.ts';
 import { ANSWERED } from '../../../src/engine/api/session/verdict.ts';
 import { QuorumWaits } from '../../../src/features/raft/data/quorum-waits.ts';
@@ -52,6 +53,7 @@ class RealDatabase implements Database {
     this.reader.authenticated = true;
     rig.settings.change(() => new Map([['enable-debug-command', 1]]));
     this.outbox = new Outbox({
+      scheduler: systemScheduler,
       reply: worker.reply,
       batch,
       ctx,

@@ -47,7 +47,9 @@ import { createShardLoads, ShardLoads } from '../../../src/engine/stats/shard-lo
 import { createSlotLoads, SlotLoads } from '../../../src/engine/stats/slot-loads.ts';
 import { createSlowLog, SlowLog } from '../../../src/engine/stats/slow-log.ts';
 import { systemClock } from '../../../src/env/clock.ts';
+import { systemPlatform } from '../../../src/env/process-host.ts';
 import { COMMANDS, FEATURES } from '../../../src/features/list.ts';
+import { heapBytes } from '../../../src/lua/runtime/limits.ts';
 import { Args } from '../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../../src/resp/request-reader.ts';
@@ -279,7 +281,7 @@ export class InProcess {
       hasSlotIndex: options.hasSlotIndex === true,
       hashKey: [0x12345678, 0x0abcdef0],
     }));
-    const access = (this.access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER));
+    const access = (this.access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER, systemPlatform));
     this.settings = new SettingsStore(SettingsStore.create(settingsOf(options.settings ?? {})));
     const counters = new Counters(Counters.createMemory(COUNTER_NAMES, 2), COUNTER_NAMES, 2);
     const journals = shared.shards.map(
@@ -293,7 +295,7 @@ export class InProcess {
     };
     const clients = new ClientRecords(createClientRecords(1, 16), 0);
     const users = threadUsers(createUsers(2 ** 20), COMMANDS, this.settings, access);
-    const errorText = loadUsers(this.settings, users);
+    const errorText = loadUsers(systemPlatform.files, this.settings, users);
     if (errorText !== null) throw new Error(errorText);
     const interests = access.interestTables(shared, clients.watchWords);
     const pushes = new PushHub({
@@ -318,6 +320,7 @@ export class InProcess {
       new ScriptStore(createScriptStore(2 ** 20)),
       (): ScriptEngine => {
         const engine: ScriptEngine = new CompiledEngine({
+          heapBytes,
           host: this.dispatcher.scripts,
           version: REDIS_VERSION,
           uptimeMs: () => this.uptimeMs(),
@@ -363,7 +366,9 @@ export class InProcess {
       // Only connections write to the size logs, and this server has no connections, so the slow log serves as a
       // placeholder.
       sizeLogs: new SizeLogs(slowLog, slowLog, this.settings, () => this.nowMs),
-      hotKeys: new HotKeys(createHotKeys(1), 0, this.settings, new HalfSipHash(1, 2), () => this.nowMs),
+      machine: systemPlatform.machine,
+      random: systemPlatform.random,
+      hotKeys: new HotKeys(createHotKeys(1), 0, this.settings, new HalfSipHash(1, 2), () => this.nowMs, systemPlatform),
       spaces: access.spaces,
       shardOfSlot: access.shardOfSlot,
       journals,

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
-import { systemFiles } from '../../../src/env/files.ts';
+import { systemFileSystem } from '../../../src/env/file-system.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const DAY_MS = 86_400_000;
@@ -25,8 +25,8 @@ async function startOneDayAhead() {
 
 test('a slow write is logged after the clock has been advanced', async () => {
   const { server, lines } = await startOneDayAhead();
-  const { writeAt } = systemFiles;
-  const write = vi.spyOn(systemFiles, 'writeAt').mockImplementationOnce((...args) => {
+  const { writeAt } = systemFileSystem;
+  const write = vi.spyOn(systemFileSystem, 'writeAt').mockImplementationOnce((...args) => {
     Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, SLOW_WRITE_MS);
     return writeAt(...args);
   });

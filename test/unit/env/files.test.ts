@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { replaceFileInPool, systemFileSystem } from '../../../src/env/file-system.ts';
 import {
   ERRNO,
   errnoOf,
@@ -14,7 +15,6 @@ import {
   readFully,
   readWhole,
   replaceFile,
-  replaceFileInPool,
   systemFiles,
   writeAllParts,
 } from '../../../src/env/files.ts';
@@ -80,7 +80,7 @@ test('renaming a directory replaces an empty directory, and fails for a non-empt
 
 test.each([
   ['on this thread', (content: Buffer) => replaceFile(systemFiles, directory, 'm', content)],
-  ['in the pool', (content: Buffer) => replaceFileInPool(`${directory}/m`, content)],
+  ['in the pool', (content: Buffer) => replaceFileInPool(systemFileSystem, `${directory}/m`, content)],
 ])('a file that a reader has open for a moment is replaced %s', async (_, replace) => {
   await replace(Buffer.from('one'));
   // The reader keeps the file open for 20 ms after the replacement has begun.

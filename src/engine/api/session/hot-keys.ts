@@ -8,7 +8,7 @@
 
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import { quickRandom32 } from '../../../env/random.ts';
+import type { Host } from '../../../env/host.ts';
 import type { Args } from '../../../resp/args.ts';
 import { integerBytes } from '../../../resp/numbers.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
@@ -96,6 +96,7 @@ export class HotKeys {
   private readonly settings: SettingsStore;
   private readonly hasher: HalfSipHash;
   private readonly nowMs: () => number;
+  private readonly host: Pick<Host, 'machine' | 'random'>;
   private positions = new Int32Array(64);
 
   constructor(
@@ -104,7 +105,9 @@ export class HotKeys {
     settings: SettingsStore,
     hasher: HalfSipHash,
     nowMs: () => number,
+    host: Pick<Host, 'machine' | 'random'>,
   ) {
+    this.host = host;
     this.control = new Float64Array(memory.control);
     this.totals = new Float64Array(memory.totals);
     this.slots = new Uint8Array(memory.slots);
@@ -128,7 +131,7 @@ export class HotKeys {
 
   start(options: HotKeysOptions): void {
     const { control } = this;
-    const cpu = process.cpuUsage();
+    const cpu = this.host.machine.cpuUsage();
     this.table.clear();
     this.totals.fill(0);
     control[CONTROL.byTime] = Number(options.byTime);
@@ -201,7 +204,7 @@ export class HotKeys {
       totals[own + CHOSEN + METRIC.netBytes] += netBytes * calls;
     }
     const ratio = this.control[CONTROL.ratio];
-    if (ratio > calls && quickRandom32() % ratio >= calls) return;
+    if (ratio > calls && this.host.random.uint32() % ratio >= calls) return;
     totals[own + SAMPLED + METRIC.micros] += micros;
     totals[own + SAMPLED + METRIC.netBytes] += netBytes;
     for (let i = 0; i < keys; i++) {
@@ -229,7 +232,7 @@ export class HotKeys {
 
   /** Returns the CPU time of the process since the tracking began, in microseconds. */
   private cpuTime(): { user: number; system: number } {
-    const cpu = process.cpuUsage();
+    const cpu = this.host.machine.cpuUsage();
     return { user: cpu.user - this.control[CONTROL.user], system: cpu.system - this.control[CONTROL.system] };
   }
 }

@@ -6,13 +6,14 @@
 
 import type { Args } from '../../../resp/args.ts';
 import { REPLY_MODE } from './reply-mode.ts';
-import type { Session } from './session.ts';
+import type { ServerContext, Session } from './session.ts';
 
 /** Browsers send a line `Host:` before the body, with every method. */
 export const HTTP_WORDS: readonly string[] = ['post', 'host:'];
 const LOG_PAUSE_MS = 60_000;
 
-let quietUntilMs = 0;
+/** For each worker, the time until which it logs no further warning. */
+const quietUntilMs = new WeakMap<ServerContext, number>();
 
 /** Returns true if this "command" is a line of an HTTP request. */
 export function isHttpRequest(args: Args): boolean {
@@ -26,8 +27,8 @@ export function isHttpRequest(args: Args): boolean {
 export function closeAsAttack(session: Session): void {
   session.closeAfterReply = true;
   session.replyMode = REPLY_MODE.off;
-  if (session.nowMs < quietUntilMs) return;
-  quietUntilMs = session.nowMs + LOG_PAUSE_MS;
+  if (session.nowMs < (quietUntilMs.get(session.server) ?? 0)) return;
+  quietUntilMs.set(session.server, session.nowMs + LOG_PAUSE_MS);
   session.server.control.log(
     `Possible SECURITY ATTACK detected: a client sent POST or Host:, as web browsers do. A web page may be trying to run commands here. ` +
       `The connection from ${session.addr} was closed.`,

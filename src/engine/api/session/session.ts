@@ -7,6 +7,7 @@ import { HEAP_SHARE, HeapAccount, HeapBudget } from '../../../../native-free-shm
 import type { SnapshotMemoryGauge } from '../../../../native-free-shm/snapshots/snapshot-memory-gauge.ts';
 import type { DeferredCleanup } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
+import type { Random } from '../../../env/random.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
@@ -43,6 +44,7 @@ import type { BlockedCommand, SplicedReply, WaitingClients, WatchedKey, WatchedK
  * declares everything that INFO reports.
  */
 export interface ServerContext extends InfoSource {
+  readonly random: Random;
   readonly commands: CommandDirectory;
   readonly control: ServerControl;
   readonly users: Users;

@@ -11,12 +11,10 @@
  * Invariant 2: while this worker waits, it executes the runs that it is sent. It handles no other message.
  */
 
-import { performance } from 'node:perf_hooks';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
 import { spinPause } from '../../../../native-free-shm/sync/spin-pause.ts';
-import { sleep } from '../../../env/pauses.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { ShardList } from '../../../storage/shard/shard-list.ts';
 import { SHARD } from '../../../storage/shard/shared-memory.ts';
@@ -99,9 +97,9 @@ export class RunSender {
   /** Waits for a moment. Once the owners have had their time, takes back the runs that they have not claimed. */
   private awaitResults(): void {
     const { spinLimits } = this.deps.executor.latching;
-    if (this.takeBackMs === 0) this.takeBackMs = performance.now() + spinLimits.ticketWorkMs;
-    else if (performance.now() < this.takeBackMs) spinPause();
-    else if (!this.takeBackOffers()) sleep(spinLimits.holderMs);
+    if (this.takeBackMs === 0) this.takeBackMs = spinLimits.nowMs() + spinLimits.ticketWorkMs;
+    else if (spinLimits.nowMs() < this.takeBackMs) spinPause();
+    else if (!this.takeBackOffers()) spinLimits.scheduler.sleep(spinLimits.holderMs);
   }
 
   /** Offers the run of a shard to its owner. Returns false if the run is empty or cannot be sent now. */

@@ -1,8 +1,9 @@
 /** The listening socket of the cluster bus, and all its connections. */
 import type { AddressInfo, Socket } from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Host } from '../../../env/host.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
-import { PLAIN_TRANSPORT, transportOf } from '../../../server/net/outgoing/peer-transport.ts';
+import { plainTransport, type Transport, transportOf } from '../../../server/net/outgoing/peer-transport.ts';
 import { listenOptions } from '../../raft/node/own-address.ts';
 import type { BusEvent, LinkId } from '../bus/bus-types.ts';
 import { PACKET_TYPES, type Packet } from '../bus/packet.ts';
@@ -22,6 +23,7 @@ const KEEP_ALIVE_SECONDS = 30;
 const ALL_TYPES = -2;
 
 export interface SocketOwner {
+  readonly host: Host;
   readonly settings: SettingsStore;
   /** False while the data is still being loaded. */
   readonly isRunning: boolean;
@@ -44,12 +46,13 @@ export class BusSockets {
   private readonly unidentifiedLinks = new Set<LinkId>();
   private readonly sent = PACKET_TYPES.map(() => 0);
   private readonly received = PACKET_TYPES.map(() => 0);
-  private transport = PLAIN_TRANSPORT;
+  private transport: Transport;
   private lastAccepted = 0;
   private overflows = 0;
 
   constructor(owner: SocketOwner) {
     this.owner = owner;
+    this.transport = plainTransport(owner.host.network);
   }
 
   private get isTls(): boolean {
@@ -58,8 +61,9 @@ export class BusSockets {
 
   async listen(port: number): Promise<void> {
     const { owner } = this;
-    this.transport = transportOf(owner.settings);
+    this.transport = transportOf(owner.host.network, owner.settings);
     const servers = await listenTcp(
+      owner.host,
       { ...listenOptions(owner.settings, port), keepAliveSeconds: KEEP_ALIVE_SECONDS },
       (socket) => this.accept(socket),
       (text) => owner.log('warning', text),
@@ -72,7 +76,7 @@ export class BusSockets {
   /** Reloads the TLS settings, because CONFIG SET may have changed the certificates. */
   renewTransport(): void {
     try {
-      this.transport = transportOf(this.owner.settings);
+      this.transport = transportOf(this.owner.host.network, this.owner.settings);
     } catch (error) {
       this.owner.log(
         'warning',
@@ -94,14 +98,15 @@ export class BusSockets {
   }
 
   dial(link: LinkId, ip: string, port: number): void {
-    if (ip === '' || !isPort(port)) return void setImmediate(() => this.owner.handle({ type: 'link-down', link }));
+    if (ip === '' || !isPort(port))
+      return void this.owner.host.soon(() => this.owner.handle({ type: 'link-down', link }));
     const socket = this.transport.connect(ip, port);
     this.add(link, socket);
     socket.once('encrypted' in socket ? 'secureConnect' : 'connect', () => this.recordUp(link));
   }
 
   private add(link: LinkId, socket: Socket): void {
-    const connection = new PacketSocket(socket, {
+    const connection = new PacketSocket(socket, this.owner.host.clock.wallMs(), {
       onPacket: (bytes) => this.receive(link, bytes),
       onEnd: (reason) => this.drop(link, reason),
       knows: (node) => this.owner.knows(node),

@@ -3,7 +3,6 @@
  * and deletes the keys of lost slots.
  */
 
-import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
 import { LOADING_BITS } from '../../../storage/shard/shared-memory.ts';
@@ -32,7 +31,7 @@ export class ClusterEffects {
 
   async promote(dropsData: boolean): Promise<void> {
     // Wait for a running load to finish: the snapshot would overwrite the first writes accepted as master.
-    while ((this.acceptor.access.stateBits() & LOADING_BITS) !== 0) await pause(LOAD_POLL_MS);
+    while ((this.acceptor.access.stateBits() & LOADING_BITS) !== 0) await this.acceptor.host.pause(LOAD_POLL_MS);
     await this.setMaster('');
     if (!dropsData) return;
     this.dropKeys('all');

@@ -7,7 +7,6 @@
 
 import { basename, dirname, resolve } from 'node:path';
 import type { Worker } from 'node:worker_threads';
-import { newThread } from '../../../env/new-thread.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
@@ -59,7 +58,7 @@ export class ClusterMember {
    * allow cluster mode.
    */
   constructor(acceptor: Acceptor) {
-    const { settings, startup, memory, supervisor } = acceptor;
+    const { host, settings, startup, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
     this.table = new SlotTable(memory.features.cluster!.table, memory.shared);
     this.effects = new ClusterEffects(acceptor);
@@ -67,9 +66,9 @@ export class ClusterMember {
     this.topology = openTopology(memory.topology);
     const conflict = clusterConflict(settings);
     if (conflict !== null) startup.fatal(conflict);
-    const path = resolve(dataSetLocation(settings).parent, settings.path('cluster-config-file'));
+    const path = resolve(dataSetLocation(settings, host).parent, settings.path('cluster-config-file'));
     const workerData: ClusterThreadData = { memory, path, config: this.claimAndRead(path) };
-    this.thread = newThread('cluster', { name: 'skein-cluster', trackUnmanagedFds: false, workerData });
+    this.thread = host.threads.start('cluster', { name: 'skein-cluster', trackUnmanagedFds: false, workerData });
     supervisor.watch(this.thread, 'the cluster thread', () => false);
     this.thread.on('message', (message: FromClusterThread) => this.onMessage(message));
   }
@@ -80,7 +79,7 @@ export class ClusterMember {
     let errorText: string | null;
     try {
       errorText = claimsOf(host).takePath('nodes', path, inUse);
-      if (errorText === null) return readNodesFile(path, settings.flag('tls-cluster'));
+      if (errorText === null) return readNodesFile(host.files, path, settings.flag('tls-cluster'));
     } catch (error) {
       errorText = (error as Error).message;
     }

@@ -4,8 +4,7 @@
  */
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
-import { systemClock } from '../../../env/clock.ts';
-import { quickRandom32 } from '../../../env/random.ts';
+import type { Host, Timer } from '../../../env/host.ts';
 import { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import { packNodes } from '../../../storage/keyspace/slot-text.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
@@ -34,6 +33,7 @@ import { writeNodesFile } from './nodes-file.ts';
  * protocol.
  */
 export class ClusterThread implements SocketOwner {
+  readonly host: Host;
   readonly settings: SettingsStore;
   isRunning = false;
   private readonly acceptor: MessagePort;
@@ -41,7 +41,7 @@ export class ClusterThread implements SocketOwner {
   private readonly waits: DiskWaits;
   private readonly port: number;
   private readonly state: ReturnType<typeof createBus>;
-  private readonly sockets = new BusSockets(this);
+  private readonly sockets: BusSockets;
   private readonly watch: LocalWatch;
   private readonly table: SlotTable;
   private readonly status: BusStatus;
@@ -52,22 +52,24 @@ export class ClusterThread implements SocketOwner {
   private readonly heldPublications: Publication[] = [];
   /** The slots that this node serves according to the last view. */
   private served: SlotRange[] = [];
-  private timer: NodeJS.Timeout | undefined;
+  private timer: Timer | undefined;
   private tickAtMs = Number.POSITIVE_INFINITY;
 
-  constructor({ memory, path, config }: ClusterThreadData, acceptor: MessagePort) {
+  constructor({ memory, path, config }: ClusterThreadData, acceptor: MessagePort, host: Host) {
     const settings = (this.settings = new SettingsStore(memory.settings));
+    this.host = host;
     this.acceptor = acceptor;
     this.path = path;
-    this.waits = new DiskWaits(memory.journal);
+    this.sockets = new BusSockets(this);
+    this.waits = new DiskWaits(memory.journal, host.realClock);
     this.port = busPort(settings);
     this.state = createBus(
       config,
       busSettings(settings, this.port),
-      () => quickRandom32() / 2 ** 32,
-      systemClock.monotonicMs(),
+      () => host.random.uint32() / 2 ** 32,
+      host.clock.monotonicMs(),
     );
-    this.watch = new LocalWatch(memory, settings, (text) => this.log('warning', text));
+    this.watch = new LocalWatch(memory, settings, host, (text) => this.log('warning', text));
     this.table = new SlotTable(memory.features.cluster!.table, memory.shared);
     this.status = new BusStatus(memory.features.cluster!.status);
     this.messages = new BusMessages(
@@ -104,6 +106,7 @@ export class ClusterThread implements SocketOwner {
       (publication) => this.publish(publication),
       () =>
         this.log('warning', 'Clients publish faster than the cluster bus can send: other nodes have missed messages'),
+      this.host,
     );
     this.tick();
   }
@@ -111,27 +114,27 @@ export class ClusterThread implements SocketOwner {
   // ---- events
 
   handle(event: BusEvent): void {
-    for (const output of step(this.state, event, systemClock.wallMs(), systemClock.monotonicMs()))
-      this.executeOutput(output);
+    const { clock } = this.host;
+    for (const output of step(this.state, event, clock.wallMs(), clock.monotonicMs())) this.executeOutput(output);
     this.scheduleTick();
   }
 
   private scheduleTick(): void {
     const delayMs = tickDelayMs(this.state);
-    const atMs = systemClock.uptimeMs() + delayMs;
+    const atMs = this.host.clock.uptimeMs() + delayMs;
     if (atMs >= this.tickAtMs) return;
     this.tickAtMs = atMs;
-    clearTimeout(this.timer);
-    // setImmediate lets pending packets be read before the tick: after a stall of this thread, they prove that the
+    this.timer?.close();
+    // `soon` lets pending packets be read before the tick: after a stall of this thread, they prove that the
     // peers are alive.
-    this.timer = setTimeout(() => setImmediate(() => this.tick()), delayMs);
+    this.timer = this.host.after(delayMs, () => this.host.soon(() => this.tick()));
   }
 
   private tick(): void {
     this.tickAtMs = Number.POSITIVE_INFINITY;
     this.settings.refresh();
     this.sockets.closeOverfull();
-    this.handle({ type: 'tick', facts: this.watch.facts(systemClock.uptimeMs()) });
+    this.handle({ type: 'tick', facts: this.watch.facts(this.host.clock.uptimeMs()) });
     // Publish the statistics after this tick's packets have been flushed to the sockets.
     process.nextTick(() => this.publishStats());
   }
@@ -217,10 +220,13 @@ export class ClusterThread implements SocketOwner {
    * cluster.
    */
   private save(config: ClusterConfig): void {
-    this.waits.measureAsync('admin', writeNodesFile(this.path, config, this.settings.flag('tls-cluster'))).then(
-      () => this.handle({ type: 'saved' }),
-      ({ message }: Error) => this.post({ type: 'fatal', text: `Fatal: can't update cluster config file: ${message}` }),
-    );
+    this.waits
+      .measureAsync('admin', writeNodesFile(this.host, this.path, config, this.settings.flag('tls-cluster')))
+      .then(
+        () => this.handle({ type: 'saved' }),
+        ({ message }: Error) =>
+          this.post({ type: 'fatal', text: `Fatal: can't update cluster config file: ${message}` }),
+      );
   }
 
   private publishStats(): void {

@@ -3,7 +3,6 @@
  * as ordinary commands.
  */
 
-import { pause } from '../../../env/pauses.ts';
 import { Args } from '../../../resp/args.ts';
 import { tryInternalCommand } from '../../../server/worker/internal-commands.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -42,7 +41,7 @@ async function dropKeys(worker: WorkerThread, slots: SlotRange[]): Promise<void>
 
 async function flush(worker: WorkerThread): Promise<void> {
   for (const args of [Args.of('FLUSHALL'), Args.of('FUNCTION', 'FLUSH')])
-    while (!tryCommand(worker, args)) await pause(RETRY_MS);
+    while (!tryCommand(worker, args)) await worker.host.pause(RETRY_MS);
   worker.durability.drainAll();
   worker.dispatcher.publish();
 }

@@ -3,7 +3,8 @@
  */
 import { StallWatch } from '../../../../native-free-shm/sync/stall-watch.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import { systemClock } from '../../../env/clock.ts';
+import type { Clock } from '../../../env/clock.ts';
+import type { Host } from '../../../env/host.ts';
 import type { ProcessMemory } from '../../../server/main/process-memory.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -29,6 +30,7 @@ export class LocalWatch {
   /** Used only for reading, so it needs no thread number of its own. */
   readonly access: ShardAccess;
   private readonly settings: SettingsStore;
+  private readonly clock: Clock;
   private readonly stream: StreamLog;
   private readonly stalls: StallWatch;
   private readonly acceptorStalls: StallWatch;
@@ -45,9 +47,10 @@ export class LocalWatch {
    */
   private move: { address: string; history: string } | null = null;
 
-  constructor(memory: ProcessMemory, settings: SettingsStore, warn: (text: string) => void) {
-    const { latches, heartbeats, owners } = (this.access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR));
+  constructor(memory: ProcessMemory, settings: SettingsStore, host: Host, warn: (text: string) => void) {
+    const { latches, heartbeats, owners } = (this.access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR, host));
     this.settings = settings;
+    this.clock = host.clock;
     this.stream = new StreamLog(memory.replication, () => {});
     this.stalls = new StallWatch(latches, heartbeats, (thread) => owners.isRunning(thread - FIRST_WORKER));
     this.acceptorStalls = new StallWatch([], heartbeats, (thread) => thread === ACCEPTOR);
@@ -112,7 +115,7 @@ export class LocalWatch {
     const heardMs = state === LINK.connected ? inputMs : downMs;
     return {
       offset: this.stream.headNow(),
-      masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : systemClock.monotonicMs() - heardMs,
+      masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : this.clock.monotonicMs() - heardMs,
     };
   }
 }

@@ -25,12 +25,14 @@ interface PacketSink {
  */
 export class PacketSocket {
   readonly socket: Socket;
-  readonly createdMs = Date.now();
+  /** In Unix ms. */
+  readonly createdMs: number;
   isUp = false;
   private readonly sink: PacketSink;
   private readonly input = new ReceivedBytes();
 
-  constructor(socket: Socket, sink: PacketSink) {
+  constructor(socket: Socket, createdMs: number, sink: PacketSink) {
+    this.createdMs = createdMs;
     this.socket = socket;
     this.sink = sink;
     socket.setNoDelay(true);

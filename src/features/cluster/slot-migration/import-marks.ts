@@ -60,11 +60,13 @@ function parseSwitchIntent(ks: Keyspace, marker: Handle): SwitchIntent | null {
     : null;
 }
 
-let requests = 0;
+/** The number of the last request of each server. */
+const lastRequests = new WeakMap<Acceptor['supervisor'], number>();
 
 /** Runs `work` on worker 0 (import-work.ts). Rejects with MigrationError if it fails. */
 export async function askWorker({ supervisor }: Acceptor, work: ImportWork): Promise<void> {
-  const request = ++requests;
+  const request = (lastRequests.get(supervisor) ?? 0) + 1;
+  lastRequests.set(supervisor, request);
   const answer = supervisor.next(0, 'import-worked', (message) => message.request === request);
   const transfer = work.type === 'apply' ? [work.frames.buffer as ArrayBuffer] : [];
   supervisor.send(0, { kind: 'import-work', request, work }, transfer);

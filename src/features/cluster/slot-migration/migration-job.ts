@@ -3,7 +3,6 @@
  * cancellation.
  */
 
-import { pause } from '../../../env/pauses.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
@@ -130,7 +129,7 @@ export abstract class MigrationJob {
   }
 
   protected async until(condition: () => boolean): Promise<void> {
-    for (this.throwIfStopped(); !condition(); this.throwIfStopped()) await pause(POLL_MS);
+    for (this.throwIfStopped(); !condition(); this.throwIfStopped()) await this.acceptor.host.pause(POLL_MS);
   }
 
   /** Waits until all online replicas have acknowledged this node's changes so far. */

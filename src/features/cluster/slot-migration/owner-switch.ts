@@ -4,7 +4,6 @@
  * claim or make the claim impossible.
  */
 
-import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import type { BusView } from '../bus/bus-types.ts';
@@ -74,10 +73,11 @@ export class OwnerSwitch {
   }
 
   private async askTarget(): Promise<void> {
+    const { host } = this.acceptor;
     if (this.link === null)
       this.errorText = 'A restart or a failover of the source has interrupted the ownership transfer';
     else await this.attempt((link) => link.step('TAKE', [this.view.currentEpoch, this.maxEpoch]));
-    for (await pause(ASK_MS); !this.isDecided; await pause(ASK_MS))
+    for (await host.pause(ASK_MS); !this.isDecided; await host.pause(ASK_MS))
       if ((await this.attempt((link) => link.describe('OUTCOME'))) === '+KEPT') this.isRefused = true;
   }
 
@@ -100,7 +100,7 @@ export class OwnerSwitch {
 
   private async awaitOwner(): Promise<void> {
     const { host, settings } = this.acceptor;
-    for (let aliveMs = host.clock.uptimeMs(); ownsAny(this.view.nodes[0], this.slots); await pause(POLL_MS)) {
+    for (let aliveMs = host.clock.uptimeMs(); ownsAny(this.view.nodes[0], this.slots); await host.pause(POLL_MS)) {
       if (this.isRefused)
         throw new MigrationError(
           this.errorText ?? 'The slot claim of the target was overridden by a newer config epoch',

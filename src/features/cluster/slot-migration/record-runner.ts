@@ -9,7 +9,6 @@ import { BUSY, DONE, type ExecutionResult } from '../../../engine/api/session/ve
 import { waitingAttempt } from '../../../engine/dispatch/attempt.ts';
 import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
-import { nextIteration } from '../../../env/pauses.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -47,7 +46,7 @@ export class RecordRunner {
         const command = commands.lookupOwn(args)!;
         if (hasLongPayload(command, args)) await this.runLong(command, args);
         else if (this.attempt(command, args, null) !== DONE) await this.runWaiting(command, args, null);
-        if (host.clock.uptimeMs() > this.turnEndMs) await this.waitFor(nextIteration());
+        if (host.clock.uptimeMs() > this.turnEndMs) await this.waitFor(host.nextIteration());
       }
     } finally {
       this.endTurn();

@@ -3,7 +3,6 @@
  * slots, and transfers their ownership.
  */
 
-import { nextIteration, pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { newConnectionLimits, OUTPUT_CLASS, readConnectionLimits } from '../../../server/net/connection-limits.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
@@ -103,7 +102,7 @@ export class SlotExport extends MigrationJob {
    * the other has aborted.
    */
   private async idle(): Promise<void> {
-    await pause(POLL_MS);
+    await this.acceptor.host.pause(POLL_MS);
     this.throwIfStopped();
     const nowMs = this.acceptor.host.clock.uptimeMs();
     if (nowMs - this.keptAliveMs < KEEP_ALIVE_MS) return;
@@ -131,7 +130,7 @@ export class SlotExport extends MigrationJob {
       if (errorText !== null) this.stop(errorText);
       if (this.changes.bytes > limits.output[OUTPUT_CLASS.replica].hardBytes)
         this.stop('The slots change faster than the target can apply the changes (client-output-buffer-limit replica)');
-      await (this.changes.offset < end ? nextIteration() : pause(POLL_MS));
+      await (this.changes.offset < end ? this.acceptor.host.nextIteration() : this.acceptor.host.pause(POLL_MS));
     }
   }
 

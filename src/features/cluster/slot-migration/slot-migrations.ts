@@ -2,7 +2,6 @@
  * Manages this node's slot migrations on the acceptor: validates and starts them, and executes the related commands.
  */
 
-import { randomHex } from '../../../env/random.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
@@ -177,7 +176,7 @@ export class SlotMigrations {
     }
     const source = this.view.nodes[0].id;
     for (const order of orders)
-      this.start(new SlotExport(this.acceptor, { ...order, source, name: randomHex(NAME_BYTES) }));
+      this.start(new SlotExport(this.acceptor, { ...order, source, name: this.acceptor.host.random.hex(NAME_BYTES) }));
   }
 
   private checkSlots(slots: SlotRange[]): void {

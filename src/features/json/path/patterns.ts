@@ -2,8 +2,10 @@
  * Regular expressions for the `=~` operator. They run in linear time, as in RE2. A backtracking JavaScript RegExp could
  * take exponential time on a client-supplied pattern.
  */
+
 import type { RE2JS } from 're2js';
 import type { Budget } from '../../../engine/api/budget.ts';
+import { afterEachServer } from '../../../env/module-state.ts';
 import { JsonError } from '../json-error.ts';
 import { loadRe2 } from './load-re2.ts';
 import { PatternMatcher } from './pattern-matcher.ts';
@@ -19,6 +21,8 @@ const WORK_PER_MATCH = 64;
 
 let library: typeof RE2JS | null = null;
 const cache = new Map<string, PatternMatcher>();
+// Compiling counts towards a command's budget, so a server must not inherit the patterns of an earlier server.
+afterEachServer(() => cache.clear());
 
 /** Returns true if `pattern` matches somewhere in `subject`. Both are UTF-8. Throws JsonError. */
 export function matchesPattern(subject: Buffer, pattern: Buffer, budget: Budget): boolean {

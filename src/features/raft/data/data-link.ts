@@ -5,7 +5,7 @@
  */
 
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
-import { systemClock } from '../../../env/clock.ts';
+import { type Host, repeat, type Timer } from '../../../env/host.ts';
 import type { ProcessMemory } from '../../../server/main/process-memory.ts';
 import { JournalControl } from '../../../storage/journal/journal-control.ts';
 import type { JournalMemory } from '../../../storage/journal/journal-memory.ts';
@@ -15,7 +15,7 @@ import type { RaftLog } from '../core/raft-log.ts';
 import type { LogEntry } from '../core/raft-types.ts';
 import { EntryCutter } from '../entry-cutter.ts';
 import { LogObserver } from '../failover/log-observer.ts';
-import { inSlices } from '../long-work.ts';
+import { inSlices, type OnSlice } from '../long-work.ts';
 import { type RegionDescription, SharedRaftState, type SharedRegionState, STATUS, TICKET } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionTask } from '../region-messages.ts';
 import type { ApplyFailure, Done, RegionData, RegionStatus } from '../region-ports.ts';
@@ -39,19 +39,27 @@ const PREPARE_AFTER_BYTES = 1 << 20;
 
 /** The Raft thread's connection to the acceptor and the workers. `open` returns the RegionData of a region. */
 export class DataLink {
+  readonly host: Host;
   readonly journal: JournalMemory;
   readonly control: JournalControl;
   readonly ports: DataPorts;
   /** The number of new regions whose shards the workers still attribute to the parent region. */
   openingRegions = 0;
   readonly raft: SharedRaftState;
+  onSlice: OnSlice;
   /** The doorbells, indexed by thread number. */
   private readonly doorbells: Doorbell[];
   private readonly expected = new Map<number, (outcome: RegionOutcome) => void>();
   private lastId = 0;
-  private readonly timer = setInterval(() => this.wakeWaiters(), WAITERS_MS);
+  private readonly timer: Pick<Timer, 'close'>;
 
-  constructor({ shared, journal, features }: Pick<ProcessMemory, 'shared' | 'journal' | 'features'>, ports: DataPorts) {
+  constructor(
+    host: Host,
+    { shared, journal, features }: Pick<ProcessMemory, 'shared' | 'journal' | 'features'>,
+    ports: DataPorts,
+  ) {
+    this.host = host;
+    this.timer = repeat(host, WAITERS_MS, () => this.wakeWaiters());
     this.journal = journal;
     this.control = new JournalControl(journal);
     this.ports = ports;
@@ -78,11 +86,11 @@ export class DataLink {
     this.control.bell.listen(() => {
       wake();
       return false;
-    });
+    }, this.host);
   }
 
   close(): void {
-    clearInterval(this.timer);
+    this.timer.close();
     this.control.bell.close();
     this.ports.acceptor.close();
     this.ports.worker.close();
@@ -165,7 +173,9 @@ class LinkedRegion implements RegionData {
     const ends = entries.map(({ bytes }) => (length += bytes.length));
     const all = Buffer.allocUnsafeSlow(length);
     for (const [i, { bytes }] of entries.entries())
-      inSlices(bytes.length, (from, to) => all.set(bytes.subarray(from, to), ends[i] - bytes.length + from));
+      inSlices(bytes.length, link.onSlice, (from, to) =>
+        all.set(bytes.subarray(from, to), ends[i] - bytes.length + from),
+      );
     const take = ({ failed }: RegionOutcome): void => {
       if (failed === undefined) return done(null);
       const { position, offset, message } = failed;
@@ -174,13 +184,13 @@ class LinkedRegion implements RegionData {
     const send = (): void => {
       // Wait until new regions are open: a log entry that fails to apply changes its region's mode, and that must not
       // affect the shards of a region that has just split off.
-      if (link.openingRegions > 0) return void setTimeout(send, APPLY_GAP_MS);
-      this.appliedAtMs = systemClock.uptimeMs();
+      if (link.openingRegions > 0) return void link.host.after(APPLY_GAP_MS, send);
+      this.appliedAtMs = link.host.clock.uptimeMs();
       const id = link.expect(take);
       link.ports.worker.postMessage({ id, region: words.number, shards, bytes: all.buffer, ends }, [all.buffer]);
     };
-    const delayMs = Math.floor(this.appliedAtMs + APPLY_GAP_MS - systemClock.uptimeMs());
-    if (delayMs > 0) setTimeout(send, delayMs);
+    const delayMs = Math.floor(this.appliedAtMs + APPLY_GAP_MS - link.host.clock.uptimeMs());
+    if (delayMs > 0) link.host.after(delayMs, send);
     else send();
   }
 
@@ -194,7 +204,7 @@ class LinkedRegion implements RegionData {
   }
 
   cut(index: number): Uint8Array | null {
-    const entry = this.cutter!.cut(index, systemClock.wallMs());
+    const entry = this.cutter!.cut(index, this.link.host.clock.wallMs(), this.link.onSlice);
     if (entry !== null && this.bytesUntilPrepare > 0) {
       this.bytesUntilPrepare -= entry.length;
       if (this.bytesUntilPrepare <= 0) this.ask({ kind: 'prepare' }, () => {});
@@ -209,7 +219,7 @@ class LinkedRegion implements RegionData {
   }
 
   observeLog(log: RaftLog): void {
-    this.observer.observe(log, systemClock.uptimeMs());
+    this.observer.observe(log, this.link.host.clock.uptimeMs(), this.link.onSlice);
   }
 
   pauseWrites(isPaused: boolean, done: () => void): void {

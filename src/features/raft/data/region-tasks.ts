@@ -9,11 +9,8 @@
  *              Only then do its durable positions skip the uncommitted records
  *              (rule "a deposed leader answers exactly").
  */
-import { statSync } from 'node:fs';
 import { basename, dirname } from 'node:path';
-import { MessageChannel } from 'node:worker_threads';
 import { DurabilityRules } from '../../../engine/api/rules/durability-rules.ts';
-import { systemFiles } from '../../../env/files.ts';
 import { isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { loadRdbFile } from '../../../server/persistence/loading/load-requests.ts';
@@ -58,8 +55,8 @@ export class RegionTasks {
     const { host, access, memory, supervisor } = acceptor;
     this.acceptor = acceptor;
     this.raft = new SharedRaftState(acceptor.memory.features.raft!);
-    this.journals = access.spaces.map((_, shard) => new Journal(memory.journal, shard, systemFiles));
-    const [own, worker] = [new MessageChannel(), new MessageChannel()];
+    this.journals = access.spaces.map((_, shard) => new Journal(memory.journal, shard, host.files));
+    const [own, worker] = [host.threads.channel(), host.threads.channel()];
     this.ports = { acceptor: own.port2, worker: worker.port2 };
     supervisor.send(0, { kind: 'apply-from', port: worker.port1 }, [worker.port1]);
     own.port1.on('message', (order: RegionRequest & RegionTask) => {
@@ -151,7 +148,7 @@ export class RegionTasks {
     const { region, shards } = order;
     await this.empty(order);
     if (path !== null) {
-      await acceptor.pool.prepareLoad(() => statSync(path).size);
+      await acceptor.pool.prepareLoad(() => acceptor.host.files.status(path).size);
       await this.loads(() => loadRdbFile(path, { keepsExpired: true, checksSums: true, shards }, acceptor));
     }
     await this.changes(() => this.setMode(region, MODE.following, () => recountByRules(acceptor.access)));

@@ -2,7 +2,6 @@
 
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { ROLE_CHANGED } from '../../../engine/dispatch/waiting/blocked-clients.ts';
-import { pause } from '../../../env/pauses.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
@@ -46,7 +45,7 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
   });
   // Keep polling: another worker may have served a blocked client of this worker, and that reply is still in transit.
   while (!blocked.retry((one) => one.requests.some(({ shard }) => isInside(shard)) || waitsAcrossLeaders(one))) {
-    await pause(POLL_MS);
+    await worker.host.pause(POLL_MS);
     dispatcher.poll();
   }
   // Dispatch those commands now: a leader that is shutting down may close its relay links right after this step.

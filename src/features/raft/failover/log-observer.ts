@@ -9,6 +9,7 @@ import type { RaftLog } from '../core/raft-log.ts';
 import { BadEntryError, partsOfEntry } from '../data-entry.ts';
 import type { CutEntry } from '../entry-cutter.ts';
 import { ownId } from '../group-view.ts';
+import type { OnSlice } from '../long-work.ts';
 import type { SharedRaftState } from '../raft-memory.ts';
 import type { LogReport } from '../region-messages.ts';
 import { forEachReceipt, linkPrefix, numberAt, UNCOUNTED } from './receipt-record.ts';
@@ -57,13 +58,13 @@ export class LogObserver {
   }
 
   /** Reads the log entries that have been committed since the last call. */
-  observe(log: RaftLog, nowMs: number): void {
+  observe(log: RaftLog, nowMs: number, onSlice?: OnSlice): void {
     // A link is counted before its first request is sent, so no earlier log entry has a receipt for that link.
     if (this.index < 0 || Atomics.load(this.raft.receiptLinks, 0) === 0) this.index = log.committed;
     this.hasGap ||= this.index < log.baseIndex;
     for (this.index = Math.max(this.index, log.baseIndex); this.index < log.committed; ) {
       for (const { kind, bytes, index } of log.read(this.index + 1, log.committed, READ_BYTES)) {
-        if (kind === 'data') this.search(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length));
+        if (kind === 'data') this.search(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), onSlice);
         this.index = index;
       }
     }
@@ -73,7 +74,7 @@ export class LogObserver {
     if (this.deposal !== null) this.checkDeposal(this.deposal, log);
   }
 
-  private search(entry: Buffer): void {
+  private search(entry: Buffer, onSlice: OnSlice): void {
     const prefix = linkPrefix(ownId(this.raft));
     const collect = (args: Args, start: number, end: number): void => {
       const link = args.text(1);
@@ -87,7 +88,7 @@ export class LogObserver {
       found.ranges.push(start, end);
     };
     try {
-      for (const { records } of partsOfEntry(entry)) if (!forEachReceipt(records, collect)) this.hasGap = true;
+      for (const { records } of partsOfEntry(entry)) if (!forEachReceipt(records, collect, onSlice)) this.hasGap = true;
     } catch (error) {
       // The state machine reports a malformed log entry when it applies it.
       if (!(error instanceof BadEntryError)) throw error;

@@ -1,5 +1,6 @@
 /** Keeps the committed receipts of a worker's relay links until the same replies have arrived from the leader. */
-import { randomHex } from '../../../env/random.ts';
+
+import type { Random } from '../../../env/random.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
 import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
 import { groupVersion, ownId } from '../group-view.ts';
@@ -91,17 +92,19 @@ export class ReceiptInbox {
   /** By region: all receipts of earlier terms have been received. */
   readonly terms: number[] = [];
   private readonly raft: SharedRaftState;
+  private readonly random: Random;
   private readonly links = new Map<string, LinkReceipts>();
 
-  constructor(raft: SharedRaftState) {
+  constructor(raft: SharedRaftState, random: Random) {
     this.raft = raft;
+    this.random = random;
   }
 
   /** Registers a link. Returns null if the group's version has no receipts. The caller must close the result. */
   open(nextReply: number, onGap: () => void): LinkReceipts | null {
     const { raft } = this;
     if (groupVersion(raft) < VERSION_WITH_RECEIPTS) return null;
-    const link = linkPrefix(ownId(raft)) + randomHex(ID_BYTES);
+    const link = linkPrefix(ownId(raft)) + this.random.hex(ID_BYTES);
     const terms = raft.regions
       .slice(0, raft.count)
       .map(({ number, status }) => (raft.regionOfShard.includes(number) ? status[STATUS.term] : 0));

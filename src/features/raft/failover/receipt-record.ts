@@ -12,7 +12,7 @@ import { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 import type { NodeId } from '../core/raft-types.ts';
-import { afterProgress } from '../long-work.ts';
+import { afterProgress, type OnSlice } from '../long-work.ts';
 
 export const RECEIPT = 'RECEIPT';
 /** Replaces the last number if the leader could not count the replies, because it has discarded some. */
@@ -48,13 +48,17 @@ export function numberAt({ buf, starts, ends }: Args, i: number): number {
  * Calls `visit` for each receipt in `records`, with the range of the receipt. `args` is reused. Returns false if the
  * records are malformed.
  */
-export function forEachReceipt(records: Buffer, visit: (args: Args, start: number, end: number) => void): boolean {
+export function forEachReceipt(
+  records: Buffer,
+  visit: (args: Args, start: number, end: number) => void,
+  onSlice?: OnSlice,
+): boolean {
   let next = 0;
   for (let at = 0; at < records.length; at = next) {
     next = reader.read(records, at, records.length, parsed);
     if (next < 0) break;
     if (isReceipt(parsed)) visit(parsed, at, next);
-    afterProgress(at, next);
+    afterProgress(at, next, onSlice);
   }
   reader.forget();
   parsed.buf = NO_BYTES;

@@ -3,10 +3,10 @@
  * size of the next snapshot. Its content is meaningless, so it needs no crash safety. It is resized in the thread pool,
  * one step at a time, and startup does not wait for it to grow.
  */
-import { randomBytes } from 'node:crypto';
-import { constants } from 'node:fs';
-import { type FileHandle, open, statfs } from 'node:fs/promises';
-import { dataPermissions } from '../../../env/files.ts';
+
+import type { FileSystem, PooledFiles } from '../../../env/file-system.ts';
+import { OPEN } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
 import type { DiskSpace } from '../region-ports.ts';
 import { RESERVE_FILE } from '../store/node-identity.ts';
 import { lacksSpace } from '../store/store-disk.ts';
@@ -28,6 +28,7 @@ const CHECK_MS = 500;
 const LOAN_MS = 500;
 
 export interface ReserveDeps {
+  readonly host: Pick<Host, 'files' | 'random'>;
   readonly directory: string;
   /** Returns the setting `raft-reserve`. With 0 there is no reserve, and space is never low. */
   logBytes(): number;
@@ -44,9 +45,9 @@ export interface ReserveDeps {
  * Resolves with the free bytes of the file system that contains `directory`, or Infinity if it reports no size, as some
  * FUSE file systems do.
  */
-export async function freeBytesOf(directory: string): Promise<number> {
-  const { blocks, bavail, bsize } = await statfs(directory);
-  return blocks === 0 ? Infinity : bavail * bsize;
+export async function freeBytesOf(files: FileSystem, directory: string): Promise<number> {
+  const { totalBytes, freeBytes } = await files.inPool.space(directory);
+  return totalBytes === 0 ? Infinity : freeBytes;
 }
 
 /**
@@ -58,6 +59,7 @@ export class DiskReserve implements DiskSpace {
   reservedBytes = 0;
   snapshotBytes = 0;
   private readonly deps: ReserveDeps;
+  private readonly files: PooledFiles;
   private freeBytes = Infinity;
   /**
    * True if space is low and the free space reported by the file system confirms it. The cause is then not a quota, so
@@ -80,6 +82,7 @@ export class DiskReserve implements DiskSpace {
 
   constructor(deps: ReserveDeps) {
     this.deps = deps;
+    this.files = deps.host.files.inPool;
   }
 
   get spentShare(): number {
@@ -91,11 +94,11 @@ export class DiskReserve implements DiskSpace {
    * startup.
    */
   start(): Promise<void> {
-    return this.step(async (file) => {
+    return this.step(async (fd) => {
       this.freeBytes = await this.deps.freeBytes();
       if (this.freeBytes >= SLACK_BYTES || this.deps.logBytes() === 0) return;
       this.setLow(true);
-      await this.shrink(file, this.reservedBytes - SLACK_BYTES);
+      await this.shrink(fd, this.reservedBytes - SLACK_BYTES);
     });
   }
 
@@ -106,7 +109,7 @@ export class DiskReserve implements DiskSpace {
   runMaintenance(): Promise<void> {
     if (this.openSteps > 0 || this.deps.nowMs() < this.checkAtMs) return this.lastStep;
     this.checkAtMs = this.deps.nowMs() + CHECK_MS;
-    return this.step((file) => this.check(file));
+    return this.step((fd) => this.check(fd));
   }
 
   spend(bytes: number): void {
@@ -121,10 +124,10 @@ export class DiskReserve implements DiskSpace {
     if (this.deps.logBytes() === 0) return done(false);
     this.setLow(true);
     let hasFreed = false;
-    void this.step(async (file) => {
+    void this.step(async (fd) => {
       // Release nothing for a write that is larger than the reserve: it would only exhaust the reserve.
       if (this.reservedBytes <= bytes) return;
-      await this.shrink(file, this.reservedBytes - bytes - SLACK_BYTES);
+      await this.shrink(fd, this.reservedBytes - bytes - SLACK_BYTES);
       this.checkAtMs = this.deps.nowMs() + CHECK_MS;
       hasFreed = true;
     }).then(() => done(hasFreed));
@@ -138,7 +141,7 @@ export class DiskReserve implements DiskSpace {
     const bytes = this.deps.snapshotBytes();
     this.isLoanReady = !this.isScarce(bytes);
     if (!this.isLoanReady)
-      void this.step((file) => this.releaseForSnapshot(file, bytes)).then(() => (this.isLoanReady = true));
+      void this.step((fd) => this.releaseForSnapshot(fd, bytes)).then(() => (this.isLoanReady = true));
     return this.isLoanReady;
   }
 
@@ -151,7 +154,7 @@ export class DiskReserve implements DiskSpace {
     if (this.isLow && bytes > this.freeBytes + this.reservedBytes) throw new Error('its disk is too full');
     this.receivers++;
     try {
-      if (this.isScarce(bytes)) await this.step((file) => this.releaseForSnapshot(file, bytes));
+      if (this.isScarce(bytes)) await this.step((fd) => this.releaseForSnapshot(fd, bytes));
       await write();
     } catch (error) {
       if (lacksSpace(error as Error)) this.release(0, () => {});
@@ -171,16 +174,16 @@ export class DiskReserve implements DiskSpace {
   }
 
   /** Releases the snapshot's share of the reserve, and as much of the log's share as is needed to free `bytes`. */
-  private releaseForSnapshot(file: FileHandle, bytes: number): Promise<void> {
-    return this.shrink(file, Math.min(this.deps.logBytes(), this.reservedBytes - bytes - SLACK_BYTES));
+  private releaseForSnapshot(fd: number, bytes: number): Promise<void> {
+    return this.shrink(fd, Math.min(this.deps.logBytes(), this.reservedBytes - bytes - SLACK_BYTES));
   }
 
-  private async check(file: FileHandle): Promise<void> {
+  private async check(fd: number): Promise<void> {
     const logBytes = this.deps.logBytes();
     this.snapshotBytes = Math.ceil(this.deps.snapshotBytes() / MB) * MB;
     if (logBytes === 0) {
       this.setLow(false);
-      return this.shrink(file, 0);
+      return this.shrink(fd, 0);
     }
     const wanted = logBytes + this.snapshotBytes;
     this.freeBytes = await this.deps.freeBytes();
@@ -196,53 +199,56 @@ export class DiskReserve implements DiskSpace {
     if (isInUse && (this.isLow || this.freeBytes < 2 * wanted)) return;
     // Test for free space by growing the file, because the reported free space ignores quotas.
     const goal = this.isLow ? wanted + MARGIN_BYTES : wanted;
-    if (this.reservedBytes < goal) await this.grow(file, goal);
+    if (this.reservedBytes < goal) await this.grow(fd, goal);
     if (this.reservedBytes < goal) return;
     if (this.isLow || this.freeBytes < this.reservedBytes || this.reservedBytes > 4 * wanted)
-      await this.shrink(file, wanted);
+      await this.shrink(fd, wanted);
     this.setLow(false);
   }
 
   /** Grows the file by at most STEP_BYTES towards `goal`. */
-  private async grow(file: FileHandle, goal: number): Promise<void> {
+  private async grow(fd: number, goal: number): Promise<void> {
     const end = Math.min(goal, this.reservedBytes + Math.min(STEP_BYTES, this.freeBytes - SLACK_BYTES));
     if (end <= this.reservedBytes) return;
-    this.filling ??= randomBytes(MB);
+    this.filling ??= this.deps.host.random.bytes(MB);
     try {
       while (this.reservedBytes < end) {
         const length = Math.min(MB, end - this.reservedBytes);
-        const { bytesWritten } = await file.write(this.filling, 0, length, this.reservedBytes);
+        const bytesWritten = await this.files.writeAt(fd, this.filling, 0, length, this.reservedBytes);
         this.reservedBytes += bytesWritten;
         this.freeBytes -= bytesWritten;
       }
       // Sync a large reserve now, because many dirty pages would later delay the syncs of the log.
-      if (end > 2 * STEP_BYTES) await file.datasync();
+      if (end > 2 * STEP_BYTES) await this.files.syncData(fd);
       this.checkAtMs = -Infinity;
     } catch (error) {
       if (!lacksSpace(error as Error)) throw error;
       this.setLow(true);
-      await this.shrink(file, this.reservedBytes - SLACK_BYTES);
+      await this.shrink(fd, this.reservedBytes - SLACK_BYTES);
     }
   }
 
-  private async shrink(file: FileHandle, toBytes: number): Promise<void> {
+  private async shrink(fd: number, toBytes: number): Promise<void> {
     const bytes = Math.max(0, toBytes);
     if (bytes >= this.reservedBytes) return;
-    await file.truncate(bytes);
+    await this.files.truncate(fd, bytes);
     this.freeBytes += this.reservedBytes - bytes;
     this.reservedBytes = bytes;
   }
 
   /** Runs `change` on the open file after all earlier steps. An error is logged, and a later check tries again. */
-  private step(change: (file: FileHandle) => Promise<void>): Promise<void> {
+  private step(change: (fd: number) => Promise<void>): Promise<void> {
     const run = async (): Promise<void> => {
       const path = `${this.deps.directory}/${RESERVE_FILE}`;
-      const file = await open(path, constants.O_RDWR | constants.O_CREAT, dataPermissions(path));
+      const fd = await this.files.open(path, OPEN.update).catch((error: NodeJS.ErrnoException) => {
+        if (error.code !== 'ENOENT') throw error;
+        return this.files.open(path, OPEN.create);
+      });
       try {
-        this.reservedBytes = (await file.stat()).size;
-        await change(file);
+        this.reservedBytes = await this.files.size(fd);
+        await change(fd);
       } finally {
-        await file.close();
+        await this.files.close(fd);
       }
     };
     this.openSteps++;

@@ -1,6 +1,5 @@
 /** Sends and collects the reports of fatal requests (../failover/fatal-requests.ts), on the Raft thread. */
 import type { Heartbeats } from '../../../../native-free-shm/sync/heartbeats.ts';
-import { pause } from '../../../env/pauses.ts';
 import type { SharedRaftState } from '../raft-memory.ts';
 import type { RaftThread } from './raft-thread.ts';
 
@@ -43,7 +42,7 @@ export class FatalReports {
     const threads = this.raft.runningThreads();
     const beats = threads.map((thread) => this.heartbeats.beats(thread));
     wakeWorkers();
-    await pause(RESPONSE_MS);
+    await this.thread.host.pause(RESPONSE_MS);
     for (const [i, thread] of threads.entries()) if (this.heartbeats.beats(thread) === beats[i]) this.report(thread);
   }
 

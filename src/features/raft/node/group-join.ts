@@ -6,9 +6,7 @@
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import { systemClock } from '../../../env/clock.ts';
 import type { Host } from '../../../env/host.ts';
-import { pause } from '../../../env/pauses.ts';
 import { transportOf } from '../../../server/net/outgoing/peer-transport.ts';
 import { RespLink, RespLinkError } from '../../../server/net/outgoing/resp-link.ts';
 import type { NodeId } from '../core/raft-types.ts';
@@ -37,16 +35,16 @@ export async function joinGroup(
   check: (group: GroupConfig) => void,
   log: (text: string) => void,
 ): Promise<{ group: GroupConfig; node: NodeId } & CallAnswer> {
-  const transport = transportOf(settings);
+  const transport = transportOf(host.network, settings);
   const title = `Cannot join the group at ${settings.text('raft-join')}`;
-  const endMs = systemClock.uptimeMs() + TIMEOUT_MS;
-  for (let logged = ''; ; await pause(RETRY_MS)) {
+  const endMs = host.clock.uptimeMs() + TIMEOUT_MS;
+  for (let logged = ''; ; await host.pause(RETRY_MS)) {
     try {
       const { group, leader, seen } = await askMember(host, settings);
       check(group);
-      const own = { group, node: newNodeId() };
+      const own = { group, node: newNodeId(host.random) };
       const address = ownAddress(settings, seen);
-      const { users } = await callLeader(new PeerPort(own, transport), leader, {
+      const { users } = await callLeader(new PeerPort(host, own, transport), leader, {
         kind: 'add',
         node: own.node,
         address,
@@ -56,7 +54,7 @@ export async function joinGroup(
       const { message, code } = error as NodeJS.ErrnoException;
       // Connecting to a host name with several addresses fails with an error that has a code but no message.
       const errorText = message || String(code);
-      if (error instanceof RaftStartError || systemClock.uptimeMs() > endMs)
+      if (error instanceof RaftStartError || host.clock.uptimeMs() > endMs)
         throw new RaftStartError(`${title}: ${errorText}`);
       if (errorText !== logged) log(`${title} yet: ${(logged = errorText)}`);
     }

@@ -1,6 +1,5 @@
 /** Handles requests from operators and other nodes: membership changes and leadership transfers. */
 
-import { pause } from '../../../env/pauses.ts';
 import { CallRefusedError, REFUSALS } from '../call-refusals.ts';
 import { memberOf } from '../core/members.ts';
 import { type Member, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
@@ -126,7 +125,7 @@ export class GroupRequests {
       .then(() => (this.hasAnnounced = true))
       .catch(({ message }: Error) => {
         this.thread.warn(`The group does not know the new address of this node yet: ${message}`);
-        return pause(timing.electionMs);
+        return this.thread.host.pause(timing.electionMs);
       })
       .finally(() => (this.isAnnouncing = false));
   }
@@ -137,7 +136,7 @@ export class GroupRequests {
   async finishEntries(): Promise<void> {
     const { regions } = this.thread;
     regions.wake();
-    await pause(POLL_MS);
+    await this.thread.host.pause(POLL_MS);
     await this.until(
       () => regions.all.every(({ status }) => !status.serves || status.committed === status.lastIndex),
       1,
@@ -216,7 +215,7 @@ export class GroupRequests {
   /** Polls `condition`. Returns false if it does not hold within `elections` election timeouts. */
   async until(condition: () => boolean, elections = TIMEOUT): Promise<boolean> {
     const { nowMs, timing } = this.thread;
-    for (const endMs = nowMs() + elections * timing.electionMs; !condition(); await pause(POLL_MS))
+    for (const endMs = nowMs() + elections * timing.electionMs; !condition(); await this.thread.host.pause(POLL_MS))
       if (nowMs() > endMs) return false;
     return true;
   }

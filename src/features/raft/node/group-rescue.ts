@@ -4,7 +4,7 @@
  */
 import { promisify } from 'node:util';
 import type { SettingsStore } from '../../../config/settings-store.ts';
-import { systemFiles } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
 import { encodeMembers } from '../core/members.ts';
 import type { RaftLog } from '../core/raft-log.ts';
 import { NOBODY } from '../core/raft-types.ts';
@@ -21,6 +21,7 @@ import { ownAddress } from './own-address.ts';
  * it names the old group, so it takes effect only once.
  */
 export async function rescueIfWanted(
+  host: Host,
   directory: string,
   identity: NodeIdentity,
   settings: SettingsStore,
@@ -28,18 +29,22 @@ export async function rescueIfWanted(
 ): Promise<NodeIdentity> {
   const from = settings.text('raft-rescue');
   if (from === identity.group.id) {
-    checkRegions(new NodeStores(directory, identity, settings), identity.group.shards);
+    checkRegions(new NodeStores(host, directory, identity, settings), identity.group.shards);
     // Write the new identity first, because the old group must never see the modified logs.
-    identity = { ...identity, group: { ...identity.group, ...newGroupKeys() }, rescue: { from, isDone: false } };
-    writeIdentity(systemFiles, directory, identity);
+    identity = {
+      ...identity,
+      group: { ...identity.group, ...newGroupKeys(host.random) },
+      rescue: { from, isDone: false },
+    };
+    writeIdentity(host.files, directory, identity);
   }
   const { rescue, group } = identity;
   if (from !== '' && from !== rescue?.from)
     throw new RaftStartError(`raft-rescue names another group than ${group.id}`);
   if (rescue === undefined || rescue.isDone) return identity;
-  await dropOtherMembers(directory, identity, settings);
+  await dropOtherMembers(host, directory, identity, settings);
   const rescued = { ...identity, rescue: { ...rescue, isDone: true } };
-  writeIdentity(systemFiles, directory, rescued);
+  writeIdentity(host.files, directory, rescued);
   log(`This node has left the group ${rescue.from}. Writes that had not reached it are lost.`);
   return rescued;
 }
@@ -68,8 +73,13 @@ function checkRegions(stores: NodeStores, shardCount: number): void {
   }
 }
 
-async function dropOtherMembers(directory: string, identity: NodeIdentity, settings: SettingsStore): Promise<void> {
-  const stores = new NodeStores(directory, identity, settings);
+async function dropOtherMembers(
+  host: Host,
+  directory: string,
+  identity: NodeIdentity,
+  settings: SettingsStore,
+): Promise<void> {
+  const stores = new NodeStores(host, directory, identity, settings);
   const nodes = [{ id: identity.node, ...ownAddress(settings), isVoter: true }];
   const regions = stores.regionNumbers();
   for (const region of regions) {

@@ -1,5 +1,4 @@
 /** Updates the identity file of a running node. */
-import { systemFiles } from '../../../env/files.ts';
 import { type NodeIdentity, writeIdentity } from '../store/node-identity.ts';
 import { lacksSpace } from '../store/store-disk.ts';
 import type { RaftThread } from './raft-thread.ts';
@@ -30,7 +29,7 @@ export class IdentityFile {
     if (thread.nowMs() < this.retryAtMs || thread.directoryLoss !== null) return false;
     const identity = { ...this.stored, ...fields };
     try {
-      writeIdentity(systemFiles, thread.data.directory, identity);
+      writeIdentity(thread.host.files, thread.data.directory, identity);
     } catch (error) {
       const { message } = error as Error;
       if (lacksSpace(error as Error)) thread.space.release(0, () => {});

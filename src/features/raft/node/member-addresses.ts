@@ -3,7 +3,7 @@
  * node id at each probed address.
  */
 import { isIP } from 'node:net';
-import { networkInterfaces } from 'node:os';
+import type { Network } from '../../../env/host.ts';
 import { memberOf } from '../core/members.ts';
 import type { NodeAddress } from '../core/raft-types.ts';
 import { endpointOf } from '../replacement.ts';
@@ -56,10 +56,11 @@ export class MemberAddresses {
 
   /** Returns the address to announce. `known` is this node's address in the current membership. */
   own(known: NodeAddress): NodeAddress {
-    const { settings, network } = this.thread;
+    const { host, settings, network } = this.thread;
     if (settings.text('raft-peers') !== '') return this.provenAddress() ?? known;
     const used = network.links.localHosts();
-    const isGone = isIP(known.host) !== 0 && used.length > 0 && !used.includes(known.host) && !isLocal(known.host);
+    const isGone =
+      isIP(known.host) !== 0 && used.length > 0 && !used.includes(known.host) && !isLocal(host.network, known.host);
     return ownAddress(settings, isGone ? used[0] : known.host);
   }
 
@@ -112,9 +113,9 @@ export class MemberAddresses {
   }
 }
 
-function isLocal(host: string): boolean {
+function isLocal(network: Network, address: string): boolean {
   try {
-    return Object.values(networkInterfaces()).some((list) => list?.some(({ address }) => address === host));
+    return network.addresses().includes(address);
   } catch {
     // A sandbox may hide the network interfaces. In that case keep the known address.
     return true;

@@ -30,7 +30,7 @@ export class NodeNetwork {
       requiredVersion: () => thread.versions.required,
       electionMs: () => thread.timing.electionMs,
     };
-    this.port = new PeerPort(own, transportOf(thread.settings));
+    this.port = new PeerPort(thread.host, own, transportOf(thread.host.network, thread.settings));
     this.links = new PeerLinks(
       this.port,
       (region, message) => this.receive(region, message),
@@ -46,7 +46,7 @@ export class NodeNetwork {
   /** Recreates the transport, because CONFIG SET may have changed the TLS certificates. */
   private renewTransport(): void {
     try {
-      this.port.transport = transportOf(this.thread.settings);
+      this.port.transport = transportOf(this.thread.host.network, this.thread.settings);
     } catch (error) {
       this.thread.warn(`Raft keeps its old certificates: ${(error as Error).message}`);
     }
@@ -55,6 +55,7 @@ export class NodeNetwork {
   async listen(): Promise<void> {
     const { settings } = this.thread;
     await listenTcp(
+      this.thread.host,
       listenOptions(settings, raftPort(settings)),
       (socket) => this.port.accept(socket, (frames, hello) => this.serve(frames, hello)),
       (text) => this.thread.warn(text),
@@ -63,6 +64,7 @@ export class NodeNetwork {
 
   peersOf(region: number): Peers {
     const { links, port } = this;
+    const { files } = this.thread.host;
     const lastSent = new Map<NodeId, Message>();
     this.lastSent.set(region, lastSent);
     return {
@@ -77,7 +79,7 @@ export class NodeNetwork {
       sendSnapshot(offer, path, done) {
         const member = links.member(offer.to);
         if (member === undefined) return done(new Error('the node is not a member'));
-        sendSnapshot(() => port.dial(member, 'snapshot'), region, offer, path).then(() => done(null), done);
+        sendSnapshot(files, () => port.dial(member, 'snapshot'), region, offer, path).then(() => done(null), done);
       },
     };
   }
@@ -145,7 +147,7 @@ export class NodeNetwork {
     if (region === undefined) throw new Error(`the node does not know region ${number} yet`);
     const path = region.store.newSnapshotPath();
     try {
-      await this.thread.space.receive(bytes, () => receiveSnapshotFile(frames, bytes, path));
+      await this.thread.space.receive(bytes, () => receiveSnapshotFile(this.thread.host.files, frames, bytes, path));
     } catch (error) {
       region.store.discard(path);
       throw error;

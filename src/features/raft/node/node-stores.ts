@@ -1,9 +1,11 @@
 /** The stores of all regions of a node, and their limits as derived from the settings. */
 import { promisify } from 'node:util';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Host } from '../../../env/host.ts';
 import type { DiskWaits } from '../../../storage/journal/disk-waits.ts';
 import type { Members } from '../core/raft-types.ts';
 import { foundGroup } from '../found-group.ts';
+import type { OnSlice } from '../long-work.ts';
 import type { RegionLimits } from '../region-ports.ts';
 import { FileStore, type StoreDeps } from '../store/file-store.ts';
 import { type NodeIdentity, storedRegions, writeIdentity } from '../store/node-identity.ts';
@@ -27,12 +29,19 @@ export class NodeStores implements StoreDeps, RegionLimits {
   readonly directory: string;
   readonly salt: number;
   isSpaceLow = (): boolean => false;
+  onSlice: OnSlice;
   private readonly identity: NodeIdentity;
   private readonly settings: SettingsStore;
   private readonly stores: FileStore[] = [];
 
-  constructor(directory: string, identity: NodeIdentity, settings: SettingsStore, waits: DiskWaits | null = null) {
-    this.disk = new ThreadDisk(waits);
+  constructor(
+    host: Host,
+    directory: string,
+    identity: NodeIdentity,
+    settings: SettingsStore,
+    waits: DiskWaits | null = null,
+  ) {
+    this.disk = new ThreadDisk(host, waits);
     this.directory = directory;
     this.salt = identity.salt;
     this.identity = identity;

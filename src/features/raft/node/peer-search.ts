@@ -4,7 +4,6 @@
  */
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host } from '../../../env/host.ts';
-import { pause } from '../../../env/pauses.ts';
 import { transportOf } from '../../../server/net/outgoing/peer-transport.ts';
 import { RespLink } from '../../../server/net/outgoing/resp-link.ts';
 import type { GroupUsers, Members, NodeId } from '../core/raft-types.ts';
@@ -43,25 +42,24 @@ export async function searchPeers(search: PeerSearch): Promise<SearchResult> {
   const { host, settings, node, hasData } = search;
   const peers = listedPeers(settings);
   const founding = new Founding(node, peers.map(endpointOf), hasData, (entry) => addressAsPeer(settings, peers[entry]));
-  const close = await openWaitingPorts(settings, founding, search.log);
+  const close = await openWaitingPorts(host, settings, founding, search.log);
   // Install handlers explicitly, because PID 1 of a container ignores signals for which it has no handler.
-  const exit = () => host.exit(0, '');
-  process.on('SIGTERM', exit).on('SIGINT', exit);
+  const unsubscribe = host.onStopSignal(() => host.exit(0, ''));
   try {
-    for (let logged = ''; ; await pause(RETRY_MS)) {
+    for (let logged = ''; ; await host.pause(RETRY_MS)) {
       const result = await runRound(search, founding);
       if (typeof result !== 'string') return result;
       if (result !== logged) search.log(`This node has no group yet: ${(logged = result)}`);
     }
   } finally {
-    process.off('SIGTERM', exit).off('SIGINT', exit);
+    unsubscribe();
     close();
   }
 }
 
 /** Runs one bootstrap round. Returns the result, or a message that explains why the node must keep waiting. */
 async function runRound(search: PeerSearch, founding: Founding): Promise<SearchResult | string> {
-  const { settings, node } = search;
+  const { host, settings, node } = search;
   const peers = listedPeers(settings);
   const question = founding.beginRound();
   const step = founding.decide(await Promise.all(peers.map((peer) => askPeer(search, peer, question))));
@@ -71,7 +69,7 @@ async function runRound(search: PeerSearch, founding: Founding): Promise<SearchR
   if (step.kind !== 'join') return step;
   const { group, leader, address } = step;
   try {
-    const port = new PeerPort({ group, node }, transportOf(settings));
+    const port = new PeerPort(host, { group, node }, transportOf(host.network, settings));
     const { users } = await callLeader(port, leader, { kind: 'replace', node, address, peers: peers.map(endpointOf) });
     return founding.isRoundVoid ? 'the first peer is founding a group' : { kind: 'accept', group, users };
   } catch (error) {

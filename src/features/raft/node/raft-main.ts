@@ -64,7 +64,7 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
       await node.start(acceptor, users);
       // A member always owns its process, and its other threads keep running during this event.
       // The exit code is ignored, because a shutdown during a busy script exits with 0.
-      process.once('exit', () => {
+      acceptor.host.onProcessExit(() => {
         if (words.leadsAny && words.runningThreads().length > 0) node.reportFailure();
       });
       acceptor.host.watch(users.runMaintenance());

@@ -1,10 +1,7 @@
 /** The acceptor's interface to Raft: starts the Raft thread, forwards requests to it, and stops it. */
 
 import type { Worker } from 'node:worker_threads';
-import { fileIdentity } from '../../../env/file-lock.ts';
-import { systemFiles } from '../../../env/files.ts';
-import { newThread } from '../../../env/new-thread.ts';
-import { pause } from '../../../env/pauses.ts';
+import type { Host } from '../../../env/host.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import type { Claims } from '../../../server/persistence/directory-claim.ts';
 import { describeDataLoss } from '../../../server/persistence/directory-watch.ts';
@@ -34,13 +31,15 @@ export class RaftNode {
   readonly directory: string;
   /** True once the directory was removed or replaced. */
   hasLostDirectory = false;
+  private readonly host: Host;
   private directoryIdentity = '';
   private readonly waiting = new Map<number, (reply: string) => void>();
   private thread: Worker | null = null;
   private isOpen = false;
   private requests = 0;
 
-  constructor(directory: string, identity: NodeIdentity, founds: Members | null) {
+  constructor(host: Host, directory: string, identity: NodeIdentity, founds: Members | null) {
+    this.host = host;
     this.directory = directory;
     this.identity = identity;
     this.founds = founds;
@@ -60,7 +59,7 @@ export class RaftNode {
     const { ports } = tasks;
     const founding = this.founds ? { members: this.founds, data: await this.saveOldData(tasks, acceptor) } : null;
     const identity = { ...this.identity, group: { ...this.identity.group, shards } };
-    this.thread = newThread('raft', {
+    this.thread = this.host.threads.start('raft', {
       name: 'skein-raft',
       trackUnmanagedFds: false,
       transferList: Object.values(ports),
@@ -76,7 +75,7 @@ export class RaftNode {
     });
     supervisor.watch(this.thread, 'the Raft thread', () => false);
     this.thread.on('message', (message: FromRaftThread) => this.onMessage(message, acceptor, users));
-    this.directoryIdentity = fileIdentity(directory);
+    this.directoryIdentity = this.host.files.identity(directory);
     await this.send({ kind: 'start' });
     this.isOpen = true;
   }
@@ -90,11 +89,11 @@ export class RaftNode {
     const { directory } = this;
     const isEmptied = (): boolean =>
       [`${directory}/${IDENTITY_FILE}`, `${regionDirectory(directory, 0)}/${VOTE_FILE}`].some(
-        (path) => fileIdentity(path) === '',
+        (path) => this.host.files.identity(path) === '',
       );
     const reason = describeDataLoss(
       directory,
-      () => claims.isLost('raft') || fileIdentity(directory) !== this.directoryIdentity || isEmptied(),
+      () => claims.isLost('raft') || this.host.files.identity(directory) !== this.directoryIdentity || isEmptied(),
     );
     if (reason === null) return;
     this.hasLostDirectory = true;
@@ -103,7 +102,7 @@ export class RaftNode {
 
   private async saveOldData(tasks: RegionTasks, { log, startup }: Acceptor): Promise<string | null> {
     const path = `${this.directory}/first-data.rdb`;
-    systemFiles.remove(path);
+    this.host.files.remove(path);
     const failed = (error: unknown) => startup.fail('The Raft group cannot be created', error);
     if (!(await tasks.saveOldData(path).catch(failed))) return null;
     log.line('notice', 'The new group begins with the data of this directory. Its old files are not used again.');
@@ -121,14 +120,14 @@ export class RaftNode {
 
   /** Runs a step of the shutdown (see ThreadRequest), and waits for it at most SHUTDOWN_STEP_MS. */
   async shutdownStep(kind: 'retire' | 'resume' | 'stop'): Promise<void> {
-    await Promise.race([this.ask({ kind }), pause(SHUTDOWN_STEP_MS)]);
+    await Promise.race([this.ask({ kind }), this.host.pause(SHUTDOWN_STEP_MS)]);
   }
 
   /** Blocks until the Raft thread has told the other members in which requests this process is failing. */
   reportFailure(): void {
     const done = new Int32Array(new SharedArrayBuffer(4));
     void this.send({ kind: 'report-failure', done });
-    Atomics.wait(done, 0, 0, REPORT_MS);
+    this.host.wait(done, 0, 0, REPORT_MS);
   }
 
   private send(request: ThreadRequest): Promise<string> {

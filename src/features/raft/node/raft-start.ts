@@ -1,14 +1,13 @@
 /** Determines what a member needs before the shared memory is created: its identity and its group's configuration. */
 
-import { chmodSync, constants, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { settingsConflict } from '../../../config/settings-config.ts';
 import type { LoadedSettings } from '../../../config/settings-parser.ts';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { settingByName } from '../../../config/settings-table.ts';
-import { OWNER_ONLY, systemFiles } from '../../../env/files.ts';
+import type { FileSystem } from '../../../env/file-system.ts';
+import { OWNER_ONLY } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
-import { random32 } from '../../../env/random.ts';
 import { Startup } from '../../../server/main/startup.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
 import { transportOf } from '../../../server/net/outgoing/peer-transport.ts';
@@ -41,6 +40,8 @@ import { searchPeers } from './peer-search.ts';
 import { raftDirectory } from './raft-directory.ts';
 import { RaftNode } from './raft-node.ts';
 
+const READABLE_BY_OTHERS = 0o004;
+
 /**
  * Returns the node, and the settings overridden by the values that the group has fixed. Terminates the server if it
  * cannot be a member.
@@ -50,7 +51,7 @@ export async function prepareRaft(
   host: Host,
 ): Promise<{ loaded: LoadedSettings; raft: RaftNode }> {
   const settings = new SettingsStore(SettingsStore.create(given.values));
-  const startedIn = process.cwd();
+  const startedIn = host.currentDirectory();
   // Constructing Startup changes the working directory to `dir`, which is needed because certificate paths may be
   // relative to it.
   const startup = new Startup(settings, host, given.configFile === '');
@@ -80,33 +81,33 @@ async function findNode(
     claimData(settings, host, { hasDurabilityProvider: true });
   if (errorText !== null) throw new RaftStartError(errorText);
   // Verify the certificates and ports before this node contacts the group.
-  transportOf(settings);
-  await probePort(settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
-  await probePort(settings, 'raft-port', raftPort(settings));
-  const stored = readIdentity(systemFiles, directory);
+  transportOf(host.network, settings);
+  await probePort(host, settings, clientPortSetting(settings), settings.number(clientPortSetting(settings)));
+  await probePort(host, settings, 'raft-port', raftPort(settings));
+  const stored = readIdentity(host.files, directory);
   if (stored !== null) {
     checkCompatibility(given, stored.group);
-    protectIdentity(`${directory}/${IDENTITY_FILE}`, log);
-    return new RaftNode(directory, await rescueIfWanted(directory, stored, settings, log), null);
+    protectIdentity(host.files, `${directory}/${IDENTITY_FILE}`, log);
+    return new RaftNode(host, directory, await rescueIfWanted(host, directory, stored, settings, log), null);
   }
   if (settings.text('raft-rescue') !== '') throw new RaftStartError(`raft-rescue finds no member in ${directory}`);
   const founds = settings.text('raft-join') === '';
-  if (!founds) refuseOldData(settings);
-  prepareNewDirectory(systemFiles, directory);
-  storeFirstUsers(systemFiles, directory, undefined);
+  if (!founds) refuseOldData(host, settings);
+  prepareNewDirectory(host.files, directory);
+  storeFirstUsers(host.files, directory, undefined);
   // Restrict the directory to its owner, because the identity file contains the group secret.
-  chmodSync(directory, 0o700);
+  host.files.changeMode(directory, 0o700);
   if (settings.text('raft-peers') !== '') return findAmongPeers(given, settings, host, directory, log);
   if (founds) {
-    const node = newNodeId();
+    const node = newNodeId(host.random);
     const nodes = [{ id: node, ...ownAddress(settings), isVoter: true }];
-    return new RaftNode(directory, newIdentity(settings, node), { nodes, version: OWN_VERSION });
+    return new RaftNode(host, directory, newIdentity(host, settings, node), { nodes, version: OWN_VERSION });
   }
   const { users, ...joined } = await joinGroup(host, settings, (group) => checkCompatibility(given, group), log);
-  const identity = { ...joined, salt: random32() };
-  storeFirstUsers(systemFiles, directory, users);
-  writeIdentity(systemFiles, directory, identity);
-  return new RaftNode(directory, identity, null);
+  const identity = { ...joined, salt: host.random.uint32() };
+  storeFirstUsers(host.files, directory, users);
+  writeIdentity(host.files, directory, identity);
+  return new RaftNode(host, directory, identity, null);
 }
 
 async function findAmongPeers(
@@ -116,31 +117,34 @@ async function findAmongPeers(
   directory: string,
   log: (text: string) => void,
 ): Promise<RaftNode> {
-  const node = candidateId(systemFiles, directory);
-  const data = findOldData(settings);
+  const node = candidateId(host, directory);
+  const data = findOldData(host, settings);
   const check = (group: GroupConfig) => checkCompatibility(given, group);
   const result = await searchPeers({ host, settings, node, hasData: data !== undefined, check, log });
   if (result.kind === 'found')
-    return new RaftNode(directory, newIdentity(settings, node), { ...result.members, version: OWN_VERSION });
+    return new RaftNode(host, directory, newIdentity(host, settings, node), {
+      ...result.members,
+      version: OWN_VERSION,
+    });
   if (result.kind === 'refuse-data')
     throw new RaftStartError(
       `A node that joins gets the data of its group, but there is other data: ${data}. Move it away. ` +
         'A new group takes only the data of the first entry of raft-peers.',
     );
-  const identity = { group: result.group, node, salt: random32() };
-  storeFirstUsers(systemFiles, directory, result.users);
-  if (result.firstMembers) await new NodeStores(directory, identity, settings).found(result.firstMembers, null);
-  else writeIdentity(systemFiles, directory, identity);
-  return new RaftNode(directory, identity, null);
+  const identity = { group: result.group, node, salt: host.random.uint32() };
+  storeFirstUsers(host.files, directory, result.users);
+  if (result.firstMembers) await new NodeStores(host, directory, identity, settings).found(result.firstMembers, null);
+  else writeIdentity(host.files, directory, identity);
+  return new RaftNode(host, directory, identity, null);
 }
 
 /**
  * Restricts the identity file to its owner. The file contains the group secret, and earlier versions created it
  * world-readable.
  */
-function protectIdentity(path: string, log: (text: string) => void): void {
+function protectIdentity(files: FileSystem, path: string, log: (text: string) => void): void {
   try {
-    if ((statSync(path).mode & constants.S_IROTH) !== 0) chmodSync(path, OWNER_ONLY);
+    if ((files.status(path).mode & READABLE_BY_OTHERS) !== 0) files.changeMode(path, OWNER_ONLY);
   } catch (error) {
     log(
       `WARNING: ${path} contains the secret of the group, and its mode could not be set to 0600: ${(error as Error).message}`,
@@ -160,9 +164,10 @@ function conflictOf(settings: SettingsStore): string | null {
   return raftPort(settings) > 65535 ? 'The port is too high for the default of raft-port. Set raft-port.' : null;
 }
 
-async function probePort(settings: SettingsStore, name: string, port: number): Promise<void> {
+async function probePort(host: Host, settings: SettingsStore, name: string, port: number): Promise<void> {
   try {
     for (const server of await listenTcp(
+      host,
       listenOptions(settings, port),
       (socket) => socket.destroy(),
       () => {},
@@ -174,14 +179,14 @@ async function probePort(settings: SettingsStore, name: string, port: number): P
   }
 }
 
-function findOldData(settings: SettingsStore): string | undefined {
-  const location = dataSetLocation(settings);
+function findOldData(host: Host, settings: SettingsStore): string | undefined {
+  const location = dataSetLocation(settings, host);
   const paths = [`${location.directory}/${TOP_MANIFEST}`, resolve(location.parent, settings.path('dbfilename'))];
-  return paths.find(systemFiles.exists) ?? findRedisJournal(location)?.what;
+  return paths.find((path) => host.files.exists(path)) ?? findRedisJournal(location)?.what;
 }
 
-function refuseOldData(settings: SettingsStore): void {
-  const found = findOldData(settings);
+function refuseOldData(host: Host, settings: SettingsStore): void {
+  const found = findOldData(host, settings);
   if (found === undefined) return;
   throw new RaftStartError(
     `A node that joins gets the data of its group, but there is other data: ${found}. Choose another dir, or move it away. ` +
@@ -190,16 +195,16 @@ function refuseOldData(settings: SettingsStore): void {
 }
 
 /** Creates the identity of a founder. The number of shards may still be 0: `RaftNode.start` fills it in. */
-function newIdentity(settings: SettingsStore, node: NodeId): NodeIdentity {
+function newIdentity(host: Host, settings: SettingsStore, node: NodeId): NodeIdentity {
   const group: GroupConfig = {
-    ...newGroupKeys(),
-    hashKey: [random32() | 0, random32() | 0],
+    ...newGroupKeys(host.random),
+    hashKey: [host.random.uint32() | 0, host.random.uint32() | 0],
     shards: settings.number('shards'),
     databases: settings.number('databases'),
     electionMs: settings.number('raft-election-timeout'),
     rules: settings.text('durability-rule'),
   };
-  return { group, node, salt: random32() };
+  return { group, node, salt: host.random.uint32() };
 }
 
 function fixedSettings({ shards, databases, rules = '' }: GroupConfig) {

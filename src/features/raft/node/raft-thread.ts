@@ -3,8 +3,8 @@
 import type { MessagePort } from 'node:worker_threads';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { RUNS, ScriptStore } from '../../../engine/scripting/script-store.ts';
-import { systemClock } from '../../../env/clock.ts';
 import { ERRNO } from '../../../env/files.ts';
+import { type Host, repeat, type Timer } from '../../../env/host.ts';
 import { stackOf } from '../../../env/thrown.ts';
 import { TlsSettingsError } from '../../../server/net/tls/tls-material.ts';
 import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
@@ -16,7 +16,6 @@ import { ACCEPTOR } from '../../../storage/shard/shared-memory.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { DataLink } from '../data/data-link.ts';
 import { FIRST_VERSION } from '../group-version.ts';
-import { betweenSlices } from '../long-work.ts';
 import { NodeTiming } from '../node-timing.ts';
 import { SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
@@ -51,6 +50,7 @@ const MAX_SCRIPT_MS = 60_000;
  * Connects the regions to the node's stores, network and data, ticks them, and answers the requests of the acceptor.
  */
 export class RaftThread implements RegionHost {
+  readonly host: Host;
   readonly id: NodeId;
   readonly shardCount: number;
   readonly timing: NodeTiming;
@@ -66,8 +66,8 @@ export class RaftThread implements RegionHost {
   readonly requests = new GroupRequests(this);
   readonly addresses = new MemberAddresses(this);
   readonly contact = new LeaderContact(this);
-  readonly nowMs = systemClock.uptimeMs;
-  readonly random = Math.random;
+  readonly nowMs = (): number => this.host.clock.uptimeMs();
+  readonly random = (): number => this.host.random.uint32() / 2 ** 32;
   /** True while a stuck thread of this process keeps clients waiting (rule "stuck workers"). */
   isStuck = false;
   /** The reason why the Raft directory may no longer be written, or null. */
@@ -77,13 +77,14 @@ export class RaftThread implements RegionHost {
   private readonly dataLink: DataLink;
   private readonly words: SharedRaftState;
   private readonly stuckThreads: StuckThreads;
-  private ticks: NodeJS.Timeout | undefined;
+  private ticks: Pick<Timer, 'close'> | undefined;
   private tickedAtMs = 0;
   private skipsTick = false;
 
-  constructor(data: RaftThreadData, acceptor: MessagePort) {
+  constructor(data: RaftThreadData, acceptor: MessagePort, host: Host) {
     const { memory, identity } = data;
     const { electionMs, shards } = identity.group;
+    this.host = host;
     this.id = identity.node;
     this.shardCount = shards;
     this.timing = new NodeTiming({
@@ -96,15 +97,21 @@ export class RaftThread implements RegionHost {
     this.data = data;
     this.acceptor = acceptor;
     this.settings = new SettingsStore(memory.settings);
-    this.stores = new NodeStores(data.directory, identity, this.settings, new DiskWaits(memory.journal, systemClock));
+    this.stores = new NodeStores(
+      host,
+      data.directory,
+      identity,
+      this.settings,
+      new DiskWaits(memory.journal, host.realClock),
+    );
     this.identityFile = new IdentityFile(this);
     this.versions = new GroupVersionManager(this);
     this.users = new UserReplication(this);
     this.network = new NodeNetwork(this);
-    this.dataLink = new DataLink(memory, data.ports);
+    this.dataLink = new DataLink(host, memory, data.ports);
     this.words = new SharedRaftState(memory.features.raft!);
     // This thread takes no latch, so it needs no thread number of its own.
-    const access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR);
+    const access = new ShardAccess(memory.shared, ACCEPTOR, ACCEPTOR, host);
     this.space = this.createReserve(access);
     this.stores.isSpaceLow = () => this.space.isLow;
     this.fatalReports = new FatalReports(this, this.words, access.heartbeats);
@@ -117,11 +124,12 @@ export class RaftThread implements RegionHost {
 
   private createReserve(access: ShardAccess): DiskReserve {
     return new DiskReserve({
+      host: this.host,
       directory: this.data.directory,
       logBytes: () => this.settings.number('raft-reserve'),
       // Estimate: a snapshot is rarely larger than the data in memory, or than the files that it replaces.
       snapshotBytes: () => Math.min(access.liveBytes(), this.stores.dataBytes),
-      freeBytes: () => freeBytesOf(this.data.directory),
+      freeBytes: () => freeBytesOf(this.host.files, this.data.directory),
       nowMs: this.nowMs,
       log: (text) => this.log(text),
       warn: (text) => this.warn(text),
@@ -172,14 +180,14 @@ export class RaftThread implements RegionHost {
     this.regions.start(this.stores.regionNumbers());
     this.publishNode();
     this.dataLink.listen(() => this.regions.wake());
-    betweenSlices(() => this.network.repeatHeartbeats());
+    this.stores.onSlice = this.dataLink.onSlice = () => this.network.repeatHeartbeats();
     this.startTicks();
-    setInterval(() => this.runMaintenance(), MAINTENANCE_MS);
+    repeat(this.host, MAINTENANCE_MS, () => this.runMaintenance());
   }
 
   private startTicks(): void {
-    clearInterval(this.ticks);
-    this.ticks = setInterval(() => this.tick(), this.timing.heartbeatMs / TICKS_PER_HEARTBEAT);
+    this.ticks?.close();
+    this.ticks = repeat(this.host, this.timing.heartbeatMs / TICKS_PER_HEARTBEAT, () => this.tick());
   }
 
   /**
@@ -276,7 +284,7 @@ export class RaftThread implements RegionHost {
   }
 
   defer(task: () => void): void {
-    setImmediate(task);
+    this.host.soon(task);
   }
 
   log(text: string): void {

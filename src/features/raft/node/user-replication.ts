@@ -3,7 +3,6 @@
  * acceptor (../users/README.md).
  */
 
-import { pause } from '../../../env/pauses.ts';
 import { CallRefusedError } from '../call-refusals.ts';
 import type { GroupUsers, Members } from '../core/raft-types.ts';
 import { allUnderstand } from '../group-version.ts';
@@ -83,7 +82,7 @@ export class UserReplication {
       if (!(error instanceof CallRefusedError))
         return `-UNKNOWN The users may have been changed: ${message.replace(/[^ -~]/g, ' ')}\r\n`;
       if (error.code === 'no-leader') return `-CLUSTERDOWN ${message}\r\n`;
-      if (error.code === 'not-leader') await pause(timing.heartbeatMs);
+      if (error.code === 'not-leader') await this.thread.host.pause(timing.heartbeatMs);
       else await requests.until(() => this.revision >= users.revision, 1);
       return AGAIN;
     }
@@ -118,6 +117,9 @@ export class UserReplication {
       callLeader(network.port, network.links.member(member.id) ?? member, { kind: 'confirm-users', revision }),
     );
     // Failures are ignored: a member that does not respond receives the users through the log.
-    await Promise.race([Promise.allSettled([...calls, this.confirm(revision)]), pause(timing.electionMs)]);
+    await Promise.race([
+      Promise.allSettled([...calls, this.confirm(revision)]),
+      this.thread.host.pause(timing.electionMs),
+    ]);
   }
 }

@@ -10,7 +10,8 @@ import { listenersOf } from '../../../config/listeners.ts';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { SettingName } from '../../../config/settings-table.ts';
 import { addressText, isLoopbackAddress } from '../../../env/addresses.ts';
-import { removeQuietly, systemFiles } from '../../../env/files.ts';
+import { removeQuietly } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
 import { Args } from '../../../resp/args.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import { listenTcp, listenUnix, type SocketFile } from '../../../server/net/listener.ts';
@@ -96,6 +97,7 @@ function socketFile(settings: SettingsStore): SocketFile {
  * connections.
  */
 export async function openWaitingPorts(
+  host: Host,
   settings: SettingsStore,
   founding: Founding,
   warn: (text: string) => void,
@@ -126,9 +128,9 @@ export async function openWaitingPorts(
     if (name === 'unix') {
       const file = socketFile(settings);
       // A killed server leaves its socket file behind.
-      removeQuietly(systemFiles, file.path);
-      servers.push(await listenUnix(file, accept, warn));
-    } else servers.push(...(await listenTcp({ ...listenOptions(settings, port), bind }, accept, warn)));
+      removeQuietly(host.files, file.path);
+      servers.push(await listenUnix(host, file, accept, warn));
+    } else servers.push(...(await listenTcp(host, { ...listenOptions(settings, port), bind }, accept, warn)));
   }
   return () => {
     for (const server of servers) server.close();

@@ -7,6 +7,7 @@
 
 import type { Socket } from 'node:net';
 import Denque from 'denque';
+import { type Host, repeat, type Timer } from '../../../env/host.ts';
 import { ReceivedBytes } from '../../../resp/received-bytes.ts';
 import { CallRefusedError, receivedError, type SentError } from '../call-refusals.ts';
 import { BadMessageError } from '../message-codec.ts';
@@ -27,6 +28,7 @@ type OnFrame = (type: number, body: Buffer) => void;
  * frames with `follow`.
  */
 export class FrameSocket {
+  readonly host: Host;
   readonly socket: Socket;
   /** Resolves with the reason when the connection closes. */
   readonly closed: Promise<string>;
@@ -35,7 +37,7 @@ export class FrameSocket {
   /** The highest group version that the peer supports. Set by the handshake. */
   peerVersion = 0;
   private readonly resolveClosed: (reason: string) => void;
-  private readonly timer = setInterval(() => this.check(), CHECK_MS);
+  private readonly timer: Pick<Timer, 'close'>;
   private timeoutMs: number;
   /**
    * The time without input, counted in timer ticks instead of elapsed time, because this thread cannot receive anything
@@ -55,7 +57,9 @@ export class FrameSocket {
   };
 
   /** The connection closes unless `trust` is called within `handshakeMs`. */
-  constructor(socket: Socket, handshakeMs: number, maxUntrustedBytes = Number.POSITIVE_INFINITY) {
+  constructor(host: Host, socket: Socket, handshakeMs: number, maxUntrustedBytes = Number.POSITIVE_INFINITY) {
+    this.host = host;
+    this.timer = repeat(host, CHECK_MS, () => this.check());
     this.maxUntrustedBytes = maxUntrustedBytes;
     this.socket = socket;
     this.timeoutMs = handshakeMs;
@@ -123,7 +127,7 @@ export class FrameSocket {
   close(reason = 'the connection is no longer needed'): void {
     if (this.reason !== null) return;
     this.reason = reason;
-    clearInterval(this.timer);
+    this.timer.close();
     this.socket.destroy();
     this.wake();
     this.resolveClosed(reason);

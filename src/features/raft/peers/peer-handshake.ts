@@ -8,7 +8,6 @@
  * it.
  */
 import { createHmac, timingSafeEqual } from 'node:crypto';
-import { randomHex } from '../../../env/random.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { FIRST_VERSION, OWN_VERSION } from '../group-version.ts';
 import type { GroupConfig } from '../store/node-identity.ts';
@@ -74,7 +73,7 @@ export async function greet(frames: FrameSocket, own: Credentials, to: NodeId, p
     from: own.node,
     to,
     purpose,
-    nonce: randomHex(NONCE_BYTES),
+    nonce: frames.host.random.hex(NONCE_BYTES),
     maxVersion: OWN_VERSION,
   };
   frames.sendJson(hello);
@@ -96,7 +95,7 @@ export async function answerGreeting(frames: FrameSocket, own: Credentials): Pro
   if (hello.version !== VERSION) throw new Error(`the node there speaks version ${VERSION} of the protocol`);
   if (hello.group !== own.group.id) throw new Error('the node there belongs to another group');
   if (hello.to !== own.node) throw new Error(`node ${own.node} has that address now`);
-  const nonce = randomHex(NONCE_BYTES);
+  const nonce = frames.host.random.hex(NONCE_BYTES);
   frames.sendJson({ nonce, maxVersion: OWN_VERSION });
   await expectProof(frames, proofOf(own, 'caller', hello, nonce));
   frames.peerVersion = checkedVersion(own, hello.from, hello.maxVersion);

@@ -107,15 +107,15 @@ export class PeerLink {
     }
     // Defer sending until this turn has ended: a full socket buffer would delay the heartbeats sent between slices
     // (src/features/raft/long-work.ts).
-    if (wasIdle) setImmediate(() => this.sendWaiting());
+    if (wasIdle) frames.host.soon(() => this.sendWaiting());
   }
 
   private sendWaiting(): void {
     const { frames, waiting } = this;
     for (let sent = 0; waiting.length > 0 && frames.reason === null; sent++) {
       if (frames.socket.writableNeedDrain)
-        return void frames.socket.once('drain', () => setImmediate(() => this.sendWaiting()));
-      if (sent === BURST_FRAGMENTS) return void setImmediate(() => this.sendWaiting());
+        return void frames.socket.once('drain', () => frames.host.soon(() => this.sendWaiting()));
+      if (sent === BURST_FRAGMENTS) return void frames.host.soon(() => this.sendWaiting());
       const { type, parts, bytes } = waiting.shift()!;
       this.waitingBytes -= bytes;
       frames.send(type, parts, bytes);

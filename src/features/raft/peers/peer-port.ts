@@ -1,5 +1,6 @@
 /** Opens and accepts the connections between members, up to the end of their handshakes. */
 import type { Socket } from 'node:net';
+import type { Host } from '../../../env/host.ts';
 import type { Transport } from '../../../server/net/outgoing/peer-transport.ts';
 import type { Member } from '../core/raft-types.ts';
 import { FrameSocket } from './frame-socket.ts';
@@ -24,9 +25,11 @@ export class PeerPort {
   /** The transport for new connections. */
   transport: Transport;
   readonly own: Credentials;
+  private readonly host: Host;
   private readonly pendingHandshakes = new Set<Socket>();
 
-  constructor(own: Credentials, transport: Transport) {
+  constructor(host: Host, own: Credentials, transport: Transport) {
+    this.host = host;
     this.own = own;
     this.transport = transport;
   }
@@ -37,7 +40,7 @@ export class PeerPort {
   }
 
   async dial({ id, host, raftPort }: Callee, purpose: Purpose): Promise<FrameSocket> {
-    const frames = new FrameSocket(this.transport.connect(host, raftPort), this.timeoutMs('link'));
+    const frames = new FrameSocket(this.host, this.transport.connect(host, raftPort), this.timeoutMs('link'));
     try {
       await greet(frames, this.own, id, purpose);
     } catch (error) {
@@ -57,7 +60,7 @@ export class PeerPort {
     if (pendingHandshakes.size >= MAX_PENDING_HANDSHAKES && pendingHandshakes.delete(oldest)) oldest.destroy();
     pendingHandshakes.add(socket);
     socket.on('error', () => {}).on('close', () => pendingHandshakes.delete(socket));
-    const frames = new FrameSocket(this.transport.accept(socket), LONG_TIMEOUT_MS, MAX_HANDSHAKE_BYTES);
+    const frames = new FrameSocket(this.host, this.transport.accept(socket), LONG_TIMEOUT_MS, MAX_HANDSHAKE_BYTES);
     answerGreeting(frames, this.own).then(
       (hello) => {
         pendingHandshakes.delete(socket);

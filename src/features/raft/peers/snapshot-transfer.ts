@@ -4,10 +4,9 @@
  *
  *   sender: offer and length ─► chunks, each acknowledged once written ─► checksum ─► receiver: synced
  */
-import { createReadStream, fstatSync, openSync } from 'node:fs';
-import { open } from 'node:fs/promises';
 import { crc32 } from 'node:zlib';
-import { dataPermissions } from '../../../env/files.ts';
+import { type FileSystem, writeAllInPool } from '../../../env/file-system.ts';
+import { OPEN } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { Crc64 } from '../../../storage/types/encodings/crc64.ts';
 import type { SnapshotOffer } from '../core/raft-types.ts';
@@ -26,6 +25,17 @@ export interface SnapshotNotice {
   readonly region: number;
   readonly offer: SnapshotOffer;
   readonly bytes: number;
+}
+
+/** Yields the chunks of an open file. They share one buffer, so each is valid only until the next is requested. */
+async function* chunksOf({ inPool }: FileSystem, fd: number): AsyncGenerator<Buffer> {
+  const buffer = Buffer.allocUnsafe(MAX_FRAME_BYTES);
+  for (let position = 0; ; ) {
+    const length = await inPool.readAt(fd, buffer, 0, buffer.length, position);
+    if (length === 0) return;
+    position += length;
+    yield buffer.subarray(0, length);
+  }
 }
 
 /**
@@ -49,20 +59,20 @@ async function* verifiedChunks(file: AsyncIterable<Buffer>, path: string): Async
  * Sends the snapshot at `path`. It opens the file before it returns, so the file may be removed during the transfer.
  */
 export async function sendSnapshot(
+  files: FileSystem,
   dial: () => Promise<FrameSocket>,
   region: number,
   offer: SnapshotOffer,
   path: string,
 ): Promise<void> {
-  const fd = openSync(path, 'r');
-  const file = createReadStream(path, { fd, highWaterMark: MAX_FRAME_BYTES });
+  const fd = files.open(path, OPEN.read);
   let frames: FrameSocket | undefined;
   try {
     frames = await dial();
-    frames.sendJson({ region, offer, bytes: fstatSync(fd).size } satisfies SnapshotNotice);
+    frames.sendJson({ region, offer, bytes: files.size(fd) } satisfies SnapshotNotice);
     let sum = 0;
     let unconfirmed = 0;
-    for await (const piece of verifiedChunks(file, path)) {
+    for await (const piece of verifiedChunks(chunksOf(files, fd), path)) {
       sum = crc32(piece, sum);
       frames.send(FRAME.piece, [piece], piece.length);
       if (unconfirmed < WINDOW) unconfirmed++;
@@ -72,7 +82,8 @@ export async function sendSnapshot(
     for (let answers = unconfirmed + 1; answers > 0; answers--) await frames.nextJson();
   } finally {
     frames?.close();
-    file.destroy();
+    // The descriptor is released even if close fails.
+    files.inPool.close(fd).catch(() => {});
   }
 }
 
@@ -80,21 +91,27 @@ export async function sendSnapshot(
  * Receives, writes and syncs the file announced by a SnapshotNotice. The caller must send the final response, or remove
  * the file on failure.
  */
-export async function receiveSnapshotFile(frames: FrameSocket, bytes: number, path: string): Promise<void> {
-  const file = await open(path, 'wx', dataPermissions(path));
+export async function receiveSnapshotFile(
+  files: FileSystem,
+  frames: FrameSocket,
+  bytes: number,
+  path: string,
+): Promise<void> {
+  const { inPool } = files;
+  const fd = await inPool.open(path, OPEN.create);
   try {
     let sum = 0;
     for (let written = 0, pieces = 1; written < bytes; pieces++) {
       const piece = await frames.next(FRAME.piece);
       sum = crc32(piece, sum);
-      await file.writeFile(piece);
-      if (pieces % SYNC_EVERY_CHUNKS === 0) await file.datasync();
+      await writeAllInPool(files, fd, piece, written);
+      if (pieces % SYNC_EVERY_CHUNKS === 0) await inPool.syncData(fd);
       frames.sendJson({ written: (written += piece.length) });
     }
     if ((await frames.nextJson<{ sum: number }>()).sum !== sum)
       throw new Error('the checksum of the snapshot is wrong');
-    await file.datasync();
+    await inPool.syncData(fd);
   } finally {
-    await file.close();
+    await inPool.close(fd);
   }
 }

@@ -73,7 +73,7 @@ export class CommandRelay implements Relay {
   constructor(worker: WorkerThread, gate: RegionGate) {
     this.worker = worker;
     this.raft = worker.server.features.raft!;
-    this.inbox = new ReceiptInbox(this.raft);
+    this.inbox = new ReceiptInbox(this.raft, worker.host.random);
     this.routes = Uint8Array.from(worker.commands.byId, routeOf);
     this.regions = new CommandRegions(worker, gate);
     this.changes = new GroupChanges(worker);
@@ -197,7 +197,7 @@ export class CommandRelay implements Relay {
     if (command === null && !client?.isBusy && args.equalsIgnoreCase(0, STEP)) {
       if (runAck(session, args)) return ANSWERED;
       if (executor.ctx.inScript) return LATER;
-      runStep(session, args, reply);
+      runStep(session, args, reply, this.worker.host.random);
       return ANSWERED;
     }
     if (

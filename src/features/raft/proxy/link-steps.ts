@@ -7,7 +7,7 @@ import { setClientName } from '../../../commands/connection/client-text.ts';
 import { clearTracking, NO_CAPACITY_FOR_PREFIXES } from '../../../commands/connection/client-tracking.ts';
 import { isLocal } from '../../../engine/api/session/local-client.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import { randomHex } from '../../../env/random.ts';
+import type { Random } from '../../../env/random.ts';
 import { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -27,10 +27,11 @@ export function runAck(session: Session, args: Args): boolean {
   return true;
 }
 
-export function runStep(session: Session, args: Args, reply: ReplyWriter): void {
+/** Runs a step of the link protocol: the handshake, or a step that only an authenticated link may send. */
+export function runStep(session: Session, args: Args, reply: ReplyWriter, random: Random): void {
   const step = args.count > 1 ? args.text(1) : '';
   // A client cannot send steps through a relay link, because its own node handles unknown commands itself.
-  if (step === 'challenge') reply.simple((raftClient(session).linkNonce = randomHex(16)));
+  if (step === 'challenge') reply.simple((raftClient(session).linkNonce = random.hex(16)));
   else if (step === 'adopt' && args.count === 4) adopt(session, args, reply);
   else if (raftClient(session).linkState === LINK_STATE.none) reply.error(NO_MEMBER);
   else if (step === 'multi') session.beginMulti();

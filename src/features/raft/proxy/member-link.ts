@@ -81,7 +81,10 @@ export class MemberLink {
   private connect(): net.Socket {
     const { host, settings } = this.worker;
     const onread = { buffer: readBuffer, callback: host.guard((bytes: number) => this.onBytes(bytes), false) };
-    const socket = dial(settings, this.member.host, this.member.port, { tls: settings.flag('tls-cluster'), onread });
+    const socket = dial(host.network, settings, this.member.host, this.member.port, {
+      tls: settings.flag('tls-cluster'),
+      onread,
+    });
     const onBreak = host.guard(() => this.end(BROKEN), undefined);
     return socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).on('error', onBreak).on('close', onBreak);
   }

@@ -5,7 +5,7 @@
 
 import { crc32 } from 'node:zlib';
 import { ENTRY_KINDS, type LogEntry } from '../core/raft-types.ts';
-import { inSlices } from '../long-work.ts';
+import { inSlices, type OnSlice } from '../long-work.ts';
 
 const AT = { headerSum: 0, bodySum: 4, index: 8, term: 14, length: 20, kind: 26, indexInBatch: 28 } as const;
 export const HEADER_BYTES = 32;
@@ -32,9 +32,9 @@ export function recordBytes(length: number): number {
 /**
  * Returns the CRC-32 of a log entry's payload, without the salt. Large payloads are processed in slices (`inSlices`).
  */
-function bodySumOf(bytes: Uint8Array): number {
+function bodySumOf(bytes: Uint8Array, onSlice: OnSlice): number {
   let sum = 0;
-  inSlices(bytes.length, (start, end) => (sum = crc32(bytes.subarray(start, end), sum)));
+  inSlices(bytes.length, onSlice, (start, end) => (sum = crc32(bytes.subarray(start, end), sum)));
   return sum;
 }
 
@@ -54,8 +54,13 @@ function encodeHeader(header: RecordHeader, salt: number): Buffer {
  * Returns the header (HEADER_BYTES) of a log entry, including the checksum of its payload. `salt` seeds the header's
  * checksum.
  */
-export function entryHeader({ index, term, kind, bytes }: LogEntry, indexInBatch: number, salt: number): Buffer {
-  const bodySum = bodySumOf(bytes);
+export function entryHeader(
+  { index, term, kind, bytes }: LogEntry,
+  indexInBatch: number,
+  salt: number,
+  onSlice: OnSlice,
+): Buffer {
+  const bodySum = bodySumOf(bytes, onSlice);
   return encodeHeader(
     { index, term, length: bytes.length, kind: ENTRY_KINDS.indexOf(kind), indexInBatch, bodySum },
     salt,
@@ -88,11 +93,17 @@ export function decodeHeader(bytes: Buffer, at: number, min: number, max: number
  * Decodes the log entry `index` at the offset `at`. Returns null if it is missing or corrupt. The payload is a view of
  * `bytes`, not a copy.
  */
-export function decodeEntry(bytes: Buffer, at: number, index: number, salt: number): LogEntry | null {
+export function decodeEntry(
+  bytes: Buffer,
+  at: number,
+  index: number,
+  salt: number,
+  onSlice?: OnSlice,
+): LogEntry | null {
   const header = decodeHeader(bytes, at, index, index, salt);
   if (header === null || header.kind >= ENTRY_KINDS.length || at + recordBytes(header.length) > bytes.length)
     return null;
   const body = bytes.subarray(at + HEADER_BYTES, at + HEADER_BYTES + header.length);
-  if (bodySumOf(body) !== header.bodySum) return null;
+  if (bodySumOf(body, onSlice) !== header.bodySum) return null;
   return { index, term: header.term, kind: ENTRY_KINDS[header.kind], bytes: body };
 }

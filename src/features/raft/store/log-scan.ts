@@ -7,7 +7,7 @@
 
 import { closeQuietly, type Files, OPEN, readFully } from '../../../env/files.ts';
 import type { LogEntry, LogPosition } from '../core/raft-types.ts';
-import { inSlices } from '../long-work.ts';
+import { inSlices, type OnSlice } from '../long-work.ts';
 import { ALIGNMENT, decodeEntry, decodeHeader, HEADER_BYTES, recordBytes } from './entry-record.ts';
 import { damage } from './store-disk.ts';
 
@@ -48,11 +48,13 @@ export interface ScannedLog {
 }
 
 /** Returns the bytes of a file from `start` up to `end`, or up to its end. */
-export function readRange(files: Files, path: string, start: number, end: number): Buffer {
+export function readRange(files: Files, path: string, start: number, end: number, onSlice?: OnSlice): Buffer {
   const fd = files.open(path, OPEN.read);
   try {
     const bytes = Buffer.alloc(Math.max(0, Math.min(end, files.size(fd)) - start));
-    inSlices(bytes.length, (from, to) => readFully(files, fd, bytes.subarray(from, to), to - from, start + from));
+    inSlices(bytes.length, onSlice, (from, to) =>
+      readFully(files, fd, bytes.subarray(from, to), to - from, start + from),
+    );
     return bytes;
   } finally {
     closeQuietly(files, fd);
@@ -60,7 +62,13 @@ export function readRange(files: Files, path: string, start: number, end: number
 }
 
 /** Finds the segments of a log and the intact log entries in them. Throws DamageError. */
-export function scanLog(files: Files, directory: string, salt: number, snapshotIndex: number): ScannedLog {
+export function scanLog(
+  files: Files,
+  directory: string,
+  salt: number,
+  snapshotIndex: number,
+  onSlice?: OnSlice,
+): ScannedLog {
   const names = files.list(directory).filter((name) => /^log-\d{15}$/.test(name));
   const all = names.sort().map((name) => new Segment(Number(name.slice('log-'.length))));
   if (all.length === 0 || all[0].first > snapshotIndex + 1)
@@ -68,8 +76,8 @@ export function scanLog(files: Files, directory: string, salt: number, snapshotI
   let start = 0;
   for (const [i, segment] of all.entries()) {
     const path = `${directory}/${segment.name}`;
-    const bytes = readRange(files, path, 0, Number.POSITIVE_INFINITY);
-    findEntries(segment, bytes, salt);
+    const bytes = readRange(files, path, 0, Number.POSITIVE_INFINITY, onSlice);
+    findEntries(segment, bytes, salt, onSlice);
     const following = all.at(i + 1);
     if (following === undefined ? !hasLaterWrite(segment, bytes, salt) : following.first === segment.next) continue;
     if (following === undefined || following.first > snapshotIndex + 1)
@@ -104,9 +112,9 @@ export function* entriesAfter(
   }
 }
 
-function findEntries(segment: Segment, bytes: Buffer, salt: number): void {
+function findEntries(segment: Segment, bytes: Buffer, salt: number, onSlice: OnSlice): void {
   for (;;) {
-    const entry = decodeEntry(bytes, segment.bytes, segment.next, salt);
+    const entry = decodeEntry(bytes, segment.bytes, segment.next, salt, onSlice);
     if (entry === null) return;
     segment.offsets.push(segment.bytes + recordBytes(entry.bytes.length));
   }

@@ -1,7 +1,8 @@
 /** A node's Raft directory and its identity file. The identity file is written as the last step of the first start. */
 
 import { type Files, OWNER_ONLY, replaceFile } from '../../../env/files.ts';
-import { random32, randomHex } from '../../../env/random.ts';
+import type { Host } from '../../../env/host.ts';
+import type { Random } from '../../../env/random.ts';
 import { UnknownDataError } from '../../../storage/files/damage.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { FIRST_VERSION, OWN_VERSION } from '../group-version.ts';
@@ -54,21 +55,21 @@ export interface NodeIdentity {
 }
 
 /** Returns a random id and secret for a new group, both in hexadecimal. */
-export function newGroupKeys(): Pick<GroupConfig, 'id' | 'secret'> {
-  return { id: randomHex(16), secret: randomHex(32) };
+export function newGroupKeys(random: Random): Pick<GroupConfig, 'id' | 'secret'> {
+  return { id: random.hex(16), secret: random.hex(32) };
 }
 
 /** Returns a random id from 1 to 2^31 - 1. */
-export function newNodeId(): NodeId {
-  return 1 + (random32() % (2 ** 31 - 1));
+export function newNodeId(random: Random): NodeId {
+  return 1 + (random.uint32() % (2 ** 31 - 1));
 }
 
 /**
  * Returns the persisted id of a node that has no identity file yet, creating the id if necessary. It must survive
  * restarts, because a group may already have made it a voter.
  */
-export function candidateId(files: Files, directory: string): NodeId {
-  const node = readCheckedJson<{ node: NodeId }>(files, `${directory}/${CANDIDATE_FILE}`)?.node ?? newNodeId();
+export function candidateId({ files, random }: Pick<Host, 'files' | 'random'>, directory: string): NodeId {
+  const node = readCheckedJson<{ node: NodeId }>(files, `${directory}/${CANDIDATE_FILE}`)?.node ?? newNodeId(random);
   replaceFile(files, directory, CANDIDATE_FILE, checkedJson({ node }));
   return node;
 }

@@ -12,6 +12,7 @@
  */
 import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
 import type { LogEntry } from '../core/raft-types.ts';
+import type { OnSlice } from '../long-work.ts';
 import type { Done } from '../region-ports.ts';
 import { decodeEntry, entryHeader, HEADER_BYTES, recordBytes, sealHeader } from './entry-record.ts';
 import { readRange, Segment, scanLog } from './log-scan.ts';
@@ -24,6 +25,7 @@ const SMALL_WRITE_BYTES = ZEROS.length / 8;
 export interface LogDeps {
   readonly disk: StoreDisk;
   readonly salt: number;
+  readonly onSlice?: OnSlice;
   /** A new segment is started once the last segment has reached this size. */
   segmentBytes(): number;
 }
@@ -61,7 +63,7 @@ export class SegmentLog {
   /** Opens the log, and truncates a torn final write. The directory must have been synced. Throws DamageError. */
   constructor(deps: LogDeps, directory: string, snapshotIndex: number) {
     const { files } = deps.disk;
-    const { segments, obsolete } = scanLog(files, directory, deps.salt, snapshotIndex);
+    const { segments, obsolete } = scanLog(files, directory, deps.salt, snapshotIndex, deps.onSlice);
     this.deps = deps;
     this.directory = directory;
     this.segments = segments;
@@ -131,7 +133,7 @@ export class SegmentLog {
     for (let indexInBatch = 0; indexInBatch < entries.length; indexInBatch++) {
       const body = entries[indexInBatch].bytes;
       const padding = recordBytes(body.length) - HEADER_BYTES - body.length;
-      parts.push(entryHeader(entries[indexInBatch], indexInBatch, this.deps.salt));
+      parts.push(entryHeader(entries[indexInBatch], indexInBatch, this.deps.salt, this.deps.onSlice));
       if (body.length > 0) parts.push(body);
       if (padding > 0) parts.push(ZEROS.subarray(0, padding));
       bytes += recordBytes(body.length);
@@ -191,10 +193,10 @@ export class SegmentLog {
     let next = first + 1;
     while (next <= last && next < segment.next && segment.offsetOf(next) - start < maxBytes) next++;
     const path = this.pathOf(segment);
-    const bytes = readRange(this.deps.disk.files, path, start, segment.offsetOf(next));
+    const bytes = readRange(this.deps.disk.files, path, start, segment.offsetOf(next), this.deps.onSlice);
     return Array.from({ length: next - first }, (_, i) => {
       const offset = segment.offsetOf(first + i);
-      const entry = decodeEntry(bytes, offset - start, first + i, this.deps.salt);
+      const entry = decodeEntry(bytes, offset - start, first + i, this.deps.salt, this.deps.onSlice);
       if (entry === null) throw damage(path, offset, `log entry ${first + i} has a wrong checksum`);
       return entry;
     });
@@ -270,7 +272,7 @@ export class SegmentLog {
     if (!this.isNameDurable) disk.files.syncDirectory(this.directory);
     for (const segment of this.segments)
       if (segment.first < open.first) disk.link(this.pathOf(segment), `${directory}/${segment.name}`);
-    const entries = readRange(disk.files, this.pathOf(open), 0, open.offsetOf(index + 1));
+    const entries = readRange(disk.files, this.pathOf(open), 0, open.offsetOf(index + 1), this.deps.onSlice);
     writeSynced(disk.files, `${directory}/${open.name}`, Buffer.concat([entries, sealHeader(index + 1, salt)]));
   }
 

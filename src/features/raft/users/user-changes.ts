@@ -7,8 +7,6 @@ import { DEFAULT_USER, type ListedUser, OPEN_TO_ALL } from '../../../engine/acl/
 import type { Requester } from '../../../engine/api/session/acceptor-requests.ts';
 import type { UserChange } from '../../../engine/api/session/user-keeper.ts';
 import { CLIENT_FLAG } from '../../../engine/stats/client-records.ts';
-import { systemFiles } from '../../../env/files.ts';
-import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { readAclFile } from '../../../server/threads/user-settings.ts';
 import { DiskWaits } from '../../../storage/journal/disk-waits.ts';
@@ -62,11 +60,12 @@ export class UserChanges {
     this.ask = ask;
     const warn = (text: string): void => acceptor.log.line('warning', text);
     const { directory } = place;
+    const { files } = acceptor.host;
     const store = (stored: StoredUsers): void => {
       if (!place.hasLostDirectory) this.file.store(stored);
     };
-    this.file = new UsersFile({ directory, releaseReserve: (bytes) => ask({ kind: 'make-room', bytes }), warn });
-    this.member = new MemberUsers({ users: acceptor.users, store, warn }, readUsers(systemFiles, directory));
+    this.file = new UsersFile({ files, directory, releaseReserve: (bytes) => ask({ kind: 'make-room', bytes }), warn });
+    this.member = new MemberUsers({ users: acceptor.users, store, warn }, readUsers(files, directory));
     if (!fitsGroup([...this.member.wanted()]))
       acceptor.startup.fatal(`${TOO_MANY_USERS}. The configured users exceed this limit.`);
   }
@@ -163,15 +162,16 @@ export class UserChanges {
    */
   private async finishChange(): Promise<void> {
     await this.checkSubscribers();
-    const flushed = new DiskWaits(this.acceptor.memory.journal).measureAsync('admin', this.file.flush());
-    await Promise.race([flushed, pause(this.acceptor.settings.number('raft-election-timeout'))]);
+    const { host, memory, settings } = this.acceptor;
+    const flushed = new DiskWaits(memory.journal, host.realClock).measureAsync('admin', this.file.flush());
+    await Promise.race([flushed, host.pause(settings.number('raft-election-timeout'))]);
   }
 
   /** Applies a change to `texts`, the map from user names to rules. Returns the command's RESP reply. */
   private edit(texts: Map<string, string>, change: UserChange): string {
     const { users, settings } = this.acceptor;
     if (change.kind === 'delete') return `:${change.names.filter((name) => texts.delete(name)).length}\r\n`;
-    const lines = change.kind === 'set' ? [change] : readAclFile(settings, users);
+    const lines = change.kind === 'set' ? [change] : readAclFile(this.acceptor.host.files, settings, users);
     if (typeof lines === 'string') return errorReply(`ERR ${lines}`);
     if (change.kind === 'load') {
       texts.clear();

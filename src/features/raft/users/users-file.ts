@@ -1,5 +1,7 @@
 /** The copy of the users that each member keeps in `raft/users`. */
-import { type Files, OWNER_ONLY, replaceFile, replaceFileInPool } from '../../../env/files.ts';
+
+import { type FileSystem, replaceFileInPool } from '../../../env/file-system.ts';
+import { type Files, OWNER_ONLY, replaceFile } from '../../../env/files.ts';
 import type { GroupUsers, UserLines } from '../core/raft-types.ts';
 import { checkedJson, readCheckedJson } from '../store/checked-json.ts';
 import { lacksSpace } from '../store/store-disk.ts';
@@ -29,6 +31,7 @@ export function storeFirstUsers(files: Files, directory: string, users: GroupUse
 }
 
 export interface UsersFileDeps {
+  readonly files: FileSystem;
   readonly directory: string;
   /** Releases this many bytes from the disk reserve. */
   releaseReserve(bytes: number): Promise<unknown>;
@@ -82,7 +85,8 @@ export class UsersFile {
   }
 
   private async write(content: Buffer): Promise<void> {
-    const replace = () => replaceFileInPool(`${this.deps.directory}/${USERS_FILE}`, content, OWNER_ONLY);
+    const replace = () =>
+      replaceFileInPool(this.deps.files, `${this.deps.directory}/${USERS_FILE}`, content, OWNER_ONLY);
     try {
       await replace();
     } catch (error) {

@@ -14,7 +14,6 @@ import { SAVE } from '../../../engine/stats/save-state.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { type Files, OPEN, removeQuietly } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
-import { pause } from '../../../env/pauses.ts';
 import type { DurabilityProvider } from '../../../server/main/feature.ts';
 import { type Cut, type Snapshots, temporaryName } from '../../../server/persistence/snapshots.ts';
 import { type SaveFile, type SavePipe, type SaveResult, STOPPED } from '../../../server/threads/background-tasks.ts';
@@ -196,7 +195,7 @@ export class FullSync {
     while (!this.hasLostLead && !isProved()) {
       if (saves[SAVE.stop] !== 0) return STOPPED;
       if (host.clock.uptimeMs() > endMs) return 'the Raft group did not commit the data of the snapshot in time';
-      await pause(PROOF_POLL_MS);
+      await host.pause(PROOF_POLL_MS);
     }
     if (this.hasLostLead) return NOT_LEADER;
     this.proof = null;
@@ -217,8 +216,9 @@ export class FullSync {
 
   private fileOf(shards: number[]): SaveFile {
     const { settings } = this.deps;
-    const finalName = temporaryName(settings, `repl-${process.pid}`);
-    return { shards, directory: settings.path('dir'), workingName: temporaryName(settings), finalName };
+    const { pid } = this.deps.host.machine;
+    const finalName = temporaryName(settings, `repl-${pid}`);
+    return { shards, directory: settings.path('dir'), workingName: temporaryName(settings, pid), finalName };
   }
 
   private async throughFile(cut: Cut, shards: number[]): Promise<string> {

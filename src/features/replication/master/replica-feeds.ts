@@ -4,6 +4,7 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { hostOf } from '../../../env/addresses.ts';
 import type { Files } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
 import { isForeignReplica, type ReplicaOptions, type SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { attachFeed, replicaClient } from '../replica-client.ts';
@@ -19,6 +20,7 @@ const TOO_MANY = 'ERR there are too many replicas';
 const NO_LEADER = "NOMASTERLINK Can't SYNC: this member cannot reach the Raft leader. Try again";
 
 export interface ReplicaFeedsDeps extends ReplicaFeedDeps {
+  readonly host: Pick<Host, 'soon' | 'clock' | 'random'>;
   readonly files: Files;
   readonly access: ShardAccess;
   readonly worker: number;
@@ -125,7 +127,7 @@ export class ReplicaFeeds {
     const source =
       step.kind === 'file'
         ? new FileSource(this.deps.files, step.fd, step.bytes)
-        : new PipeSource(step.pipe, step.reader);
+        : new PipeSource(step.pipe, step.reader, this.deps.host.random);
     if (feed === undefined) source.close();
     else feed.sendSnapshot(source);
   }

@@ -1,5 +1,7 @@
 /** The acceptor's periodic checks that concern all replicas of the server. */
+
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Host } from '../../../env/host.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -9,13 +11,15 @@ import { hasFewReplicas } from './good-replicas.ts';
 
 /** Enforces min-replicas-to-write and repl-backlog-ttl. */
 export class ReplicaWatch {
+  private readonly host: Host;
   private readonly settings: SettingsStore;
   private readonly access: ShardAccess;
   private readonly stream: StreamLog;
   /** The last time at which the stream was needed, in monotonic ms, or 0 before the first tick. */
   private lastReplicaMs = 0;
 
-  constructor(settings: SettingsStore, access: ShardAccess, stream: StreamLog) {
+  constructor(host: Host, settings: SettingsStore, access: ShardAccess, stream: StreamLog) {
+    this.host = host;
     this.settings = settings;
     this.access = access;
     this.stream = stream;
@@ -49,7 +53,7 @@ export class ReplicaWatch {
   private async closeStream(): Promise<void> {
     const { access, stream } = this;
     await underAllLatchesSoon(access, () => {
-      if (stream.close(newHistoryId())) Atomics.and(access.process, PROCESS.notify, ~NOTIFY.stream);
+      if (stream.close(newHistoryId(this.host.random))) Atomics.and(access.process, PROCESS.notify, ~NOTIFY.stream);
     });
   }
 }

@@ -6,7 +6,6 @@
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Log } from '../../../engine/stats/log.ts';
 import type { Host } from '../../../env/host.ts';
-import { pause } from '../../../env/pauses.ts';
 import type { ClientPause } from '../../../server/main/pause-switch.ts';
 import type { ReplicaStats } from '../../../storage/backlog/replica-table.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -44,7 +43,7 @@ export class ShutdownWait {
     const offset = stream.headNow();
     while (mayWait() && this.lagging(offset).length > 0) {
       stream.requestFinalAck();
-      await pause(POLL_MS);
+      await host.pause(POLL_MS);
     }
     return this.finish(offset);
   }

@@ -4,7 +4,7 @@
  */
 import { BroadcastPipe, PIPE, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { closeQuietly, type Files } from '../../../env/files.ts';
-import { randomHex } from '../../../env/random.ts';
+import type { Random } from '../../../env/random.ts';
 
 const MARK_BYTES = 20;
 
@@ -69,15 +69,17 @@ export class FileSource implements SnapshotSource {
  * reader from the pipe.
  */
 export class PipeSource implements SnapshotSource {
-  private readonly mark = randomHex(MARK_BYTES);
-  readonly header = `$EOF:${this.mark}\r\n`;
+  private readonly mark: string;
+  readonly header: string;
   readonly endsWithMark = true;
   isComplete = false;
   private readonly pipe: BroadcastPipe;
   private readonly reader: number;
   private rest: SnapshotSource | null = null;
 
-  constructor(pipe: PipeMemory, reader: number) {
+  constructor(pipe: PipeMemory, reader: number, random: Random) {
+    this.mark = random.hex(MARK_BYTES);
+    this.header = `$EOF:${this.mark}\r\n`;
     this.pipe = new BroadcastPipe(pipe);
     this.reader = reader;
   }

@@ -10,8 +10,11 @@
  *              been made persistent.
  * Invariant 2: a foreign replica never resynchronizes partially across a change of dialect (`StreamLog.resume`).
  */
+
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import { enumWord } from '../../../config/settings-table.ts';
+import type { Host } from '../../../env/host.ts';
+import type { Random } from '../../../env/random.ts';
 import { underAllLatches } from '../../../server/threads/all-latches.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { ReplicaOptions } from '../../../storage/backlog/replica-options.ts';
@@ -29,9 +32,9 @@ export function configuredDialect(settings: SettingsStore): PeerDialectName | nu
  * Switches a master's replication stream to the dialect in repl-dialect, unless that setting is `auto`. The caller must
  * hold all latches.
  */
-export function applyDialectSetting(settings: SettingsStore, stream: StreamLog): void {
+export function applyDialectSetting(settings: SettingsStore, stream: StreamLog, random: Random): void {
   const wanted = configuredDialect(settings);
-  if (wanted !== null) stream.changeDialect(wanted, newHistoryId(), true);
+  if (wanted !== null) stream.changeDialect(wanted, newHistoryId(random), true);
 }
 
 /**
@@ -43,7 +46,12 @@ export function applyDialectSetting(settings: SettingsStore, stream: StreamLog):
  * configured dialect overrides the inherited one as soon as a replica may be unable to read it.
  */
 export function adaptDialect(
-  { settings, access, log }: { settings: SettingsStore; access: ShardAccess; log: StreamLog },
+  {
+    host,
+    settings,
+    access,
+    log,
+  }: { host: Pick<Host, 'random'>; settings: SettingsStore; access: ShardAccess; log: StreamLog },
   options: ReplicaOptions,
   continues: boolean,
 ): void {
@@ -53,7 +61,7 @@ export function adaptDialect(
   const isForced = configured !== null && !canRead(own, log.dialect.name);
   if (log.follows || wanted === log.dialect.name) return;
   if (continues && mayFollow(log, options) && !isForced) return;
-  underAllLatches(access, () => log.changeDialect(wanted, newHistoryId(), isForced));
+  underAllLatches(access, () => log.changeDialect(wanted, newHistoryId(host.random), isForced));
 }
 
 /**

@@ -8,7 +8,7 @@
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Log } from '../../../engine/stats/log.ts';
-import { readWhole, replaceFile, systemFiles } from '../../../env/files.ts';
+import { type Files, readWhole, replaceFile } from '../../../env/files.ts';
 import { isSystemError } from '../../../env/thrown.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -24,10 +24,10 @@ const filePath = (settings: SettingsStore): string => `${settings.path('dir')}/$
  * Restores the apply error of the previous run from its file. The acceptor calls it at startup, before clients or the
  * cluster can query the role.
  */
-export function restoreApplyError(settings: SettingsStore, stream: StreamLog, log: Log): void {
+export function restoreApplyError(files: Files, settings: SettingsStore, stream: StreamLog, log: Log): void {
   const path = filePath(settings);
-  if (!systemFiles.exists(path)) return;
-  const match = /^(\d{1,15}) (.+)\n$/.exec(readWhole(systemFiles, path).toString('latin1'));
+  if (!files.exists(path)) return;
+  const match = /^(\d{1,15}) (.+)\n$/.exec(readWhole(files, path).toString('latin1'));
   // The offset of the error cannot be read from a corrupt file, so only a full sync clears the state.
   if (match === null) stream.applyError.set(`${path} is damaged`, Number.MAX_SAFE_INTEGER);
   else stream.applyError.set(match[2], Number(match[1]));
@@ -53,7 +53,7 @@ export class ApplyErrors {
    */
   report(reason: string, advice = ADVICE): void {
     if (this.areIgnored) return;
-    const { replication, settings, access, control } = this.worker;
+    const { host, replication, settings, access, control } = this.worker;
     const { applyError } = replication;
     // Keep the offset of an earlier error if it is higher: a failed full sync may have flushed the data and reset the
     // replication offset.
@@ -62,7 +62,7 @@ export class ApplyErrors {
     replication.link.notifier.recordApplyError(applyError.text);
     control.logAt('warning', `Replication has stopped: ${applyError.text}. ${advice}`);
     const content = Buffer.from(`${applyError.offset} ${applyError.text}\n`, 'latin1');
-    this.changeFile(() => replaceFile(systemFiles, settings.path('dir'), fileName(settings), content));
+    this.changeFile(() => replaceFile(host.files, settings.path('dir'), fileName(settings), content));
   }
 
   /** Clears the apply error if the replica has now applied the stream beyond the offset of the error. */
@@ -82,9 +82,9 @@ export class ApplyErrors {
 
   /** Clears the apply error, if one is set. `reason` is logged. */
   end(reason: string): void {
-    const { replication, settings, access, control } = this.worker;
+    const { host, replication, settings, access, control } = this.worker;
     if (!replication.applyError.exists) return;
-    this.changeFile(() => systemFiles.remove(filePath(settings)));
+    this.changeFile(() => host.files.remove(filePath(settings)));
     replication.applyError.clear();
     replication.link.notifier.recordApplyError('');
     refuseStaleReads(settings, access, replication);

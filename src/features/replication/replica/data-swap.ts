@@ -22,7 +22,7 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
     for (const [shard, file] of journals.entries()) openJournal(start.journal, shard, file);
     adoptHistory(access, replication, position);
     // FAILOVER ABORT may have promoted this server during the load. It then needs a replication ID of its own.
-    if (!replication.follows) replication.promote(newHistoryId());
+    if (!replication.follows) replication.promote(newHistoryId(worker.host.random));
     scripting.store.flushGlobals();
     for (const code of libraries) scripting.storeGlobal(Buffer.from(code, 'latin1'));
     for (const versions of access.versions) versions.reset();

@@ -2,8 +2,9 @@
  * On the acceptor: coordinates the workers that load the master's snapshot into the hidden databases
  * (src/features/replication/replica/sync-load.ts).
  */
-import { statSync } from 'node:fs';
+
 import { BroadcastPipe } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
+import { type FileSystem, statusIfExists } from '../../../env/file-system.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { sumOfLoads } from '../../../server/persistence/loading/load-requests.ts';
 import { loadingWorkers } from '../../../server/persistence/loading/load-shares.ts';
@@ -19,7 +20,9 @@ import type { SyncLoaded, SyncSource } from '../sync-messages.ts';
  */
 export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promise<SyncLoaded> {
   // The size of a streamed snapshot is unknown, so estimate it as the size of the data that it replaces.
-  await acceptor.pool.prepareLoad(() => (typeof source === 'string' ? fileBytes(source) : acceptor.access.liveBytes()));
+  await acceptor.pool.prepareLoad(() =>
+    typeof source === 'string' ? fileBytes(acceptor.host.files, source) : acceptor.access.liveBytes(),
+  );
   const of = loadingWorkers(acceptor.access);
   // The pipe was created with a reader for every possible worker. Remove the readers that do not take part in this
   // load.
@@ -46,8 +49,8 @@ export async function loadHidden(acceptor: Acceptor, source: SyncSource): Promis
   }
 }
 
-function fileBytes(path: string): number {
-  return statSync(path, { throwIfNoEntry: false })?.size ?? 0;
+function fileBytes(files: FileSystem, path: string): number {
+  return statusIfExists(files, path)?.size ?? 0;
 }
 
 /**
@@ -66,7 +69,7 @@ function missingDatabase({ access, memory }: Acceptor, streamDb: number): number
 async function loadBy(acceptor: Acceptor, source: SyncSource, share: LoadShare): Promise<SyncLoaded> {
   const { host, settings, supervisor, access } = acceptor;
   const worker = share.part;
-  const bytes = typeof source === 'string' ? fileBytes(source) : 0;
+  const bytes = typeof source === 'string' ? fileBytes(host.files, source) : 0;
   beginShardLoad(access.headers[worker], host.clock.monotonicMs(), bytes);
   const sumShare = settings.flag('rdbchecksum') ? share : UNSUMMED;
   const freesFirst = !settings.flag('replica-lazy-flush');

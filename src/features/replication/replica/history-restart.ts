@@ -20,10 +20,10 @@ import { applyDialectSetting, configuredDialect } from '../master/stream-dialect
 import { adoptHistory, switchRole } from './role-switch.ts';
 
 /** Saves the replication position at the end of a clean shutdown, provided that the journals contain all data. */
-export function saveHistory({ settings, access, memory, stream, log, durabilityProvider }: Acceptor): void {
+export function saveHistory({ host, settings, access, memory, stream, log, durabilityProvider }: Acceptor): void {
   if (durabilityProvider !== undefined) return;
   const position = stream.position();
-  const home = dataSetLocation(settings);
+  const home = dataSetLocation(settings, host);
   const hasAllData =
     new JournalControl(memory.journal).policy(0) !== POLICY.none &&
     !new DurabilityRules(settings.text('durability-rule')).hasNone &&
@@ -52,12 +52,12 @@ export function resumeHistory({
   // With Raft, ignore the stored position: the files from which the group was bootstrapped do not describe its current
   // data.
   const position = durabilityProvider === undefined ? dataDirectory.streamPosition : null;
-  switchRole(settings, access, stream);
-  if (position === null) return applyDialectSetting(settings, stream);
+  switchRole(settings, access, stream, host.random);
+  if (position === null) return applyDialectSetting(settings, stream, host.random);
   adoptHistory(access, stream, position);
   if (stream.follows) return;
   // A master takes a new replication ID, because its replicas may have changes that are newer than the loaded files.
-  stream.promote(newHistoryId(), configuredDialect(settings) ?? position.dialect);
+  stream.promote(newHistoryId(host.random), configuredDialect(settings) ?? position.dialect);
   // If the data came from a journal, maintenance removes the expired keys later and records their deletion.
   if (dataDirectory.hasDataSet) return;
   const saves = new Float64Array(memory.saves);

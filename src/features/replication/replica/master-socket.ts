@@ -135,10 +135,14 @@ export class MasterSocket {
   }
 }
 
-function connectToMaster({ settings }: WorkerThread, master: string, onread: net.OnReadOpts): net.Socket {
+function connectToMaster(
+  { host: { network }, settings }: WorkerThread,
+  master: string,
+  onread: net.OnReadOpts,
+): net.Socket {
   const [host, port] = master.split(' ');
   try {
-    return dial(settings, host, Number(port), { tls: settings.flag('tls-replication'), onread });
+    return dial(network, settings, host, Number(port), { tls: settings.flag('tls-replication'), onread });
   } catch (error) {
     throw new LinkError((error as Error).message);
   }

@@ -4,7 +4,7 @@ import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { switchRole } from './role-switch.ts';
 
-type ReplicaRoleDeps = Pick<Acceptor, 'settings' | 'access' | 'stream' | 'supervisor' | 'log'>;
+type ReplicaRoleDeps = Pick<Acceptor, 'host' | 'settings' | 'access' | 'stream' | 'supervisor' | 'log'>;
 
 /** Applies the setting replicaof under all latches, and then notifies the workers. */
 export class ReplicaRole {
@@ -25,8 +25,8 @@ export class ReplicaRole {
   }
 
   private async followNow(): Promise<void> {
-    const { settings, access, stream, supervisor, log } = this.deps;
-    await underAllLatchesSoon(access, () => switchRole(settings, access, stream));
+    const { host, settings, access, stream, supervisor, log } = this.deps;
+    await underAllLatchesSoon(access, () => switchRole(settings, access, stream, host.random));
     const master = settings.text('replicaof');
     const hasChanged = master !== this.master;
     this.master = master;

@@ -4,6 +4,7 @@
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Random } from '../../../env/random.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -13,7 +14,7 @@ import { NOTIFY, PROCESS, STATE } from '../../../storage/shard/shared-memory.ts'
 import { switchFeed } from '../feed/feed-switch.ts';
 
 /** Sets the state bits and the stream's role from the settings. The caller must hold all latches. */
-export function switchRole(settings: SettingsStore, access: ShardAccess, stream: StreamLog): void {
+export function switchRole(settings: SettingsStore, access: ShardAccess, stream: StreamLog, random: Random): void {
   const isReplica = settings.text('replicaof') !== '';
   const isReadOnly = settings.flag('replica-read-only');
   access.renewGeneration();
@@ -22,8 +23,8 @@ export function switchRole(settings: SettingsStore, access: ShardAccess, stream:
   if (isReplica && !isReadOnly) Atomics.or(access.process, PROCESS.notify, NOTIFY.localWrites);
   else Atomics.and(access.process, PROCESS.notify, ~NOTIFY.localWrites);
   if (isReplica && !stream.follows) stream.followMaster();
-  else if (!isReplica && stream.follows) stream.promote(newHistoryId());
-  switchFeed(settings, access, stream);
+  else if (!isReplica && stream.follows) stream.promote(newHistoryId(random));
+  switchFeed(settings, access, stream, random);
   refuseStaleReads(settings, access, stream);
 }
 

@@ -5,7 +5,7 @@
 
 import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { mainPort } from '../../../config/listeners.ts';
-import { closeQuietly, OPEN, removeQuietly, systemFiles, writeAllParts } from '../../../env/files.ts';
+import { closeQuietly, OPEN, removeQuietly, writeAllParts } from '../../../env/files.ts';
 import { temporaryName } from '../../../server/persistence/snapshots.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { SyncSource } from '../sync-messages.ts';
@@ -88,25 +88,26 @@ export class SnapshotTargets {
   }
 
   private openFile(load: Load): SnapshotTarget {
-    const { settings } = this.worker;
+    const { host, settings } = this.worker;
+    const { files, machine } = host;
     // The file name stays the same across restarts, so that files left by crashes do not fill the disk.
-    const path = `${settings.path('dir')}/${temporaryName(settings, `master-${mainPort(settings) || process.pid}`)}`;
-    removeQuietly(systemFiles, path);
-    const fd = onDisk(() => systemFiles.open(path, OPEN.create));
+    const path = `${settings.path('dir')}/${temporaryName(settings, `master-${mainPort(settings) || machine.pid}`)}`;
+    removeQuietly(files, path);
+    const fd = onDisk(() => files.open(path, OPEN.create));
     let size = 0;
     return {
       write: (bytes) => {
-        if (bytes.length > 0) onDisk(() => writeAllParts(systemFiles, fd, [bytes], size));
+        if (bytes.length > 0) onDisk(() => writeAllParts(files, fd, [bytes], size));
         size += bytes.length;
         return bytes.length;
       },
       complete: () => {
-        closeQuietly(systemFiles, fd);
+        closeQuietly(files, fd);
         load(path);
       },
       abandon: () => {
-        closeQuietly(systemFiles, fd);
-        removeQuietly(systemFiles, path);
+        closeQuietly(files, fd);
+        removeQuietly(files, path);
       },
     };
   }

@@ -3,11 +3,10 @@
  * acceptor.
  */
 
-import { open } from 'node:fs/promises';
 import { SAVE } from '../../../engine/stats/save-state.ts';
-import { errnoOf, inheritPermissions, removeQuietly, systemFiles } from '../../../env/files.ts';
+import { errnoOf, type Files, OPEN, removeQuietly } from '../../../env/files.ts';
 import { isSystemError } from '../../../env/thrown.ts';
-import { renameInPool, replaceOpenFile } from '../../../env/windows-files.ts';
+import { replaceOpenFile } from '../../../env/windows-files.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { writeBases } from '../../../server/persistence/data-set-writer.ts';
@@ -31,8 +30,8 @@ export async function replaceJournal(
   libraries: string[],
   isWanted: () => boolean,
 ): Promise<JournalStart[] | string> {
-  const { settings, access, memory, snapshots, log } = acceptor;
-  const location = dataSetLocation(settings);
+  const { host, settings, access, memory, snapshots, log } = acceptor;
+  const location = dataSetLocation(settings, host);
   while (isWanted() && snapshots.running) await snapshots.stop();
   if (!isWanted()) return STOPPED;
   log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the AOF');
@@ -42,7 +41,7 @@ export async function replaceJournal(
     if (typeof written === 'string') return written;
     if (!isWanted() || rules !== settings.text('durability-rule')) return STOPPED;
     // Close the old journals: any change from here on affects only the old data, which is about to be replaced.
-    await underAllLatchesSoon(access, () => closeUnwritten(memory.journal));
+    await underAllLatchesSoon(access, () => closeUnwritten(host, memory.journal));
     const saves = new Float64Array(memory.saves);
     saves[SAVE.baseBytes] = written.fileBytes;
     saves[SAVE.closedIncrementBytes] = 0;
@@ -87,17 +86,17 @@ export async function keepSyncFile({ host, settings, log }: Acceptor, source: Sy
   try {
     const inUse = claimsOf(host).take('snapshot', settings.path('dir'), settings.path('dbfilename'));
     if (inUse !== null) throw new Error(inUse);
-    const file = await open(source, 'r+');
-    await file.datasync().finally(() => file.close());
+    const { inPool } = host.files;
+    const fd = await inPool.open(source, OPEN.update);
+    await inPool.syncData(fd).finally(() => inPool.close(fd));
     const path = `${settings.path('dir')}/${settings.path('dbfilename')}`;
-    inheritPermissions(source, path);
-    await renameInPool(source, path).catch((error) => replaceOpenFile(error, source, path));
+    await inPool.rename(source, path).catch((error) => replaceOpenFile(error, source, path));
   } catch (error) {
     log.line('warning', `The RDB file received from the master cannot be saved: ${(error as Error).message}`);
   }
 }
 
 /** Removes the received file, and ignores errors. Does nothing if the source is a pipe. */
-export function removeSyncFile(source: SyncSource): void {
-  if (typeof source === 'string') removeQuietly(systemFiles, source);
+export function removeSyncFile(files: Files, source: SyncSource): void {
+  if (typeof source === 'string') removeQuietly(files, source);
 }

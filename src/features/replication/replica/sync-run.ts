@@ -10,10 +10,9 @@
  *              hidden databases are empty.
  */
 
-import { statSync } from 'node:fs';
 import { SAVE } from '../../../engine/stats/save-state.ts';
+import { statusIfExists } from '../../../env/file-system.ts';
 import type { Timer } from '../../../env/host.ts';
-import { pause } from '../../../env/pauses.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from '../../../server/persistence/data-set-lock.ts';
@@ -49,12 +48,12 @@ export class SyncRun {
   }
 
   async run(): Promise<void> {
-    const { access, snapshots, supervisor } = this.acceptor;
-    for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await pause(LOCK_POLL_MS))
+    const { host, access, snapshots, supervisor } = this.acceptor;
+    for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await host.pause(LOCK_POLL_MS))
       if (work === WORK.rewrite) await snapshots.stop();
     const failure = (await this.begin()) ?? (await this.replaceData());
     this.endBriefLoad();
-    removeSyncFile(this.order.source);
+    removeSyncFile(host.files, this.order.source);
     unlockDataSet(access.process);
     supervisor.send(0, { kind: 'sync-ended', failure });
   }
@@ -74,7 +73,7 @@ export class SyncRun {
    */
   private async begin(): Promise<SyncFailure | null> {
     const { settings, access, stream, snapshots, host } = this.acceptor;
-    if (this.hasJournal && !isClaimed(access.process, dataSetLocation(settings)))
+    if (this.hasJournal && !isClaimed(access.process, dataSetLocation(settings, host)))
       return { errorText: AOF_DIRECTORY_CHANGED, cause: 'other' };
     const { keepsOld, id } = this.order;
     const briefBit = this.isSmall ? STATE.briefLoad : 0;
@@ -93,7 +92,7 @@ export class SyncRun {
 
   private get isSmall(): boolean {
     const { source } = this.order;
-    const bytes = typeof source === 'string' ? statSync(source, { throwIfNoEntry: false })?.size : undefined;
+    const bytes = typeof source === 'string' ? statusIfExists(this.acceptor.host.files, source)?.size : undefined;
     return bytes !== undefined && bytes < this.acceptor.settings.number('loading-process-events-interval-bytes');
   }
 
@@ -114,7 +113,7 @@ export class SyncRun {
       log.line('notice', 'MASTER <-> REPLICA sync: Flushing old data');
       stream.link.isDataDropped = true;
       await this.swap({
-        position: { id: newHistoryId(), offset: 0, db: 0, dialect: this.order.dialect },
+        position: { id: newHistoryId(this.acceptor.host.random), offset: 0, db: 0, dialect: this.order.dialect },
         libraries: [],
         journals: [],
       });
@@ -158,12 +157,12 @@ export class SyncRun {
   }
 
   private async undo(): Promise<void> {
-    const { access, supervisor, settings, memory, log, shutdown } = this.acceptor;
+    const { access, settings, memory, log, shutdown } = this.acceptor;
     await underAllLatchesSoon(access, () => {
       for (const ks of access.spaces) for (let db = ks.databases; db < ks.rootCount; db++) ks.flush(db);
     });
     if (this.order.keepsOld || !this.hasJournal || shutdown.hasBegun) return;
     log.line('notice', 'MASTER <-> REPLICA sync: Loading the old data from the AOF');
-    await replayOpenJournals(settings, memory.journal, { supervisor, access, log });
+    await replayOpenJournals(settings, memory.journal, this.acceptor);
   }
 }

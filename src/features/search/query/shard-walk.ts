@@ -8,6 +8,7 @@
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
+import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { TimeSlice } from '../../vectors/time-slice.ts';
 import { VectorSearch } from '../../vectors/vector-search.ts';
 import { PHASE } from '../index/draft.ts';
@@ -38,9 +39,10 @@ const MIN_SCAN_MICROS = 25;
 
 /**
  * The time slice, in estimated microseconds, for one step of a vector search. It adapts to the measured time, because
- * code that V8 has not yet optimized takes ten times its estimate.
+ * code that V8 has not yet optimized takes ten times its estimate. Each thread has its own value, keyed by its view of
+ * the first shard.
  */
-let scanMicros = MIN_SCAN_MICROS;
+const scanMicrosOf = new WeakMap<Keyspace, number>();
 
 /** Receives the matches of a query, while the latch of their shard is held. */
 export interface MatchSink {
@@ -246,11 +248,13 @@ export class ShardWalk {
         found.length = 0;
       },
     };
+    const [first] = call.ctx.spaces;
+    const scanMicros = scanMicrosOf.get(first) ?? MIN_SCAN_MICROS;
     const beganMs = call.uptimeMs();
     const isDone = this.search.step(part.tools.rows, root, new TimeSlice(scanMicros), visitor);
     visitor.settle();
     const factor = this.call.uptimeMs() - beganMs > 2 * STEP_MS ? 0.5 : 1.25;
-    scanMicros = Math.min(STEP_MS * 1000, Math.max(MIN_SCAN_MICROS, scanMicros * factor));
+    scanMicrosOf.set(first, Math.min(STEP_MS * 1000, Math.max(MIN_SCAN_MICROS, scanMicros * factor)));
     return isDone ? end : 0;
   }
 }

@@ -1,8 +1,8 @@
 /** The directory of the graph cache, with one file for each saved graph. */
-import { statfsSync, statSync } from 'node:fs';
+
 import { dirname, join } from 'node:path';
-import { systemFiles as files, OPEN } from '../../../env/files.ts';
-import { randomHex } from '../../../env/random.ts';
+import { OPEN } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
 import { DamagedGraphError, GraphFile } from './graph-file.ts';
 
 const SUFFIX = { complete: '.graph', temporary: '.tmp' } as const;
@@ -22,27 +22,30 @@ export class NoSpaceError extends Error {}
 /** Lists, reads and creates the files of the cache. All methods throw system errors. */
 export class CacheDirectory {
   readonly path: string;
+  private readonly host: Pick<Host, 'files' | 'random'>;
   private readonly model: string;
 
   /** The directory is created with the first file, and inherits the owner and mode of the directory `model`. */
-  constructor(path: string, model: string) {
+  constructor(host: Pick<Host, 'files' | 'random'>, path: string, model: string) {
+    this.host = host;
     this.path = path;
     this.model = model;
   }
 
   /** Returns the paths of the complete files, or of the temporary files that an interrupted save has left. */
   list(kind: keyof typeof SUFFIX): string[] {
-    const names = files.list(this.path).filter((name) => name.endsWith(SUFFIX[kind]));
+    const names = this.host.files.list(this.path).filter((name) => name.endsWith(SUFFIX[kind]));
     return names.map((name) => join(this.path, name));
   }
 
   /** Opens a file, reads its header and calls `use`. Throws DamagedGraphError. */
   async read<Result>(path: string, use: (file: GraphFile, saved: SavedGraph) => Promise<Result>): Promise<Result> {
+    const { files } = this.host;
     // Opening a FIFO would block the acceptor until another process opens it for writing.
-    if (!statSync(path).isFile()) throw new DamagedGraphError('it is not a regular file');
+    if (!files.status(path).isFile()) throw new DamagedGraphError('it is not a regular file');
     const fd = files.open(path, OPEN.read);
     try {
-      const file = new GraphFile(fd);
+      const file = new GraphFile(files.inPool, fd);
       return await use(file, { path, bytes: files.size(fd), header: await file.readHeader() });
     } finally {
       files.close(fd);
@@ -54,15 +57,16 @@ export class CacheDirectory {
    * final name only when it is complete. Throws NoSpaceError.
    */
   async create(bytes: number, fill: (file: GraphFile) => Promise<Int32Array>): Promise<SavedGraph> {
+    const { files, random } = this.host;
     // This also fails if the data directory was removed, which the cache must not create again.
-    const { bavail, bsize } = statfsSync(dirname(this.path));
-    if (bavail * bsize < 2 * bytes + MIN_FREE_BYTES) throw new NoSpaceError('the disk is almost full');
+    const { freeBytes } = files.space(dirname(this.path));
+    if (freeBytes < 2 * bytes + MIN_FREE_BYTES) throw new NoSpaceError('the disk is almost full');
     files.makeDirectory(this.path, { model: this.model });
-    const stem = join(this.path, randomHex(8));
+    const stem = join(this.path, random.hex(8));
     const [temporary, path] = [stem + SUFFIX.temporary, stem + SUFFIX.complete];
     try {
       const fd = files.open(temporary, OPEN.create, { model: path });
-      const file = new GraphFile(fd);
+      const file = new GraphFile(files.inPool, fd);
       let header: Int32Array;
       try {
         header = await fill(file);

@@ -1,6 +1,6 @@
 /** Finds the rows of a RowList by their fingerprints. */
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
-import { quickRandom32 } from '../../../env/random.ts';
+import type { Random } from '../../../env/random.ts';
 import type { RowList } from './graph-access.ts';
 
 /**
@@ -18,11 +18,13 @@ export class FingerprintIndex {
   private readonly next: Int32Array;
   private readonly shift: number;
   /** Random odd multipliers (multiply-shift hashing), because clients can choose vectors with any fingerprint. */
-  private readonly lowFactor = quickRandom32() | 1;
-  private readonly highFactor = quickRandom32() | 1;
+  private readonly lowFactor: number;
+  private readonly highFactor: number;
 
   /** The index starts empty. Throws a RangeError if the allocation fails. */
-  constructor({ count, links, fingerprints }: RowList) {
+  constructor({ count, links, fingerprints }: RowList, random: Random) {
+    this.lowFactor = random.uint32() | 1;
+    this.highFactor = random.uint32() | 1;
     this.fingerprints = fingerprints;
     this.shift = Math.clz32(Math.max(1, 2 * count - 1));
     this.slots = newArray(Int32Array, 2 ** (32 - this.shift));

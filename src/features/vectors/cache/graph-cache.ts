@@ -9,10 +9,8 @@
  * graphs do not accumulate.
  * Invariant 4: only a server that has locked its AOF or its snapshot changes the directory.
  */
-import { rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
-import { nextIteration, pause } from '../../../env/pauses.ts';
 import { isAllocationFailure, isSystemError } from '../../../env/thrown.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
@@ -275,7 +273,7 @@ export class GraphCache {
 
   /** Restores from the candidate with the most matching nodes. Returns the number of restored rows. */
   private async restoreBest(graph: LiveGraph, access: GraphAccess, candidates: CacheEntry[]): Promise<number> {
-    const restorer = await GraphRestorer.prepare(access);
+    const restorer = await GraphRestorer.prepare(this.acceptor.host, access);
     const [{ entry, estimate }] = candidates
       .map((entry) => ({ entry, estimate: restorer.estimate(entry.header) }))
       .sort((a, b) => b.estimate - a.estimate || Number(this.isUsed(a.entry)) - Number(this.isUsed(b.entry)));
@@ -353,9 +351,9 @@ export class GraphCache {
 
   /** Returns the directory that the current settings name. CONFIG SET can change `dir` and `dbfilename`. */
   private configuredDirectory(): CacheDirectory {
-    const { settings } = this.acceptor;
-    const { parent, directory } = dataSetLocation(settings);
-    return new CacheDirectory(resolve(parent, `${settings.path('dbfilename')}.hnsw`), directory);
+    const { host, settings } = this.acceptor;
+    const { parent, directory } = dataSetLocation(settings, host);
+    return new CacheDirectory(host, resolve(parent, `${settings.path('dbfilename')}.hnsw`), directory);
   }
 
   /** False for a server that writes neither an AOF nor a snapshot. It may share its directory with another server. */
@@ -382,8 +380,9 @@ export class GraphCache {
 
   private async remove(path: string): Promise<void> {
     for (const entry of this.entries) if (entry.path === path) this.entries.delete(entry);
+    const { inPool } = this.acceptor.host.files;
     if (this.ownsDirectory)
-      await this.attempt(`Cannot remove the saved vector graph ${path}`, () => rm(path, { force: true }));
+      await this.attempt(`Cannot remove the saved vector graph ${path}`, () => inPool.remove(path));
     this.publishState();
   }
 
@@ -414,8 +413,9 @@ export class GraphCache {
 
   /** Runs `step` while the latch of a shard is shared. Skips the step if the server terminates first. */
   private async whileShared(ks: Keyspace, step: () => void): Promise<void> {
-    const latch = this.acceptor.access.latches[ks.shard];
-    for (await nextIteration(); this.phase !== 'ended'; await pause(1)) {
+    const { host, access } = this.acceptor;
+    const latch = access.latches[ks.shard];
+    for (await host.nextIteration(); this.phase !== 'ended'; await host.pause(1)) {
       if (!latch.shareSpin()) continue;
       try {
         return step();
@@ -442,8 +442,9 @@ export class GraphCache {
       rows,
       shared: stepUnder((run) => this.whileShared(ks, run)),
       exclusive: stepUnder(async (run) => {
-        const { latches, latchPriority } = this.acceptor.access;
-        if (this.phase !== 'ended') await underAllLatchesSoon({ latches: [latches[ks.shard]], latchPriority }, run);
+        const { latches, latchPriority, scheduler } = this.acceptor.access;
+        if (this.phase !== 'ended')
+          await underAllLatchesSoon({ latches: [latches[ks.shard]], latchPriority, scheduler }, run);
       }),
     };
   }

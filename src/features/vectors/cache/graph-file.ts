@@ -11,9 +11,9 @@
  *
  * A frame covers `nodesPerFrame` nodes, so the reader can compute the length of each frame.
  */
-import { fdatasync, read, write } from 'node:fs';
-import { promisify } from 'node:util';
+
 import { crc32 } from 'node:zlib';
+import type { PooledFiles } from '../../../env/file-system.ts';
 import { MAX_LEVEL } from '../graph-layout.ts';
 
 export const HEADER = {
@@ -61,6 +61,7 @@ export class DamagedGraphError extends Error {}
 export class GraphFile {
   /** The number of bytes that were read or written. */
   position = 0;
+  private readonly files: PooledFiles;
   private readonly fd: number;
   private checksum = 0;
   private syncedPosition = 0;
@@ -68,7 +69,8 @@ export class GraphFile {
   private readonly words = new Int32Array((LIST_WORDS_PER_FRAME * (2 + MAX_LEVEL)) / 2 + 1);
   private readonly bytes = new Uint8Array(this.words.buffer);
 
-  constructor(fd: number) {
+  constructor(files: PooledFiles, fd: number) {
+    this.files = files;
     this.fd = fd;
   }
 
@@ -80,19 +82,19 @@ export class GraphFile {
     const count = await fill(this.words);
     this.words[count] = this.extendChecksum(count);
     for (let done = 0, length = 4 * (count + 1); done < length; ) {
-      const { bytesWritten } = await promisify(write)(this.fd, this.bytes, done, length - done, this.position);
+      const bytesWritten = await this.files.writeAt(this.fd, this.bytes, done, length - done, this.position);
       done += bytesWritten;
       this.position += bytesWritten;
     }
     if (this.position - this.syncedPosition < SYNC_BYTES) return;
-    await promisify(fdatasync)(this.fd);
+    await this.files.syncData(this.fd);
     this.syncedPosition = this.position;
   }
 
   /** Returns the `count` words of the next frame, which are valid until the next call. Throws DamagedGraphError. */
   async readFrame(count: number): Promise<Int32Array> {
     for (let done = 0, length = 4 * (count + 1); done < length; ) {
-      const { bytesRead } = await promisify(read)(this.fd, this.bytes, done, length - done, this.position);
+      const bytesRead = await this.files.readAt(this.fd, this.bytes, done, length - done, this.position);
       if (bytesRead === 0) throw new DamagedGraphError('the file is truncated');
       done += bytesRead;
       this.position += bytesRead;

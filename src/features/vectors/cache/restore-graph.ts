@@ -9,8 +9,9 @@
  * Invariant 3: rows become linked only after the whole file has been read. A builder clears the lists of a pending row,
  *              so a failed attempt leaves nothing to undo.
  */
+
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
-import { nextIteration } from '../../../env/pauses.ts';
+import type { Host } from '../../../env/host.ts';
 import { LEVEL_BITS, MAX_LEVEL, RESTORED, rowOfLink } from '../graph-layout.ts';
 import type { OpenGraph } from '../open-graph.ts';
 import { FingerprintIndex } from './fingerprint-index.ts';
@@ -43,24 +44,28 @@ interface Nodes {
   readonly matched: number;
 }
 
+type RestoreHost = Pick<Host, 'random' | 'nextIteration'>;
+
 /** One attempt to restore a graph. All methods throw InterruptedError and allocation failures. */
 export class GraphRestorer {
+  private readonly host: RestoreHost;
   private readonly access: GraphAccess;
   private readonly list: RowList;
   private readonly index: FingerprintIndex;
 
-  private constructor(access: GraphAccess, list: RowList) {
+  private constructor(host: RestoreHost, access: GraphAccess, list: RowList) {
+    this.host = host;
     this.access = access;
     this.list = list;
-    this.index = new FingerprintIndex(list);
+    this.index = new FingerprintIndex(list, host.random);
   }
 
   /** Creates a restorer, and indexes the graph's current rows by fingerprint. */
-  static async prepare(access: GraphAccess): Promise<GraphRestorer> {
+  static async prepare(host: RestoreHost, access: GraphAccess): Promise<GraphRestorer> {
     const list = await listRows(access, 'present');
-    const restorer = new GraphRestorer(access, list);
+    const restorer = new GraphRestorer(host, access, list);
     for (let first = 0; first < list.links.length; first += ROWS_PER_STEP) {
-      await nextIteration();
+      await host.nextIteration();
       for (let row = first, end = Math.min(list.links.length, first + ROWS_PER_STEP); row < end; row++)
         if (list.links[row] !== 0) restorer.index.add(row);
     }
@@ -91,7 +96,7 @@ export class GraphRestorer {
     const [count, m] = [header[HEADER.nodes], header[HEADER.m]];
     const nodes = await this.matchNodes(file, count, nodesPerFrame(m));
     if (nodes.matched < count * MIN_MATCHED_SHARE) return 0;
-    const { head, lists } = await restoredBlockOf(nodes, this.list.links.length);
+    const { head, lists } = await restoredBlockOf(this.host, nodes, this.list.links.length);
     const { graphs } = access.rows;
     if (!(await access.exclusive(({ handle }) => graphs.addRestoredBlock(handle, head, head.length + lists * m))))
       return 0;
@@ -144,7 +149,11 @@ export class GraphRestorer {
  * Returns the contents of the block GRAPH.restored before its lists (graph-layout.ts), and the number of lists that
  * follow.
  */
-async function restoredBlockOf({ links, levels }: Nodes, rows: number): Promise<{ head: Int32Array; lists: number }> {
+async function restoredBlockOf(
+  host: RestoreHost,
+  { links, levels }: Nodes,
+  rows: number,
+): Promise<{ head: Int32Array; lists: number }> {
   // A counting sort: `next[level]` first counts the rows of a level, and then is the position of the next such row.
   const next = new Int32Array(MAX_LEVEL + 1);
   for (let node = 0; node < links.length; node++) if (links[node] !== 0) next[levels[node]]++;
@@ -155,7 +164,7 @@ async function restoredBlockOf({ links, levels }: Nodes, rows: number): Promise<
   head[RESTORED.upperRows] = end - RESTORED.headerWords - rows;
   let lists = 0;
   for (let first = 0; first < links.length; first += ROWS_PER_STEP) {
-    await nextIteration();
+    await host.nextIteration();
     for (let node = first, last = Math.min(links.length, first + ROWS_PER_STEP); node < last; node++) {
       if (links[node] === 0) continue;
       const [row, level] = [rowOfLink(links[node]), levels[node]];

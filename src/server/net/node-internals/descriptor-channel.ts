@@ -4,6 +4,7 @@
  * versions that cannot transfer sockets need it, and their handles no longer change.
  */
 import type net from 'node:net';
+import { systemNetwork } from '../../../env/process-host.ts';
 import { missingPart } from './fallbacks.ts';
 import { handleOf, socketOf } from './handles.ts';
 
@@ -45,7 +46,7 @@ export function descriptorChannel(local: net.Socket): DescriptorChannel {
   const error = handle.open(plain.fd);
   if (error !== 0) throw new Error(`cannot open an IPC pipe to pass sockets to a worker: error ${error}`);
   replaced.push(local);
-  const socket = socketOf(handle, { readable: true, writable: true });
+  const socket = socketOf(systemNetwork, handle, { readable: true, writable: true });
   const write = handle.writeUtf8String;
   return {
     socket,

@@ -1,5 +1,6 @@
 /** Access to a socket's native handle, which contains the file descriptor and can be attached to a new socket. */
-import net from 'node:net';
+import type net from 'node:net';
+import type { Network } from '../../../env/host.ts';
 import { fallbacksInUse, missingPart } from './fallbacks.ts';
 
 interface HandleOwner {
@@ -40,8 +41,12 @@ export function releaseHandle(socket: net.Socket): object {
 }
 
 /** Returns a new socket for a handle. With `pauseOnCreate` it does not read yet. */
-export function socketOf(handle: object, options: net.SocketConstructorOpts & { pauseOnCreate?: boolean }): net.Socket {
-  return new net.Socket({ handle, ...options } as net.SocketConstructorOpts);
+export function socketOf(
+  network: Network,
+  handle: object,
+  options: net.SocketConstructorOpts & { pauseOnCreate?: boolean },
+): net.Socket {
+  return network.createSocket({ handle, ...options } as net.SocketConstructorOpts);
 }
 
 /**

@@ -1,7 +1,8 @@
 /** Opens outgoing connections to other servers. All features use this module for that. */
-import net from 'node:net';
+import { isIP, type OnReadOpts, type Socket } from 'node:net';
 import type { SecureContext } from 'node:tls';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Network } from '../../../env/host.ts';
 import { notifyOnDestroy } from '../node-internals/tls-closing.ts';
 import { tlsLibrary } from '../tls/tls-library.ts';
 import { namesAuthorities, readClientMaterial } from '../tls/tls-material.ts';
@@ -12,7 +13,7 @@ export interface DialOptions {
    * for many connections.
    */
   readonly tls: boolean | SecureContext;
-  readonly onread?: net.OnReadOpts;
+  readonly onread?: OnReadOpts;
   /** Called when the connection is open, and with TLS after the handshake. */
   readonly onConnect?: () => void;
 }
@@ -23,21 +24,22 @@ export interface DialOptions {
  * emitted by the socket.
  */
 export function dial(
+  network: Network,
   settings: SettingsStore,
   host: string,
   port: number,
   { tls, onread, onConnect }: DialOptions,
-): net.Socket {
+): Socket {
   const source = settings.text('bind-source-addr');
-  const family = net.isIP(source);
+  const family = isIP(source);
   // Use the source address only if it is an IP address of a matching family. The setting accepts any string, on which
   // `connect` would throw.
-  const fits = family !== 0 && (net.isIP(host) || family) === family;
+  const fits = family !== 0 && (isIP(host) || family) === family;
   const address = { host, port, onread, ...(fits && { localAddress: source, family }) };
-  if (tls === false) return net.connect(address, onConnect);
+  if (tls === false) return network.connect(address, onConnect);
   const material = tls === true ? readClientMaterial(settings) : { secureContext: tls };
   // Proxies route by SNI, which must not be an IP address (RFC 6066).
-  const servername = net.isIP(host) === 0 ? host : undefined;
+  const servername = isIP(host) === 0 ? host : undefined;
   // As in Redis, verify only the certificate chain, not the host name. Public CAs sign for anybody, so if they are
   // trusted, the host name must also match.
   const usesPublicCas = tls === true && !namesAuthorities(settings);

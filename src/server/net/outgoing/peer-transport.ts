@@ -1,7 +1,8 @@
 /** Creates the sockets for a custom node-to-node protocol: plain TCP, or TLS if `tls-cluster` is set. */
 
-import net from 'node:net';
+import type net from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Network } from '../../../env/host.ts';
 import { acceptCheckedTls } from '../node-internals/tls-accepting.ts';
 import { ServerContext } from '../tls/server-context.ts';
 import { tlsLibrary } from '../tls/tls-library.ts';
@@ -14,19 +15,19 @@ export interface Transport {
   accept(socket: net.Socket): net.Socket;
 }
 
-export const PLAIN_TRANSPORT: Transport = {
-  connect: (host, port) => net.connect({ host, port }),
-  accept: (socket) => socket,
-};
+/** Returns the transport for plain TCP that ignores the settings. */
+export function plainTransport(network: Network): Transport {
+  return { connect: (host, port) => network.connect({ host, port }), accept: (socket) => socket };
+}
 
 /** Returns the transport that the settings ask for, reading the certificates now. Throws TlsSettingsError. */
-export function transportOf(settings: SettingsStore): Transport {
+export function transportOf(network: Network, settings: SettingsStore): Transport {
   if (!settings.flag('tls-cluster'))
-    return { ...PLAIN_TRANSPORT, connect: (host, port) => dial(settings, host, port, { tls: false }) };
+    return { ...plainTransport(network), connect: (host, port) => dial(network, settings, host, port, { tls: false }) };
   const server = new ServerContext(readTlsMaterial(settings));
   const client = tlsLibrary().createSecureContext(readClientMaterial(settings));
   return {
-    connect: (host, port) => dial(settings, host, port, { tls: client }),
+    connect: (host, port) => dial(network, settings, host, port, { tls: client }),
     accept: (raw) => acceptCheckedTls(raw, server, true),
   };
 }

@@ -84,7 +84,7 @@ export class RespLink {
       this.writeNext();
     }, undefined);
     try {
-      this.socket = dial(settings, name, port, { tls: settings.flag('tls-cluster'), onConnect });
+      this.socket = dial(host.network, settings, name, port, { tls: settings.flag('tls-cluster'), onConnect });
     } catch (error) {
       this.fail((error as Error).message);
       return;

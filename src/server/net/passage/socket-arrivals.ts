@@ -1,6 +1,7 @@
 /** The worker's side of socket-passage.ts: a local server that receives messages with accepted sockets. */
 import { once } from 'node:events';
 import net from 'node:net';
+import { systemNetwork } from '../../../env/process-host.ts';
 import type { SocketMessage, SocketSource } from '../../threads/thread-messages.ts';
 import { descriptorChannel } from '../node-internals/descriptor-channel.ts';
 import { fallbacksInUse } from '../node-internals/fallbacks.ts';
@@ -48,5 +49,5 @@ async function receiveRelayed(local: net.Socket, take: Take): Promise<void> {
 
 /** Wraps a handle in a paused socket, like an accepted socket that was transferred. */
 function unreadSocket(handle: object): net.Socket {
-  return socketOf(handle, { allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true });
+  return socketOf(systemNetwork, handle, { allowHalfOpen: true, pauseOnCreate: true, readable: true, writable: true });
 }

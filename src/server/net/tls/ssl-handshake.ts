@@ -4,6 +4,7 @@
  * worker.
  */
 import type { Socket } from 'node:net';
+import { systemNetwork } from '../../../env/process-host.ts';
 import { SSL_RESULT, type SslConnection } from '../../../env/tls/ssl-connection.ts';
 import { releaseHandle, socketOf } from '../node-internals/handles.ts';
 
@@ -49,5 +50,5 @@ export function continueHandshake(raw: Socket, ssl: SslConnection, events: Hands
 
 /** Moves the connection of `raw` to a new socket that is paused, like a freshly accepted one. `raw` is destroyed. */
 export function unreadSocket(raw: Socket): Socket {
-  return socketOf(releaseHandle(raw), { pauseOnCreate: true });
+  return socketOf(systemNetwork, releaseHandle(raw), { pauseOnCreate: true });
 }

@@ -2,9 +2,8 @@
  * The acceptor's side of loading: sends each worker its files or shards, and waits for the answers (worker-replay.ts).
  */
 
-import { statSync } from 'node:fs';
 import type { Log } from '../../../engine/stats/log.ts';
-import { systemClock } from '../../../env/clock.ts';
+import type { Host } from '../../../env/host.ts';
 import { checkShares, UNSUMMED } from '../../../storage/files/rdb/rdb-input.ts';
 import type { RdbLoaded } from '../../../storage/files/rdb/rdb-load.ts';
 import type { FileScanRequest } from '../../../storage/files/recovery.ts';
@@ -18,6 +17,7 @@ import type { RecordsRequest, ReplayRequest } from '../../threads/thread-message
 import { loaderOf, loadingWorkers } from './load-shares.ts';
 
 export interface Loaders {
+  host: Host;
   supervisor: Supervisor;
   access: ShardAccess;
   log: Log;
@@ -41,11 +41,11 @@ export function scanShards(
 
 /** Replays the journal files of the given shards in parallel. Each shard is replayed by one worker. */
 export async function replayShards(shards: readonly ReplayRequest[], loaders: Loaders): Promise<void> {
-  const { supervisor, access, log } = loaders;
-  const begunMs = systemClock.uptimeMs();
+  const { host, supervisor, access, log } = loaders;
+  const begunMs = host.realClock.uptimeMs();
   let commands = 0;
   for (const { shard, files } of shards)
-    beginShardLoad(access.headers[shard], systemClock.monotonicMs(), bytesToReplay(files));
+    beginShardLoad(access.headers[shard], host.realClock.monotonicMs(), bytesToReplay(host, files));
   await Promise.all(
     shards.map(async ({ shard, files }) => {
       const worker = loaderOf(shard, loadingWorkers(access));
@@ -55,11 +55,11 @@ export async function replayShards(shards: readonly ReplayRequest[], loaders: Lo
       commands += replayed;
     }),
   );
-  log.line('notice', `DB loaded from append only file: ${commands} records in ${secondsSince(begunMs)} seconds`);
+  log.line('notice', `DB loaded from append only file: ${commands} records in ${secondsSince(host, begunMs)} seconds`);
 }
 
-function bytesToReplay(files: ReplayRequest['files']): number {
-  return files.reduce((sum, { path, end }) => sum + Math.min(end, statSync(path).size), 0);
+function bytesToReplay(host: Host, files: ReplayRequest['files']): number {
+  return files.reduce((sum, { path, end }) => sum + Math.min(end, host.files.status(path).size), 0);
 }
 
 /** Options for loading an RDB file. */
@@ -77,13 +77,13 @@ export interface RdbRules {
  * sums of the workers' counts.
  */
 export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loaders): Promise<RdbLoaded> {
-  const { supervisor, access, log } = loaders;
+  const { host, supervisor, access, log } = loaders;
   const { keepsExpired, checksSums, shards = { first: 0, end: access.spaces.length } } = rules;
-  const begunMs = systemClock.uptimeMs();
-  const { size } = statSync(path);
+  const begunMs = host.realClock.uptimeMs();
+  const { size } = host.files.status(path);
   const count = loadingWorkers(access);
   for (let worker = 0; worker < count; worker++)
-    beginShardLoad(access.headers[worker], systemClock.monotonicMs(), size);
+    beginShardLoad(access.headers[worker], host.realClock.monotonicMs(), size);
   const parts = await Promise.all(
     Array.from({ length: count }, async (_, worker) => {
       const done = supervisor.next(worker, 'rdb-loaded');
@@ -94,7 +94,7 @@ export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loader
     }),
   );
   const total = sumOfLoads(path, parts, log);
-  log.line('notice', `DB loaded from disk: ${total.keys} keys in ${secondsSince(begunMs)} seconds`);
+  log.line('notice', `DB loaded from disk: ${total.keys} keys in ${secondsSince(host, begunMs)} seconds`);
   return total;
 }
 
@@ -131,16 +131,16 @@ export function sumOfLoads(path: string, parts: readonly RdbLoaded[], log: Log):
 
 /** Replays an AOF file written by a Redis server. Worker 0 applies the records for all shards. */
 export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders): Promise<void> {
-  const { supervisor, access, log } = loaders;
+  const { host, supervisor, access, log } = loaders;
   const { path, from } = request;
-  const begunMs = systemClock.uptimeMs();
-  beginShardLoad(access.headers[0], systemClock.monotonicMs(), statSync(path).size - from);
+  const begunMs = host.realClock.uptimeMs();
+  beginShardLoad(access.headers[0], host.realClock.monotonicMs(), host.files.status(path).size - from);
   const done = supervisor.next(0, 'records-loaded');
   supervisor.send(0, { kind: 'load-records', ...request });
   const { records, size, loadedTo, leftOut, failed } = (await done).loaded;
   log.line(
     'notice',
-    `DB loaded from append only file: ${records} records in ${secondsSince(begunMs)} seconds (${path})`,
+    `DB loaded from append only file: ${records} records in ${secondsSince(host, begunMs)} seconds (${path})`,
   );
   if (loadedTo < size)
     log.line(
@@ -155,6 +155,6 @@ export async function loadRecordsFile(request: RecordsRequest, loaders: Loaders)
     );
 }
 
-function secondsSince(begunMs: number): string {
-  return ((systemClock.uptimeMs() - begunMs) / 1000).toFixed(3);
+function secondsSince(host: Host, begunMs: number): string {
+  return ((host.realClock.uptimeMs() - begunMs) / 1000).toFixed(3);
 }

@@ -18,7 +18,7 @@ import { FIRST_ATTEMPT } from '../../../engine/dispatch/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { REDACTED, withoutArguments } from '../../../engine/stats/user-data.ts';
-import { systemFiles } from '../../../env/files.ts';
+import type { Files } from '../../../env/files.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -62,6 +62,7 @@ const ADVICE_FOR_UNKNOWN_COMMANDS =
   'It is a command of a module or of a newer server. Remove such keys on the server that wrote the file, and rewrite it there (BGREWRITEAOF).';
 
 export interface RecordLoadDeps {
+  files: Files;
   commands: CommandTable;
   access: ShardAccess;
   /** An executor that does not journal, and whose clock is at 0. */
@@ -84,7 +85,7 @@ export interface RecordLoadDeps {
  */
 export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Generator<void, RecordsLoaded, void> {
   const { path, from, mayBeTorn, loadTruncated } = request;
-  const { records, size, wholeTo, damage } = yield* surveyRecords(systemFiles, path, from);
+  const { records, size, wholeTo, damage } = yield* surveyRecords(deps.files, path, from);
   if (damage !== null) throw damage;
   if (wholeTo < size && !(mayBeTorn && loadTruncated))
     throw new TruncatedError(
@@ -98,7 +99,7 @@ export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Gen
     bracket: (opens: boolean, offset: number): void => load.bracket(opens, offset),
     progress: deps.progress,
   };
-  yield* replaySteps(systemFiles, [{ path, from, end: wholeTo }], handler);
+  yield* replaySteps(deps.files, [{ path, from, end: wholeTo }], handler);
   deps.executor.batch.clear();
   return { records, size, loadedTo: wholeTo, leftOut: [...load.leftOut], failed: load.failed };
 }

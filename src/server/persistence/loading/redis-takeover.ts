@@ -9,8 +9,6 @@
  *              again. After step 3 the data set is complete and lists the Redis files that it was created from, and the
  *              guard is added to their manifest (redis-guard.ts).
  */
-import { statSync } from 'node:fs';
-import { systemFiles } from '../../../env/files.ts';
 import { readAuxFields } from '../../../storage/files/rdb/rdb-aux.ts';
 import { isRdbFile } from '../../../storage/files/rdb/rdb-file-reader.ts';
 import type { RdbLoaded } from '../../../storage/files/rdb/rdb-load.ts';
@@ -29,19 +27,20 @@ export type LoadTotals = Pick<RdbLoaded, 'keys' | 'expired'>;
 export async function loadRedisData(data: RedisData, rules: TakeoverRules, loaders: Loaders): Promise<LoadTotals> {
   loaders.log.line('notice', `Importing Redis data from ${data.what}`);
   const { loadTruncated, failureStops, checksSums } = rules;
+  const { files } = loaders.host;
   const total: LoadTotals = { keys: 0, expired: 0 };
   let redisVersion = 0;
   for (const { path, inJournal, mayBeTorn } of data.files) {
     let from = 0;
-    if (isRdbFile(systemFiles, path)) {
+    if (isRdbFile(files, path)) {
       const loaded = await loadRdbFile(path, { keepsExpired: inJournal, checksSums }, loaders);
       total.keys += loaded.keys;
       total.expired += loaded.expired;
       if (!inJournal) continue;
       from = loaded.endOffset;
-      redisVersion = redisVersionOf('redis', readAuxFields(systemFiles, path).get('redis-ver') ?? '');
+      redisVersion = redisVersionOf('redis', readAuxFields(files, path).get('redis-ver') ?? '');
     }
-    if (from === 0 || from < statSync(path).size)
+    if (from === 0 || from < files.status(path).size)
       await loadRecordsFile({ path, from, mayBeTorn, loadTruncated, failureStops, redisVersion }, loaders);
   }
   return total;

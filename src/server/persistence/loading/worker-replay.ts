@@ -8,7 +8,6 @@ import Denque from 'denque';
 import type { CommandTable } from '../../../engine/api/command.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
-import { systemFiles } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
 import { isSystemError } from '../../../env/thrown.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
@@ -134,7 +133,7 @@ export class WorkerLoader {
   };
 
   private *scanJob({ shard, shards, files }: FileScanRequest): LoadJob {
-    return { kind: 'scanned', result: yield* scanSteps(systemFiles, files, shard, shards) };
+    return { kind: 'scanned', result: yield* scanSteps(this.deps.host.files, files, shard, shards) };
   }
 
   private *recordsJob(request: RecordsRequest): LoadJob {
@@ -144,6 +143,7 @@ export class WorkerLoader {
     const applied = (): void => this.delay.loaded(1);
     const warn = (text: string): void => send({ kind: 'log', level: 'warning', text });
     const deps = {
+      files: this.deps.host.files,
       commands,
       access,
       executor,
@@ -193,7 +193,7 @@ export class WorkerLoader {
       this.delay.loaded(entries);
     };
     return {
-      files: systemFiles,
+      files: this.deps.host.files,
       spaces,
       shardOfSlot,
       latches,
@@ -225,12 +225,12 @@ export class WorkerLoader {
       singleSteps: () => this.delay.isOn,
     });
     for (const file of files) {
-      if (isRdbFile(systemFiles, file.path))
+      if (isRdbFile(this.deps.host.files, file.path))
         commands += (yield* rdbLoadSteps(
           file.path,
           this.rdbParts((one) => one === shard, 0, header),
         )).keys;
-      else yield* replaySteps(systemFiles, [file], handlerFor(file.path));
+      else yield* replaySteps(this.deps.host.files, [file], handlerFor(file.path));
     }
     executor.batch.clear();
     yield* this.waitForDelay();

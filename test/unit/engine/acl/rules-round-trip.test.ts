@@ -12,6 +12,7 @@ import { aclLine, parseAclFile } from '../../../../src/engine/acl/acl-file.ts';
 import { User } from '../../../../src/engine/acl/user.ts';
 import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
 import { aclCatalog } from '../../../../src/engine/api/session/permission.ts';
+import { systemPlatform } from '../../../../src/env/process-host.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { loadUsers, usersAsSetting } from '../../../../src/server/threads/user-settings.ts';
 
@@ -59,7 +60,7 @@ function expectRoundTrip(name: string, rules: string[]): boolean {
 
   const config = rewriteConfig('', { ...EMPTY_CONFIG.all(), user: usersAsSetting(EMPTY_CONFIG, users) });
   const fromConfig = openUsers();
-  expect(loadUsers(loadConfig(fileText(Buffer.from(config, 'latin1'))), fromConfig)).toBeNull();
+  expect(loadUsers(systemPlatform.files, loadConfig(fileText(Buffer.from(config, 'latin1'))), fromConfig)).toBeNull();
   expect(rightsOf(fromConfig.find(name)), 'after CONFIG REWRITE').toBe(wanted);
   return true;
 }

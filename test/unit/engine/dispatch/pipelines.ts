@@ -10,6 +10,7 @@ import type { Session } from '../../../../src/engine/api/session/session.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
+import { systemPlatform } from '../../../../src/env/process-host.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER } from '../../../../src/storage/shard/shared-memory.ts';
@@ -174,7 +175,7 @@ export class OtherThread {
   private readonly access: ShardAccess;
 
   constructor({ shared }: InProcess, thread: number) {
-    this.access = new ShardAccess(shared, thread, THIRD_THREAD);
+    this.access = new ShardAccess(shared, thread, THIRD_THREAD, systemPlatform);
     this.latches = this.access.latches;
   }
 

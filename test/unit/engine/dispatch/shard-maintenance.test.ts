@@ -1,6 +1,7 @@
 /** Tests which shards ShardMaintenance handles, in which order, and which it skips. */
 import { expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
+import { systemPlatform } from '../../../../src/env/process-host.ts';
 import { lifetimeOf } from '../../../../src/storage/shard/lifetimes.ts';
 import { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
 import { type RigWorker, WorkerRig } from './worker-rig.ts';
@@ -58,7 +59,7 @@ test('a busy latch asks for an early retry only if its shard has unfinished work
     () => false,
   );
   const thread = it.worker.access.doorbells.length;
-  const [latch] = new ShardAccess(it.rig.shared, thread, thread).latches;
+  const [latch] = new ShardAccess(it.rig.shared, thread, thread, systemPlatform).latches;
   const tickWhileLatched = (): boolean[] => {
     expect(latch.tryAcquire()).toBe(true);
     const outcome = [it.maintenance.tick(it.rig.nowMs), it.maintenance.wasInterrupted];

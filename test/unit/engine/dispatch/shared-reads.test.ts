@@ -4,6 +4,8 @@
  */
 import { describe, expect, test } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
+import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import { InProcess } from '../../commands/in-process.ts';
@@ -25,7 +27,9 @@ function withData(): InProcess {
 /** Returns the reply to a command while another thread reads, or null if the command has to wait. */
 function besideReader(server: InProcess, ...words: string[]): string | null {
   const { headers, doorbells } = server.access;
-  const others = headers.map(({ i32 }) => new Latch(i32, SHARD.latch, OTHER_THREAD, doorbells));
+  const others = headers.map(
+    ({ i32 }) => new Latch(i32, SHARD.latch, OTHER_THREAD, doorbells, new SpinLimits(systemScheduler)),
+  );
   for (const latch of others) expect(latch.tryShare()).toBe(true);
   const { dispatcher, executor, reply } = server.parts();
   const session = server.connect();

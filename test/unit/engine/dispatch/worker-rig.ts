@@ -44,11 +44,13 @@ import { COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
 import { createShardLoads, ShardLoads } from '../../../../src/engine/stats/shard-loads.ts';
 import { createSlowLog, SlowLog } from '../../../../src/engine/stats/slow-log.ts';
 import { systemClock } from '../../../../src/env/clock.ts';
+import { systemPlatform } from '../../../../src/env/process-host.ts';
 import { SlotPlacement } from '../../../../src/features/cluster/redirects/slot-placement.ts';
 import { createSlotTable, SlotTable } from '../../../../src/features/cluster/redirects/slot-table.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { RaftPlacement } from '../../../../src/features/raft/data/raft-placement.ts';
 import { createGatedRaftMemory, type RaftMemory, SharedRaftState } from '../../../../src/features/raft/raft-memory.ts';
+import { heapBytes } from '../../../../src/lua/runtime/limits.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
@@ -199,7 +201,7 @@ export class RigWorker {
 
   constructor(rig: WorkerRig, worker: number, rings: SharedArrayBuffer[][], options: Required<RigOptions>) {
     const thread = FIRST_WORKER + worker;
-    const access = (this.access = new ShardAccess(rig.shared, thread, FIRST_WORKER + options.workers));
+    const access = (this.access = new ShardAccess(rig.shared, thread, FIRST_WORKER + options.workers, systemPlatform));
     const counters = new Counters(Counters.createMemory(COUNTER_NAMES, 2), COUNTER_NAMES, 2);
     const journals = options.journals();
     const clients = new ClientRecords(rig.clients, worker);
@@ -224,6 +226,7 @@ export class RigWorker {
       new ScriptStore(rig.scripts),
       () =>
         new CompiledEngine({
+          heapBytes,
           host: this.dispatcher.scripts,
           version: REDIS_VERSION,
           uptimeMs: () => rig.uptimeMs(),
@@ -257,7 +260,9 @@ export class RigWorker {
         // Only connections write to the size logs, and the rig has no connections, so the slow log serves as a
         // placeholder.
         sizeLogs: new SizeLogs(slowLog, slowLog, rig.settings, () => rig.nowMs),
-        hotKeys: new HotKeys(createHotKeys(1), 0, rig.settings, new HalfSipHash(1, 2), () => rig.nowMs),
+        machine: systemPlatform.machine,
+        random: systemPlatform.random,
+        hotKeys: new HotKeys(createHotKeys(1), 0, rig.settings, new HalfSipHash(1, 2), () => rig.nowMs, systemPlatform),
         settings: rig.settings,
         databases: DATABASES,
         clients,
@@ -412,7 +417,7 @@ export class WorkerRig {
     this.clients = createClientRecords(workers, workers * 16);
     this.pubsub = createPubsubMemory(workers, shards, 2 ** 20);
     this.workers = rings.map((_, worker) => new RigWorker(this, worker, rings, full));
-    this.outside = new ShardAccess(this.shared, FIRST_WORKER + workers, FIRST_WORKER + workers);
+    this.outside = new ShardAccess(this.shared, FIRST_WORKER + workers, FIRST_WORKER + workers, systemPlatform);
   }
 
   random32(): number {

@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';
 import { OUTCOME } from '../../../../src/engine/scripting/engine.ts';
+import { heapBytes } from '../../../../src/lua/runtime/limits.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 
@@ -12,6 +13,7 @@ const mistake = (): never => {
 function run(source: string, logged: string[] = []): number {
   const log = (_: number, text: string) => void logged.push(text);
   const engine = new CompiledEngine({
+    heapBytes,
     host: { call: mistake, runsOn: () => true, log, setReplicated() {}, allows: mistake, find: () => null },
     version: '7.2.0',
     uptimeMs: () => 0,
@@ -35,6 +37,7 @@ test.each(["pcall(redis.call, 'ping')", "coroutine.resume(coroutine.create(funct
   (source) => {
     const call = (): boolean => !call();
     const engine = new CompiledEngine({
+      heapBytes,
       host: { call, runsOn: () => true, log() {}, setReplicated() {}, allows: () => true, find: () => null },
       version: '7.2.0',
       uptimeMs: () => 0,

@@ -3,6 +3,7 @@ import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine
 import { OUTCOME, type ScriptHost } from '../../../../src/engine/scripting/engine.ts';
 import { ScriptRuntime } from '../../../../src/engine/scripting/script-runtime.ts';
 import { createScriptStore, ScriptStore } from '../../../../src/engine/scripting/script-store.ts';
+import { heapBytes } from '../../../../src/lua/runtime/limits.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { splitInline } from '../../../../src/resp/inline-request.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
@@ -33,7 +34,7 @@ class Thread {
       ...own,
     };
     const uptimeMs = (): number => (this.nowMs += this.tickMs);
-    const engine = new CompiledEngine({ host, version: '7.2.0', uptimeMs });
+    const engine = new CompiledEngine({ heapBytes, host, version: '7.2.0', uptimeMs });
     this.runtime = new ScriptRuntime(
       new ScriptStore(memory),
       () => engine,

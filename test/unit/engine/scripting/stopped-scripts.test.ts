@@ -1,6 +1,7 @@
 import { expect, test } from 'vitest';
 import { CompiledEngine } from '../../../../src/engine/scripting/compiled-engine.ts';
 import { OUTCOME } from '../../../../src/engine/scripting/engine.ts';
+import { heapBytes } from '../../../../src/lua/runtime/limits.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 
@@ -9,6 +10,7 @@ const PLACES = 400;
 test('a stopped script reports the stop, at whichever instruction it happens', () => {
   let nowMs = 0;
   const engine = new CompiledEngine({
+    heapBytes,
     host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
     version: '7.2.0',
     uptimeMs: () => ++nowMs,
@@ -33,6 +35,7 @@ test.each([
 ])('a script can be stopped inside a library function, and reports its line: %s', (line) => {
   let nowMs = 0;
   const engine = new CompiledEngine({
+    heapBytes,
     host: {
       call: () => false,
       runsOn: () => false,
@@ -54,6 +57,7 @@ test.each([
 test('a script can be stopped while its result is converted', () => {
   let nowMs = 0;
   const engine = new CompiledEngine({
+    heapBytes,
     host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
     version: '7.2.0',
     uptimeMs: () => ++nowMs,

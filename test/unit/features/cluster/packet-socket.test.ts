@@ -12,7 +12,7 @@ test.each([1, 2, 3, 7, 3000])('packets that arrive in chunks of %i bytes stay in
   const packets = [2256, 9001, 2360].map(packetOf);
   const peer = new FakeSocket();
   const received: Buffer[] = [];
-  new PacketSocket(peer.socket, { onPacket: (bytes) => received.push(bytes), onEnd() {}, knows: () => true });
+  new PacketSocket(peer.socket, 0, { onPacket: (bytes) => received.push(bytes), onEnd() {}, knows: () => true });
   peer.receive(Buffer.concat(packets), chunkBytes);
   expect(received).toEqual(packets);
 });

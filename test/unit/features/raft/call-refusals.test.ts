@@ -1,5 +1,6 @@
 /** Checks how a refused change of the users reaches the caller, also between members of different versions. */
 import { expect, onTestFinished, test } from 'vitest';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { CallRefusedError } from '../../../../src/features/raft/call-refusals.ts';
 import type { RaftThread } from '../../../../src/features/raft/node/raft-thread.ts';
 import { AGAIN } from '../../../../src/features/raft/node/raft-thread-messages.ts';
@@ -16,9 +17,9 @@ const OLD_MESSAGES = [
 /** Returns a connection on which the frames that `answer` has sent are waiting to be read. */
 function answered(answer: (leader: FrameSocket) => void): FrameSocket {
   const peer = new FakeSocket();
-  const frames = new FrameSocket(peer.socket, Number.POSITIVE_INFINITY);
+  const frames = new FrameSocket(processHost, peer.socket, Number.POSITIVE_INFINITY);
   const leaderPeer = new FakeSocket();
-  const leader = new FrameSocket(leaderPeer.socket, Number.POSITIVE_INFINITY);
+  const leader = new FrameSocket(processHost, leaderPeer.socket, Number.POSITIVE_INFINITY);
   for (const one of [frames, leader]) onTestFinished(() => one.close());
   answer(leader);
   peer.receive(Buffer.concat(leaderPeer.written), 1000);
@@ -28,7 +29,7 @@ function answered(answer: (leader: FrameSocket) => void): FrameSocket {
 /** Returns the result of a proposal of new users to which the leader responds with `answer`. */
 function propose(answer: (leader: FrameSocket) => void): Promise<string | undefined> {
   const requests = { askLeader: () => answered(answer).nextJson(), until: async () => true };
-  const thread = { data: {}, timing: { heartbeatMs: 0 }, requests } as unknown as RaftThread;
+  const thread = { host: processHost, data: {}, timing: { heartbeatMs: 0 }, requests } as unknown as RaftThread;
   return new UserReplication(thread).propose({ revision: 2, lines: [] });
 }
 

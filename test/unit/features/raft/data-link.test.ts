@@ -1,6 +1,7 @@
 import { once } from 'node:events';
 import { MessageChannel } from 'node:worker_threads';
 import { expect, onTestFinished, test } from 'vitest';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { DataLink } from '../../../../src/features/raft/data/data-link.ts';
 import { NO_STATUS } from '../../../../src/features/raft/driver/status-publisher.ts';
 import { MODE, STATUS } from '../../../../src/features/raft/raft-memory.ts';
@@ -11,6 +12,7 @@ test('after a split, the freshness of STALE reads does not advance until the wor
   const [acceptor, worker] = [new MessageChannel(), new MessageChannel()];
   const ports = { acceptor: acceptor.port2, worker: worker.port2 };
   const link = new DataLink(
+    processHost,
     { shared: data.rig.shared, journal: data.memory, features: { raft: data.rig.raftMemory! } },
     ports,
   );

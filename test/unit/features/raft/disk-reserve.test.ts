@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, statSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { DiskReserve } from '../../../../src/features/raft/node/disk-reserve.ts';
 
 const MB = 2 ** 20;
@@ -29,7 +30,7 @@ beforeEach(async () => {
   nowMs = 0;
   roomBytes = 100 * MB;
   const sizes = { logBytes: () => MB, snapshotBytes: () => 3 * MB, freeBytes: async () => roomBytes - fileBytes() };
-  reserve = new DiskReserve({ directory, ...sizes, nowMs: () => nowMs, log() {}, warn() {} });
+  reserve = new DiskReserve({ host: processHost, directory, ...sizes, nowMs: () => nowMs, log() {}, warn() {} });
   await reserve.start();
   await check();
 });

@@ -1,6 +1,7 @@
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
+import { systemFileSystem } from '../../../../src/env/file-system.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { readUsers, UsersFile } from '../../../../src/features/raft/users/users-file.ts';
 
@@ -10,6 +11,7 @@ function newFile() {
   const temporary = `${directory}/temp-users`;
   const warnings: string[] = [];
   const file = new UsersFile({
+    files: systemFileSystem,
     directory,
     releaseReserve: async () => rmSync(temporary),
     warn: (text) => warnings.push(text),

@@ -1,9 +1,11 @@
 /** A graph is saved, and restored into a table that has the same or similar vectors in other rows. */
+
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { afterAll, afterEach, expect, test } from 'vitest';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { CacheDirectory, type SavedGraph } from '../../../../src/features/vectors/cache/cache-directory.ts';
 import { type GraphAccess, InterruptedError } from '../../../../src/features/vectors/cache/graph-access.ts';
 import { DamagedGraphError, HEADER_WORDS } from '../../../../src/features/vectors/cache/graph-file.ts';
@@ -16,7 +18,7 @@ import { arena, below, DIMENSIONS, random, rows, Table, tables } from './test-ta
 
 const COUNT = 3000;
 const parent = mkdtempSync(join(tmpdir(), 'skein-graphs-'));
-const directory = new CacheDirectory(join(parent, 'cache'), parent);
+const directory = new CacheDirectory(processHost, join(parent, 'cache'), parent);
 
 afterEach(() => {
   for (const { root } of tables.splice(0)) while (rows.releaseStep(root, 5));
@@ -52,7 +54,7 @@ const save = (table: Table, between?: () => void): Promise<SavedGraph> =>
   directory.create(0, (file) => saveGraph(accessTo(table, between), file));
 
 async function restore(table: Table, { path }: SavedGraph, between?: () => void): Promise<number> {
-  const restorer = await GraphRestorer.prepare(accessTo(table, between));
+  const restorer = await GraphRestorer.prepare(processHost, accessTo(table, between));
   return directory.read(path, async (file, { header }) =>
     restorer.estimate(header) === 0 ? 0 : restorer.restore(file, header),
   );

@@ -8,6 +8,8 @@ import {
 } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
+import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
 /** Each read of the clock advances it by a quarter of a millisecond. */
 function setUp() {
@@ -87,7 +89,7 @@ test('a thread that found a latch busy is woken when it is released', () => {
   }
   const bells = Array.from({ length: 3 }, () => new CountedBell(words(DOORBELL_WORDS), 0));
   const latchWords = words(LATCH_WORDS);
-  const [own, other] = [1, 2].map((thread) => new Latch(latchWords, 0, thread, bells));
+  const [own, other] = [1, 2].map((thread) => new Latch(latchWords, 0, thread, bells, new SpinLimits(systemScheduler)));
   const { cleanup } = setUp();
   let taken = 0;
   function* latched(): CleanupSteps & Iterable<boolean> {
@@ -107,7 +109,13 @@ test('a thread that found a latch busy is woken when it is released', () => {
 
 test('cleanup added during an operation starts after it, and tolerates a latch held by its own thread', () => {
   const { cleanup, turns } = setUp();
-  const latch = new Latch(new Int32Array(new SharedArrayBuffer(LATCH_WORDS * 4)), 0, 1, []);
+  const latch = new Latch(
+    new Int32Array(new SharedArrayBuffer(LATCH_WORDS * 4)),
+    0,
+    1,
+    [],
+    new SpinLimits(systemScheduler),
+  );
   const taken: string[] = [];
   latch.tryAcquire();
   cleanup.addDuringOperation(pieces(1, taken, 'a'));

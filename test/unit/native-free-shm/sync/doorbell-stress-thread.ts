@@ -4,6 +4,7 @@
  */
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 
 export interface DoorbellJob {
   /** Ringer 0, 1, …, or -1 for the owner. */
@@ -85,7 +86,7 @@ function own(): void {
     bell.close();
     parentPort!.postMessage(report);
     return false;
-  });
+  }, systemScheduler);
 }
 
 if (job.ringer >= 0) wakeAndWait();

@@ -2,6 +2,7 @@
 import { setImmediate as turn } from 'node:timers/promises';
 import { expect, test } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { runThreads } from './thread-fleet.ts';
 
 const AWAKE = 0;
@@ -34,7 +35,7 @@ class Owner {
 
 async function sleeping(): Promise<Owner> {
   const owner = new Owner();
-  owner.bell.listen(owner.poll);
+  owner.bell.listen(owner.poll, systemScheduler);
   await owner.until(() => owner.state === ASLEEP);
   return owner;
 }
@@ -89,7 +90,7 @@ test('close works asleep or awake, and leaves no pending wait in the engine', as
   expect(Atomics.notify(owner.words, DOORBELL_WORDS)).toBe(0);
 
   const awake = new Owner();
-  awake.bell.listen(awake.poll);
+  awake.bell.listen(awake.poll, systemScheduler);
   awake.bell.close();
   for (let n = 0; n < 10; n++) await turn();
   expect(awake.polls).toBe(0);
@@ -106,8 +107,8 @@ test('close works asleep or awake, and leaves no pending wait in the engine', as
 test('a closed doorbell can be listened to again', async () => {
   const owner = await sleeping();
   owner.bell.close();
-  owner.bell.listen(owner.poll);
-  expect(() => owner.bell.listen(owner.poll)).toThrow(/listener/);
+  owner.bell.listen(owner.poll, systemScheduler);
+  expect(() => owner.bell.listen(owner.poll, systemScheduler)).toThrow(/listener/);
   await owner.until(() => owner.state === ASLEEP);
   const before = owner.polls;
   owner.ringer.ring();

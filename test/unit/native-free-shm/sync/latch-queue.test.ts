@@ -6,6 +6,7 @@ import { afterEach, describe, expect, test, vi } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { isLatchFree, LATCH_WORDS, Latch, MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
 import { LATCH_QUEUE_WORDS, LatchQueue, NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
 const IDS = [0, 1, 2];
@@ -23,9 +24,18 @@ function threads(count: number, lock = 0) {
     const latches = IDS.map((id) => {
       const memory = { follow: () => duties.push(`follow ${id}`) };
       const awaitReaders = () => duties.push(`await readers ${id}`);
-      return new Latch(latchWords, id * LATCH_WORDS, i + 1, doorbells, null, awaitReaders, memory);
+      return new Latch(
+        latchWords,
+        id * LATCH_WORDS,
+        i + 1,
+        doorbells,
+        new SpinLimits(systemScheduler),
+        null,
+        awaitReaders,
+        memory,
+      );
     });
-    const queue = new LatchQueue(queueWords, 0, latches, new SpinLimits());
+    const queue = new LatchQueue(queueWords, 0, latches, new SpinLimits(systemScheduler));
     const take = (ids: number[], admit = () => true) => queue.take(Int32Array.from(ids), ids.length, admit);
     /** Uses and releases the next latch, and returns its index. */
     const useNext = (): number => {

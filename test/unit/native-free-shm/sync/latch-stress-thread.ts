@@ -13,6 +13,7 @@ import {
 } from '../../../../native-free-shm/sync/latch.ts';
 import { LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
 import { LatchQueue, NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
 export interface LatchJob {
@@ -72,9 +73,10 @@ for (let t = 0; t <= job.threads; t++) doorbells.push(new Doorbell(doorbellWords
 const bell = doorbells[job.me];
 const latchWords = new Int32Array(job.latchMemory);
 const latches: Latch[] = [];
-for (let i = 0; i < job.latchCount; i++) latches.push(new Latch(latchWords, i * LATCH_WORDS, job.me, doorbells));
+for (let i = 0; i < job.latchCount; i++)
+  latches.push(new Latch(latchWords, i * LATCH_WORDS, job.me, doorbells, new SpinLimits(systemScheduler)));
 const latchPriority = new LatchPriority(new Int32Array(job.priorityMemory), 0, job.me, doorbells);
-const queue = new LatchQueue(new Int32Array(job.queueMemory), 0, latches, new SpinLimits());
+const queue = new LatchQueue(new Int32Array(job.queueMemory), 0, latches, new SpinLimits(systemScheduler));
 const data = new Int32Array(job.dataMemory);
 const order = new Int32Array(job.orderMemory);
 
@@ -256,7 +258,7 @@ function runEvents(): void {
     bell.close();
     finish();
     return false;
-  });
+  }, systemScheduler);
 }
 
 /**

@@ -4,6 +4,7 @@ import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorb
 import { HEARTBEAT_WORDS, Heartbeats } from '../../../../native-free-shm/sync/heartbeats.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';
 import { heldByMe, LatchWatch } from '../../../../native-free-shm/sync/latch-watch.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 import { StallWatch } from '../../../../native-free-shm/sync/stall-watch.ts';
 
@@ -18,9 +19,9 @@ function setUp() {
   const doorbells = Array.from({ length: 64 }, (_, t) => new Doorbell(bells, t * DOORBELL_WORDS));
   const latchWords = words(2 * LATCH_WORDS);
   // With a unit of one second, a thread stops spinning only because of the heartbeats.
-  const spinLimits = new SpinLimits(Int32Array.of(1e9));
+  const spinLimits = new SpinLimits(systemScheduler, Int32Array.of(1e9));
   const of = (me: number) =>
-    [0, 1].map((l) => new Latch(latchWords, l * LATCH_WORDS, me, doorbells, heartbeats, undefined, null, spinLimits));
+    [0, 1].map((l) => new Latch(latchWords, l * LATCH_WORDS, me, doorbells, spinLimits, heartbeats));
   return { heartbeats, held: of(HOLDER), watched: of(WATCHER), watch: new LatchWatch(of(WATCHER), heartbeats, 1000) };
 }
 

@@ -11,6 +11,7 @@ import {
   releaseAll,
 } from '../../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS, LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
 const words = (n: number): Int32Array => new Int32Array(new SharedArrayBuffer(n * 4));
@@ -30,7 +31,10 @@ class Fleet {
     // Start the ticket counters just below the int32 maximum, so that they wrap around during the test.
     priorityWords[0] = priorityWords[1] = 0x7ffffffd;
     this.latches = numbers.map((me) =>
-      Array.from({ length: latchCount }, (_, l) => new Latch(this.latchWords, l * LATCH_WORDS, me, this.doorbells)),
+      Array.from(
+        { length: latchCount },
+        (_, l) => new Latch(this.latchWords, l * LATCH_WORDS, me, this.doorbells, new SpinLimits(systemScheduler)),
+      ),
     );
     this.priorities = numbers.map((me) => new LatchPriority(priorityWords, 0, me, this.doorbells));
   }
@@ -156,7 +160,7 @@ describe('readers in shared mode', () => {
     expect(reader.spunMs).toBeGreaterThan(0);
     writer.release();
     expect([reader.tryShare(), writer.tryAcquire()]).toEqual([true, false]);
-    expect(writer.spunMs).toBeGreaterThan(0.99 * new SpinLimits().holderMs);
+    expect(writer.spunMs).toBeGreaterThan(0.99 * new SpinLimits(systemScheduler).holderMs);
   });
 
   test('exclude a writer again after an earlier writer has acquired and released the latch', () => {
@@ -310,7 +314,7 @@ describe('several latches', () => {
       }
     }
     const fleet = new Fleet([1], 1);
-    const fickle = new Fickle(fleet.latchWords, 0, 1, fleet.doorbells);
+    const fickle = new Fickle(fleet.latchWords, 0, 1, fleet.doorbells, new SpinLimits(systemScheduler));
     expect(enqueueAll([fickle], 1, fleet.doorbells[1])).toBe(false);
     expect(fickle.holder()).toBe(0);
     expect(fleet.doorbells[1].waitSync(0)).toBe(true);

@@ -7,6 +7,7 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 
 export interface RingJob {
   role: 'producer' | 'consumer';
@@ -110,7 +111,7 @@ function produce(): void {
     if (free.length > 0) return true;
     report.sleeps++;
     return false;
-  });
+  }, systemScheduler);
 }
 
 function consume(): void {
@@ -159,7 +160,7 @@ function consume(): void {
     writer.publish();
     if (!more) report.sleeps++;
     return more;
-  });
+  }, systemScheduler);
 }
 
 if (job.role === 'producer') produce();

@@ -1,10 +1,11 @@
 /** The spin limits, which follow the measured duration of short operations. */
 import { expect, test } from 'vitest';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { SPIN_LIMITS_WORDS, SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 
 /** Returns SpinLimits that have seen these durations, in microseconds, 500 times each. */
 function after(...micros: number[]): SpinLimits {
-  const spinLimits = new SpinLimits();
+  const spinLimits = new SpinLimits(systemScheduler);
   for (let round = 0; round < 500; round++) for (const one of micros) spinLimits.addSample(one / 1000);
   return spinLimits;
 }
@@ -43,7 +44,9 @@ test('the limits stay in their range, and leave its ends again', () => {
 
 test('threads that use the same words share their limits', () => {
   const words = new Int32Array(new SharedArrayBuffer(8 * SPIN_LIMITS_WORDS));
-  const [one, same, other] = [SPIN_LIMITS_WORDS, SPIN_LIMITS_WORDS, 0].map((index) => new SpinLimits(words, index));
+  const [one, same, other] = [SPIN_LIMITS_WORDS, SPIN_LIMITS_WORDS, 0].map(
+    (index) => new SpinLimits(systemScheduler, words, index),
+  );
   one.addSample(1);
   expect(same.queueMs).toBe(one.queueMs);
   expect(other.queueMs).toBeLessThan(one.queueMs);

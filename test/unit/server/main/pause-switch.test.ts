@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { processHost } from '../../../../src/env/host.ts';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { ClientPause } from '../../../../src/server/main/pause-switch.ts';
 import { PAUSE_BITS, STATE } from '../../../../src/storage/shard/shared-memory.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
@@ -10,6 +10,7 @@ function setUp() {
   const access = rig.outside;
   let rung = 0;
   const pause = new ClientPause(access, () => rung++, {
+    pause: processHost.pause,
     clock: { wallMs: () => rig.nowMs, monotonicMs: () => rig.nowMs, uptimeMs: () => 0 },
     after: processHost.after,
   });

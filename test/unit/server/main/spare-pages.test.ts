@@ -5,7 +5,7 @@
 import { expect, test } from 'vitest';
 import { Arena, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
 import { createPoolMemory, PagePool, type PoolMemory } from '../../../../native-free-shm/memory/page-pool.ts';
-import { processHost } from '../../../../src/env/host.ts';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { type SnapshotDeps, Snapshots } from '../../../../src/server/persistence/snapshots.ts';
 import { createReplicationMemory } from '../../../../src/storage/backlog/replication-memory.ts';
 import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';

@@ -1,6 +1,8 @@
 /** Tests a connection between a fake socket and a fake dispatcher. */
+
 import type { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import type { ServerContext } from '../../../../src/engine/api/session/session.ts';
 import { Session } from '../../../../src/engine/api/session/session.ts';
 import { ANSWERED, PARKED } from '../../../../src/engine/api/session/verdict.ts';
@@ -13,7 +15,7 @@ import type { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
 import type { ClientInfo } from '../../../../src/engine/stats/client-info.ts';
 import { ClientRecords, createClientRecords, RECORD_BYTES } from '../../../../src/engine/stats/client-records.ts';
 import { COUNTER, COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
-import { processHost } from '../../../../src/env/host.ts';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
@@ -96,6 +98,7 @@ class World {
     const batch = new BatchEffects(1);
     const executor = { ctx: { takeLongWork: () => false }, commands: COMMANDS, batch } as unknown as Executor;
     const outbox = new Outbox({
+      scheduler: systemScheduler,
       reply,
       batch,
       ctx: { rules: null, refreshRules() {} },

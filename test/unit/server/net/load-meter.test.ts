@@ -3,6 +3,7 @@ import { performance } from 'node:perf_hooks';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ClientTraffic } from '../../../../src/engine/api/session/client-traffic.ts';
 import { COUNTER_NAMES } from '../../../../src/engine/stats/server-counters.ts';
+import { systemMachine } from '../../../../src/env/machine.ts';
 import type { Connection } from '../../../../src/server/net/connection.ts';
 import { LoadMeter } from '../../../../src/server/net/load-meter.ts';
 
@@ -11,7 +12,7 @@ function meteredRounds(): (clientMs: number, backgroundMs: number) => number | u
   const loop = { active: 0, idle: 0, utilization: 0 };
   const spy = vi.spyOn(performance, 'eventLoopUtilization').mockImplementation(() => loop);
   onTestFinished(() => spy.mockRestore());
-  const meter = new LoadMeter(new Float64Array(COUNTER_NAMES.length), { waitedMs: 0, waits: 0 });
+  const meter = new LoadMeter(new Float64Array(COUNTER_NAMES.length), { waitedMs: 0, waits: 0 }, systemMachine);
   meter.isOn = true;
   const connection = { session: { traffic: new ClientTraffic(), addr: '127.0.0.1:1' } } as Connection;
   return (clientMs, backgroundMs) => {

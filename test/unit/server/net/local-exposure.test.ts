@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { afterAll, expect, test, vi } from 'vitest';
 import { SettingsStore } from '../../../../src/config/settings-store.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { openBusWarning } from '../../../../src/features/cluster/node/bus-settings.ts';
 import { type NodeIdentity, writeIdentity } from '../../../../src/features/raft/store/node-identity.ts';
 import { listenUnix } from '../../../../src/server/net/listener.ts';
@@ -31,12 +32,17 @@ withModes('the Unix socket has its mode before it listens, and is removed when i
     modeAtListen = modeOf('socket');
     listen.apply(this, args);
   });
-  const server = await listenUnix({ path: join(directory, 'socket'), mode: 0o600, group: '' }, ignore, ignore);
+  const server = await listenUnix(
+    processHost,
+    { path: join(directory, 'socket'), mode: 0o600, group: '' },
+    ignore,
+    ignore,
+  );
   spy.mockRestore();
   server.close();
   expect([modeAtListen, modeOf('socket')]).toEqual([0o600, undefined]);
   await expect(
-    listenUnix({ path: join(directory, 'missing', 'socket'), mode: 0o600, group: '' }, ignore, ignore),
+    listenUnix(processHost, { path: join(directory, 'missing', 'socket'), mode: 0o600, group: '' }, ignore, ignore),
   ).rejects.toThrow(/^bind: /);
 });
 

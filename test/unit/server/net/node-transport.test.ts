@@ -1,6 +1,6 @@
 import type { Socket } from 'node:net';
 import { expect, onTestFinished, test, vi } from 'vitest';
-import { processHost } from '../../../../src/env/host.ts';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { NodeTransport } from '../../../../src/server/net/node-transport.ts';
 import { ClientSocket } from '../../../../src/server/net/transport.ts';
 

@@ -1,5 +1,7 @@
 /** Tests which journals a batch's output waits for, and what the thread does meanwhile. */
+
 import { describe, expect, test } from 'vitest';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
 import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import { OPEN } from '../../../../src/env/files.ts';
@@ -73,6 +75,7 @@ class World {
     for (const journal of this.journals) this.watch(journal);
     this.effects = new BatchEffects(shards);
     this.outbox = new Outbox({
+      scheduler: systemScheduler,
       reply: this.reply,
       batch: this.effects,
       ctx: { rules, refreshRules() {} },

@@ -27,7 +27,7 @@ test('a push whose allocation fails marks the output as truncated, even if later
 
 test('a failed allocation for a packet closes the cluster bus link', async () => {
   const { promise, resolve: onEnd } = Promise.withResolvers<string>();
-  const { socket } = new PacketSocket(new Socket(), { onPacket() {}, onEnd, knows: () => true });
+  const { socket } = new PacketSocket(new Socket(), 0, { onPacket() {}, onEnd, knows: () => true });
   socket.emit('data', Buffer.from('RC'));
   refuseNext('allocUnsafe');
   socket.emit('data', BYTES);

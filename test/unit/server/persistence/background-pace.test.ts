@@ -1,6 +1,8 @@
 /** Tests that workers cannot keep a latch from the thread that writes a snapshot. */
+
 import { expect, test, vi } from 'vitest';
 import { createSaveState } from '../../../../src/engine/stats/save-state.ts';
+import { processHost, systemPlatform } from '../../../../src/env/process-host.ts';
 import { BackgroundPace } from '../../../../src/server/persistence/background-pace.ts';
 import type { SaveTask } from '../../../../src/server/threads/background-tasks.ts';
 import { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
@@ -10,8 +12,13 @@ test('the writer acquires a latch that a worker always wants with priority', () 
   const { shared, access: worker } = new InProcess({ shards: 1 });
   // As in a server, the worker has no doorbell for this thread.
   const thread = worker.doorbells.length;
-  const writer = new ShardAccess(shared, thread, thread);
-  const pace = new BackgroundPace(writer, { thread, writer: 0, shared, saves: createSaveState(0) } as SaveTask);
+  const writer = new ShardAccess(shared, thread, thread, systemPlatform);
+  const pace = new BackgroundPace(processHost, writer, {
+    thread,
+    writer: 0,
+    shared,
+    saves: createSaveState(0),
+  } as SaveTask);
   using sleep = vi.spyOn(Atomics, 'wait').mockImplementation(() => {
     if (sleep.mock.calls.length > 1000) throw new Error('the writer starves');
     if (worker.latchPriority.mine()) worker.latchPriority.end();

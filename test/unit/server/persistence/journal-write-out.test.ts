@@ -2,11 +2,13 @@
  * Checks that the journals are written to their AOF files at process exit, even if another thread is in the middle of a
  * write.
  */
+
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from 'vitest';
 import { OPEN, systemFiles } from '../../../../src/env/files.ts';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { writeOutJournals } from '../../../../src/server/persistence/journal-write-out.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import {
@@ -35,7 +37,7 @@ function setUp() {
 
 test('writeOutJournals writes the pending records of every shard', () => {
   const { memory } = setUp();
-  expect(writeOutJournals(memory)).toBe(true);
+  expect(writeOutJournals(processHost, memory)).toBe(true);
   for (let shard = 0; shard < 2; shard++) expect(new Journal(memory, shard, systemFiles).undrained()).toBe(false);
 });
 
@@ -43,7 +45,7 @@ test('waits a limited time for a thread that is writing, and still writes the ot
   const { memory, words } = setUp();
   Atomics.store(words.i32, words.drain, 1);
   const begun = performance.now();
-  expect(writeOutJournals(memory)).toBe(false);
+  expect(writeOutJournals(processHost, memory)).toBe(false);
   const tookMs = performance.now() - begun;
   expect(tookMs).toBeGreaterThan(900);
   expect(new Journal(memory, 1, systemFiles).undrained()).toBe(false);

@@ -3,6 +3,9 @@ import { expect, test } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch, MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
 import { LATCH_PRIORITY_WORDS, LatchPriority } from '../../../../native-free-shm/sync/latch-priority.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
+import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
+import { systemPlatform } from '../../../../src/env/process-host.ts';
 import { type LatchAccess, underAllLatches, underAllLatchesSoon } from '../../../../src/server/threads/all-latches.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 
@@ -15,7 +18,11 @@ function twoThreads(latchCount: number): { ours: LatchAccess; theirs: LatchAcces
   const latchWords = words(latchCount * LATCH_WORDS);
   const priorityWords = words(LATCH_PRIORITY_WORDS);
   const of = (me: number): LatchAccess => ({
-    latches: Array.from({ length: latchCount }, (_, l) => new Latch(latchWords, l * LATCH_WORDS, me, doorbells)),
+    scheduler: systemPlatform,
+    latches: Array.from(
+      { length: latchCount },
+      (_, l) => new Latch(latchWords, l * LATCH_WORDS, me, doorbells, new SpinLimits(systemScheduler)),
+    ),
     latchPriority: new LatchPriority(priorityWords, 0, me, doorbells),
   });
   return { ours: of(1), theirs: of(2) };

@@ -2,6 +2,7 @@
 import { closeSync, openSync } from 'node:fs';
 import { devNull } from 'node:os';
 import { expect, onTestFinished, test } from 'vitest';
+import { processHost } from '../../../../src/env/process-host.ts';
 import { WorkerDurability } from '../../../../src/server/worker/worker-durability.ts';
 import {
   createJournalMemory,
@@ -19,7 +20,7 @@ test('a registered worker that syncs wakes itself, because no later group commit
   new Float64Array(memory.control)[GLOBAL.statistics + SYNC_STATISTIC.lastSyncMs] = 0.1;
   let rings = 0;
   const access = { doorbells: [{ ring: () => rings++ }] } as unknown as ShardAccess;
-  const durability = new WorkerDurability(memory, access, 0);
+  const durability = new WorkerDurability(memory, access, 0, processHost);
   durability.syncHere();
   expect(rings).toBe(0);
   durability.awaitDurable();
@@ -32,7 +33,7 @@ test('drainAllBlocking writes the records after another thread has released the 
   const fd = openSync(devNull, 'w');
   onTestFinished(() => closeSync(fd));
   openJournal(memory, 0, { position: 0, fd, fileBytes: 0, salt: 1, policy: POLICY.no });
-  const durability = new WorkerDurability(memory, {} as ShardAccess, 0);
+  const durability = new WorkerDurability(memory, {} as ShardAccess, 0, processHost);
   const [journal] = durability.journals;
   journal.begin(0);
   journal.command(0, 1);

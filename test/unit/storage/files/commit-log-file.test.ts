@@ -5,6 +5,7 @@ import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemClock } from '../../../../src/env/clock.ts';
 import { ERRNO } from '../../../../src/env/files.ts';
+import { sleep } from '../../../../src/env/pauses.ts';
 import { applyCommitLog, commitLogPath, createCommitLog } from '../../../../src/storage/files/commit-log-file.ts';
 import { readFileLine } from '../../../../src/storage/files/journal-file.ts';
 import { GroupCommit } from '../../../../src/storage/journal/group-commit.ts';
@@ -133,7 +134,7 @@ test('after a failed sync of the log nothing becomes durable', () => {
   expect(commit(world, ALL, 'a')).toEqual([commitLogPath(world.place)]);
   // Simulate another thread that was waiting for the group commit lock during the failed sync.
   const { memory, files } = world;
-  expect(new GroupCommit({ memory, files, clock: systemClock, ring() {} }).run(false, false)).toBe(false);
+  expect(new GroupCommit({ memory, files, clock: systemClock, sleep, ring() {} }).run(false, false)).toBe(false);
   expect(world.journals.map((journal) => journal.durable())).toEqual([0, 0, 0]);
 });
 

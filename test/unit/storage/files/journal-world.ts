@@ -1,5 +1,8 @@
 /** An in-memory data set with journals, set up as in a server, for recovery tests. */
+
 import { replaceFile } from '../../../../src/env/files.ts';
+import { sleep } from '../../../../src/env/pauses.ts';
+import { systemRandom } from '../../../../src/env/random.ts';
 import { formatManifest, incrementFileName, manifestFileName } from '../../../../src/storage/files/aof-manifest.ts';
 import {
   createDataSet,
@@ -27,7 +30,7 @@ import type { MemoryFiles } from '../journal/memory-files.ts';
 const PREFIX = 'appendonly.aof';
 
 export function placeIn(files: MemoryFiles): DataSetLocation {
-  return { files, parent: '/data', directory: '/data/aof', prefix: PREFIX };
+  return { files, random: systemRandom, parent: '/data', directory: '/data/aof', prefix: PREFIX };
 }
 
 export const incrementPath = (shard: number, sequence = 1): string =>
@@ -74,6 +77,7 @@ export class JournalWorld {
     this.journals = recovered.map((_, shard) => new Journal(this.memory, shard, files));
     this.control = new JournalControl(this.memory);
     this.committer = new Committer({
+      sleep,
       memory: this.memory,
       files,
       clock: { wallMs: () => this.nowMs, monotonicMs: () => this.nowMs, uptimeMs: () => this.nowMs },
@@ -113,7 +117,7 @@ export class JournalWorld {
     for (let shard = 0; shard < shards; shard++) files.syncDirectory(shardDirectory(place, shard));
     const rotated = this.control.rotateJournals(
       this.journals,
-      (shard, start) => beginIncrement(files, fds[shard], { shard, shards, start }),
+      (shard, start) => beginIncrement(place, fds[shard], { shard, shards, start }),
       (shard) => {
         this.inRotation = true;
         const manifest = formatManifest({ base: null, increments: named });

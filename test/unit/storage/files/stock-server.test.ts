@@ -1,4 +1,5 @@
 /** Tests that redis-server can load a copy of each shard directory that Skein writes. */
+
 import { spawn, spawnSync } from 'node:child_process';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';
 import { connect } from 'node:net';
@@ -6,6 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { systemFiles } from '../../../../src/env/files.ts';
+import { systemRandom } from '../../../../src/env/random.ts';
 import { type DataSet, type DataSetLocation, replaceDataSet } from '../../../../src/storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../../../src/storage/files/recovery.ts';
 import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
@@ -88,6 +90,7 @@ withStock(
       parent,
       directory: join(parent, 'aof'),
       prefix: 'appendonly.aof',
+      random: systemRandom,
     };
     const dataSet = replaceDataSet(place, { shards: SHARDS }, (shard, { journal }) => {
       journal.command(9, 3);

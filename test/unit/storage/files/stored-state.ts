@@ -3,7 +3,8 @@
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
 import { createSaveState } from '../../../../src/engine/stats/save-state.ts';
 import type { Files } from '../../../../src/env/files.ts';
-import { saveInto } from '../../../../src/server/persistence/background-save.ts';
+import { processHost } from '../../../../src/env/process-host.ts';
+import { runSave } from '../../../../src/server/persistence/background-save.ts';
 import { dumpKeyspace, type RecordSink } from '../../../../src/server/persistence/keyspace-dump.ts';
 import { type RdbLoadDeps, rdbLoadSteps } from '../../../../src/storage/files/rdb/rdb-load.ts';
 import type { SavedUsage } from '../../../../src/storage/files/snapshot-writer.ts';
@@ -93,23 +94,26 @@ export function save(server: InProcess, usage: SavedUsage | null = null): Memory
   const files = new MemoryFiles();
   const databases = Array.from({ length: shared.databases }, (_, db) => db);
   for (const snapshot of access.snapshots) snapshot.begin();
-  const { errorText } = saveInto(files, {
-    shared,
-    thread: FIRST_WORKER + 1,
-    writer: 0,
-    file: { shards: access.spaces.map((_, i) => i), directory: DIRECTORY, workingName: 'temp.rdb', finalName: FILE },
-    roots: access.spaces.map((space) => databases.map((db) => space.root(db))),
-    expiries: access.spaces.map((space) => databases.map((db) => space.expiries.count(db))),
-    saves: createSaveState(0),
-    rules: '',
-    libraries: [],
-    usage,
-    packs: true,
-    dialect: 'skein',
-    withChecksum: true,
-    syncsIncrementally: true,
-    aux: [],
-  });
+  const { errorText } = runSave(
+    { ...processHost, files },
+    {
+      shared,
+      thread: FIRST_WORKER + 1,
+      writer: 0,
+      file: { shards: access.spaces.map((_, i) => i), directory: DIRECTORY, workingName: 'temp.rdb', finalName: FILE },
+      roots: access.spaces.map((space) => databases.map((db) => space.root(db))),
+      expiries: access.spaces.map((space) => databases.map((db) => space.expiries.count(db))),
+      saves: createSaveState(0),
+      rules: '',
+      libraries: [],
+      usage,
+      packs: true,
+      dialect: 'skein',
+      withChecksum: true,
+      syncsIncrementally: true,
+      aux: [],
+    },
+  );
   if (errorText !== '') throw new Error(errorText);
   return files;
 }

@@ -5,6 +5,8 @@
 import { parentPort, workerData } from 'node:worker_threads';
 import { Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { LATCH_WORDS, Latch } from '../../../../native-free-shm/sync/latch.ts';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
+import { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
@@ -26,7 +28,7 @@ const bells = Array.from({ length: 4 }, (_, i) => new Doorbell(bellWords, i * 16
 const latchWords = new Int32Array(latches);
 const shardLatches = Array.from(
   { length: memory.shards },
-  (_, i) => new Latch(latchWords, i * LATCH_WORDS, thread, bells),
+  (_, i) => new Latch(latchWords, i * LATCH_WORDS, thread, bells, new SpinLimits(systemScheduler)),
 );
 const journals = shardLatches.map((_, shard) => new Journal(memory, shard, systemFiles));
 const control = new JournalControl(memory);

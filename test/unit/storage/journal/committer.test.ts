@@ -1,5 +1,7 @@
 import { beforeEach, describe, expect, test } from 'vitest';
+import { systemClock } from '../../../../src/env/clock.ts';
 import { ERRNO, OPEN } from '../../../../src/env/files.ts';
+import { sleep } from '../../../../src/env/pauses.ts';
 import { Committer, type JournalReport } from '../../../../src/storage/journal/committer.ts';
 import { DiskWaits } from '../../../../src/storage/journal/disk-waits.ts';
 import { Journal, MAX_UNSYNCED_MS, publishTransaction } from '../../../../src/storage/journal/journal.ts';
@@ -41,6 +43,7 @@ function start(...policies: Policy[]): void {
   journals = policies.map((_, shard) => new Journal(memory, shard, files));
   control = new JournalControl(memory);
   committer = new Committer({
+    sleep,
     memory,
     files,
     clock: { wallMs: () => nowMs, monotonicMs: () => nowMs, uptimeMs: () => nowMs },
@@ -142,7 +145,7 @@ test('tick returns the time until the next tick, however long the last sync took
   append(0);
   nowMs += 700;
   expect(committer.tick()).toBe(0);
-  expect(new DiskWaits(memory).slowWaits('fsync')).toBe(1);
+  expect(new DiskWaits(memory, systemClock).slowWaits('fsync')).toBe(1);
   expect(control.statistic('longestSyncMs')).toBe(2500);
   expect(committer.tick()).toBe(1000);
 });

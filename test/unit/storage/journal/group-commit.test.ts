@@ -1,6 +1,8 @@
 /** Tests group commits on a worker's own thread: when they run, and which threads they wake. */
+
 import { beforeEach, expect, test } from 'vitest';
 import { OPEN } from '../../../../src/env/files.ts';
+import { sleep } from '../../../../src/env/pauses.ts';
 import { GroupCommit } from '../../../../src/storage/journal/group-commit.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
@@ -49,6 +51,7 @@ beforeEach(() => {
   journals = Array.from({ length: SHARDS }, (_, shard) => new Journal(memory, shard, files));
   control = new JournalControl(memory);
   round = new GroupCommit({
+    sleep,
     memory,
     files,
     clock: { wallMs: () => nowMs, monotonicMs: () => nowMs, uptimeMs: () => nowMs },

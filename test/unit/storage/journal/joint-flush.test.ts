@@ -1,5 +1,6 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import { JournalWords, POLICY, releaseWord } from '../../../../src/storage/journal/journal-memory.ts';
 import { enterEpoch, leaveEpoch } from '../../../../src/storage/journal/transaction-epochs.ts';
@@ -56,7 +57,7 @@ test("a flush that finds another shard's lock busy is woken by its release", asy
   world.unit([0, 2], 'k', 'v');
   i32[drain] = 1;
   expect(world.journals[0].drain()).toBe(false);
-  const free = world.journals[0].whenDrainFree();
+  const free = world.journals[0].whenDrainFree(systemScheduler);
   releaseWord(i32, drain);
   expect(await free).toBe('ok');
   expect(world.journals[0].drain()).toBe(true);

@@ -5,13 +5,14 @@ import { Worker } from 'node:worker_threads';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { LATCH_WORDS } from '../../../../native-free-shm/sync/latch.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
+import { systemRandom } from '../../../../src/env/random.ts';
 import { createDataSet, type DataSetLocation, readDataSet } from '../../../../src/storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../../../src/storage/files/recovery.ts';
 import { replaySteps } from '../../../../src/storage/files/replay.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
+import type { JournalThreadData } from '../../../../src/storage/journal/journal-thread.ts';
 import { takeLaneRequest } from '../../../../src/storage/journal/sync-lanes.ts';
-import type { JournalThreadData } from '../../../../workers/journal.ts';
 import type { SyncLaneData } from '../../../../workers/sync-lane.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 import type { AppendThreadData } from './append-thread.ts';
@@ -30,7 +31,13 @@ function finished(worker: Worker): Promise<{ units: number; rings: number }> {
 }
 
 test('with two appending threads under `always`, every unit is stored once and in order, and transactions are whole', async () => {
-  const place: DataSetLocation = { files: systemFiles, parent, directory: `${parent}/aof`, prefix: 'appendonly.aof' };
+  const place: DataSetLocation = {
+    files: systemFiles,
+    random: systemRandom,
+    parent,
+    directory: `${parent}/aof`,
+    prefix: 'appendonly.aof',
+  };
   const dataSet = createDataSet(place, 2);
   const warnings: string[] = [];
   const options = { loadTruncated: true, warn: (text: string) => void warnings.push(text) };

@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
+import { systemPlatform } from '../../../../src/env/process-host.ts';
 import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { createSlotMap, slotOf } from '../../../../src/storage/keyspace/slot.ts';
@@ -14,7 +15,8 @@ const VALUE = Buffer.alloc(200);
 
 function newKeyspace(): Keyspace {
   const sizes = { shards: 1, workers: 1, databases: 1, rootCount: 2, arenaBytes: 2 ** 26 };
-  return new ShardAccess(createSharedMemory({ ...sizes, hasSlotIndex: true, hashKey: [1, 2] }), 1, 1).spaces[0];
+  return new ShardAccess(createSharedMemory({ ...sizes, hasSlotIndex: true, hashKey: [1, 2] }), 1, 1, systemPlatform)
+    .spaces[0];
 }
 
 function named(ks: Keyspace, name: string): [hash: number, key: Buffer, start: number, end: number] {

@@ -2,6 +2,7 @@
 import { expect, test } from 'vitest';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { ActiveDefrag } from '../../../../../src/engine/dispatch/memory/active-defrag.ts';
+import { systemPlatform } from '../../../../../src/env/process-host.ts';
 import { ShardAccess } from '../../../../../src/storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../../../../src/storage/shard/shared-memory.ts';
 import { InProcess, WITH_DEBUG } from '../../../commands/in-process.ts';
@@ -92,7 +93,7 @@ test('defragmentation skips a shard during a load, while its latch is busy, or i
   access.setState(STATE.asyncLoading, true);
   rig.settle();
   access.setState(STATE.asyncLoading, false);
-  const other = new ShardAccess(rig.server.shared, ACCEPTOR, FIRST_WORKER);
+  const other = new ShardAccess(rig.server.shared, ACCEPTOR, FIRST_WORKER, systemPlatform);
   for (const latch of other.latches) latch.tryAcquire();
   rig.defrag.tick();
   for (const latch of other.latches) latch.release();

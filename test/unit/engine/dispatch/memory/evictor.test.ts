@@ -6,6 +6,8 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Latch } from '../../../../../native-free-shm/sync/latch.ts';
+import { systemScheduler } from '../../../../../native-free-shm/sync/scheduler.ts';
+import { SpinLimits } from '../../../../../native-free-shm/sync/spin-limits.ts';
 import { countByRules } from '../../../../../src/server/persistence/memory-rule-switch.ts';
 import { ACCEPTOR, SHARD } from '../../../../../src/storage/shard/shared-memory.ts';
 import { InProcess, WITH_DEBUG } from '../../../commands/in-process.ts';
@@ -185,7 +187,13 @@ describe('memory that waits to be freed', () => {
     const server = overLimit(2 * MIB);
     server.run('UNLINK', 'large');
     const header = server.access.headers[server.parts().executor.ctx.shardOfKey(Buffer.from('large'), 0, 5)];
-    const latch = new Latch(header.i32, SHARD.latch, ACCEPTOR, server.access.doorbells);
+    const latch = new Latch(
+      header.i32,
+      SHARD.latch,
+      ACCEPTOR,
+      server.access.doorbells,
+      new SpinLimits(systemScheduler),
+    );
     expect(latch.tryAcquire()).toBe(true);
     server.run('CONFIG', 'SET', 'maxmemory-policy', 'allkeys-random');
     for (let i = 0; i < 10; i++) server.run('PING');
@@ -351,7 +359,15 @@ describe.each([2, 16])('with %i shards, and most keys under one hash tag', (shar
     survivors(server, '{a}');
     const before = used(server);
     const header = server.access.headers[server.parts().executor.ctx.shardOfKey(Buffer.from('page'), 0, 4)];
-    expect(new Latch(header.i32, SHARD.latch, ACCEPTOR, server.access.doorbells).tryAcquire()).toBe(true);
+    expect(
+      new Latch(
+        header.i32,
+        SHARD.latch,
+        ACCEPTOR,
+        server.access.doorbells,
+        new SpinLimits(systemScheduler),
+      ).tryAcquire(),
+    ).toBe(true);
     fill(server, '{a}:few', 50);
     expect(exists(server, '{a}', SESSIONS)).toBe(SESSIONS);
     fill(server, '{a}:many', 1000);

@@ -1,6 +1,7 @@
 /** Follows replies from a leader's commands through its log to the queue of the client's member. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
+import { systemRandom } from '../../../../../src/env/random.ts';
 import { NO_MEMBERS } from '../../../../../src/features/raft/core/members.ts';
 import { NO_BYTES, RaftLog } from '../../../../../src/features/raft/core/raft-log.ts';
 import { LogObserver } from '../../../../../src/features/raft/failover/log-observer.ts';
@@ -37,7 +38,7 @@ class Link {
     const members = { ...NO_MEMBERS, version: OWN_VERSION };
     region.description.write({ role: 'leader', disk: 'ok', members, failure: null, repairs: 0 });
     region.status[STATUS.term] = 1;
-    const inbox = new ReceiptInbox(node.raft);
+    const inbox = new ReceiptInbox(node.raft, systemRandom);
     this.receipts = inbox.open(0, () => this.queue.markUnlogged(this.queue.sent))!;
     this.writer = raftClient(node.client.session).receipts = new ReceiptWriter(this.receipts.options);
     this.observer = new LogObserver(node.raft, 0, (report) =>

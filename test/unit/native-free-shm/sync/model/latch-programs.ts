@@ -10,6 +10,7 @@ import {
 import { LatchPriority } from '../../../../../native-free-shm/sync/latch-priority.ts';
 import { LatchQueue, NO_LATCH } from '../../../../../native-free-shm/sync/latch-queue.ts';
 import { ReaderFlags } from '../../../../../native-free-shm/sync/reader-flags.ts';
+import { systemScheduler } from '../../../../../native-free-shm/sync/scheduler.ts';
 import { SpinLimits } from '../../../../../native-free-shm/sync/spin-limits.ts';
 import type { Observer } from './latch-observer.ts';
 
@@ -37,7 +38,7 @@ export interface SharedWords {
 }
 
 const NO_MEMORY = new SharedArrayBuffer(0);
-const SPIN_LIMITS = new SpinLimits();
+const SPIN_LIMITS = new SpinLimits(systemScheduler);
 
 /** One thread. An operation that does not wait for its doorbell makes one attempt, and ends if that fails. */
 export class LatchThread {
@@ -58,7 +59,7 @@ export class LatchThread {
     this.doorbell = doorbells[me];
     this.readers = Object.assign(new ReaderFlags(NO_MEMORY), { words: shared.readers });
     this.latches = shared.latches.map(
-      (words, id) => new Latch(words, 0, me, doorbells, null, () => this.readers.awaitReaders(id), null, SPIN_LIMITS),
+      (words, id) => new Latch(words, 0, me, doorbells, SPIN_LIMITS, null, () => this.readers.awaitReaders(id)),
     );
     this.queue = new LatchQueue(shared.queue, 0, this.latches, SPIN_LIMITS);
     this.latchPriority = new LatchPriority(shared.priority, 0, me, doorbells);

@@ -1,0 +1,87 @@
+/** The host of a standalone server, and the platform that it shares with the host of an embedded server. */
+import { writeSync } from 'node:fs';
+import net from 'node:net';
+import { networkInterfaces } from 'node:os';
+import { getHeapStatistics } from 'node:v8';
+import { MessageChannel } from 'node:worker_threads';
+import { systemScheduler } from '../../native-free-shm/sync/scheduler.ts';
+import { containerMemoryLimit } from './cgroups.ts';
+import { microsecondClock, systemClock } from './clock.ts';
+import { collectGarbage, collector } from './compiler.ts';
+import { systemFileSystem } from './file-system.ts';
+import { makeServerDirectory } from './files.ts';
+import type { Host, Network, Platform } from './host.ts';
+import { systemMachine } from './machine.ts';
+import { newPool, newThread } from './new-thread.ts';
+import { trimHeapsOfLibc } from './page-advice.ts';
+import { nextIteration, pause } from './pauses.ts';
+import { systemRandom } from './random.ts';
+import { hasMemoryForThreads } from './thread-memory.ts';
+
+export const systemNetwork: Network = {
+  createServer: (options, accept) => net.createServer(options, accept),
+  connect: (options, onConnect) => net.connect(options, onConnect),
+  createSocket: (options) => new net.Socket(options),
+  addresses: () => Object.values(networkInterfaces()).flatMap((infos = []) => infos.map(({ address }) => address)),
+};
+
+export const systemPlatform: Platform = {
+  ...systemScheduler,
+  realClock: systemClock,
+  random: systemRandom,
+  files: systemFileSystem,
+  network: systemNetwork,
+  threads: { start: newThread, pool: newPool, channel: () => new MessageChannel(), hasMemoryFor: hasMemoryForThreads },
+  machine: systemMachine,
+  pause,
+  nextIteration,
+};
+
+export const processHost: Host = {
+  ...systemPlatform,
+  clock: systemClock,
+  nowMicros: microsecondClock(systemClock),
+  soon: (run) => void setImmediate(run),
+  after: (ms, run) => setTimeout(run, ms),
+  guard: (run) => run,
+  watch() {},
+  follow({ onSignal, onAbort, onError }) {
+    process.on('SIGTERM', () => onSignal('SIGTERM'));
+    process.on('SIGINT', () => onSignal('SIGINT'));
+    // As in Redis: the server continues when its terminal closes.
+    process.on('SIGHUP', () => {});
+    const abort = (): void => {
+      onAbort();
+      process.off('SIGABRT', abort);
+      process.kill(process.pid, 'SIGABRT');
+    };
+    process.on('SIGABRT', abort);
+    process.on('uncaughtException', onError);
+    process.on('unhandledRejection', onError);
+    // The server continues when standard output is closed.
+    process.stdout.on('error', () => {});
+  },
+  onStopSignal(run) {
+    process.on('SIGTERM', run).on('SIGINT', run);
+    return () => void process.off('SIGTERM', run).off('SIGINT', run);
+  },
+  onProcessExit: (run) => void process.once('exit', run),
+  print: (line) => void writeSync(1, line),
+  printError: (text) => void process.stderr.write(`${text}\n`),
+  enterDirectory(dir, creates = false) {
+    if (creates) makeServerDirectory(dir);
+    process.chdir(dir);
+  },
+  currentDirectory: () => process.cwd(),
+  exit: (code) => process.exit(code),
+  trimMemory() {
+    collectGarbage();
+    trimHeapsOfLibc();
+  },
+  memoryLimit: containerMemoryLimit,
+  bufferBytes: () => getHeapStatistics().external_memory,
+  collectBuffers: () => collector()(),
+  kill: (signal) => void process.kill(process.pid, signal),
+  atExit() {},
+  afterThreads() {},
+};
