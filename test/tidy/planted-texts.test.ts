@@ -6,6 +6,8 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
+import { PAST_DEFECTS } from '../simulation/server/past-defects.ts';
+import { planted } from '../support/planted-server.ts';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';
 import { projectFiles } from './house-rules.ts';
 
@@ -35,4 +37,10 @@ test('the text of each planted fault occurs exactly once in its file', () => {
   const outdated = plants.filter(([, file, text]) => file && text && read(file).split(text).length !== 2);
   // This planted fault deliberately quotes a text that does not exist.
   expect(outdated).toEqual([['e2e/faults/planted-faults.test.ts', 'src/engine/dispatch/executor.ts', 'no such text']]);
+});
+
+test('the plants of each past defect apply together, and leave valid syntax', () => {
+  const defects = Object.entries(PAST_DEFECTS);
+  expect(defects).toHaveLength(25);
+  for (const [name, { plants }] of defects) expect(() => planted(plants), name).not.toThrow();
 });
