@@ -17,7 +17,6 @@ import type { Session } from '../../engine/api/session/session.ts';
 import { ANSWERED } from '../../engine/api/session/verdict.ts';
 import { LOADING } from '../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
-import { sleep } from '../../env/pauses.ts';
 import { Args } from '../../resp/args.ts';
 import { MINUS } from '../../resp/ascii.ts';
 import { RequestReader } from '../../resp/request-reader.ts';
@@ -181,7 +180,7 @@ export class LocalRunner implements CommandRunner {
       if (active.awaitsEventLoop) throw mustWait('an earlier db.async call waits for an administrative command');
       const obstacle = this.waitErrorOf(active.isParked, true, uptimeMs() - waitsSinceMs);
       if (obstacle !== null) throw obstacle;
-      sleep(SLEEP_MS);
+      this.host.sleep(SLEEP_MS);
     }
   }
 
@@ -377,7 +376,7 @@ export class LocalRunner implements CommandRunner {
           worker.dispatcher.slices === slicesBefore ? null : worker.executor.commands.byId[session.lastCommand];
         throw this.giveUp(begun?.hasSteps && begun.isWrite ? replyError(INTERRUPTED) : obstacle);
       }
-      if (attempt >= EAGER_ATTEMPTS) sleep(SLEEP_MS);
+      if (attempt >= EAGER_ATTEMPTS) this.host.sleep(SLEEP_MS);
     }
   }
 
