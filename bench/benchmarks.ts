@@ -30,6 +30,7 @@ const WRITING: NamedRuns = {
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
   rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
+  'hit-ratio': ['the cache hit ratio of each eviction policy', 'node bench/server/hit-ratio.ts'],
   footprint: [
     'startup cost and idle CPU of the server, and the cost of createServer()',
     'node bench/server/footprint.ts',
@@ -78,7 +79,6 @@ const BENCHMARKS: NamedRuns = {
     'node bench/server/incidents/diagnose-incidents.ts',
   ],
   limits: ['does skein tune --live identify each induced bottleneck?', 'node bench/server/planted-limits.ts'],
-  'hit-ratio': ['the cache hit ratio of each eviction policy', 'node bench/server/hit-ratio.ts'],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],
   search: ['indexes, queries and the pauses that they cause, each with its goal', 'node bench/features/search.ts'],
   command: ['nanoseconds per command, without sockets', 'node bench/micro/micro-command.ts'],

@@ -1,15 +1,16 @@
 /**
  * Measures the quality of eviction. Replays access traces against Redis 8.8, Valkey 9.1 and Skein as caches with the
- * same `maxmemory`, and prints their hit ratios. Each miss is followed by a SET.
+ * same `maxmemory`, and writes their hit ratios to bench/results/hit-ratio.md. Each miss is followed by a SET.
  *
  *   npm run bench -- hit-ratio [--policies allkeys-lru,…] [--traces zipf-0.99,…] [--requests 400000] [--maxmemory 12mb]
  *                              [--keys plain,tagged,cold-tagged] [--shards 16]
  */
 import { parseArgs } from 'node:util';
 import type { RespClient } from '../../test/support/resp-client.ts';
-import { type Options, ServerGroup } from '../../test/support/server-process.ts';
+import { ServerGroup } from '../../test/support/server-process.ts';
 import { peers, skeinsOn } from '../support/peers.ts';
-import { print, tableHead, tableLine } from '../support/run-options.ts';
+import { ResultPage } from '../support/result-page.ts';
+import { tableHead, tableLine } from '../support/run-options.ts';
 
 const POLICIES = ['lru', 'lfu', 'random']
   .flatMap((how) => [`allkeys-${how}`, `volatile-${how}`])
@@ -98,14 +99,23 @@ const { values } = parseArgs({
   options: {
     policies: { type: 'string', default: POLICIES.join() },
     traces: { type: 'string', default: Object.keys(TRACES).join() },
-    keys: { type: 'string', default: 'plain' },
-    shards: { type: 'string' },
+    keys: { type: 'string', default: 'plain,cold-tagged' },
+    shards: { type: 'string', default: '16' },
     requests: { type: 'string', default: '400000' },
     maxmemory: { type: 'string', default: '12mb' },
   },
 });
 const all = [...peers(), ...(await skeinsOn())];
-const skeinOptions: Options = values.shards === undefined ? {} : { shards: values.shards };
+const skeinOptions = { shards: values.shards };
+const page = new ResultPage('hit-ratio', 'The hit ratio of each eviction policy');
+page.add(
+  '',
+  `Each server is a cache with \`maxmemory ${values.maxmemory}\`, and Skein has ${values.shards} shards. ` +
+    `Each miss is followed by a SET of ${VALUE.length} bytes. The figures cover the second half of ${values.requests} requests.`,
+  'With `cold-tagged`, the least popular nine tenths of the keys share a hash tag, and thus a shard.',
+  'The servers need different amounts of memory per key, so the same limit holds different numbers of keys.',
+  '',
+);
 const servers = new ServerGroup();
 try {
   const clients: RespClient[] = [];
@@ -113,15 +123,16 @@ try {
     clients.push(
       await (await servers.start({ command, options: { maxmemory: values.maxmemory }, skeinOptions })).connect(),
     );
-  print(tableHead(['policy', 'trace', 'keys', ...all.map(([title]) => title)]));
+  page.add(tableHead(['policy', 'trace', 'keys', ...all.map(([title]) => title)]));
   for (const policy of values.policies.split(','))
     for (const name of values.traces.split(','))
       for (const layout of values.keys.split(',')) {
         const shares: number[] = [];
         for (const client of clients)
           shares.push(await replay(client, policy, TRACES[name], layout, Number(values.requests)));
-        print(tableLine([policy, name, layout, ...shares.map((share) => `${(100 * share).toFixed(1)} %`)]));
+        page.add(tableLine([policy, name, layout, ...shares.map((share) => `${(100 * share).toFixed(1)} %`)]));
       }
+  page.save();
 } finally {
   await servers.removeAll();
 }
