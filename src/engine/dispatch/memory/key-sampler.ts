@@ -234,13 +234,14 @@ export class KeySampler {
 
   /** Returns true if the key was used since it was sampled. Then it becomes a candidate again with its new score. */
   wasUsed(ks: Keyspace, h: Handle, candidate: Candidate): boolean {
-    if (this.choice === CHOICE.random || this.scoreOf(ks, h) >= candidate.score) return false;
+    if (this.choice === CHOICE.random || this.scoreOf(ks, h) >= Math.floor(candidate.score)) return false;
     this.offer(ks, candidate.db, h);
     return true;
   }
 
   private offer(ks: Keyspace, db: number, h: Handle): void {
-    const score = this.scoreOf(ks, h);
+    // A random fraction breaks ties between the integer scores. The pool would prefer the shard that is sampled first.
+    const score = this.scoreOf(ks, h) + this.ctx.random32() / 2 ** 33;
     if (!this.pool.wants(score)) return;
     ks.key(h);
     this.pool.offer(score, ks.shard, db, ks.hashOf(h), ks.kBuf, ks.kStart, ks.kEnd);

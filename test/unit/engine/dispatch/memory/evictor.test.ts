@@ -346,6 +346,19 @@ describe.each([2, 16])('with %i shards, and most keys under one hash tag', (shar
     );
   });
 
+  test.each(['a', 'b'])('keys with equal scores are evicted with the same probability, with the tag %s', (tag) => {
+    const server = limited('allkeys-lfu', { shards });
+    server.run('CONFIG', 'SET', 'lfu-decay-time', 0);
+    for (let i = 0; i < 9000; i++) {
+      server.run('SET', `{${tag}}:${i}`, 'v');
+      if (i % 9 === 0) server.run('SET', `plain:${i / 9}`, 'v');
+    }
+    fill(server, `{${tag}}:new`, 2000);
+    const [plain, tagged] = [exists(server, 'plain', 1000) / 1000, exists(server, `{${tag}}`, 9000) / 9000];
+    expect(tagged).toBeLessThan(0.9);
+    expect(Math.abs(plain - tagged)).toBeLessThan(0.12);
+  });
+
   test('other shards lose keys for a busy shard only when the limit is far exceeded', () => {
     const server = limited('allkeys-lru', { shards });
     survivors(server, '{a}');
