@@ -100,7 +100,7 @@ export class EntryApplier {
     const builds = new Map<number, PayloadBuild>();
     // Command names in records are uppercase, so this search avoids parsing most log entries twice.
     if (!entry.includes('RESTORE', 0, 'latin1')) return builds;
-    const args = new Args();
+    let args = new Args();
     for (const { shard, records } of partsOrEmpty(entry)) {
       if (shard < first || shard >= end) continue;
       const reader = new RequestReader();
@@ -109,7 +109,10 @@ export class EntryApplier {
         next = reader.read(records, at, records.length, args);
         if (next < 0) break;
         const build = args.count === 0 ? null : this.buildOf(args, shard);
-        if (build !== null) builds.set(records.byteOffset - entry.byteOffset + at, build);
+        if (build === null) continue;
+        builds.set(records.byteOffset - entry.byteOffset + at, build);
+        // The build may read its arguments in a later step, so the next record must not overwrite them.
+        args = new Args();
       }
     }
     return builds;

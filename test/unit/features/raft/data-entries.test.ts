@@ -37,6 +37,17 @@ describe('a log entry', () => {
     expect(follower.send('GET', A)).toBe('$1\r\n1\r\n');
   });
 
+  test('keeps the arguments of a long value that is built in steps, whatever record follows', () => {
+    const [leader, follower] = pair();
+    const document = JSON.stringify(Array(20_000).fill(1234));
+    leader.send('MULTI');
+    leader.send('JSON.SET', A, '$', document);
+    leader.send('SET', `{${A}}command`, 'RESTORE');
+    leader.send('EXEC');
+    follower.apply(leader.cut());
+    expect(follower.send('JSON.ARRLEN', A)).toBe(':20000\r\n');
+  });
+
   test.each([1, 2])(
     'includes a write together with the write it depends on, if both occur after read %i of a journal head',
     (reading) => {
