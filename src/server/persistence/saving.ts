@@ -8,6 +8,7 @@ import type { SaveMode } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
+import { MAX_FILE_LINE_BYTES } from '../../storage/files/aof-lines.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -152,10 +153,12 @@ export class Saving {
 
   /** Returns true if the journal has reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size. */
   isRewriteDue(): boolean {
-    const { settings, saves } = this.deps;
-    const [base, bytes] = [saves[SAVE.baseBytes], this.rewritableBytes()];
+    const { settings, saves, journal } = this.deps;
+    // The first line of an empty increment is no growth. Otherwise a small data set would be rewritten without end.
+    const base = saves[SAVE.baseBytes] + journal.shards * MAX_FILE_LINE_BYTES;
+    const bytes = this.rewritableBytes();
     if (bytes === 0 || bytes < settings.number('auto-aof-rewrite-min-size')) return false;
-    return ((bytes - base) * 100) / Math.max(base, 1) >= settings.number('auto-aof-rewrite-percentage');
+    return ((bytes - base) * 100) / base >= settings.number('auto-aof-rewrite-percentage');
   }
 
   /** Starts a snapshot or rewrite that is scheduled or due. Called ten times a second. */

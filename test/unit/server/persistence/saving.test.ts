@@ -1,0 +1,18 @@
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, onTestFinished, test } from 'vitest';
+import { createServer } from '../../../../src/embedded/embedded-server.ts';
+
+test('an idle server does not rewrite its AOF, however low the limits are', async () => {
+  const dir = mkdtempSync(join(tmpdir(), 'skein-saving-'));
+  const limits = { 'auto-aof-rewrite-min-size': 0, 'auto-aof-rewrite-percentage': 10 };
+  const server = await createServer({ dir, shards: 4, ...limits });
+  onTestFinished(async () => {
+    await server.close();
+    rmSync(dir, { recursive: true });
+  });
+  // Each step runs the periodic tasks.
+  for (let step = 0; step < 5; step++) await server.clock.advance(1000);
+  expect(server.db.call('INFO', 'persistence')).toContain('aof_rewrites:0');
+});
