@@ -36,7 +36,7 @@ function argumentCount(list: readonly CommandDocArgument[] = []): number {
  * A command with more arguments has more forms, so it is drawn more often. So is one that moves data between keys or
  * databases, because each side has its own shard and rules. Commands without keys, which flush, stay rare.
  */
-function weightOf({ spec }: Command): number {
+export function weightOf({ spec }: Command): number {
   if (spec.keys.length === 0) return 1;
   const forms = 3 + Math.min(argumentCount(spec.arguments), 12);
   return forms * (spec.keys.length > 1 ? 2 : 1) * (spec.otherDatabase === undefined ? 1 : 4);
@@ -64,9 +64,9 @@ export class CommandGenerator {
     this.payloads = payloads;
   }
 
-  /** Restricts the next commands to two types, so that they hit the same few keys. */
-  focus(): void {
-    this.types = [this.choice.one(TYPES), this.choice.one(TYPES)];
+  /** Restricts the next commands to a few types, so that they hit the same few keys. */
+  focus(types = [this.choice.one(TYPES), this.choice.one(TYPES)]): void {
+    this.types = types;
     this.writes = WEIGHTED_WRITES.filter((command) => this.isInFocus(command));
   }
 

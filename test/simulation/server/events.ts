@@ -1,0 +1,203 @@
+/**
+ * The faults, and what operators do meanwhile. To add one, add an entry: seeds then draw it, shrinking removes it, and
+ * the report counts it. An event that has to be undone must resolve only when it is undone.
+ */
+import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
+import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
+import { FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
+import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import type { Run } from './run.ts';
+import type { Server } from './server.ts';
+import type { TopologyName } from './topologies/list.ts';
+import { drawChange } from './workload/settings.ts';
+
+export interface EventKind {
+  readonly isFault: boolean;
+  /** True if the event holds messages or threads up while it lasts. */
+  readonly delays?: true;
+  /** The topologies in which the event occurs. The default is all. */
+  readonly topologies?: readonly TopologyName[];
+  /** `server` is the target, which is more often a leader or a master than not. */
+  run(run: Run, server: Server, choice: SeededChoice): unknown;
+}
+
+const GROUPS: readonly TopologyName[] = ['replicas', 'raft', 'cluster'];
+
+const drawDurationMs = (choice: SeededChoice): number => choice.one([20, 300, 1500, 4000]) * (0.5 + choice.fraction());
+
+const fault = (run: EventKind['run'], topologies?: readonly TopologyName[]): EventKind => ({
+  isFault: true,
+  run,
+  topologies,
+});
+const operation = (run: EventKind['run'], topologies?: readonly TopologyName[]): EventKind => ({
+  isFault: false,
+  run,
+  topologies,
+});
+const delaying = (kind: EventKind): EventKind => ({ ...kind, delays: true });
+const command = (...words: string[]): EventKind => operation((run, server) => run.call(server, ...words));
+
+function crash(server: Server, choice: SeededChoice, losesPower: boolean): void {
+  if (server.machine.process === null) return;
+  server.downMs = drawDurationMs(choice);
+  if (losesPower) server.machine.losePower();
+  else server.machine.process.end({ how: 'kill' });
+}
+
+/** Crashes the server between two of its next system calls on files, which an operator's command may cause. */
+async function crashInFiles(run: Run, server: Server, choice: SeededChoice): Promise<void> {
+  const { machine } = server;
+  let left = choice.between(1, choice.one([4, 20, 100]));
+  machine.beforeChange = (syscall) => {
+    if (--left !== 0) return;
+    run.history.note(server.name, `crashes before ${syscall}`);
+    crash(server, choice, choice.chance(0.5));
+  };
+  if (choice.chance(0.5)) void run.call(server, choice.one(['BGREWRITEAOF', 'BGSAVE']));
+  await run.sleep(1000);
+  left = 0;
+}
+
+/** Applies a fault of the disk for a while. `apply` returns the function that repairs it. */
+function diskFault(causesErrors: boolean, apply: (server: Server, choice: SeededChoice) => () => void): EventKind {
+  return fault(async (run, server, choice) => {
+    const { diskFaults, life } = server;
+    if (diskFaults.all > 0) return;
+    diskFaults.all++;
+    diskFaults.errors += Number(causesErrors);
+    life.hadDiskFault = true;
+    life.hadSystemError ||= causesErrors;
+    const repair = apply(server, choice);
+    await run.sleep(drawDurationMs(choice));
+    repair();
+    diskFaults.all = diskFaults.errors = 0;
+    run.history.note(server.name, 'has a healthy disk again');
+  });
+}
+
+async function partition(run: Run, server: Server, choice: SeededChoice): Promise<void> {
+  const others = run.servers.filter((other) => other !== server);
+  const shape = choice.one(['isolated', 'isolated', 'one link', 'cannot send', 'cannot receive']);
+  const pairs = (shape === 'one link' ? [choice.one(others)] : others).flatMap(({ ip }) => [
+    ...(shape === 'cannot receive' ? [] : [[server.ip, ip]]),
+    ...(shape === 'cannot send' ? [] : [[ip, server.ip]]),
+  ]);
+  run.history.note(server.name, `is partitioned: ${shape}`);
+  for (const [from, to] of pairs) run.network.cut(from, to);
+  await run.sleep(drawDurationMs(choice));
+  for (const [from, to] of pairs) run.network.mend(from, to);
+  run.history.note(server.name, 'is connected again');
+}
+
+/** Takes all free pages of the server, and denies it more memory. */
+async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): Promise<void> {
+  if (!life.isReady || life.isOutOfMemory || life.ending !== null) return;
+  life.isOutOfMemory = life.hadSystemError = true;
+  const { host, access } = life.acceptor!;
+  const taken: [PagePool, page: number, pages: number][] = [];
+  host.soon(() => {
+    for (const pool of life.isOutOfMemory ? access.pools : [])
+      for (const pages of [256, 16, 1].slice(0, choice.between(2, 3)))
+        for (let page: number; (page = pool.take(pages, false)) > 0; ) taken.push([pool, page, pages]);
+  });
+  await run.sleep(drawDurationMs(choice));
+  life.isOutOfMemory = false;
+  for (const [pool, page, pages] of taken) pool.giveAs(page, pages, false);
+}
+
+/**
+ * Holds latches for a moment, as a thread does that has lost its core. No operation of one thread overlaps another's,
+ * so commands would otherwise never have to wait and try again.
+ */
+async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Promise<void> {
+  if (!life.isReady || life.ending !== null) return;
+  const { host, memory } = life.acceptor!;
+  // The journal thread has the highest number, and takes no latch.
+  const thread = FIRST_WORKER + memory.shared.maxWorkers;
+  const { latches } = new ShardAccess(memory.shared, thread, thread, host);
+  const { scheduler } = run;
+  for (let left = 40; left > 0 && run.isUnderLoad && life.ending === null; left--) {
+    const latch = choice.one(latches);
+    const holdMs = choice.one([0.05, 1, 5]);
+    if (!latch.held() && latch.tryAcquire())
+      scheduler.at(scheduler.nowMs + holdMs, () => {
+        latch.release();
+        life.process.wakeWaiters();
+      });
+    await run.loop.pause(holdMs * 2 * choice.fraction());
+  }
+}
+
+export const EVENTS = {
+  // ---- faults
+  kill: fault((_, server, choice) => crash(server, choice, false)),
+  'power loss': fault((_, server, choice) => crash(server, choice, true)),
+  'power loss everywhere': fault((run, _, choice) => run.servers.map((server) => crash(server, choice, true)), GROUPS),
+  'crash in file I/O': fault(crashInFiles),
+  'full disk': diskFault(true, ({ machine: { disk } }, choice) => {
+    disk.freeBytes = choice.one([0, 100, 5000]);
+    return () => void (disk.freeBytes = Infinity);
+  }),
+  'failed syncs': diskFault(true, ({ machine }, choice) => {
+    machine.syncFailureChance = choice.one([0.1, 1]);
+    return () => void (machine.syncFailureChance = 0);
+  }),
+  'slow disk': delaying(
+    diskFault(false, ({ machine }, choice) => {
+      machine.diskSlowdown = choice.one([50, 500]) / machine.traits.syncMs;
+      return () => void (machine.diskSlowdown = 1);
+    }),
+  ),
+  'refused memory': fault(refuseMemory),
+  'busy latches': fault(holdLatches),
+  partition: delaying(fault(partition, GROUPS)),
+  'reset connections': fault((run, { ip }, choice) => {
+    for (const endpoint of run.network.endpointsOf(ip))
+      if (endpoint.isConnected && choice.chance(0.5))
+        for (const end of [endpoint, endpoint.peer]) end.fail('ECONNRESET');
+  }),
+  'slow network': delaying(
+    fault(async (run, _, choice) => {
+      run.network.slowdown = choice.one([20, 200]) / run.network.traits.latencyMs;
+      await run.sleep(drawDurationMs(choice));
+      run.network.slowdown = 1;
+    }),
+  ),
+  pause: delaying(
+    fault(async (run, server, choice) => {
+      const ms = drawDurationMs(choice);
+      server.life.hadDiskFault = true;
+      server.machine.process?.suspend(ms);
+      await run.loop.pause(ms);
+    }),
+  ),
+  'clock jump': fault(({ history }, server, choice) => {
+    server.machine.clockOffsetMs += choice.one([-1, 1]) * choice.one([30, 2000, 200_000]);
+    history.maxClockOffsetMs = Math.max(history.maxClockOffsetMs, server.machine.clockOffsetMs);
+  }),
+
+  // ---- operations
+  restart: operation((_, server) => server.isServing && server.stop()),
+  BGSAVE: command('BGSAVE'),
+  SAVE: command('SAVE'),
+  BGREWRITEAOF: command('BGREWRITEAOF'),
+  'DEBUG RELOAD': operation((run, server) => run.call(server, 'DEBUG', 'RELOAD'), ['single', 'replicas']),
+  'move connections': command('DEBUG', 'SHUFFLE-CLIENTS'),
+  'CLIENT KILL': operation((run, server, choice) =>
+    run.call(server, 'CLIENT', 'KILL', 'TYPE', choice.one(['normal', 'replica', 'master'])),
+  ),
+  'CLIENT PAUSE': operation((run, server, choice) =>
+    run.call(server, 'CLIENT', 'PAUSE', choice.one(['20', '500']), choice.one(['WRITE', 'ALL'])),
+  ),
+  'CONFIG SET': operation((run, server, choice) => run.configure(server, drawChange(choice, run.plan.features))),
+  'toggle the AOF': operation(
+    (run, server) => run.configure(server, { appendonly: server.settings['appendonly'] === 'yes' ? 'no' : 'yes' }),
+    ['single', 'replicas'],
+  ),
+  failover: operation((run, _, choice) => run.topology.failOver!(choice), GROUPS),
+  'forced failover': operation((run, _, choice) => run.topology.forceFailOver!(choice), ['replicas']),
+  'change the shape': operation((run, _, choice) => run.topology.reshape!(choice), GROUPS),
+} satisfies Record<string, EventKind>;
+
+export type EventName = keyof typeof EVENTS;

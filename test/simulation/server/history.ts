@@ -1,0 +1,203 @@
+/** What has happened in a run. The clients, the probe and the faults write it, and the oracles read it. */
+import { createHash } from 'node:crypto';
+import type { Value } from './oracles/values.ts';
+import type { Unit } from './plan.ts';
+import type { Life } from './server.ts';
+import type { Endpoint } from './world/network.ts';
+import type { Scheduler } from './world/scheduler.ts';
+
+/** A violated guarantee. Shrinking keeps the `oracle`, while the text may change. */
+export interface Failure {
+  readonly oracle: string;
+  readonly text: string;
+  /** The keys concerned, which select the lines of the trace that are shown. */
+  readonly keys: readonly string[];
+}
+
+/** A unit that a client has sent. Sequence numbers order everything in a run. */
+export interface Request {
+  readonly id: number;
+  readonly client: string;
+  readonly unit: Unit;
+  readonly db: number;
+  readonly resp: 2 | 3;
+  readonly sentSeq: number;
+  readonly sentMs: number;
+  attempts: number;
+  /** The socket of the last attempt. */
+  endpoint: Endpoint | null;
+  /** The replies to the unit's commands, or null if the client has not received them all. */
+  replies: Buffer[] | null;
+  answeredSeq: number;
+  answeredMs: number;
+  readonly executions: Execution[];
+}
+
+/** The use of one key by an execution. */
+export interface Access {
+  readonly seq: number;
+  readonly before: Value;
+  after: Value;
+  /** False for a key that is not an argument, and that the execution may not have read. */
+  isNamed: boolean;
+}
+
+/** One attempt of a server to run a request, or a change for which no known request is responsible. */
+export interface Execution {
+  readonly request: Request | null;
+  readonly life: Life;
+  readonly seq: number;
+  /** The number of the scheduler's task. */
+  readonly task: number;
+  readonly atMs: number;
+  /** The time at which the server accepted the connection of the request, or -Infinity if that is not known. */
+  readonly connectedMs: number;
+  /** The Unix time that the commands saw. */
+  readonly serverMs: number;
+  /** Data that expires at or before this Unix time may have been deleted by any server. */
+  readonly horizonMs: number;
+  /** True if it ran on a replica, or on a follower for a client that accepts stale data. */
+  readonly isStale: boolean;
+  /** By `keyId`. */
+  readonly accesses: Map<string, Access>;
+  /** True if a blocking command found no data. */
+  hasBlocked: boolean;
+  /** True if the server has deleted a key because another server has it now. */
+  isMove: boolean;
+  /** True if the server has rolled the execution back. */
+  isUndone: boolean;
+}
+
+/** A range of sequence numbers in which the guarantees allow acknowledged writes to be lost. */
+export interface LossWindow {
+  readonly fromSeq: number;
+  toSeq: number;
+  readonly includes: (keyId: string) => boolean;
+}
+
+export interface TraceLine {
+  readonly atMs: number;
+  readonly who: string;
+  readonly text: string | (() => string);
+  readonly kind: 'event' | 'log' | 'data';
+}
+
+export class History {
+  readonly requests: Request[] = [];
+  readonly executions: Execution[] = [];
+  readonly lossWindows: LossWindow[] = [];
+  /** The times in which a fault has delayed messages or threads. */
+  readonly delays: [fromMs: number, toMs: number][] = [];
+  readonly trace: TraceLine[] = [];
+  /** The faults and operations that have taken place, with their counts. */
+  readonly events = new Map<string, number>();
+  /** The hash of all bytes that the clients have received. */
+  readonly hash = createHash('sha1');
+  failure: Failure | null = null;
+  /** The largest amount by which any clock has been ahead. */
+  maxClockOffsetMs = 0;
+  private readonly scheduler: Scheduler;
+  private seq = 0;
+
+  constructor(scheduler: Scheduler) {
+    this.scheduler = scheduler;
+  }
+
+  nextSeq(): number {
+    return ++this.seq;
+  }
+
+  note(who: string, text: TraceLine['text'], kind: TraceLine['kind'] = 'event'): void {
+    this.trace.push({ atMs: this.scheduler.nowMs, who, text, kind });
+  }
+
+  addRequest(client: string, unit: Unit, db: number, resp: 2 | 3): Request {
+    const unanswered = { replies: null, answeredSeq: Infinity, answeredMs: Infinity };
+    const id = this.requests.length + 1;
+    const request = {
+      id,
+      client,
+      unit,
+      db,
+      resp,
+      sentSeq: this.nextSeq(),
+      sentMs: this.scheduler.nowMs,
+      attempts: 0,
+      endpoint: null,
+      ...unanswered,
+      executions: [],
+    };
+    this.requests.push(request);
+    return request;
+  }
+
+  /** Opens a loss window. The caller must set its end. */
+  allowLoss(includes: LossWindow['includes'] = () => true): LossWindow {
+    const window = { fromSeq: this.nextSeq(), toSeq: Number.POSITIVE_INFINITY, includes };
+    this.lossWindows.push(window);
+    return window;
+  }
+
+  /** Records the first failure, and stops the run. */
+  fail(oracle: string, text: string, keys: readonly string[] = []): void {
+    this.failure ??= { oracle, text, keys };
+    this.scheduler.stop();
+  }
+}
+
+/** Errors that say that the request has changed nothing, and that depend on the server's state, not on the data. */
+export const REFUSAL =
+  /^-(EXECABORT )?.*?\b(OOM|MISCONF|READONLY|CLUSTERDOWN|MOVED|ASK|TRYAGAIN|LOADING|NOREPLICAS|MASTERDOWN|BUSY|NOSPACE|CROSSSLOT|NOSCRIPT|UNBLOCKED|SNAPSHOT)\b/m;
+/** Errors that leave the outcome open. */
+const UNCERTAIN = /^-(UNSAVED|UNKNOWN|NOREPLY)\b/m;
+
+export type Outcome = 'acknowledged' | 'refused' | 'unknown';
+
+export function outcomeOf({ replies, unit }: Request): Outcome {
+  const last = replies?.[unit.resultAt];
+  if (last === undefined) return 'unknown';
+  const text = last.toString('latin1');
+  if (UNCERTAIN.test(text)) return 'unknown';
+  if (!text.startsWith('-')) return 'acknowledged';
+  return REFUSAL.test(text) || text.startsWith('-EXECABORT') ? 'refused' : 'acknowledged';
+}
+
+/**
+ * Returns the execution whose reply the client got, or may have got. The request's other executions must have left no
+ * trace, because nothing runs twice.
+ */
+export function finalExecution({ executions, answeredSeq }: Request): Execution | undefined {
+  return executions.findLast(({ seq, isUndone }) => seq < answeredSeq && !isUndone);
+}
+
+/** Returns what the oracles may assume about an execution's changes: they must, may or must not last. */
+export function fateOf(execution: Execution): 'lasts' | 'may last' | 'is void' {
+  const { request } = execution;
+  if (execution.isUndone) return 'is void';
+  // A blocked XREADGROUP has created its consumer.
+  if (request === null || execution.hasBlocked) return 'may last';
+  const outcome = outcomeOf(request);
+  if (execution !== finalExecution(request) || outcome === 'refused') return 'is void';
+  return outcome === 'acknowledged' ? 'lasts' : 'may last';
+}
+
+const MAX_SHOWN_WORDS = 14;
+
+/** Formats bytes for the trace. */
+export function shown(text: string, maxLength = 40): string {
+  const quoted = /^[!-~]+$/.test(text) ? text : JSON.stringify(text);
+  return quoted.length > maxLength ? `${quoted.slice(0, maxLength)}…(${text.length})` : quoted;
+}
+
+export function shownCommands(commands: readonly (readonly string[])[]): string {
+  const shownWords = (words: readonly string[]): string => {
+    const maxWords = /^(eval|fcall)/i.test(words[0]) ? 4 * MAX_SHOWN_WORDS : MAX_SHOWN_WORDS;
+    return (
+      words
+        .slice(0, maxWords)
+        .map((word) => shown(word))
+        .join(' ') + (words.length > maxWords ? ' …' : '')
+    );
+  };
+  return commands.map(shownWords).join('; ');
+}

@@ -1,0 +1,34 @@
+/** The places at which source-hooks.ts lets a run reach into the server, other than its thresholds. */
+import type { Plant } from '../../support/planted-server.ts';
+
+export const knobs = {
+  /** The initial value of byte positions. */
+  firstPosition: 0,
+  /** The initial value of counters. */
+  firstCount: 0,
+  /** Returns true if the operating system denies the running thread more shared memory. */
+  refusesMemory: (): boolean => false,
+};
+
+const plant = (file: string, text: string, replacement: string): Plant => ({ file, text, replacement });
+const before = (file: string, text: string, code: string): Plant => plant(file, text, `${code}; ${text}`);
+
+/** Each replacement may use `knobs`, and must not add a line. */
+export const KNOB_PLANTS: readonly Plant[] = [
+  before('native-free-shm/shared-bytes.ts', 'if (performance.now() <', 'if (knobs.refusesMemory()) return false'),
+  plant('src/storage/files/data-set.ts', 'start: 0 }', 'start: knobs.firstPosition }'),
+  plant('src/storage/journal/journal-memory.ts', '{ position: 0,', '{ position: knobs.firstPosition,'),
+  before(
+    'src/storage/journal/journal-memory.ts',
+    'initChain(words);',
+    'words.i32[GLOBAL.txBegun] = words.i32[GLOBAL.txEnded] = knobs.firstCount',
+  ),
+  before(
+    'src/storage/backlog/replication-memory.ts',
+    'words.ids.write(',
+    'words.f64[words.head] = knobs.firstPosition',
+  ),
+  plant('src/engine/pubsub/event-log.ts', 'control, 0, 2);', 'control, 0, 2); this.f64[HEAD] ||= knobs.firstPosition;'),
+  plant('src/engine/stats/client-records.ts', '1n)) + 1;', '1n)) + 1 + knobs.firstCount;'),
+  plant('src/storage/types/hashes/hash-value.ts', 'freshVersion = 0;', 'freshVersion = knobs.firstCount;'),
+];

@@ -1,0 +1,80 @@
+/** Once a run is quiet, replicas and members must equal their source, and each index must equal its keys. */
+import { inspect } from 'node:util';
+import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
+import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
+import type { Reply } from '../../../support/reply-reader.ts';
+import type { Run } from '../run.ts';
+import type { Server } from '../server.ts';
+import { callAll } from '../workload/connection.ts';
+import { EPOCH_MS } from '../world/machine.ts';
+import { policyOf } from './recovery.ts';
+import { ABSENT, keyId } from './values.ts';
+
+const QUERIES = ['*', '@a:{a|1|12}', 'a|b|x', '@c:[0 +inf]', '@n:[0 +inf]'];
+/** A key that changes by itself before this time is left out of the results of queries. */
+const LASTING_MS = 10 ** 8;
+
+/** Returns a difference between two servers that must be equal, or null. */
+export async function findDifference(run: Run): Promise<string | null> {
+  const { probe, twin } = run;
+  for (const [source, ...copies] of run.topology.copies()) {
+    const expected = probe.readAll(source.life);
+    for (const copy of copies) {
+      const found = probe.readAll(copy.life);
+      for (const id of new Set([...expected.keys(), ...found.keys()])) {
+        const [want, have] = [expected.get(id) ?? ABSENT, found.get(id) ?? ABSENT];
+        if (twin.isSame(want, have, probe.horizonMs) || isExempt(source, id)) continue;
+        run.suspectedKeys = [id];
+        const [wanted, had] = [want, have].map((value) => twin.visibleAt(value, probe.horizonMs).slice(0, 600));
+        return `${id} differs\n  ${source.name}: ${wanted}\n  ${copy.name}: ${had}`;
+      }
+    }
+  }
+  for (const servers of run.topology.copies()) {
+    const texts = await Promise.all(servers.map((server) => describeOtherState(run, server)));
+    const other = texts.findIndex((text) => text !== texts[0]);
+    if (other > 0)
+      return `libraries or indexes differ\n  ${servers[0].name}: ${texts[0]}\n  ${servers[other].name}: ${texts[other]}`;
+  }
+  return null;
+}
+
+/** In a Raft group, a key with the policy `none` exists only on the leader. */
+function isExempt({ settings }: Server, id: string): boolean {
+  return settings['raft-peers'] !== undefined && policyOf(settings, id) === POLICY.none;
+}
+
+/** Describes the function libraries, the definitions of the indexes, and the keys that some queries find. */
+export async function describeOtherState(run: Run, server: Server): Promise<string> {
+  // With READONLY, a follower answers from its own data.
+  const call = async (commands: Words[]) =>
+    (await callAll(run, server.ip, [['READONLY'], ...commands], 5000))?.slice(1) ?? [];
+  const [libraries, names] = await call([['FUNCTION', 'LIST', 'WITHCODE'], ['FT._LIST']]);
+  const indexes = Array.isArray(names) ? (names as string[]).sort() : [];
+  const infos = await call(indexes.map((name) => ['FT.INFO', name]));
+  const found = await call(
+    indexes.flatMap((name) => QUERIES.map((query) => ['FT.SEARCH', name, query, 'NOCONTENT', 'LIMIT', '0', '1000'])),
+  );
+  const state = run.probe.readAll(server.life);
+  const lasts = (key: string): boolean => {
+    const value = state.get(keyId(0, key)) ?? ABSENT;
+    const [now, later] = [0, LASTING_MS].map((ms) => run.twin.visibleAt(value, EPOCH_MS + ms));
+    return now === later && !isExempt(server, keyId(0, key));
+  };
+  const keysOf = (reply: Reply) =>
+    reply instanceof Map
+      ? (reply.get('results') as Map<string, string>[])
+          .map((hit) => hit.get('id')!)
+          .filter(lasts)
+          .sort()
+      : reply;
+  const definitionOf = (info: Reply) =>
+    info instanceof Map ? ['index_name', 'index_definition', 'attributes'].map((part) => info.get(part)) : info;
+  const show = (value: unknown): string =>
+    inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null });
+  return show([
+    Array.isArray(libraries) ? libraries.map(show).sort() : libraries,
+    infos.map(definitionOf),
+    found.map(keysOf),
+  ]);
+}

@@ -1,0 +1,97 @@
+/**
+ * Checks that each key has one history, on whichever servers its requests ran: an acknowledged request finds the value
+ * that the last acknowledged write left, or one that a request with an unknown outcome made of it. A lost write, a
+ * write that runs twice or in spite of an error, a stale read, and a key that a migration drops all break this chain.
+ */
+import { type Access, type Execution, fateOf, type History, type LossWindow } from '../history.ts';
+import type { Twin } from './twin.ts';
+import { ABSENT, isServersOwn, type Value } from './values.ts';
+
+interface Version {
+  readonly value: Value;
+  /** The execution that has made the version, or null for the initial one. */
+  readonly origin: Execution | null;
+  /** A request that is sent after this sequence number must not see the version. */
+  visibleUntil: number;
+}
+
+const MAX_SHOWN = 400;
+
+export function checkKeyHistories(history: History, twin: Twin): void {
+  const uses = new Map<string, [Execution, Access][]>();
+  for (const execution of history.executions) {
+    if (fateOf(execution) === 'is void' || execution.isMove) continue;
+    for (const [id, access] of execution.accesses) {
+      if (!access.isNamed && access.before === access.after) continue;
+      if (!uses.has(id)) uses.set(id, []);
+      uses.get(id)!.push([execution, access]);
+    }
+  }
+  let first: { seq: number; id: string; text: string } | null = null;
+  for (const [id, list] of uses) {
+    if (isServersOwn(id)) continue;
+    const key = new KeyHistory(
+      twin,
+      history.lossWindows.filter((window) => window.includes(id)),
+    );
+    for (const [execution, access] of list.sort(([, a], [, b]) => a.seq - b.seq)) {
+      const text = key.add(execution, access);
+      if (text !== null && access.seq < (first?.seq ?? Infinity)) first = { seq: access.seq, id, text };
+      if (text !== null) break;
+    }
+  }
+  if (first !== null) history.fail('key history', `${first.id}: ${first.text}`, [first.id]);
+}
+
+class KeyHistory {
+  private readonly twin: Twin;
+  private readonly windows: readonly LossWindow[];
+  private readonly versions: Version[] = [{ value: ABSENT, origin: null, visibleUntil: Infinity }];
+  /** The versions that a write may find, oldest first. */
+  private current = [...this.versions];
+  /** The sequence number of the last execution that has ruled out versions. */
+  private confirmedSeq = 0;
+
+  constructor(twin: Twin, windows: readonly LossWindow[]) {
+    this.twin = twin;
+    this.windows = windows;
+  }
+
+  /** Adds the next use of the key. Returns the violation, or null. */
+  add(execution: Execution, { seq, before, after }: Access): string | null {
+    const { request, horizonMs } = execution;
+    const lasts = fateOf(execution) === 'lasts';
+    const writes = !this.twin.isSame(before, after, execution.serverMs);
+    const isFound = ({ value }: Version): boolean => this.twin.isSame(value, before, horizonMs);
+    const mayBeOld =
+      execution.isStale || this.windows.some((one) => one.fromSeq <= seq && one.toSeq >= this.confirmedSeq);
+    const found = this.current.find(isFound);
+    if (found === undefined) {
+      const sinceSeq = mayBeOld ? 0 : writes || request === null ? Infinity : request.sentSeq;
+      const isExplained = this.versions.findLast((one) => one.visibleUntil >= sinceSeq && isFound(one)) !== undefined;
+      if (!isExplained) return lasts ? this.describe(execution, before) : null;
+    }
+    const made = { value: after, origin: execution, visibleUntil: Infinity };
+    const isConfirmed =
+      lasts && !execution.isStale && !this.windows.some((one) => one.fromSeq <= seq && seq <= one.toSeq);
+    if (isConfirmed && (writes || found !== undefined || mayBeOld)) {
+      // A read rules out only older versions. A newer one may belong to a write that is not committed yet.
+      const outdated = writes || found === undefined ? this.current.length : this.current.indexOf(found);
+      for (const version of this.current.splice(0, outdated)) version.visibleUntil = request!.answeredSeq;
+      this.confirmedSeq = seq;
+    }
+    if (before !== after || this.current.length === 0) {
+      this.versions.push(made);
+      this.current.push(made);
+    }
+    return null;
+  }
+
+  private describe({ request, life, horizonMs }: Execution, found: Value): string {
+    const show = (value: Value): string => this.twin.visibleAt(value, horizonMs).slice(0, MAX_SHOWN);
+    const originOf = ({ origin }: Version): string =>
+      origin?.request ? `request #${origin.request.id}` : 'no request';
+    const expected = this.current.slice(-3).map((version) => `\n  ${show(version.value)} (from ${originOf(version)})`);
+    return `request #${request!.id} at ${life.server.name} found\n  ${show(found)}\nbut the value must be${expected.join(' or')}`;
+  }
+}

@@ -1,0 +1,37 @@
+/** After FLUSHALL, with all clients gone, a server must hold nothing that it took for them. */
+import { isLatchFree } from '../../../../native-free-shm/sync/latch.ts';
+import { INTEREST, SHARD } from '../../../../src/storage/shard/shared-memory.ts';
+import type { Run } from '../run.ts';
+import type { Server } from '../server.ts';
+
+/** What the tables of an empty shard may keep. */
+const EMPTY_SHARD_BYTES = 1024;
+/** The peers of a server, each with a few connections. */
+const MAX_SOCKETS_PER_PEER = 8;
+
+/** Returns something that a server still holds, or null. */
+export async function findLeak(run: Run, server: Server): Promise<string | null> {
+  const { access } = server.life.acceptor!;
+  for (const [shard, { i32 }] of access.headers.entries()) {
+    const bytes = access.spaces[shard].arena.liveBytes();
+    const interest = i32[SHARD.interest] & ~INTEREST.tracking;
+    if (!isLatchFree(i32, SHARD.latch)) return `the latch of shard ${shard} is not free`;
+    if (interest !== 0) return `shard ${shard} has waiters, watches or key locks (${interest})`;
+    if (bytes > EMPTY_SHARD_BYTES) return `shard ${shard} uses ${bytes} bytes`;
+  }
+  const { disk, process } = server.machine;
+  const files = disk.files();
+  const temporary = files.find(([path]) => /\/temp-/.test(path));
+  if (temporary !== undefined && server.lives.length === 1 && !server.life.hadSystemError)
+    return `${temporary[0]} is left`;
+  const open = [...process!.descriptors.values()];
+  if (open.some((file) => file.links === 0 || file.descriptors > 1))
+    return `a removed file is open, or a file is open twice`;
+  const sockets = run.network.endpointsOf(server.ip).filter(({ peer }) => !peer.isForgotten);
+  if (sockets.length > MAX_SOCKETS_PER_PEER * (run.servers.length - 1)) return `${sockets.length} sockets are open`;
+  const info = await run.info(server, 'clients');
+  const held = ['blocked_clients', 'watching_clients', 'pubsub_clients', 'tracking_clients'].find(
+    (name) => Number(info[name]) > 0,
+  );
+  return held === undefined ? null : `${held} is ${info[held]}`;
+}

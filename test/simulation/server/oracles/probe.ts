@@ -1,0 +1,256 @@
+/**
+ * Observes the servers' command handlers, and records each execution with the values of its keys before and after it.
+ * In one thread that is the true order of all operations, so no oracle has to search for a linearization.
+ *
+ * To tell which request a handler runs for, even after forwarding, queueing or blocking, each request spells its
+ * command names in a mix of upper and lower case that no other pending request with these arguments has.
+ */
+import type { Command } from '../../../../src/engine/api/command.ts';
+import type { DataHandler } from '../../../../src/engine/api/command-spec.ts';
+import { OperationContext } from '../../../../src/engine/api/operation-context.ts';
+import { FLAG } from '../../../../src/engine/api/spec/spec.ts';
+import { ShardRouter } from '../../../../src/engine/dispatch/shard-router.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
+import type { Args } from '../../../../src/resp/args.ts';
+import { GENERIC_EVENT, LIFECYCLE_EVENT } from '../../../../src/storage/keyspace/key-events.ts';
+import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
+import { PROCESS, STATE } from '../../../../src/storage/shard/shared-memory.ts';
+import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
+import type { Access, Execution, History, Request } from '../history.ts';
+import { LIVES, type Life } from '../server.ts';
+import { EPOCH_MS, THREADS } from '../world/machine.ts';
+import type { Scheduler } from '../world/scheduler.ts';
+import { ABSENT, keyId, type State, type Value, ValueReader } from './values.ts';
+
+/** Arguments are compared by this many of their first bytes. */
+const COMPARED_BYTES = 48;
+const COMPARED_WORDS = 12;
+const SPELLING_ATTEMPTS = 24;
+/** The databases that generated commands use. */
+const DATABASES = 5;
+
+/** A command of a request. */
+interface Part {
+  readonly request: Request;
+  readonly index: number;
+}
+
+let active: Probe | null = null;
+
+export class Probe {
+  readonly values = new ValueReader();
+  /** The commands whose handlers have run for clients. */
+  readonly commands = new Set<string>();
+  private readonly history: History;
+  private readonly scheduler: Scheduler;
+  private readonly choice: SeededChoice;
+  private readonly parts = new Map<string, Part>();
+  private readonly routers = new WeakMap<OperationContext, ShardRouter>();
+  /** The indexes of the commands that each execution has run. */
+  private readonly indexes = new WeakMap<Execution, Set<number>>();
+  /** The executions of the running operation. */
+  private unpublished: Execution[] = [];
+  private isInHandler = false;
+
+  constructor(history: History, scheduler: Scheduler, choice: SeededChoice) {
+    this.history = history;
+    this.scheduler = scheduler;
+    this.choice = choice;
+  }
+
+  /** Observes the servers while `run` runs. */
+  during(run: () => void): void {
+    active = this;
+    try {
+      run();
+    } finally {
+      active = null;
+    }
+  }
+
+  get horizonMs(): number {
+    return EPOCH_MS + this.scheduler.nowMs + this.history.maxClockOffsetMs;
+  }
+
+  /** Returns the name with which a request must send a command, or null if all its spellings are in use. */
+  spell(request: Request, index: number, words: Words): string | null {
+    const isBlocking = COMMANDS.byName(words[0])?.spec.flags.includes('blocking') === true;
+    for (let attempt = 0; attempt < SPELLING_ATTEMPTS; attempt++) {
+      const name = words[0].replace(/[A-Z]/g, (letter) => (this.choice.chance(0.5) ? letter.toLowerCase() : letter));
+      if (name === name.toLowerCase() || name === name.toUpperCase()) continue;
+      const text = identityOf([name, ...words.slice(1, COMPARED_WORDS)], isBlocking);
+      const user = this.parts.get(text)?.request;
+      if (user !== undefined && (user.replies === null || attempt < SPELLING_ATTEMPTS / 2)) continue;
+      this.parts.set(text, { request, index });
+      return name;
+    }
+    return null;
+  }
+
+  readAll(life: Life): State {
+    life.acceptor!.access.followPools();
+    return this.values.readAll(life.acceptor!.access.spaces);
+  }
+
+  /** Records the data that a process has loaded, unless that is known. */
+  recordLoaded(life: Life): void {
+    life.loaded ??= { state: this.readAll(life), seq: this.history.nextSeq(), horizonMs: this.horizonMs };
+  }
+
+  // ---- called by the hooks
+
+  runHandler(command: Command, run: DataHandler, ...call: Parameters<DataHandler>): void {
+    const [ctx, args, reply] = call as unknown as [OperationContext, Args, Parameters<DataHandler>[2]];
+    const life = this.currentLife();
+    if (life !== null && ctx.origin.obeysUpstream) life.hasReceivedData = true;
+    if (life === null || ctx.isRecord || this.isInHandler) return run(...call);
+    this.recordLoaded(life);
+    this.commands.add(command.fullName);
+    const execution = this.executionOf(life, ctx, command, args);
+    const { db } = ctx;
+    const named = this.keysOf(ctx, command, args);
+    const isWide = command.spec.keys.length === 0 || Boolean(command.spec.readsUnnamedKeys?.(args));
+    const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, named));
+    const isNamed = (id: string): boolean => named.some((key) => id === keyId(db, key));
+    const before = read();
+    for (const [id, value] of before) this.access(execution, id, value).isNamed ||= isNamed(id);
+    const start = reply.pos;
+    this.isInHandler = true;
+    try {
+      run(...call);
+    } finally {
+      this.isInHandler = false;
+    }
+    execution.hasBlocked = reply.pos === start && (command.flagBits & FLAG.blocking) !== 0;
+    if ((command.flagBits & (FLAG.write | FLAG.may_replicate)) === 0) return;
+    const after = read();
+    for (const id of new Set([...before.keys(), ...after.keys()]))
+      this.access(execution, id, ABSENT).after = after.get(id) ?? ABSENT;
+  }
+
+  /** Records a deletion outside of a handler: an eviction, a step of FT.DROPINDEX with DD, or the end of a move. */
+  onDeletion(ctx: OperationContext, ks: Keyspace, db: number, key: Buffer, isEviction: boolean): void {
+    const life = this.currentLife();
+    if (life === null || this.isInHandler || ctx.isRecord) return;
+    this.recordLoaded(life);
+    const before = this.values.read(ks, db, key);
+    const execution = this.begin(null, life, ctx);
+    execution.isMove = !isEviction && !(ctx.args.count > 0 && ctx.args.equalsIgnoreCase(0, 'ft.dropindex'));
+    this.access(execution, keyId(db, key.toString('latin1')), before).after = ABSENT;
+  }
+
+  endOperation(isUndone: boolean): void {
+    for (const execution of this.unpublished.splice(0))
+      execution.isUndone = isUndone && execution.task === this.scheduler.tasks;
+  }
+
+  /** Returns the process whose thread is running, or null. */
+  currentLife(): Life | null {
+    const loop = this.scheduler.current;
+    const thread = loop === null || loop.hasEnded ? undefined : THREADS.get(loop);
+    return thread === undefined ? null : LIVES.get(thread.process)!;
+  }
+
+  /** Returns the execution that this call continues, or begins a new one. */
+  private executionOf(life: Life, ctx: OperationContext, command: Command, args: Args): Execution {
+    const words = Array.from({ length: Math.min(args.count, COMPARED_WORDS) }, (_, i) =>
+      args.buf.toString('latin1', args.starts[i], Math.min(args.ends[i], args.starts[i] + COMPARED_BYTES)),
+    );
+    const part = this.parts.get(identityOf(words, command.parent === null && (command.flagBits & FLAG.blocking) !== 0));
+    if (part === undefined) return this.begin(null, life, ctx);
+    const last = part.request.executions.at(-1);
+    const continues = last?.task === this.scheduler.tasks && !last.isUndone && !this.indexes.get(last)!.has(part.index);
+    const execution = continues ? last : this.begin(part.request, life, ctx);
+    this.indexes.set(execution, (this.indexes.get(execution) ?? new Set<number>()).add(part.index));
+    return execution;
+  }
+
+  private begin(request: Request | null, life: Life, ctx: OperationContext): Execution {
+    const { history, scheduler } = this;
+    const execution: Execution = {
+      request,
+      life,
+      seq: history.nextSeq(),
+      task: scheduler.tasks,
+      atMs: scheduler.nowMs,
+      connectedMs: ctx.session === null ? -Infinity : scheduler.nowMs - (ctx.monotonicMs - ctx.session.createdMs),
+      serverMs: ctx.nowMs,
+      horizonMs: this.horizonMs,
+      isStale: (ctx.process[PROCESS.state] & STATE.replica) !== 0 && life.server.settings['raft-peers'] === undefined,
+      accesses: new Map(),
+      hasBlocked: false,
+      isMove: false,
+      isUndone: false,
+    };
+    history.executions.push(execution);
+    request?.executions.push(execution);
+    if (!ctx.isBatch) this.unpublished.length = 0;
+    else this.unpublished.push(execution);
+    const what =
+      request === null
+        ? `${ctx.args.count > 0 ? ctx.args.textPrefix(0, 20) : 'maintenance'} on its own`
+        : `#${request.id}`;
+    const changed = () => [...execution.accesses].filter(([, one]) => one.before !== one.after).map(([id]) => id);
+    const text = () =>
+      `runs ${what}${execution.isUndone ? ', and undoes it' : ''}${changed().length > 0 ? `, changing ${changed()}` : ''}`;
+    history.note(life.server.name, text, 'data');
+    return execution;
+  }
+
+  private access({ accesses }: Execution, id: string, before: Value): Access {
+    if (!accesses.has(id)) accesses.set(id, { seq: this.history.nextSeq(), before, after: before, isNamed: false });
+    return accesses.get(id)!;
+  }
+
+  private keysOf(ctx: OperationContext, command: Command, args: Args): string[] {
+    if (!this.routers.has(ctx)) this.routers.set(ctx, new ShardRouter(ctx, ctx.ks.hasher));
+    const router = this.routers.get(ctx)!;
+    return Array.from({ length: Math.max(router.keysOf(command, args), 0) }, (_, i) =>
+      args.buf.toString('latin1', args.starts[router.keyArgs[i]], args.ends[router.keyArgs[i]]),
+    );
+  }
+
+  private readKeys(ctx: OperationContext, command: Command, ownDb: number, keys: readonly string[]): State {
+    const state: State = new Map();
+    const dbs = command.spec.otherDatabase === undefined ? [ownDb] : Array.from({ length: DATABASES }, (_, db) => db);
+    for (const key of keys) {
+      const bytes = Buffer.from(key, 'latin1');
+      const ks = ctx.spaces[ctx.shardOfKey(bytes, 0, bytes.length)];
+      for (const db of dbs) if (db < ks.databases) state.set(keyId(db, key), this.values.read(ks, db, bytes));
+    }
+    return state;
+  }
+}
+
+/** Only the name identifies a blocking command, because a follower rewrites its timeout when it resends it. */
+function identityOf(words: Words, isBlocking: boolean): string {
+  return isBlocking ? words[0] : words.map((word) => word.slice(0, COMPARED_BYTES)).join('\0');
+}
+
+// ---- the hooks
+
+for (const command of COMMANDS.byId) {
+  const { run } = command;
+  if (run === null) continue;
+  const observed: DataHandler = (...call) =>
+    active === null ? run(...call) : active.runHandler(command, run, ...call);
+  Object.assign(command, { run: observed });
+}
+
+const { prototype } = OperationContext;
+const { publish, discardEffects, signalKeyEvent } = prototype;
+prototype.publish = function (this: OperationContext) {
+  active?.endOperation(false);
+  return publish.call(this);
+};
+prototype.discardEffects = function (this: OperationContext) {
+  active?.endOperation(true);
+  discardEffects.call(this);
+};
+prototype.signalKeyEvent = function (this: OperationContext, ks, db, buf, start, end, event) {
+  signalKeyEvent.call(this, ks, db, buf, start, end, event);
+  const isEviction = event === LIFECYCLE_EVENT.evicted;
+  if (isEviction || event === GENERIC_EVENT.del || event === null)
+    active?.onDeletion(this, ks, db, Buffer.from(buf.subarray(start, end)), isEviction);
+};

@@ -1,0 +1,106 @@
+/** Checks each connection's requests: their order, and that nothing is taken for a client that is known to be gone. */
+import { COMMANDS } from '../../../../src/features/list.ts';
+import { type Execution, fateOf, finalExecution, type History, type Request } from '../history.ts';
+import type { Server } from '../server.ts';
+import type { Endpoint } from '../world/network.ts';
+import type { Twin } from './twin.ts';
+import { ABSENT } from './values.ts';
+
+/** The time within which a member passes news on to the leader, unless a fault delays it. */
+const FORWARDING_MS = 200;
+/** A leader reports a member as unreachable after about two election timeouts. */
+const UNREACHABLE_ELECTIONS = 3;
+
+export function isBlocking({ unit: { commands } }: Request): boolean {
+  return commands.length === 1 && COMMANDS.byName(commands[0][0])?.spec.flags.includes('blocking') === true;
+}
+
+const hasChanged = ({ accesses }: Execution, twin: Twin, nowMs: number): boolean =>
+  [...accesses.values()].some(({ before, after }) => !twin.isSame(before, after, nowMs));
+
+/** The acknowledged requests of a connection must have run in the order in which they were sent. */
+export function checkOrder(history: History): void {
+  const last = new Map<Endpoint | null, Execution>();
+  for (const request of history.requests) {
+    const execution = finalExecution(request);
+    if (execution === undefined || fateOf(execution) !== 'lasts' || request.attempts !== 1) continue;
+    const earlier = last.get(request.endpoint);
+    last.set(request.endpoint, execution);
+    if (earlier === undefined) continue;
+    // A sorted batch runs the commands of different shards in any order, but within one task.
+    const keys = [...execution.accesses].filter(([id, { seq }]) => seq < (earlier.accesses.get(id)?.seq ?? 0));
+    if (execution.task < earlier.task || keys.length > 0)
+      return history.fail('order', `request #${request.id} ran before request #${earlier.request!.id}`, [
+        ...execution.accesses.keys(),
+      ]);
+  }
+}
+
+/**
+ * A server must not serve a blocked client after it has read the end of the client's connection. A leader must stop
+ * serving the blocked clients of a member that has died, and a member must not resend for a client that has left.
+ */
+export function checkDepartures(history: History, twin: Twin, servers: readonly Server[]): void {
+  for (const request of history.requests) {
+    const run = finalExecution(request);
+    if (run === undefined || run.hasBlocked || request.replies !== null || request.attempts !== 1) continue;
+    const socket = request.endpoint!.peer;
+    const entry = servers.find(({ ip }) => ip === socket.machine)!;
+    const blocked = request.executions.findLast(({ hasBlocked, life }) => hasBlocked && life === run.life);
+    const electionMs = Number(entry.settings['raft-election-timeout']);
+    const diedMs = entry.lives.find(({ endSeq }) => endSeq > request.sentSeq)?.endMs ?? Infinity;
+    const isDelayed = (sinceMs: number): boolean =>
+      history.delays.some(([from, to]) => from < run.atMs && to > sinceMs);
+    const { sawDepartureMs } = socket;
+    let problem = '';
+    if (
+      blocked !== undefined &&
+      entry === run.life.server &&
+      blocked.atMs < sawDepartureMs &&
+      sawDepartureMs < run.atMs
+    )
+      problem = 'was served after its client had left';
+    else if (
+      blocked !== undefined &&
+      run.atMs > sawDepartureMs + FORWARDING_MS &&
+      !isDelayed(sawDepartureMs) &&
+      diedMs > run.atMs
+    )
+      problem = 'was served long after its client had left another member';
+    else if (blocked !== undefined && run.atMs > diedMs + UNREACHABLE_ELECTIONS * electionMs && !isDelayed(diedMs))
+      problem = `was served long after ${entry.name} had died`;
+    else if (
+      run.connectedMs > sawDepartureMs + FORWARDING_MS &&
+      run.atMs > request.sentMs + 2 * electionMs &&
+      run.life.server !== entry &&
+      !isDelayed(run.connectedMs - FORWARDING_MS)
+    )
+      problem = 'was sent to a new leader long after its client had left';
+    if (problem !== '' && hasChanged(run, twin, run.horizonMs))
+      history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
+  }
+}
+
+/** A transaction must not run if a watched key has changed since the WATCH. */
+export function checkWatches(history: History, twin: Twin): void {
+  for (const [i, request] of history.requests.entries()) {
+    const watch = history.requests[i - 1];
+    if (!request.unit.watches || watch?.unit.lines[0]?.[0] !== 'WATCH' || watch.endpoint !== request.endpoint) continue;
+    const [from, to] = [finalExecution(watch), finalExecution(request)];
+    if (!from || !to || fateOf(from) !== 'lasts' || fateOf(to) !== 'lasts' || String(watch.replies![0]) !== '+OK\r\n')
+      continue;
+    const [id] = from.accesses.keys();
+    const changes = (other: Execution): boolean => {
+      const { before, after } = other.accesses.get(id) ?? { before: ABSENT, after: ABSENT };
+      return (
+        other.seq > from.seq &&
+        other.seq < to.seq &&
+        fateOf(other) === 'lasts' &&
+        !twin.isSame(before, after, other.horizonMs)
+      );
+    };
+    const other = history.executions.find(changes);
+    if (other)
+      history.fail('WATCH', `request #${request.id} ran, although #${other.request!.id} had changed ${id}`, [id]);
+  }
+}

@@ -1,0 +1,85 @@
+/** The values of keys, as the oracles read and compare them. */
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
+import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
+import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
+import { isHistoryKey } from '../../../../src/storage/keyspace/own-keys.ts';
+import { payloadOf } from '../../../../src/storage/keyspace/rdb/rdb-payload.ts';
+
+/** What a value means, whatever its encoding is. */
+export interface Meaning {
+  readonly text: string;
+  /** The fields of a hash, each with its expiry time. */
+  readonly fields?: readonly (readonly [text: string, expiresAt: number])[];
+}
+
+export interface Value {
+  /** The result of DUMP in latin1, or '' if the key does not exist. */
+  readonly payload: string;
+  /** The Unix time in ms, or Infinity. */
+  readonly expiresAt: number;
+  /** A cache for `Twin.visibleAt`. */
+  meaning?: Meaning;
+}
+
+/** The existing keys of a server, by `keyId`. */
+export type State = Map<string, Value>;
+
+export const ABSENT: Value = { payload: '', expiresAt: Number.POSITIVE_INFINITY };
+/** The database of the sessions of CLIENT ONCE. */
+const SESSION_DB = 15;
+
+export function keyId(db: number, key: string): string {
+  return `${db}/${key}`;
+}
+
+export function parseKeyId(id: string): { db: number; key: string } {
+  const slash = id.indexOf('/');
+  return { db: Number(id.slice(0, slash)), key: id.slice(slash + 1) };
+}
+
+/** Returns true for a key that the server changes on its own: a session of CLIENT ONCE, or the history of a key. */
+export function isServersOwn(id: string): boolean {
+  const { db, key } = parseKeyId(id);
+  return (
+    db === SESSION_DB ||
+    key.includes('skein:') ||
+    (key.includes(':history') && isHistoryKey(Buffer.from(key, 'latin1'), 0, key.length))
+  );
+}
+
+/** Reads values straight from the shards, without a command, so that the server notices nothing. */
+export class ValueReader {
+  /** Values with equal bytes are one object, which makes most comparisons cheap. */
+  private readonly known = new Map<string, Value[]>();
+
+  read(ks: Keyspace, db: number, key: Buffer): Value {
+    const entry = ks.find(db, ks.hasher.hash(key, 0, key.length), key, 0, key.length);
+    return entry === 0 ? ABSENT : this.valueOf(ks, entry);
+  }
+
+  readAll(spaces: readonly Keyspace[]): State {
+    const state: State = new Map();
+    for (const ks of spaces) {
+      for (const db of ks.openDatabases) {
+        const entries: Handle[] = [];
+        if (db < ks.databases) ks.forEach(db, (entry) => entries.push(entry));
+        for (const entry of entries) {
+          ks.key(entry);
+          state.set(keyId(db, ks.kBuf.toString('latin1', ks.kStart, ks.kEnd)), this.valueOf(ks, entry));
+        }
+      }
+    }
+    return state;
+  }
+
+  private valueOf(ks: Keyspace, entry: Handle): Value {
+    const { buf, pos } = payloadOf(ks, entry, false);
+    const expiresAt = ks.expiryOf(entry) === NO_EXPIRY ? Number.POSITIVE_INFINITY : ks.expiryOf(entry);
+    // A payload ends with its CRC-64.
+    const checksum = buf.toString('latin1', pos - 8, pos);
+    let values = this.known.get(checksum);
+    if (values === undefined) this.known.set(checksum, (values = []));
+    const found = values.find((value) => value.expiresAt === expiresAt && value.payload.length === pos);
+    return found ?? values[values.push({ payload: buf.toString('latin1', 0, pos), expiresAt }) - 1];
+  }
+}

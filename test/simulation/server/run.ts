@@ -1,0 +1,407 @@
+/**
+ * One run of a plan.
+ *
+ *   start ──► for each round: load and faults ──► repair ──► liveness ──► copies ──► read all keys ──► history oracles
+ *         ──► restart all servers, and check again ──► FLUSHALL ──► leaks
+ */
+import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import { type Reply, ReplyError } from '../../support/reply-reader.ts';
+import { EVENTS, type EventKind } from './events.ts';
+import { History, outcomeOf, type Request, shown, shownCommands } from './history.ts';
+import { describeOtherState, findDifference } from './oracles/copies.ts';
+import { checkKeyHistories } from './oracles/key-histories.ts';
+import { findLeak } from './oracles/leaks.ts';
+import { Probe } from './oracles/probe.ts';
+import { checkRecovery } from './oracles/recovery.ts';
+import { checkDepartures, checkOrder, checkWatches, isBlocking } from './oracles/requests.ts';
+import type { Twin } from './oracles/twin.ts';
+import { isServersOwn, parseKeyId } from './oracles/values.ts';
+import type { Plan, Round, Settings, Step } from './plan.ts';
+import { type Life, Server, type SettingsPeriod } from './server.ts';
+import { applyThresholds } from './thresholds.ts';
+import { TOPOLOGIES, type Topology } from './topologies/list.ts';
+import { ipOf } from './topologies/single.ts';
+import { Client } from './workload/client.ts';
+import { callAll } from './workload/connection.ts';
+import { LibraryClient } from './workload/library-client.ts';
+import { QUIET_SETTINGS } from './workload/settings.ts';
+import { single } from './workload/units.ts';
+import { Machine } from './world/machine.ts';
+import { Network } from './world/network.ts';
+import { EventLoop, Scheduler } from './world/scheduler.ts';
+
+/** Once the faults are over, everything that is awaited must happen within this virtual time. */
+const LIVENESS_MS = 60_000;
+/** Retransmissions and blocked threads outlast their fault by up to this long. */
+const AFTERMATH_MS = 600;
+const CALL_TIMEOUT_MS = 5000;
+/** After this time, an operator restarts a server that has not recovered from an error of its disk. */
+const RESTART_AFTER_MS = 5000;
+
+export class Run {
+  readonly plan: Plan;
+  readonly twin: Twin;
+  readonly scheduler: Scheduler;
+  readonly network: Network;
+  readonly history: History;
+  readonly probe: Probe;
+  /** The thread of all clients and of the operator. */
+  readonly loop: EventLoop;
+  readonly servers: Server[];
+  readonly topology: Topology;
+  /** False while the faults are being repaired, and clients send nothing again. */
+  isUnderLoad = true;
+  /** The keys that the next failure of `until` concerns. */
+  suspectedKeys: string[] = [];
+  private readonly clients: Client[];
+  private readonly library = new LibraryClient(this);
+  /** The events that have not ended, and the functions that end their `sleep`. */
+  private readonly events = new Set<Promise<unknown>>();
+  private readonly sleepers = new Set<() => void>();
+  private readonly settledListeners: (() => void)[] = [];
+  private readonly configuring = new Set<Server>();
+  private readonly checkedLives = new Set<Life>();
+  private checkedRequests = 0;
+
+  constructor(plan: Plan, twin: Twin) {
+    const choice = new SeededChoice(~plan.seed);
+    const fork = (): number => choice.between(0, 2 ** 30);
+    this.plan = plan;
+    this.twin = twin;
+    const scheduler = (this.scheduler = new Scheduler(new SeededChoice(fork()), plan.pace));
+    const history = (this.history = new History(scheduler));
+    this.network = new Network(scheduler, new SeededChoice(fork()), plan.network);
+    this.probe = new Probe(history, scheduler, new SeededChoice(fork()));
+    this.loop = new EventLoop(scheduler, 'clients', (error) =>
+      history.fail('simulator', String((error as Error).stack)),
+    );
+    this.servers = plan.servers.map(({ settings, traits }, i) => {
+      const machine = new Machine(this.network, ipOf(i), traits, fork());
+      return new Server(`server ${i + 1}`, machine, settings, history, {
+        onReady: (life) => this.probe.recordLoaded(life),
+        onEnd: (life) => this.topology.onEnd(life),
+      });
+    });
+    this.topology = new TOPOLOGIES[plan.topology](this);
+    this.clients = plan.clients.map((client, i) => new Client(this, `client ${i + 1}`, client));
+  }
+
+  /** Runs the plan to its end or to its first failure. It must not be called from a microtask. */
+  execute(): void {
+    const { scheduler } = this;
+    this.loop.post(() => void this.runAll().then(() => scheduler.stop()));
+    this.probe.during(() => scheduler.run());
+    for (const { machine } of this.servers)
+      for (const [path, file] of machine.disk.files()) this.history.hash.update(path).update(file.content.view());
+  }
+
+  // ---- for events, topologies and oracles
+
+  nameOf(ip: string): string {
+    return this.servers.find((server) => server.ip === ip)?.name ?? ip;
+  }
+
+  /** Runs an operator's command. Resolves with null if there is no reply. */
+  async call(server: Server, ...words: string[]): Promise<Reply> {
+    const isShown = !/^(INFO|CLUSTER (NODES|INFO|GET))/.test(words.join(' '));
+    if (isShown) this.history.note('operator', `sends to ${server.name}: ${shownCommands([words])}`);
+    const reply = (await callAll(this, server.ip, [words], CALL_TIMEOUT_MS))?.[0] ?? null;
+    if (isShown && reply !== 'OK')
+      this.history.note(
+        'operator',
+        `gets for ${words[0]}: ${shown(String(reply instanceof ReplyError ? reply.message : reply), 200)}`,
+      );
+    return reply;
+  }
+
+  /** Returns the fields of a section of INFO, or none if the server does not answer. */
+  async info(server: Server, section: string): Promise<Record<string, string | undefined>> {
+    const text = await this.call(server, 'INFO', section);
+    const lines = typeof text === 'string' ? text.split('\r\n') : [];
+    return Object.fromEntries(lines.map((line) => [line.split(':', 1)[0], line.slice(line.indexOf(':') + 1)]));
+  }
+
+  /** Changes settings with CONFIG SET and, if that succeeds, in the configuration file. Returns true if it has. */
+  async configure(server: Server, change: Settings): Promise<boolean> {
+    const { life } = server;
+    if (this.configuring.has(server) || !server.isServing || Object.keys(change).length === 0) return false;
+    this.configuring.add(server);
+    const old = life.periods.filter(({ toSeq }) => toSeq === Infinity);
+    const next = old.map(({ settings }) => ({
+      settings: { ...settings, ...change },
+      fromSeq: this.history.nextSeq(),
+      toSeq: Infinity,
+    }));
+    life.periods.push(...next);
+    const reply = await this.call(server, 'CONFIG', 'SET', ...Object.entries(change).flat());
+    this.configuring.delete(server);
+    // Without a reply, both settings stay possible.
+    if (reply !== null) for (const period of reply === 'OK' ? old : next) period.toSeq = this.history.nextSeq();
+    if (reply === 'OK') server.settings = { ...server.settings, ...change };
+    // The command may have reached a later process.
+    for (const later of server.lives.slice(server.lives.indexOf(life) + 1))
+      later.periods.push({ settings: { ...later.periods[0].settings, ...change }, fromSeq: 0, toSeq: Infinity });
+    return reply === 'OK';
+  }
+
+  /** Resolves after `ms`, or when the faults are repaired. */
+  sleep(ms: number): Promise<void> {
+    return new Promise((resolve) => {
+      this.sleepers.add(resolve);
+      this.loop.after(this.isUnderLoad ? ms : 0, resolve);
+    });
+  }
+
+  afterSettling(listener: () => void): void {
+    this.settledListeners.push(listener);
+  }
+
+  /** Polls until `findProblem` returns null. Fails the run if that takes longer than LIVENESS_MS. */
+  async until(
+    what: string,
+    findProblem: () => Promise<string | null> | string | null,
+    oracle = 'liveness',
+  ): Promise<void> {
+    const { scheduler } = this;
+    const beganMs = scheduler.nowMs;
+    for (let problem: string | null; (problem = await findProblem()) !== null; ) {
+      const waitedMs = scheduler.nowMs - beganMs;
+      if (waitedMs > LIVENESS_MS)
+        this.history.fail(oracle, `waited in vain for ${what}: ${problem}`, this.suspectedKeys);
+      if (waitedMs > RESTART_AFTER_MS) this.restartAfterSystemErrors();
+      await this.loop.pause(Math.min(10 + waitedMs / 3, 2000));
+    }
+    this.suspectedKeys = [];
+  }
+
+  // ---- the phases
+
+  private async runAll(): Promise<void> {
+    const { servers, topology } = this;
+    for (const server of servers) server.start();
+    await this.until('the start', () => this.findStoppedServer());
+    await topology.form?.();
+    await this.until('the servers to connect', () => topology.settle());
+    for (const round of this.plan.rounds) {
+      await this.runRound(round);
+      await this.repair();
+      await this.check();
+    }
+    const before = await this.describeSources();
+    await this.restartAll();
+    await this.check();
+    await this.until(
+      'the libraries and indexes from before the restart',
+      async () => {
+        const after = await this.describeSources();
+        return before === null || after === null || after === before
+          ? null
+          : `\n  before: ${before}\n  after:  ${after}`;
+      },
+      'recovery',
+    );
+    await this.checkLeaks();
+  }
+
+  private async runRound({ steps }: Round): Promise<void> {
+    for (const [i, { settings }] of this.plan.servers.entries()) {
+      const names = Object.keys(QUIET_SETTINGS).filter(
+        (name) => settings[name] !== undefined && settings[name] !== this.servers[i].settings[name],
+      );
+      await this.configure(this.servers[i], Object.fromEntries(names.map((name) => [name, settings[name]])));
+    }
+    const beganMs = this.scheduler.nowMs;
+    this.isUnderLoad = true;
+    for (const step of steps) {
+      const leftMs = beganMs + step.atMs - this.scheduler.nowMs;
+      if (leftMs > 0) await this.loop.pause(leftMs);
+      this.runStep(step);
+    }
+    await this.loop.pause(50);
+  }
+
+  private runStep(step: Step): void {
+    if (step.kind === 'send') return void this.clients[step.client].send(step.units);
+    if (step.kind === 'call') {
+      // An embedded server cannot be a member of a group or a node of a cluster.
+      if (['single', 'replicas'].includes(this.plan.topology))
+        this.library.call(this.topology.leader(new SeededChoice(0)).life, step.unit, step.rollsBack);
+      return;
+    }
+    if (step.kind === 'leave') return this.clients[step.client].leave(step.how);
+    const { history, topology } = this;
+    const choice = new SeededChoice(step.seed);
+    const server = choice.chance(0.5) ? topology.leader(choice) : choice.one(this.servers);
+    const kind: EventKind = EVENTS[step.name];
+    history.events.set(step.name, (history.events.get(step.name) ?? 0) + 1);
+    history.note(server.name, `${kind.isFault ? 'FAULT' : 'OPERATION'}: ${step.name}`);
+    if (kind.isFault) topology.onFault?.();
+    const delay: [number, number] = [this.scheduler.nowMs, Infinity];
+    if (kind.delays) history.delays.push(delay);
+    const event: Promise<void> = Promise.resolve(kind.run(this, server, choice)).then(() => {
+      this.events.delete(event);
+      delay[1] = this.scheduler.nowMs + AFTERMATH_MS;
+    });
+    this.events.add(event);
+  }
+
+  /** Ends all faults, and waits until the servers work and the clients are answered. */
+  private async repair(): Promise<void> {
+    this.isUnderLoad = false;
+    this.history.note('operator', 'repairs everything');
+    for (const wake of this.sleepers) wake();
+    this.sleepers.clear();
+    await Promise.all(this.events);
+    for (const server of this.servers) server.start();
+    await this.settle();
+    await this.until('the replies', () => this.findWaitingClient());
+    for (const client of this.clients) client.leave('close');
+    // A client that has vanished is noticed only by TCP keepalive.
+    for (const endpoint of this.network.endpoints) if (endpoint.peer.isForgotten) endpoint.fail('ETIMEDOUT');
+  }
+
+  private async settle(): Promise<void> {
+    await this.until('the servers', async () => this.findStoppedServer() ?? (await this.topology.settle()));
+    for (const listener of this.settledListeners.splice(0)) listener();
+  }
+
+  private findStoppedServer(): string | null {
+    const stopped = this.servers.find((server) => !server.isServing);
+    return stopped === undefined ? null : `${stopped.name} does not serve`;
+  }
+
+  /** As the guides say, some errors of the disk need a restart. */
+  private restartAfterSystemErrors(): void {
+    for (const server of this.servers) if (server.life.hadSystemError) server.machine.process?.end({ how: 'kill' });
+  }
+
+  /** Returns a request that waits for its reply, other than a blocking command whose keys have no data. */
+  private findWaitingClient(): string | null {
+    const hasData = ({
+      unit: {
+        commands: [[name, ...words]],
+      },
+      db,
+    }: Request): boolean =>
+      /^B[LR]POP$/.test(name) &&
+      words.slice(0, -1).some(
+        (key) =>
+          key.includes('queue') &&
+          this.topology.copies().some(([source]) => {
+            const value = this.probe.readAll(source.life).get(`${db}/${key}`);
+            return value !== undefined && this.twin.visibleAt(value, this.probe.horizonMs).startsWith('list');
+          }),
+      );
+    const request = this.clients.flatMap((client) => client.waiting).find((one) => !isBlocking(one) || hasData(one));
+    return request === undefined ? null : `${request.client} waits for #${request.id}`;
+  }
+
+  private async check(): Promise<void> {
+    const { history } = this;
+    for (const server of this.servers)
+      await this.until('CONFIG SET', async () => ((await this.configure(server, QUIET_SETTINGS)) ? null : 'it fails'));
+    await this.readAllKeys();
+    this.checkHistory();
+    await this.until(
+      'equal copies',
+      async () => this.findStoppedServer() ?? (await this.topology.settle()) ?? findDifference(this),
+      'copies',
+    );
+    for (const server of this.servers) {
+      const reply = await this.call(server, 'DEBUG', 'CHECK');
+      if (reply instanceof ReplyError && !/^(LOADING|MASTERDOWN|MOVED)/.test(reply.message))
+        history.fail('DEBUG CHECK', `${server.name}: ${reply.message}`);
+    }
+  }
+
+  /** Writes to each source, and reads every key that was ever used, so that the oracles see the final values. */
+  private async readAllKeys(): Promise<void> {
+    const used = this.history.executions.flatMap(({ accesses }) =>
+      [...accesses].filter(([, one]) => one.before !== one.after).map(([id]) => id),
+    );
+    const keys = [...new Set(used)].filter((id) => !isServersOwn(id)).map(parseKeyId);
+    for (const db of new Set([0, ...keys.map((one) => one.db)])) {
+      const client = new Client(
+        this,
+        'checker',
+        { db, resp: 3, timeoutMs: CALL_TIMEOUT_MS, home: 0, prefersReplica: false, greeting: [] },
+        true,
+      );
+      const reads = keys.filter((one) => one.db === db).map(({ key }) => ({ ...single(['PEXPIRETIME', key]), key }));
+      let left = [...reads, ...[...'abc'].map((tag) => single(['INCRBYFLOAT', `plain:checks{${tag}}`, '1']))];
+      await this.until('the final reads and writes', async () => {
+        const requests = client.send(left);
+        while (client.waiting.length > 0) await this.loop.pause(5);
+        const done = new Set(
+          requests.filter((request) => outcomeOf(request) === 'acknowledged').map(({ unit }) => unit),
+        );
+        left = left.filter((unit) => !done.has(unit));
+        const failed = requests.find(({ unit }) => unit === left[0]);
+        return left.length === 0 ? null : `${shownCommands(left[0].commands)} gets ${failed?.replies ?? 'no reply'}`;
+      });
+      client.leave('close');
+    }
+  }
+
+  private checkHistory(): void {
+    const { history, twin } = this;
+    for (const life of this.servers.flatMap(({ lives }) => lives)) {
+      if (life.loaded === null || this.checkedLives.has(life) || this.plan.topology === 'raft') continue;
+      this.checkedLives.add(life);
+      checkRecovery(life, history, twin);
+    }
+    checkKeyHistories(history, twin);
+    applyThresholds({});
+    for (const request of history.requests.slice(this.checkedRequests))
+      if (history.failure === null) twin.check(request, history, this.probe.values, this.topology.seesAllKeys);
+    applyThresholds(this.plan.thresholds);
+    this.checkedRequests = history.requests.length;
+    checkOrder(history);
+    checkDepartures(history, twin, this.servers);
+    checkWatches(history, twin);
+  }
+
+  /** Describes the state other than keys. Returns null if a restart may lose some of it. */
+  private async describeSources(): Promise<string | null> {
+    const isKept = ({ settings }: SettingsPeriod): boolean =>
+      (settings['appendonly'] === 'yes' || settings['raft-peers'] !== undefined) &&
+      !settings['durability-rule']?.includes('none');
+    if (!this.servers.every(({ lives }) => lives.every(({ periods }) => periods.every(isKept)))) return null;
+    const texts = await Promise.all(this.topology.copies().map(([source]) => describeOtherState(this, source)));
+    return texts.sort().join();
+  }
+
+  /** Everything that the run has reached must survive in the files. */
+  private async restartAll(): Promise<void> {
+    const choice = new SeededChoice(this.plan.seed + 1);
+    for (const server of this.servers) {
+      if (choice.chance(0.3)) await this.call(server, 'BGREWRITEAOF');
+      await this.loop.pause(choice.one([0, 100]));
+      if (choice.chance(0.5)) server.stop();
+      else server.machine.process?.end({ how: 'kill' });
+    }
+    await this.settle();
+  }
+
+  private async checkLeaks(): Promise<void> {
+    const flush = async (): Promise<string | null> => {
+      const servers = this.plan.topology === 'raft' ? this.servers : this.topology.copies().map(([source]) => source);
+      const replies = await Promise.all(servers.map((server) => this.call(server, 'FLUSHALL', 'SYNC')));
+      return replies.includes('OK') ? null : 'FLUSHALL fails';
+    };
+    await this.until(
+      'the release of all resources',
+      async () => {
+        const problem = this.findStoppedServer() ?? (await flush());
+        if (problem !== null) return problem;
+        await this.loop.pause(150);
+        for (const server of this.servers) {
+          const leak = server.isServing ? await findLeak(this, server) : 'it does not serve';
+          if (leak !== null) return `${server.name}: ${leak}`;
+        }
+        return null;
+      },
+      'leaks',
+    );
+  }
+}

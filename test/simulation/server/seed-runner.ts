@@ -1,0 +1,90 @@
+/** Runs seeds in child processes, which load the server with the simulator's source hooks. */
+import { type ChildProcess, fork } from 'node:child_process';
+import { once } from 'node:events';
+import type { Plant } from '../../support/planted-server.ts';
+import type { LineCoverage } from './coverage.ts';
+import type { Catalog, ProcessOptions, SeedOrder, SeedReport } from './seed-process.ts';
+
+/** A seed that takes this long never ends, although its tasks do (see watchdog.ts). */
+const HANG_MS = 120_000;
+/** The address space of ended servers is freed only by garbage collections, so processes are replaced regularly. */
+const SEEDS_PER_PROCESS = 150;
+
+/** Runs one seed at a time. */
+export class SeedRunner {
+  /** What the child processes can draw. It is null until the first has started. */
+  catalog: Catalog | null = null;
+  /** One entry for each process that has ended in order, if lines are measured. */
+  readonly coverages: LineCoverage[] = [];
+  private readonly options: ProcessOptions;
+  private child: ChildProcess | null = null;
+  private seeds = 0;
+
+  constructor(plants: readonly Plant[] = [], measuresLines = false) {
+    this.options = { plants, measuresLines };
+  }
+
+  async run(order: SeedOrder): Promise<SeedReport> {
+    const child = (this.child ??= await this.start());
+    const signal = AbortSignal.timeout(HANG_MS + 1000 * order.shrinkSeconds);
+    child.send(order);
+    const report = await nextMessage<SeedReport>(child, signal).catch((error: Error) => {
+      const failure = signal.aborted
+        ? { oracle: 'hang', text: 'the run does not end' }
+        : { oracle: 'crash', text: error.message };
+      const nothing = {
+        hash: '',
+        events: {},
+        requests: 0,
+        tasks: 0,
+        virtualMs: 0,
+        topology: '',
+        features: [],
+        commands: [],
+        history: '',
+      };
+      return { ...nothing, seed: order.seed, failure: { ...failure, keys: [] } };
+    });
+    // A failure may have interrupted a server at any point, and so have left the state of its modules inconsistent.
+    if (['hang', 'crash', 'exit'].includes(report.failure?.oracle ?? '')) this.kill();
+    else if (++this.seeds % SEEDS_PER_PROCESS === 0) await this.stop();
+    return report;
+  }
+
+  async stop(): Promise<void> {
+    const { child } = this;
+    if (child !== null && this.options.measuresLines) {
+      child.send('coverage');
+      this.coverages.push(await nextMessage(child, AbortSignal.timeout(HANG_MS)));
+    }
+    this.kill();
+  }
+
+  private kill(): void {
+    this.child?.kill('SIGKILL');
+    this.child = null;
+  }
+
+  private async start(): Promise<ChildProcess> {
+    const child = fork(new URL('./seed-process.ts', import.meta.url), [JSON.stringify(this.options)], {
+      execArgv: ['--disable-warning=ExperimentalWarning'],
+      env: {
+        ...process.env,
+        SKEIN_ASSERT_LATCHES: 'yes',
+        SKEIN_SOCKETS: 'transfer',
+        GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576',
+      },
+    });
+    this.catalog = await nextMessage<Catalog>(child, AbortSignal.timeout(HANG_MS));
+    return child;
+  }
+}
+
+async function nextMessage<Message>(child: ChildProcess, signal: AbortSignal): Promise<Message> {
+  const done = new AbortController();
+  const options = { signal: AbortSignal.any([signal, done.signal]) };
+  const exit = once(child, 'exit', options).then(([code, name]) =>
+    Promise.reject(new Error(`the simulator has ended with ${name ?? code}`)),
+  );
+  return (await Promise.race([once(child, 'message', options), exit]).finally(() => done.abort()))[0];
+}

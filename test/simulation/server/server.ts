@@ -1,0 +1,220 @@
+/** A Skein server on a simulated machine, and the processes that it has had. */
+import { loadSettings } from '../../../src/config/settings-parser.ts';
+import type { SettingName } from '../../../src/config/settings-table.ts';
+import type { Host } from '../../../src/env/host.ts';
+import { ClusterThread } from '../../../src/features/cluster/node/cluster-thread.ts';
+import { FEATURES } from '../../../src/features/list.ts';
+import { RaftThread } from '../../../src/features/raft/node/raft-thread.ts';
+import { Acceptor } from '../../../src/server/main/acceptor.ts';
+import { prepareFeatures } from '../../../src/server/main/feature.ts';
+import { backgroundTaskRunner } from '../../../src/server/persistence/background-save.ts';
+import { JOURNAL_THREAD_LIMITS, startWorkerThread } from '../../../src/server/threads/supervisor.ts';
+import type { ThreadStart, ToWorker } from '../../../src/server/threads/thread-messages.ts';
+import { maxWorkers, workerRange } from '../../../src/server/threads/worker-count.ts';
+import { WorkerThread } from '../../../src/server/worker/worker-thread.ts';
+import { GLOBAL } from '../../../src/storage/journal/journal-memory.ts';
+import { type JournalThreadData, journalThread } from '../../../src/storage/journal/journal-thread.ts';
+import type { History } from './history.ts';
+import type { State } from './oracles/values.ts';
+import type { Settings } from './plan.ts';
+import { type Ending, type Machine, type Process, type Program, THREADS } from './world/machine.ts';
+import type { Port } from './world/ports.ts';
+
+export const PORT = 6379;
+const DIRECTORY = '/data';
+const RESTART_MS = 100;
+/** Log lines that mean a defect, even if the server continues. */
+const DEFECT_IN_LOG = /BUG|CRITICAL|internal error/;
+
+/** The threads other than the acceptor. Each entry repeats the wiring of its file in `workers`. */
+const OTHER_THREADS: Omit<Program, 'main'> = {
+  threads: {
+    shard(host, port) {
+      const take = () => port.take() as ToWorker | undefined;
+      port.once('message', (start: ThreadStart) => {
+        const worker = new WorkerThread(FEATURES, host, start, port, take);
+        LIVES.get(THREADS.get(port.loop)!.process)!.workers[start.worker] = worker;
+        return worker.run(port);
+      });
+    },
+    journal: runJournalThread,
+    raft: (host, port, data) => new RaftThread(data, port as never, host).answerRequests(),
+    cluster: (host, port, data) => new ClusterThread(data, port as never, host).open(),
+  },
+  pools: { background: backgroundTaskRunner },
+  // Sync lanes block in a loop.
+  mayStart: (_, limits) => limits !== JOURNAL_THREAD_LIMITS,
+};
+
+/** Waits for the doorbell in the event loop, where the real thread blocks. */
+function runJournalThread(host: Host, port: Port, data: JournalThreadData): void {
+  const { bell, steps } = journalThread(data, host, (message) => port.postMessage(message));
+  const words = new Int32Array(data.journal.control);
+  let timer = host.after(0, () => {});
+  bell.listen(() => {
+    // The real thread would sleep until a rewrite has released the lock of the group commit.
+    const { done, value } = words[GLOBAL.round] === 0 ? steps.next() : { done: false, value: 1 };
+    if (done) host.exit(0, '');
+    timer.close();
+    if (value !== Number.POSITIVE_INFINITY) timer = host.after(value as number, () => bell.ring());
+    return false;
+  }, host);
+}
+
+/** Settings that were, or may have been, in effect between two sequence numbers of the history. */
+export interface SettingsPeriod {
+  readonly settings: Settings;
+  readonly fromSeq: number;
+  toSeq: number;
+}
+
+/** One process of a server, from its start to its end. */
+export class Life {
+  readonly server: Server;
+  readonly previous: Life | null;
+  readonly periods: SettingsPeriod[];
+  process!: Process;
+  acceptor: Acceptor | null = null;
+  readonly workers: WorkerThread[] = [];
+  isReady = false;
+  isOutOfMemory = false;
+  endSeq = Number.POSITIVE_INFINITY;
+  endMs = Number.POSITIVE_INFINITY;
+  /** True if the disk was full, slow or failing at some time. */
+  hadDiskFault = false;
+  /** True if the disk has returned an error or memory was refused, after which the server may exit. */
+  hadSystemError = false;
+  /** True once the process was told to shut down. */
+  isStopping = false;
+  /** The data that the process has loaded, and when it was read. */
+  loaded: { readonly state: State; readonly seq: number; readonly horizonMs: number } | null = null;
+  /** True if the process has received data from another server, so that its executions do not explain its data. */
+  hasReceivedData = false;
+
+  constructor(server: Server, previous: Life | null, seq: number) {
+    this.server = server;
+    this.previous = previous;
+    this.periods = [{ settings: server.settings, fromSeq: seq, toSeq: Number.POSITIVE_INFINITY }];
+  }
+
+  get ending(): Ending | null {
+    return this.process.ending;
+  }
+
+  /** Returns the settings that may have been in effect at some time in a range of sequence numbers. */
+  settingsDuring(fromSeq: number, toSeq: number): Settings[] {
+    return this.periods.filter((one) => one.fromSeq <= toSeq && one.toSeq >= fromSeq).map(({ settings }) => settings);
+  }
+}
+
+export interface ServerListener {
+  onReady(life: Life): void;
+  onEnd(life: Life): void;
+}
+
+/** The lives of all processes. */
+export const LIVES = new WeakMap<Process, Life>();
+
+/** Starts a server's process, and restarts it after each end, as a service manager does. */
+export class Server {
+  readonly name: string;
+  readonly machine: Machine;
+  /** The settings of the next start. */
+  settings: Settings;
+  readonly lives: Life[] = [];
+  /** The time between the next end of the process and its restart. */
+  downMs = RESTART_MS;
+  /** The number of disk faults that are in effect, and how many of them cause errors. */
+  readonly diskFaults = { all: 0, errors: 0 };
+  private readonly history: History;
+  private readonly listener: ServerListener;
+
+  constructor(name: string, machine: Machine, settings: Settings, history: History, listener: ServerListener) {
+    this.listener = listener;
+    this.name = name;
+    this.machine = machine;
+    this.settings = settings;
+    this.history = history;
+  }
+
+  get ip(): string {
+    return this.machine.ip;
+  }
+
+  /** The newest life, which may have ended. */
+  get life(): Life {
+    return this.lives.at(-1)!;
+  }
+
+  get isServing(): boolean {
+    return this.life.isReady && this.life.ending === null && !this.life.isStopping;
+  }
+
+  start(): void {
+    const { history, machine } = this;
+    if (machine.process !== null) return;
+    const life = new Life(this, this.lives.at(-1) ?? null, history.nextSeq());
+    life.hadDiskFault = this.diskFaults.all > 0;
+    life.hadSystemError = this.diskFaults.errors > 0;
+    this.lives.push(life);
+    history.note(this.name, 'starts');
+    const program = { ...OTHER_THREADS, main: (host: Host) => this.runAcceptor(host, life) };
+    life.process = machine.start(program, {
+      onLine: (line) => this.onLine(line),
+      onEnd: (end) => this.onEnd(life, end),
+    });
+    LIVES.set(life.process, life);
+  }
+
+  stop(): void {
+    this.life.isStopping = true;
+    this.machine.process?.sendStopSignal();
+  }
+
+  /** Works like workers/acceptor.ts. The empty standard input selects the defaults of Redis. */
+  private async runAcceptor(host: Host, life: Life): Promise<void> {
+    this.machine.disk.makeDirectory(DIRECTORY);
+    this.machine.disk.syncDirectory(this.machine.disk.directory('/', 'fsync'));
+    const lines = Object.entries({ dir: DIRECTORY, ...life.periods[0].settings }).flatMap(directivesOf);
+    const loaded = loadSettings(['-'], {
+      readFile: host.files.readToEnd,
+      readStdin: () => Buffer.from(lines.join('\n')),
+      listFiles: () => [],
+      directory: host.files.realDirectory,
+      cwd: '/',
+    });
+    const number = (name: SettingName) => loaded.values.get(name) as number;
+    const { cores } = host.machine;
+    const { min } = workerRange({ number }, maxWorkers(number('max-workers'), number('workers'), cores), cores);
+    const workers = Array.from({ length: min }, (_, worker) => startWorkerThread(host.threads, worker));
+    life.acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), workers, host);
+    await life.acceptor.run();
+    life.isReady = true;
+    this.listener.onReady(life);
+  }
+
+  private onLine(line: string): void {
+    this.history.note(this.name, line.replace(/^\d+:\w \d+ \w+ \d+ \S+ /, ''), 'log');
+    // A replica that cannot apply a record says so, and tries again.
+    const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF)/.test(line);
+    if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);
+  }
+
+  private onEnd(life: Life, ending: Ending): void {
+    const { history, machine } = this;
+    life.endSeq = history.nextSeq();
+    life.endMs = machine.scheduler.nowMs;
+    history.note(this.name, ending.how === 'exit' ? `exits with ${ending.code}` : `ends: ${ending.how}`);
+    if (ending.how === 'exit' && !life.hadSystemError && !(life.isStopping && ending.code === 0))
+      history.fail('exit', `${this.name} has exited with code ${ending.code}: ${ending.cause}`);
+    this.listener.onEnd(life);
+    machine.scheduler.at(machine.scheduler.nowMs + this.downMs, () => this.life === life && this.start());
+    this.downMs = RESTART_MS;
+  }
+}
+
+/** Converts a setting in the format of CONFIG SET to lines of a configuration file. */
+function directivesOf([name, value]: [string, string]): string[] {
+  if (value === '') return name === 'save' ? ['save ""'] : [];
+  return [`${name} ${value}`];
+}

@@ -1,0 +1,118 @@
+/** `npm run simulate`: runs the whole server with seeded faults. See README.md in this directory. */
+import { randomInt } from 'node:crypto';
+import { writeFileSync } from 'node:fs';
+import { parseArgs } from 'node:util';
+import type { Plant } from '../../support/planted-server.ts';
+import type { LineCoverage } from './coverage.ts';
+import { PAST_DEFECTS } from './past-defects.ts';
+import { countFaults, formatReport } from './report.ts';
+import type { Catalog, SeedReport } from './seed-process.ts';
+import { SeedRunner } from './seed-runner.ts';
+
+const USAGE = `npm run simulate -- [options]
+  --seed N        runs one seed. A failure is shrunk, and its history is printed
+  --trace         prints the whole history with the servers' logs, even if the seed passes
+  --shrink S      shrinks each failure for up to S seconds (60 with --seed, otherwise 0)
+  --seeds COUNT   runs this many consecutive seeds (100), from a random one or --from N
+  --step 4        runs only every fourth seed, which all have one topology
+  --seconds S     starts no seed after this time
+  --jobs J        the number of processes (1)
+  --twice         runs each seed twice, and compares all replies and files
+  --report FILE   writes which pairs of feature and event, which commands and which lines were reached
+  --defect NAME   puts a defect of past-defects.ts back, or each in turn with "all", and stops at its first failure`;
+
+const text = { type: 'string' } as const;
+const flag = { type: 'boolean', default: false } as const;
+const { values: options } = parseArgs({
+  options: {
+    seed: text,
+    from: text,
+    seeds: text,
+    step: text,
+    seconds: text,
+    jobs: text,
+    shrink: text,
+    report: text,
+    defect: text,
+    twice: flag,
+    trace: flag,
+    help: flag,
+  },
+});
+const first = Number(options.seed ?? options.from ?? randomInt(2 ** 30));
+const count =
+  options.seed === undefined ? Number(options.seeds ?? (options.seconds === undefined ? 100 : Infinity)) : 1;
+const shrinkSeconds = Number(options.shrink ?? (options.seed === undefined ? 0 : 60));
+
+interface Outcome {
+  readonly reports: SeedReport[];
+  readonly coverages: LineCoverage[];
+  readonly seconds: number;
+  readonly catalog: Catalog;
+}
+
+/** With `plants`, the first failure ends the run. */
+async function runSeeds(plants: readonly Plant[]): Promise<Outcome> {
+  const beganMs = performance.now();
+  const seconds = (): number => (performance.now() - beganMs) / 1000;
+  const reports: SeedReport[] = [];
+  const runners = Array.from(
+    { length: Number(options.jobs ?? 1) },
+    () => new SeedRunner(plants, options.report !== undefined),
+  );
+  let started = 0;
+  const isDone = (): boolean =>
+    started === count ||
+    seconds() > Number(options.seconds ?? Infinity) ||
+    (plants.length > 0 && reports.some(({ failure }) => failure));
+  const work = async (runner: SeedRunner): Promise<void> => {
+    while (!isDone()) {
+      const seed = first + Number(options.step ?? 1) * started++;
+      const report = await runner.run({ seed, twice: options.twice, traces: options.trace, shrinkSeconds });
+      const { history, failure, topology } = report;
+      reports.push(report);
+      if (history !== '') console.log(history);
+      if (failure !== null) console.log(`Seed ${seed} (${topology}) fails. ${failure.oracle}: ${failure.text}`);
+    }
+    await runner.stop();
+  };
+  await Promise.all(runners.map(work));
+  return {
+    reports,
+    coverages: runners.flatMap(({ coverages }) => coverages),
+    seconds: seconds(),
+    catalog: runners[0].catalog!,
+  };
+}
+
+/** Returns true if all seeds pass. */
+async function simulate(): Promise<boolean> {
+  if (count > 1) console.log(`The seeds begin at ${first}. Repeat one with: npm run simulate -- --seed N`);
+  const { reports, coverages, seconds, catalog } = await runSeeds([]);
+  const failed = reports.filter(({ failure }) => failure !== null).length;
+  if (options.report !== undefined) writeFileSync(options.report, `${formatReport(reports, catalog, coverages)}\n`);
+  const rate = Math.round((3600 * reports.length) / seconds);
+  console.log(`${countFaults(reports, catalog)} faults in ${Math.round(seconds)} s, ${rate} seeds per hour`);
+  console.log(`${reports.length - failed} passed, ${failed} failed`);
+  return failed === 0;
+}
+
+/** Returns true if each defect makes a seed fail. */
+async function hunt(names: readonly string[]): Promise<boolean> {
+  let found = 0;
+  for (const name of names) {
+    const { reports, seconds } = await runSeeds(PAST_DEFECTS[name].plants);
+    const isFound = reports.some(({ failure }) => failure !== null);
+    found += Number(isFound);
+    console.log(`${name}: ${isFound ? 'found' : 'MISSED'} after ${reports.length} seeds and ${Math.round(seconds)} s`);
+  }
+  console.log(`${found} of ${names.length} defects were found`);
+  return found === names.length;
+}
+
+if (options.help) console.log(USAGE);
+else if (options.defect === undefined) process.exitCode = Number(!(await simulate()));
+else
+  process.exitCode = Number(
+    !(await hunt(options.defect === 'all' ? Object.keys(PAST_DEFECTS) : options.defect.split(','))),
+  );

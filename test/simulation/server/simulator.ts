@@ -1,0 +1,120 @@
+/** Runs plans in this process, one at a time. Import it only after `installSourceHooks`. */
+import { globSync, readFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
+import { forgetServers } from '../../../src/env/module-state.ts';
+import { COMMANDS } from '../../../src/features/list.ts';
+import { collectPayloads } from '../../e2e/fuzz/sample-keys.ts';
+import { decodeReply } from '../../support/reply-reader.ts';
+import { InProcess } from '../../unit/commands/in-process.ts';
+import { EVENTS, type EventKind } from './events.ts';
+import type { Failure, TraceLine } from './history.ts';
+import { knobs } from './knobs.ts';
+import { Twin } from './oracles/twin.ts';
+import { drawPlan, type Plan } from './plan.ts';
+import { Run } from './run.ts';
+import type { Catalog } from './seed-process.ts';
+import { applyThresholds } from './thresholds.ts';
+import { TOPOLOGIES } from './topologies/list.ts';
+import { SERVER_FEATURES } from './workload/settings.ts';
+import { CLIENT_FEATURES } from './workload/units.ts';
+
+export interface Result {
+  readonly failure: Failure | null;
+  /** The hash of all replies and of the final files. */
+  readonly hash: string;
+  readonly events: Readonly<Record<string, number>>;
+  /** The commands whose handlers have run for clients. */
+  readonly commands: readonly string[];
+  readonly requests: number;
+  readonly tasks: number;
+  readonly virtualMs: number;
+  readonly trace: readonly TraceLine[];
+}
+
+export const CATALOG: Catalog = {
+  features: [...SERVER_FEATURES, ...CLIENT_FEATURES],
+  events: Object.entries<EventKind>(EVENTS).map(([name, { isFault, topologies = Object.keys(TOPOLOGIES) }]) => ({
+    name,
+    isFault,
+    topologies,
+  })),
+  commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
+};
+
+await importLazyModules();
+const payloads = await collectPayloads(callerOf(new InProcess({ journalled: false })));
+const twin = new Twin();
+
+export function planOf(seed: number): Plan {
+  return drawPlan(seed, payloads);
+}
+
+export function simulate(plan: Plan): Promise<Result> {
+  // The scheduler runs the microtasks itself, which is possible only outside of a microtask.
+  return new Promise((resolve) => setImmediate(() => resolve(simulateNow(plan))));
+}
+
+function simulateNow(plan: Plan): Result {
+  const run = new Run(plan, twin);
+  const { scheduler, history } = run;
+  const { nextTick } = process;
+  const { wait } = Atomics;
+  const onError = (error: unknown): void => (scheduler.current ?? run.loop).onError(error);
+  const abort = (text: string): never => {
+    const error = new Error(text);
+    history.fail('hang', String(error.stack));
+    throw error;
+  };
+  // An error belongs to the simulated thread that was running.
+  process.on('uncaughtException', onError).on('unhandledRejection', onError);
+  process.nextTick = (callback, ...args) =>
+    nextTick(() => {
+      try {
+        callback(...args);
+      } catch (error) {
+        onError(error);
+      }
+    });
+  // Only a lock waits without its host. No other thread could release the lock, so the simulation would hang.
+  Atomics.wait = () => abort('a thread waits for a lock');
+  scheduler.onHang = abort;
+  applyThresholds(plan.thresholds);
+  knobs.firstPosition = Math.max(plan.counterLimit - 5000, 0);
+  knobs.firstCount = Math.max(plan.counterLimit - 10, 0);
+  knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
+  try {
+    run.execute();
+  } finally {
+    process.off('uncaughtException', onError).off('unhandledRejection', onError);
+    process.nextTick = nextTick;
+    Atomics.wait = wait;
+    applyThresholds({});
+    knobs.refusesMemory = () => false;
+    forgetServers();
+  }
+  return {
+    failure: history.failure,
+    hash: history.hash.digest('hex').slice(0, 16),
+    events: Object.fromEntries(history.events),
+    commands: [...run.probe.commands],
+    requests: history.requests.length,
+    tasks: scheduler.tasks,
+    virtualMs: scheduler.nowMs,
+    trace: history.trace,
+  };
+}
+
+function callerOf(server: InProcess) {
+  return (words: string[]) => decodeReply(Buffer.from(server.run(...words), 'latin1'));
+}
+
+/** Loads the modules that features import on demand, because a simulated thread cannot wait for real files. */
+async function importLazyModules(): Promise<void> {
+  const root = join(import.meta.dirname, '../../../src');
+  for (const path of globSync('{features,server,engine}/**/*.ts', { cwd: root })) {
+    if (path.includes('dashboard')) continue;
+    for (const [, name] of readFileSync(join(root, path), 'utf8').matchAll(/\bimport\('(\.[^']+)'\)/g))
+      await import(pathToFileURL(join(root, dirname(path), name)).href);
+  }
+}

@@ -1,0 +1,228 @@
+/** A Redis Cluster of three masters, some of which have a replica. Slots move in both ways that Skein has. */
+import { SLOTS } from '../../../../src/storage/keyspace/slot.ts';
+import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import type { LossWindow } from '../history.ts';
+import { parseKeyId } from '../oracles/values.ts';
+import type { ClientPlan, Settings } from '../plan.ts';
+import type { Run } from '../run.ts';
+import { type Life, PORT, type Server } from '../server.ts';
+import { slotOfKey } from '../workload/client.ts';
+import { draw } from '../workload/settings.ts';
+import type { Topology } from './list.ts';
+import { REPLICATION_SETTINGS } from './replicas.ts';
+import { allowLossOf } from './single.ts';
+
+const MASTERS = 3;
+const TAG_SLOTS = [...'abcd'].map(slotOfKey);
+
+/** A line of CLUSTER NODES. */
+interface NodeLine {
+  readonly id: string;
+  readonly ip: string;
+  readonly flags: string;
+  readonly masterId: string;
+  /** The ranges, and the marks of open slots. */
+  readonly slots: string[];
+}
+
+export class Cluster implements Topology {
+  readonly seesAllKeys = false;
+  private readonly run: Run;
+  /** The nodes, as the last successful `settle` saw them. */
+  private nodes: NodeLine[] = [];
+  /** Open while a replica may be promoted without all writes of its master. */
+  private window: LossWindow | null = null;
+  private isMoving = false;
+  /** A slot that the operator has begun to move key by key, and must finish. */
+  private openMove: { slot: number; source: Server; target: Server } | null = null;
+
+  constructor(run: Run) {
+    this.run = run;
+  }
+
+  static configure(choice: SeededChoice, drawSettings: () => Settings): Settings[] {
+    const common = {
+      'cluster-enabled': 'yes',
+      'cluster-replica-validity-factor': '0',
+      'cluster-allow-replica-migration': 'no',
+    };
+    const timeout = { 'cluster-node-timeout': choice.one(['500', '2000']), 'cluster-require-full-coverage': 'no' };
+    const length = MASTERS + choice.one([0, 0, 1, 2]);
+    return Array.from({ length }, () => ({
+      ...drawSettings(),
+      ...draw(choice, REPLICATION_SETTINGS),
+      ...common,
+      ...timeout,
+    }));
+  }
+
+  async form(): Promise<void> {
+    const { run } = this;
+    const { servers } = run;
+    const bound = (master: number): number => Math.floor((master * SLOTS) / MASTERS);
+    for (const [i, server] of servers.entries()) {
+      await run.call(server, 'CLUSTER', 'SET-CONFIG-EPOCH', String(i + 1));
+      if (i < MASTERS) await run.call(server, 'CLUSTER', 'ADDSLOTSRANGE', String(bound(i)), String(bound(i + 1) - 1));
+      for (const other of servers.slice(0, i)) await run.call(server, 'CLUSTER', 'MEET', other.ip, String(PORT));
+    }
+    await run.until('the nodes to meet', () => this.settle());
+    for (const [i, replica] of servers.slice(MASTERS).entries())
+      await run.call(replica, 'CLUSTER', 'REPLICATE', this.idOf(servers[i]));
+  }
+
+  entryFor({ home }: ClientPlan, failures: number): Server {
+    const { servers } = this.run;
+    return servers[(home + failures) % servers.length];
+  }
+
+  leader(choice: SeededChoice): Server {
+    return choice.one(this.copies())[0];
+  }
+
+  onEnd(life: Life): void {
+    this.onFault();
+    allowLossOf(life, this.run.history);
+  }
+
+  onFault(): void {
+    if (this.run.servers.length > MASTERS) this.window ??= this.run.history.allowLoss();
+  }
+
+  async settle(): Promise<string | null> {
+    const { run } = this;
+    if (this.openMove !== null && !(await this.finishMove())) return `slot ${this.openMove.slot} cannot be moved`;
+    const views: string[] = [];
+    let nodes: NodeLine[] = [];
+    for (const server of run.servers) {
+      nodes = await this.nodesOf(server);
+      views.push(JSON.stringify(nodes));
+      const info = await run.info(server, 'replication');
+      if (info['role'] === 'slave' && info['master_link_status'] !== 'up') return `the link of ${server.name} is down`;
+      const state = String(await run.call(server, 'CLUSTER', 'INFO'));
+      if (!/cluster_state:ok/.test(state) || !state.includes(`cluster_slots_ok:${SLOTS}`))
+        return `${server.name} is down`;
+    }
+    if (
+      nodes.length !== run.servers.length ||
+      nodes.some(({ flags }) => /fail|handshake/.test(flags)) ||
+      new Set(views).size > 1
+    )
+      return `the nodes disagree:\n${[...new Set(views)].join('\n')}`;
+    this.nodes = nodes;
+    if (this.window !== null) this.window.toSeq = run.history.nextSeq();
+    this.window = null;
+    return null;
+  }
+
+  copies(): Server[][] {
+    const serverOf = ({ ip }: NodeLine): Server => this.run.servers.find((server) => server.ip === ip)!;
+    const masters = this.nodes.filter(({ flags }) => flags === 'master');
+    return masters.map((master) =>
+      [master, ...this.nodes.filter(({ masterId }) => masterId === master.id)].map(serverOf),
+    );
+  }
+
+  async failOver(choice: SeededChoice): Promise<void> {
+    if (this.run.servers.length === MASTERS || this.isMoving) return;
+    await this.run.call(
+      choice.one(choice.one(this.copies()).slice(1).concat(this.run.servers.at(-1)!)),
+      'CLUSTER',
+      'FAILOVER',
+    );
+  }
+
+  /** Moves the slot of a hash tag to another master. */
+  async reshape(choice: SeededChoice): Promise<void> {
+    const { run } = this;
+    if (this.isMoving || this.openMove !== null) return;
+    this.isMoving = true;
+    const slot = choice.one(TAG_SLOTS);
+    const nodes = await this.nodesOf(choice.one(run.servers));
+    const masters = nodes.filter(({ flags }) => flags === 'master');
+    const owner = masters.find(({ slots }) => slots.some((range) => contains(range, slot)));
+    const other = choice.one(masters.filter((node) => node !== owner)) as NodeLine | undefined;
+    const [source, target] = [owner, other].map((node) => run.servers.find(({ ip }) => ip === node?.ip));
+    if (source !== undefined && target !== undefined) {
+      // A failover during a move by keys needs a repair that only a person can judge, so that way needs no replicas.
+      if (run.servers.length > MASTERS || choice.chance(0.6))
+        await run.call(source, 'CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', String(slot), String(slot), 'NODE', other!.id);
+      else await this.beginMove(slot, source, target);
+    }
+    this.isMoving = false;
+  }
+
+  private async beginMove(slot: number, source: Server, target: Server): Promise<void> {
+    const jobs = await Promise.all(
+      this.run.servers.map((server) => this.run.call(server, 'CLUSTER', 'GETSLOTMIGRATIONS')),
+    );
+    const hasEnded = (job: unknown): boolean =>
+      /success|failed|cancelled/.test(String((job as Map<string, string>).get('state')));
+    const owner = (await this.nodesOf(source)).find(({ slots }) => slots.some((range) => contains(range, slot)));
+    if (!jobs.every((list) => Array.isArray(list) && list.every(hasEnded)) || owner?.ip !== source.ip) return;
+    this.openMove = { slot, source, target };
+    await this.finishMove();
+  }
+
+  /** Works like `redis-cli --cluster reshard`, and can be repeated after a failure. Returns true once it is done. */
+  private async finishMove(): Promise<boolean> {
+    const { run } = this;
+    const { source, target } = this.openMove!;
+    const slot = String(this.openMove!.slot);
+    const owns = async (server: Server) =>
+      (await this.nodesOf(server)).some(
+        ({ ip, slots }) => ip === server.ip && slots.some((range) => contains(range, Number(slot))),
+      );
+    const sets = async (server: Server, ...words: string[]) =>
+      (await run.call(server, 'CLUSTER', 'SETSLOT', slot, ...words)) === 'OK';
+    if (!(await owns(target))) {
+      if (
+        !(await sets(target, 'IMPORTING', this.idOf(source))) ||
+        !(await sets(source, 'MIGRATING', this.idOf(target)))
+      )
+        return false;
+      for (;;) {
+        const keys = await run.call(source, 'CLUSTER', 'GETKEYSINSLOT', slot, '3');
+        if (!Array.isArray(keys)) return false;
+        if (keys.length === 0) break;
+        const reply = await run.call(
+          source,
+          'MIGRATE',
+          target.ip,
+          String(PORT),
+          '',
+          '0',
+          '1000',
+          'REPLACE',
+          'KEYS',
+          ...(keys as string[]),
+        );
+        if (reply === 'OK' || reply === 'NOKEY') continue;
+        // As in Redis, the target may now have a copy of a key that the source deletes later.
+        const window = run.history.allowLoss((id) => (keys as string[]).includes(parseKeyId(id).key));
+        run.afterSettling(() => void (window.toSeq = run.history.nextSeq()));
+        return false;
+      }
+    }
+    for (const server of [target, source]) if (!(await sets(server, 'NODE', this.idOf(target)))) return false;
+    this.openMove = null;
+    return true;
+  }
+
+  private idOf({ ip }: Server): string {
+    return this.nodes.find((node) => node.ip === ip)!.id;
+  }
+
+  private async nodesOf(server: Server): Promise<NodeLine[]> {
+    const text = await this.run.call(server, 'CLUSTER', 'NODES');
+    const lines = typeof text === 'string' ? text.trim().split('\n').sort() : [];
+    return lines.map((line) => {
+      const [id, address, flags, masterId, , , , , ...slots] = line.split(' ');
+      return { id, ip: address.split(':')[0], flags: flags.replace('myself,', ''), masterId, slots };
+    });
+  }
+}
+
+function contains(range: string, slot: number): boolean {
+  const [first, last = first] = range.split('-').map(Number);
+  return first <= slot && slot <= last;
+}

@@ -1,0 +1,92 @@
+/** A Raft group of three or five members, with one or several regions. No fault may lose an acknowledged write. */
+import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
+import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { policyOf } from '../oracles/recovery.ts';
+import type { ClientPlan, Settings } from '../plan.ts';
+import type { Run } from '../run.ts';
+import type { Server } from '../server.ts';
+import { draw } from '../workload/settings.ts';
+import type { Topology } from './list.ts';
+import { ipOf } from './single.ts';
+
+const GROUP_SETTINGS = {
+  'raft-election-timeout': ['300', '600'],
+  'raft-snapshot-after': ['4kb', '64kb', '64mb'],
+  'raft-log-keep': ['0', '16kb', '64mb'],
+  'raft-reserve': ['0', '64kb'],
+  'raft-redirect': ['proxy', 'proxy', 'proxy', 'moved'],
+  'raft-regions': ['1', '1', '1', '2', '4'],
+  'raft-reads': ['index', 'index', 'lease'],
+  'raft-wait': ['-1', '-1', '500'],
+  'shutdown-timeout': ['1'],
+};
+
+export class RaftGroup implements Topology {
+  readonly seesAllKeys: boolean;
+  private readonly run: Run;
+  private lastLeader: Server;
+
+  constructor(run: Run) {
+    const { settings } = run.servers[0];
+    this.run = run;
+    this.lastLeader = run.servers[0];
+    this.seesAllKeys = settings['raft-regions'] === '1';
+    // A durability rule exempts keys from the guarantees.
+    run.history.allowLoss((id) => policyOf(settings, id) !== POLICY.always);
+  }
+
+  static configure(choice: SeededChoice, drawSettings: () => Settings): Settings[] {
+    const members = Array.from({ length: choice.one([3, 3, 3, 3, 5]) }, drawSettings);
+    const { shards, 'durability-rule': rule = '' } = members[0];
+    const group = draw(choice, GROUP_SETTINGS);
+    return members.map((own) => ({
+      ...own,
+      ...group,
+      shards,
+      'durability-rule': rule,
+      'raft-regions': String(Math.min(Number(group['raft-regions']), Number(shards))),
+      'raft-peers': members.map((_, i) => ipOf(i)).join(),
+    }));
+  }
+
+  entryFor({ home }: ClientPlan, failures: number): Server {
+    const { servers } = this.run;
+    return servers[(home + failures) % servers.length];
+  }
+
+  leader(): Server {
+    const leads = ({ isServing, life }: Server): boolean => isServing && !life.acceptor!.stream.follows;
+    return (this.lastLeader = this.run.servers.find(leads) ?? this.lastLeader);
+  }
+
+  onEnd(): void {}
+
+  async settle(): Promise<string | null> {
+    const { run } = this;
+    for (const server of run.servers) {
+      const info = await run.info(server, 'raft');
+      if (Number(info['raft_repairs']) > 0 && !server.life.hadSystemError)
+        run.history.fail('log', `${server.name} had to repair its data: ${info['raft_repair_reason']}`);
+      if (info['raft_learners'] !== '0' || info['raft_voters'] !== String(run.servers.length))
+        return `${server.name} knows ${info['raft_voters']} voters and ${info['raft_learners']} learners`;
+    }
+    return null;
+  }
+
+  copies(): Server[][] {
+    return [this.run.servers];
+  }
+
+  failOver(choice: SeededChoice): Promise<unknown> {
+    return this.run.call(choice.one(this.run.servers), 'CLUSTER', 'FAILOVER');
+  }
+
+  /** Splits the regions of a group that has several. */
+  async reshape(): Promise<void> {
+    const { run } = this;
+    const { shards, 'raft-regions': regions } = run.servers[0].settings;
+    if (this.seesAllKeys) return;
+    const change = { 'raft-regions': String(Math.min(2 * Number(regions), Number(shards), 8)) };
+    await Promise.all(run.servers.map((server) => run.configure(server, change)));
+  }
+}

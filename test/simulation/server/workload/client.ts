@@ -1,0 +1,210 @@
+/** An application's client: it pipelines, follows redirects, times out, reconnects and leaves. */
+import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
+import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
+import { decodeReply, type ReplyPush } from '../../../support/reply-reader.ts';
+import { outcomeOf, type Request, shown, shownCommands } from '../history.ts';
+import type { ClientPlan, Departure, Unit } from '../plan.ts';
+import type { Run } from '../run.ts';
+import { Connection } from './connection.ts';
+import { CHANNEL } from './units.ts';
+
+const MAX_ATTEMPTS = 4;
+const RETRY_MS = 150;
+
+/** One transmission of a request. */
+interface Attempt {
+  readonly request: Request;
+  /** The unit's commands with their unique spelling. */
+  readonly commands: readonly Words[];
+  readonly number: number;
+  /** The number of leading replies that are not the unit's. */
+  skipped: number;
+  readonly replies: Buffer[];
+  readonly cancelTimeout: () => void;
+}
+
+export class Client {
+  readonly name: string;
+  readonly plan: ClientPlan;
+  private readonly run: Run;
+  /** True if the client follows redirects even after the load has ended. */
+  private readonly isChecker: boolean;
+  private readonly links = new Map<string, Link>();
+  /** The servers of the slots, as far as redirects have named them. */
+  private readonly slots = new Map<number, string>();
+  /** Makes the client try another server after it has lost a connection. */
+  private failures = 0;
+  /** The links that are half closed, and still wait for replies. */
+  private readonly ending = new Set<Link>();
+
+  constructor(run: Run, name: string, plan: ClientPlan, isChecker = false) {
+    this.isChecker = isChecker;
+    this.run = run;
+    this.name = name;
+    this.plan = plan;
+  }
+
+  /** The oldest unanswered request of each connection. */
+  get waiting(): Request[] {
+    return [...this.links.values(), ...this.ending].flatMap(({ attempts }) => attempts[0]?.request ?? []);
+  }
+
+  /** Sends units in one write. Returns their requests. */
+  send(units: readonly Unit[]): Request[] {
+    const { history, probe } = this.run;
+    const requests: Request[] = [];
+    for (const unit of units) {
+      const request = history.addRequest(this.name, unit, this.plan.db, this.plan.resp);
+      const names = unit.lines.map((line, index) => probe.spell(request, index, line));
+      if (names.includes(null)) continue;
+      const commands = unit.commands.map((words) => [...words]);
+      for (const [index, [command, word]] of unit.names.entries()) commands[command][word] = names[index]!;
+      this.transmit(request, commands, 1, this.serverFor(unit));
+      requests.push(request);
+    }
+    for (const link of this.links.values()) link.flush();
+    return requests;
+  }
+
+  leave(how: Departure): void {
+    if (this.links.size > 0) this.run.history.note(this.name, `leaves: ${how}`, 'data');
+    for (const link of [...this.links.values(), ...(how === 'half-close' ? [] : this.ending)]) {
+      link.connection.close(how);
+      if (how === 'half-close') this.ending.add(link);
+      else this.drop(link, true);
+    }
+    this.links.clear();
+  }
+
+  private serverFor({ key }: Unit): string {
+    const known = key === undefined ? undefined : this.slots.get(slotOfKey(key));
+    return known ?? this.run.topology.entryFor(this.plan, this.failures).ip;
+  }
+
+  private transmit(request: Request, commands: readonly Words[], number: number, ip: string, asks = false): void {
+    const { run } = this;
+    if (!this.links.has(ip)) this.links.set(ip, new Link(run, this, ip));
+    const link = this.links.get(ip)!;
+    const cancelTimeout = run.loop.after(this.plan.timeoutMs, () => {
+      run.history.note(this.name, `times out at #${request.id}`, 'data');
+      link.connection.close();
+      this.drop(link, true);
+    });
+    request.endpoint = link.connection.endpoint;
+    request.attempts = number;
+    run.history.note(
+      this.name,
+      () => `sends #${request.id} to ${run.nameOf(ip)}: ${shownCommands(request.unit.commands)}`,
+      'data',
+    );
+    link.attempts.push({ request, commands, number, skipped: Number(asks), replies: [], cancelTimeout });
+    link.unsent.push(...(asks ? [['ASKING']] : []), ...commands);
+  }
+
+  /** Forgets a connection that has ended. Only units under CLIENT ONCE are sent again. */
+  drop(link: Link, hasLeft: boolean): void {
+    const { run } = this;
+    if (this.links.get(link.ip) === link) this.links.delete(link.ip);
+    this.ending.delete(link);
+    this.slots.clear();
+    this.failures++;
+    if (!hasLeft) run.history.note(this.name, `loses its connection to ${run.nameOf(link.ip)}`, 'data');
+    for (const attempt of link.attempts.splice(0)) {
+      attempt.cancelTimeout();
+      if (attempt.request.unit.isOnce)
+        run.loop.after(RETRY_MS, () => this.retry(attempt, this.serverFor(attempt.request.unit)));
+    }
+  }
+
+  private retry({ request, commands, number }: Attempt, ip: string, asks = false): boolean {
+    if (number === MAX_ATTEMPTS || !(this.run.isUnderLoad || this.isChecker)) return false;
+    this.transmit(request, commands, number + 1, ip, asks);
+    this.links.get(ip)!.flush();
+    return true;
+  }
+
+  complete(attempt: Attempt): void {
+    const { request, replies } = attempt;
+    const { history, scheduler } = this.run;
+    attempt.cancelTimeout();
+    history.note(
+      this.name,
+      () => `gets for #${request.id}: ${shown(replies[request.unit.resultAt].toString('latin1'), 200)}`,
+      'data',
+    );
+    request.replies = replies;
+    const redirect = replies
+      .map((reply) => /^-(MOVED|ASK) (\d+) (\S+):/.exec(reply.toString('latin1', 0, 50)))
+      .find(Boolean);
+    if (redirect && outcomeOf(request) === 'refused') {
+      const [, kind, slot, ip] = redirect;
+      if (kind === 'MOVED') this.slots.set(Number(slot), ip);
+      if (this.retry(attempt, ip, kind === 'ASK')) return void (request.replies = null);
+    }
+    // An earlier attempt may have run.
+    if (attempt.number > 1 && request.unit.isOnce && outcomeOf(request) === 'refused')
+      return void (request.replies = null);
+    request.answeredSeq = history.nextSeq();
+    request.answeredMs = scheduler.nowMs;
+  }
+}
+
+/** A connection, and the requests that wait for its replies. */
+class Link {
+  readonly ip: string;
+  readonly connection: Connection;
+  readonly attempts: Attempt[] = [];
+  readonly unsent: Words[];
+  private readonly run: Run;
+  private readonly client: Client;
+  private greetingsLeft: number;
+  private readonly messages = new Set<string>();
+
+  constructor(run: Run, client: Client, ip: string) {
+    const { resp, db, greeting } = client.plan;
+    this.run = run;
+    this.client = client;
+    this.ip = ip;
+    this.unsent = [['HELLO', String(resp)], ['SELECT', String(db)], ...greeting];
+    this.greetingsLeft = this.unsent.length;
+    this.connection = new Connection(run, ip, this);
+  }
+
+  flush(): void {
+    if (this.unsent.length > 0) this.connection.send(this.unsent.splice(0));
+  }
+
+  onReply(bytes: Buffer): void {
+    if (this.greetingsLeft > 0) {
+      this.greetingsLeft--;
+      if (bytes[0] !== 0x2d) return;
+      this.connection.close();
+      return this.onClose();
+    }
+    const [attempt] = this.attempts;
+    if (attempt === undefined)
+      return this.run.history.fail(
+        'protocol',
+        `${this.client.name} got a reply to nothing: ${shown(String(bytes), 200)}`,
+      );
+    if (attempt.skipped-- > 0) return;
+    if (attempt.replies.push(bytes) === attempt.commands.length) this.client.complete(this.attempts.shift()!);
+  }
+
+  /** Pub/sub delivers at most once. */
+  onPush(bytes: Buffer): void {
+    const [kind, channel, text] = (decodeReply(bytes) as ReplyPush).items as string[];
+    if (kind.endsWith('subscribe')) this.greetingsLeft--;
+    if (kind !== 'message' || channel !== CHANNEL) return;
+    if (this.messages.has(text)) this.run.history.fail('pub/sub', `${this.client.name} got the message ${text} twice`);
+    this.messages.add(text);
+  }
+
+  onClose(): void {
+    this.client.drop(this, false);
+  }
+}
+
+export function slotOfKey(key: string): number {
+  return slotOf(Buffer.from(key, 'latin1'), 0, key.length);
+}

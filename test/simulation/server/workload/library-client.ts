@@ -1,0 +1,76 @@
+/** An application that uses the library's `db` on the thread of the server's first worker, beside the clients. */
+import { createDb } from '../../../../src/embedded/db/create-db.ts';
+import { LocalRunner } from '../../../../src/embedded/db/local-runner.ts';
+import type { EmbeddedHost } from '../../../../src/embedded/embedded-host.ts';
+import { ServerEndedError } from '../../../../src/env/host.ts';
+import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
+import { type Request, shown, shownCommands } from '../history.ts';
+import type { Unit } from '../plan.ts';
+import type { Run } from '../run.ts';
+import type { Life } from '../server.ts';
+
+type Db = ReturnType<typeof createDb>;
+
+const ROLL_BACK = new Error('the application has rolled the transaction back');
+
+export class LibraryClient {
+  private readonly run: Run;
+  private readonly dbs = new WeakMap<Life, Db>();
+
+  constructor(run: Run) {
+    this.run = run;
+  }
+
+  /** Runs the lines of a unit: one as a call, and several as a transaction, which throws at its end if `rollsBack`. */
+  call(life: Life, unit: Unit, rollsBack: boolean): void {
+    const { history, probe, scheduler } = this.run;
+    life.workers[0]?.host.soon(() => {
+      // A call may wait for any other thread, so none may be blocked below it.
+      if (!life.isReady || life.isStopping || scheduler.blockedThreads > 0) return;
+      // The results are JavaScript values, so there is no reply to compare with the twin's.
+      const request = history.addRequest('library', { ...unit, resultAt: 0, hasOwnRules: true }, 0, 3);
+      const lines = unit.lines.map((line, index) => [probe.spell(request, index, line), ...line.slice(1)]);
+      if (lines.some(([name]) => name === null)) return;
+      history.note(
+        'library',
+        () => `calls #${request.id} at ${life.server.name}: ${shownCommands(unit.lines)}`,
+        'data',
+      );
+      const reply = this.attempt(this.dbOf(life), lines as Words[], rollsBack);
+      if (life.ending !== null) return;
+      history.note('library', `gets for #${request.id}: ${shown(reply, 200)}`, 'data');
+      const answer: Partial<Request> = { answeredSeq: history.nextSeq(), answeredMs: scheduler.nowMs };
+      Object.assign(request, answer, { replies: [Buffer.from(reply)] });
+    });
+  }
+
+  /** Returns the outcome in the form of a reply. */
+  private attempt(db: Db, lines: readonly Words[], rollsBack: boolean): string {
+    const call = (target: Pick<Db, 'call'>, [name, ...words]: Words) =>
+      target.call(name, ...words.map((word) => Buffer.from(word, 'latin1')));
+    try {
+      if (lines.length === 1) call(db, lines[0]);
+      else
+        db.transaction((transaction) => {
+          for (const words of lines) call(transaction, words);
+          if (rollsBack) throw ROLL_BACK;
+        });
+      return '+OK';
+    } catch (error) {
+      if (error instanceof ServerEndedError) throw error;
+      const { message } = error as Error;
+      // A transaction whose callback throws has changed nothing.
+      return lines.length === 1 || /^(UNSAVED|UNKNOWN)/.test(message) ? `-${message}` : `-EXECABORT ${message}`;
+    }
+  }
+
+  private dbOf(life: Life): Db {
+    if (!this.dbs.has(life)) {
+      const [worker] = life.workers;
+      const fail = (error: unknown): never => worker.control.die(error);
+      const host = { ...worker.host, hasEnded: false, fail } as unknown as EmbeddedHost;
+      this.dbs.set(life, createDb(new LocalRunner(worker, life.acceptor!, host)));
+    }
+    return this.dbs.get(life)!;
+  }
+}

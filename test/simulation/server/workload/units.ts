@@ -1,0 +1,347 @@
+/**
+ * Generates what clients send. The commands come from the command table (test/e2e/fuzz/command-generator.ts), so a new
+ * command is simulated without an edit here. Each run uses a random subset of them, on a few keys.
+ */
+import { createHash } from 'node:crypto';
+import type { Command } from '../../../../src/engine/api/command.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
+import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { CommandGenerator, LEFT_OUT, weightOf } from '../../../e2e/fuzz/command-generator.ts';
+import { type Payloads, PREFIXES, TYPES, typeOfGroup, type Words } from '../../../e2e/fuzz/sample-keys.ts';
+import type { ClientPlan, Feature, Unit } from '../plan.ts';
+
+export const CLIENT_FEATURES = [
+  'transactions',
+  'scripts',
+  'blocking',
+  'WATCH',
+  'CLIENT ONCE',
+  'CLIENT SNAPSHOT',
+  'pub/sub',
+  'tracking',
+  'WAIT',
+  'search',
+  'flushes',
+  'expiry',
+  'many keys',
+  'large values',
+  'departures',
+  'library',
+] as const;
+
+/** In ARGV, each command is preceded by its word count. A count of 0 fails the script, which keeps its writes. */
+export const RUN_COMMANDS = `local replies, at, failure = {}, 1, 'ERR halfway'
+while at <= #ARGV do
+  local count = tonumber(ARGV[at])
+  if count == 0 then return redis.error_reply(failure) end
+  local reply = redis.pcall(unpack(ARGV, at + 1, at + count))
+  if type(reply) == 'table' and reply.err then failure = 'ERR halfway, after an error' end
+  replies[#replies + 1] = reply
+  at = at + count + 1
+end
+return replies`;
+export const RUNNER_LIBRARY = `#!lua name=runner\nredis.register_function('run', function(KEYS, ARGV) ${RUN_COMMANDS} end)`;
+const RUNNER_SHA = createHash('sha1').update(RUN_COMMANDS).digest('hex');
+
+/** The commands that are drawn from the table: all that use data, except those that need an operator or a peer. */
+export const DATA_COMMANDS = COMMANDS.byId.filter(
+  ({ usesData, runsTransaction, fullName }) =>
+    usesData &&
+    !runsTransaction &&
+    !(fullName in LEFT_OUT) &&
+    !/^(debug|client|cluster|feed)\||^(watch|clusterscan|restore-asking)$/.test(fullName),
+);
+
+const KEY = /^(plain|cache):([\w-]+)\{\w\}$/;
+export const CHANNEL = 'channel';
+
+const isBlocking = ({ spec }: Command): boolean => spec.flags.includes('blocking');
+const flushes = ({ fullName }: Command): boolean => /^(flush|swapdb|function\|(flush|delete|restore))/.test(fullName);
+const searches = ({ fullName }: Command): boolean => /^ft\.(?!sug)/.test(fullName);
+
+export interface KeyLayout {
+  /** True if the keys of one unit should share a slot. */
+  readonly isSplit: boolean;
+  readonly hasDatabases: boolean;
+}
+
+export class UnitGenerator {
+  private readonly choice: SeededChoice;
+  private readonly features: readonly Feature[];
+  private readonly layout: KeyLayout;
+  private readonly generator: CommandGenerator;
+  private readonly types: string[];
+  /** Commands and hash tags occur as often as they should be drawn. */
+  private readonly commands: Command[];
+  private readonly tags: string[];
+  /** The share of the commands that write a value that never repeats, which makes a loss easy to see. */
+  private readonly uniqueShare: number;
+  private readonly maxPipeline: number;
+  private serial = 0;
+
+  constructor(choice: SeededChoice, payloads: Payloads, features: readonly Feature[], layout: KeyLayout) {
+    this.choice = choice;
+    this.features = features;
+    this.layout = layout;
+    this.types = Array.from({ length: choice.between(1, 3) }, () => choice.one(TYPES));
+    if (this.has('search')) this.types.push(choice.one(['hash', 'json']));
+    if (this.has('blocking')) this.types.push(choice.one(['list', 'list', 'sorted-set', 'stream']));
+    this.generator = new CommandGenerator(choice, payloads);
+    this.generator.focus(this.types);
+    const share = choice.one([0.3, 0.6, 1]);
+    const commands = DATA_COMMANDS.filter((command) => this.fits(command) && choice.chance(share));
+    this.commands = commands.flatMap((command) => Array(command.isWrite ? weightOf(command) : 3).fill(command));
+    this.tags = [...choice.one(['ab', 'aaaaaab', 'abcd', 'abcdefgh'])];
+    this.uniqueShare = choice.one([0.1, 0.3, 0.7]);
+    this.maxPipeline = choice.one([1, 6, 6, 30]);
+  }
+
+  has(feature: Feature): boolean {
+    return this.features.includes(feature);
+  }
+
+  client(): ClientPlan {
+    const { choice } = this;
+    const resp = choice.one([2, 3] as const);
+    const greeting: Words[] = [];
+    if (resp === 3 && this.has('tracking')) greeting.push(['CLIENT', 'TRACKING', 'ON', ...choice.one([[], ['BCAST']])]);
+    if (resp === 3 && this.has('pub/sub')) greeting.push(['SUBSCRIBE', CHANNEL]);
+    if (resp === 3 && this.has('keyspace events') && choice.chance(0.5)) greeting.push(['PSUBSCRIBE', '__key*']);
+    return {
+      db: this.layout.hasDatabases && choice.chance(0.2) ? 1 : 0,
+      resp,
+      timeoutMs: choice.one([100, 1000, 60_000, 60_000]),
+      home: choice.between(0, 59),
+      prefersReplica: choice.chance(0.2),
+      greeting,
+    };
+  }
+
+  /** Returns the pipelines that begin a round. */
+  prologue(): Unit[][] {
+    const lines = this.types.flatMap((type) => [0, 1, 2].flatMap(() => this.sample(type)));
+    if (this.has('scripts')) lines.push(['FUNCTION', 'LOAD', 'REPLACE', RUNNER_LIBRARY]);
+    if (this.has('search')) {
+      lines.push('FT.CREATE i ON HASH SCHEMA a TAG b TEXT c NUMERIC'.split(' '));
+      lines.push('FT.CREATE j ON JSON PREFIX 1 plain: SCHEMA $.b AS b TEXT $.n AS n NUMERIC'.split(' '));
+    }
+    return [lines.map(single)];
+  }
+
+  /** Returns units that a client sends at once. */
+  pipeline(number: number, client: ClientPlan): Unit[] {
+    const length = Math.ceil(this.maxPipeline * this.choice.fraction() ** 2) || 1;
+    return Array.from({ length }, () => this.units(number, client)).flat();
+  }
+
+  /** Returns a command or a transaction for the library's `db`, which has no connection to block or to select on. */
+  libraryCall(): Unit {
+    const { choice } = this;
+    const line = (): Words =>
+      this.place(
+        this.line((command) => !isBlocking(command) && !command.isScript),
+        choice.one(this.tags),
+      );
+    return transaction(Array.from({ length: choice.one([1, 1, 2, 4]) }, line));
+  }
+
+  private fits(command: Command): boolean {
+    if (isBlocking(command) && !this.has('blocking')) return false;
+    if (command.isScript || command.spec.group === 'scripting')
+      return this.has('scripts') && (!flushes(command) || this.has('flushes'));
+    if (flushes(command)) return this.has('flushes');
+    if (searches(command)) return this.has('search');
+    const type = typeOfGroup(command.spec.group);
+    return type === undefined || this.types.includes(type);
+  }
+
+  private units(number: number, client: ClientPlan): Unit[] {
+    const { choice } = this;
+    const draws = (feature: Feature, chance: number): boolean => this.has(feature) && choice.chance(chance);
+    if (choice.chance(0.05)) return this.sample(choice.one(this.types)).map(single);
+    if (draws('transactions', 0.2)) return [transaction(this.lines(client))];
+    if (draws('scripts', 0.2)) return [this.script(this.lines(client))];
+    if (draws('WATCH', 0.08)) return this.watched(client);
+    if (draws('CLIENT ONCE', 0.15)) return [this.once(client)];
+    if (draws('CLIENT SNAPSHOT', 0.08)) return [this.snapshot()];
+    if (draws('pub/sub', 0.1)) return [single(['PUBLISH', CHANNEL, `${number}:${++this.serial}`])];
+    if (draws('WAIT', 0.05))
+      return [
+        single(
+          choice.one([
+            ['WAIT', '1', '50'],
+            ['WAITAOF', '1', '0', '50'],
+          ]),
+        ),
+      ];
+    if (draws('many keys', 0.05)) return this.manyKeys().map(single);
+    if (draws('large values', 0.06)) return [single(this.place(this.largeWrite(), choice.one(this.tags)))];
+    // Only some clients block, so that the others can serve them.
+    if (number % 2 === 1 && draws('blocking', 0.3))
+      return [single(this.place(this.blockingPop(), choice.one(this.tags)))];
+    return [
+      single(
+        this.place(
+          this.line((command) => number % 2 === 1 || !isBlocking(command)),
+          choice.one(this.tags),
+        ),
+      ),
+    ];
+  }
+
+  private sample(type: string): Words[] {
+    return this.generator.sample(type, `${this.choice.one(PREFIXES)}${type}{${this.choice.one(this.tags)}}`);
+  }
+
+  private line(isAllowed: (command: Command) => boolean): Words {
+    const { choice } = this;
+    const command = choice.one(this.commands) as Command | undefined;
+    if (this.has('expiry') && choice.chance(0.08))
+      return ['PEXPIRE', this.key(choice.one(this.types)), choice.one(['1', '10', '100', '1000'])];
+    if (command === undefined || !isAllowed(command) || choice.chance(this.uniqueShare)) return this.uniqueWrite();
+    const words = this.generator.line(command);
+    // The oracles copy every value, so no filter may take megabytes.
+    return command.spec.group === 'bf' ? words.map((word) => (/^\d{5,10}$/.test(word) ? '1000' : word)) : words;
+  }
+
+  private key(type: string): string {
+    return `${this.choice.one(PREFIXES)}${type}{a}`;
+  }
+
+  private uniqueWrite(): Words {
+    const [serial, counter, queue] = [String(++this.serial), this.key('counter'), this.key('queue')];
+    return this.choice.one([
+      ['INCRBY', counter, serial],
+      ['INCRBY', counter, serial],
+      ['GET', counter],
+      ['MSET', counter, serial, this.key('counter'), serial],
+      ['RPUSH', queue, serial],
+      ['RPUSH', queue, serial],
+      ['LPOP', queue],
+      ['LMOVE', queue, this.key('queue'), 'LEFT', 'RIGHT'],
+    ]);
+  }
+
+  private blockingPop(): Words {
+    const [queue, timeout] = [this.key('queue'), this.choice.one(['0', '0.05', '1'])];
+    return this.choice.one([
+      ['BLPOP', queue, this.key('queue'), timeout],
+      ['BRPOP', queue, timeout],
+      ['BLMOVE', queue, this.key('queue'), 'LEFT', 'RIGHT', timeout],
+    ]);
+  }
+
+  /** Grows a value, or moves or copies it. */
+  private largeWrite(): Words {
+    const { choice } = this;
+    const type = choice.one(['string', 'list', 'set', 'hash', 'sorted-set']);
+    const [key, other] = [this.key(type), this.key(type)];
+    if (choice.chance(0.4))
+      return choice.one([
+        ['RENAME', key, other],
+        ['COPY', key, other, 'REPLACE'],
+      ]);
+    const items = Array.from({ length: choice.one([2, 40, 300]) }, () =>
+      String(++this.serial).padEnd(choice.one([4, 70]), '.'),
+    );
+    if (type === 'string') return ['APPEND', key, items.join()];
+    if (type === 'list' || type === 'set') return [type === 'list' ? 'RPUSH' : 'SADD', key, ...items];
+    return [
+      type === 'hash' ? 'HSET' : 'ZADD',
+      key,
+      ...items.flatMap((item, i) => (type === 'hash' ? [item, item] : [String(i), item])),
+    ];
+  }
+
+  /** Creates or deletes a run of keys, so that tables grow and shrink, and memory fills and fragments. */
+  private manyKeys(): Words[] {
+    const { choice } = this;
+    const [first, prefix, deletes] = [choice.between(0, 200), choice.one(PREFIXES), choice.chance(0.3)];
+    const options = this.has('expiry') ? choice.one([[], ['PX', '50'], ['PX', '100000']]) : [];
+    return Array.from({ length: 20 }, (_, i) => {
+      const key = `${prefix}${first + i}`;
+      return deletes
+        ? ['UNLINK', key]
+        : ['SET', key, String(++this.serial).padEnd(choice.one([10, 500, 3000]), '.'), ...options];
+    });
+  }
+
+  /** Gives the keys of a line their hash tags. */
+  private place(words: Words, ownTag: string): Words {
+    const { choice, layout, tags } = this;
+    const tagOf = (): string => (layout.isSplit && choice.chance(0.98) ? ownTag : choice.one(tags));
+    return words.map((word) => (KEY.test(word) ? `${word.slice(0, -3)}{${tagOf()}}` : word));
+  }
+
+  /** Returns the commands of a transaction or a script. They end in the database in which they began. */
+  private lines({ db }: ClientPlan, tag = this.choice.one(this.tags)): Words[] {
+    const { choice } = this;
+    const lines = Array.from({ length: choice.between(1, 5) }, () =>
+      this.place(
+        this.line(({ isScript }) => !isScript),
+        tag,
+      ),
+    );
+    if (!this.layout.hasDatabases || choice.chance(0.9)) return lines;
+    return [
+      ...lines.toSpliced(choice.between(0, lines.length - 1), 0, ['SELECT', String(1 - db)]),
+      ['SELECT', String(db)],
+    ];
+  }
+
+  /** A script that does not declare its keys may be undone and run again. */
+  private script(lines: Words[]): Unit {
+    const { choice } = this;
+    const keys = this.layout.isSplit || choice.chance(0.5) ? lines.flat().filter((word) => KEY.test(word)) : [];
+    const head = choice.one([
+      ['EVAL', RUN_COMMANDS],
+      ['EVAL', RUN_COMMANDS],
+      ['EVALSHA', RUNNER_SHA],
+      ['FCALL', 'run'],
+    ]);
+    const words = [...head, String(keys.length), ...keys];
+    const names = lines.map((line) => [0, words.push(String(line.length), ...line) - line.length] as const);
+    if (choice.chance(0.1)) words.push('0');
+    return { commands: [words], lines, names, resultAt: 0, key: keyIn(lines) };
+  }
+
+  private watched(client: ClientPlan): Unit[] {
+    const tag = this.choice.one(this.tags);
+    const watch = this.place(['WATCH', this.key(this.choice.one(['counter', 'queue', ...this.types]))], tag);
+    return [single(watch), { ...transaction(this.lines(client, tag)), watches: true, key: watch[1] }];
+  }
+
+  private once(client: ClientPlan): Unit {
+    const tag = this.choice.one(this.tags);
+    const once = ['CLIENT', 'ONCE', `{${tag}}${++this.serial}`, '1'];
+    const write = this.place(['INCRBY', this.key('counter'), String(this.serial)], tag);
+    const unit = this.choice.chance(0.5) ? single(write) : transaction([write, ...this.lines(client, tag)]);
+    return { ...preceded(once, unit), isOnce: true };
+  }
+
+  /** The commands of a snapshot see old values, so they are not compared with the twin. */
+  private snapshot(): Unit {
+    const tag = this.choice.one(this.tags);
+    const reads = [0, 1, 2].map(() => this.place(['DUMP', this.key(this.choice.one(['counter', ...this.types]))], tag));
+    const commands = [['CLIENT', 'SNAPSHOT', 'ON'], ...reads, ['CLIENT', 'SNAPSHOT', 'OFF']];
+    return { commands, lines: [], names: [], resultAt: 0, key: keyIn(reads), hasOwnRules: true };
+  }
+}
+
+function keyIn(lines: readonly Words[]): string | undefined {
+  return lines.flat().find((word) => /^(plain|cache):[^*]+$/.test(word));
+}
+
+export function single(words: Words): Unit {
+  return { commands: [words], lines: [words], names: [[0, 0]], resultAt: 0, key: keyIn([words]) };
+}
+
+function transaction(lines: Words[]): Unit {
+  const names = lines.map((_, i) => [i + 1, 0] as const);
+  return { commands: [['MULTI'], ...lines, ['EXEC']], lines, names, resultAt: lines.length + 1, key: keyIn(lines) };
+}
+
+function preceded(words: Words, unit: Unit): Unit {
+  const names = unit.names.map(([command, word]) => [command + 1, word] as const);
+  return { ...unit, commands: [words, ...unit.commands], names, resultAt: unit.resultAt + 1 };
+}
