@@ -83,7 +83,7 @@ const BEFORE_MERGE = [
   'test/e2e/server/{module-lines,process-start,reply-reader,server-lifecycle,shard-fsync}.test.ts',
   'test/e2e/server/{sync-threads,tuning-guide}.test.ts',
   'test/e2e/versions/mode-rules.test.ts',
-  'test/simulation/cluster/bus-stories.test.ts',
+  'test/simulation/{cluster/bus-stories,server/simulation}.test.ts',
   'test/unit/{**/*stock*,embedded/embedded-server}.test.ts',
 ];
 

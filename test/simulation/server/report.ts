@@ -6,7 +6,7 @@ import type { Catalog, SeedReport } from './seed-process.ts';
 const MIN_LISTED_LINES = 3;
 
 /** Returns the pairs of a feature or topology and an event that no seed had together, although one could. */
-export function missingPairs(reports: readonly SeedReport[], { features, events }: Catalog): string[] {
+function missingPairs(reports: readonly SeedReport[], { features, events }: Catalog): string[] {
   const reached = new Set(
     reports.flatMap((one) =>
       [one.topology, ...one.features].flatMap((a) => Object.keys(one.events).map((b) => `${a} × ${b}`)),

@@ -1,8 +1,8 @@
 /**
  * One run of a plan.
  *
- *   start ──► for each round: load and faults ──► repair ──► liveness ──► copies ──► read all keys ──► history oracles
- *         ──► restart all servers, and check again ──► FLUSHALL ──► leaks
+ *   start ──► for each round: load and faults ──► repair ──► liveness ──► histories ──► copies ──► leaks
+ *         ──► either restart all servers and check again, or FLUSHALL and check the memory
  */
 import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -10,7 +10,7 @@ import { EVENTS, type EventKind } from './events.ts';
 import { History, outcomeOf, type Request, shown, shownCommands } from './history.ts';
 import { describeOtherState, findDifference } from './oracles/copies.ts';
 import { checkKeyHistories } from './oracles/key-histories.ts';
-import { findLeak } from './oracles/leaks.ts';
+import { findLeak, findUsedMemory } from './oracles/leaks.ts';
 import { Probe } from './oracles/probe.ts';
 import { checkRecovery } from './oracles/recovery.ts';
 import { checkDepartures, checkOrder, checkWatches, isBlocking } from './oracles/requests.ts';
@@ -187,6 +187,12 @@ export class Run {
       await this.repair();
       await this.check();
     }
+    // A restart would hide a leak of memory, and FLUSHALL would hide a loss in the files.
+    if (new SeededChoice(this.plan.seed + 2).chance(0.3)) await this.checkMemory();
+    else await this.checkRestart();
+  }
+
+  private async checkRestart(): Promise<void> {
     const before = await this.describeSources();
     await this.restartAll();
     await this.check();
@@ -200,7 +206,6 @@ export class Run {
       },
       'recovery',
     );
-    await this.checkLeaks();
   }
 
   private async runRound({ steps }: Round): Promise<void> {
@@ -312,6 +317,7 @@ export class Run {
       if (reply instanceof ReplyError && !/^(LOADING|MASTERDOWN|MOVED)/.test(reply.message))
         history.fail('DEBUG CHECK', `${server.name}: ${reply.message}`);
     }
+    await this.untilReleased((server) => findLeak(this, server));
   }
 
   /** Writes to each source, and reads every key that was ever used, so that the oracles see the final values. */
@@ -383,25 +389,25 @@ export class Run {
     await this.settle();
   }
 
-  private async checkLeaks(): Promise<void> {
-    const flush = async (): Promise<string | null> => {
+  /** Waits until `find` reports nothing for any server. */
+  private untilReleased(find: (server: Server) => Promise<string | null> | string | null): Promise<void> {
+    const findAny = async (): Promise<string | null> => {
+      for (const server of this.servers) {
+        const leak = server.isServing ? await find(server) : 'it does not serve';
+        if (leak !== null) return `${server.name}: ${leak}`;
+      }
+      return null;
+    };
+    return this.until('the release of all resources', findAny, 'leaks');
+  }
+
+  private async checkMemory(): Promise<void> {
+    await this.until('FLUSHALL', async () => {
       const servers = this.plan.topology === 'raft' ? this.servers : this.topology.copies().map(([source]) => source);
       const replies = await Promise.all(servers.map((server) => this.call(server, 'FLUSHALL', 'SYNC')));
-      return replies.includes('OK') ? null : 'FLUSHALL fails';
-    };
-    await this.until(
-      'the release of all resources',
-      async () => {
-        const problem = this.findStoppedServer() ?? (await flush());
-        if (problem !== null) return problem;
-        await this.loop.pause(150);
-        for (const server of this.servers) {
-          const leak = server.isServing ? await findLeak(this, server) : 'it does not serve';
-          if (leak !== null) return `${server.name}: ${leak}`;
-        }
-        return null;
-      },
-      'leaks',
-    );
+      const isDone = this.plan.topology === 'raft' ? replies.includes('OK') : replies.every((reply) => reply === 'OK');
+      return isDone ? null : `it gets ${replies.map((reply) => JSON.stringify(reply))}`;
+    });
+    await this.untilReleased(findUsedMemory);
   }
 }

@@ -51,7 +51,15 @@ interface Outcome {
   readonly catalog: Catalog;
 }
 
-/** With `plants`, the first failure ends the run. */
+/** Returns true if a seed passes with the unchanged server. */
+async function passes(seed: number): Promise<boolean> {
+  const runner = new SeedRunner();
+  const { failure } = await runner.run({ seed, twice: false, traces: false, shrinkSeconds: 0 });
+  await runner.stop();
+  return failure === null;
+}
+
+/** With `plants`, the run ends with the first seed that fails only with them. */
 async function runSeeds(plants: readonly Plant[]): Promise<Outcome> {
   const beganMs = performance.now();
   const seconds = (): number => (performance.now() - beganMs) / 1000;
@@ -70,6 +78,7 @@ async function runSeeds(plants: readonly Plant[]): Promise<Outcome> {
       const seed = first + Number(options.step ?? 1) * started++;
       const report = await runner.run({ seed, twice: options.twice, traces: options.trace, shrinkSeconds });
       const { history, failure, topology } = report;
+      if (plants.length > 0 && failure !== null && !(await passes(seed))) continue;
       reports.push(report);
       if (history !== '') console.log(history);
       if (failure !== null) console.log(`Seed ${seed} (${topology}) fails. ${failure.oracle}: ${failure.text}`);

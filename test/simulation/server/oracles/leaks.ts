@@ -1,4 +1,4 @@
-/** After FLUSHALL, with all clients gone, a server must hold nothing that it took for them. */
+/** With all clients gone, a server must hold nothing that it took for them, and after FLUSHALL no memory either. */
 import { isLatchFree } from '../../../../native-free-shm/sync/latch.ts';
 import { INTEREST, SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import type { Run } from '../run.ts';
@@ -9,15 +9,20 @@ const EMPTY_SHARD_BYTES = 1024;
 /** The peers of a server, each with a few connections. */
 const MAX_SOCKETS_PER_PEER = 8;
 
-/** Returns something that a server still holds, or null. */
+/** Returns the memory that a server without keys still uses, or null. */
+export function findUsedMemory(server: Server): string | null {
+  const used = server.life.acceptor!.access.spaces.map(({ arena }) => arena.liveBytes());
+  const shard = used.findIndex((bytes) => bytes > EMPTY_SHARD_BYTES);
+  return shard < 0 ? null : `shard ${shard} uses ${used[shard]} bytes`;
+}
+
+/** Returns something that a server without clients still holds, or null. */
 export async function findLeak(run: Run, server: Server): Promise<string | null> {
   const { access } = server.life.acceptor!;
   for (const [shard, { i32 }] of access.headers.entries()) {
-    const bytes = access.spaces[shard].arena.liveBytes();
     const interest = i32[SHARD.interest] & ~INTEREST.tracking;
     if (!isLatchFree(i32, SHARD.latch)) return `the latch of shard ${shard} is not free`;
     if (interest !== 0) return `shard ${shard} has waiters, watches or key locks (${interest})`;
-    if (bytes > EMPTY_SHARD_BYTES) return `shard ${shard} uses ${bytes} bytes`;
   }
   const { disk, process } = server.machine;
   const files = disk.files();
@@ -30,6 +35,8 @@ export async function findLeak(run: Run, server: Server): Promise<string | null>
   const sockets = run.network.endpointsOf(server.ip).filter(({ peer }) => !peer.isForgotten);
   if (sockets.length > MAX_SOCKETS_PER_PEER * (run.servers.length - 1)) return `${sockets.length} sockets are open`;
   const info = await run.info(server, 'clients');
+  if (Number(info['connected_clients']) > 1 + MAX_SOCKETS_PER_PEER * (run.servers.length - 1))
+    return `connected_clients is ${info['connected_clients']}`;
   const held = ['blocked_clients', 'watching_clients', 'pubsub_clients', 'tracking_clients'].find(
     (name) => Number(info[name]) > 0,
   );

@@ -44,7 +44,7 @@ export const RUNNER_LIBRARY = `#!lua name=runner\nredis.register_function('run',
 const RUNNER_SHA = createHash('sha1').update(RUN_COMMANDS).digest('hex');
 
 /** The commands that are drawn from the table: all that use data, except those that need an operator or a peer. */
-export const DATA_COMMANDS = COMMANDS.byId.filter(
+const DATA_COMMANDS = COMMANDS.byId.filter(
   ({ usesData, runsTransaction, fullName }) =>
     usesData &&
     !runsTransaction &&

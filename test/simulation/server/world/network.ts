@@ -24,7 +24,7 @@ export interface Address {
 /** The kernel gives up on a peer that acknowledges nothing for this long. Linux waits for about 15 minutes. */
 const RETRANSMISSION_TIMEOUT_MS = 900_000;
 const RETRANSMISSION_MS = 200;
-export const LOOPBACK = '127.0.0.1';
+const LOOPBACK = '127.0.0.1';
 
 /** The kernel's side of one socket. */
 export class Endpoint {

@@ -1,0 +1,51 @@
+/** Each oracle must find a fault that is planted in the server, and a failure must shrink to a short history. */
+import { expect, onTestFinished, test } from 'vitest';
+import type { Plant } from '../../support/planted-server.ts';
+import type { SeedReport } from './seed-process.ts';
+import { SeedRunner } from './seed-runner.ts';
+
+const MAX_SEEDS = 100;
+
+const MSET_WITHOUT_WRITING: Plant = {
+  file: 'src/commands/strings/string-multi.ts',
+  text: "if (!pairsComplete(args, reply, 'mset') ||",
+  replacement: "if (ctx.isCrossShard) return reply.ok(); if (!pairsComplete(args, reply, 'mset') ||",
+};
+const NO_SYNC: Plant = { file: 'src/storage/journal/sync-lanes.ts', text: 'files.syncData(fd);', replacement: '' };
+const NO_STREAM_RECORD: Plant = {
+  file: 'src/commands/strings/string-multi.ts',
+  text: "if (!pairsComplete(args, reply, 'mset') ||",
+  replacement: "if (ctx.origin.obeysUpstream) return reply.ok(); if (!pairsComplete(args, reply, 'mset') ||",
+};
+const KEPT_CLIENT_RECORD: Plant = {
+  file: 'src/server/worker/worker-clients.ts',
+  text: 'this.records.close(session.record);',
+  replacement: '',
+};
+
+/** Runs the seeds of one topology until `oracle` rejects one. */
+async function firstFailure(plant: Plant, topology: number, oracle: string, shrinkSeconds = 0): Promise<SeedReport> {
+  const runner = new SeedRunner([plant]);
+  onTestFinished(() => runner.stop());
+  for (let seed = topology; seed < 4 * MAX_SEEDS; seed += 4) {
+    const order = { seed, twice: false, traces: false, shrinkSeconds: 0 };
+    const report = await runner.run(order);
+    if (report.failure?.oracle === oracle)
+      return shrinkSeconds === 0 ? report : runner.run({ ...order, shrinkSeconds });
+  }
+  throw new Error(`no seed has failed with the oracle "${oracle}"`);
+}
+
+test.each([
+  ['recovery', 0, NO_SYNC],
+  ['copies', 1, NO_STREAM_RECORD],
+  ['key history', 2, NO_STREAM_RECORD],
+  ['leaks', 0, KEPT_CLIENT_RECORD],
+])('the oracle "%s" finds its fault', async (oracle, topology, plant) => {
+  expect((await firstFailure(plant, topology, oracle)).failure?.oracle).toBe(oracle);
+});
+
+test('the twin finds its fault, which shrinks to one request', async () => {
+  const { history } = await firstFailure(MSET_WITHOUT_WRITING, 0, 'twin', 120);
+  expect(history.match(/client \d +sends/g)).toHaveLength(1);
+});
