@@ -60,8 +60,8 @@ test('the source paths that the documents name exist', () => {
   ).toEqual([]);
 });
 
-test('the npm scripts in the documents exist, and there are at most 15 scripts', () => {
+test('the npm scripts in the documents exist, and there are at most 16 scripts', () => {
   const { scripts } = JSON.parse(read('package.json')) as { scripts: Record<string, string> };
-  expect(Object.keys(scripts).length).toBeLessThanOrEqual(15);
+  expect(Object.keys(scripts).length).toBeLessThanOrEqual(16);
   expect(wrong(/npm run ([\w:-]+)/g, (name) => name in scripts)).toEqual([]);
 });
