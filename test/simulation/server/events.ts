@@ -134,6 +134,7 @@ export const EVENTS = {
   kill: fault((_, server, choice) => crash(server, choice, false)),
   'power loss': fault((_, server, choice) => crash(server, choice, true)),
   'power loss everywhere': fault((run, _, choice) => run.servers.map((server) => crash(server, choice, true)), GROUPS),
+  'lost disk': fault((run, server) => run.topology.loseDisk!(server), ['replicas', 'raft']),
   'crash in file I/O': fault(crashInFiles),
   'full disk': diskFault(true, ({ machine: { disk } }, choice) => {
     disk.freeBytes = choice.one([0, 100, 5000]);

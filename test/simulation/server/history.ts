@@ -23,6 +23,8 @@ export interface Request {
   readonly resp: 2 | 3;
   readonly sentSeq: number;
   readonly sentMs: number;
+  /** True if a follower may answer a read from its own data. */
+  acceptsStale?: boolean;
   attempts: number;
   /** The socket of the last attempt. */
   endpoint: Endpoint | null;

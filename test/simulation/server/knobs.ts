@@ -6,6 +6,8 @@ export const knobs = {
   firstPosition: 0,
   /** The initial value of counters. */
   firstCount: 0,
+  /** The size of a journal's blocks. */
+  journalBlockBytes: 256 * 1024,
   /** Returns true if the operating system denies the running thread more shared memory. */
   refusesMemory: (): boolean => false,
 };
@@ -16,6 +18,11 @@ const before = (file: string, text: string, code: string): Plant => plant(file, 
 /** Each replacement may use `knobs`, and must not add a line. */
 export const KNOB_PLANTS: readonly Plant[] = [
   before('native-free-shm/shared-bytes.ts', 'if (performance.now() <', 'if (knobs.refusesMemory()) return false'),
+  plant(
+    'src/storage/journal/journal-memory.ts',
+    'options.blockBytes ?? 256 * 1024',
+    'options.blockBytes ?? knobs.journalBlockBytes',
+  ),
   plant('src/storage/files/data-set.ts', 'start: 0 }', 'start: knobs.firstPosition }'),
   plant('src/storage/journal/journal-memory.ts', '{ position: 0,', '{ position: knobs.firstPosition,'),
   before(

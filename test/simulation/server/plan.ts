@@ -45,7 +45,7 @@ export interface ClientPlan {
   readonly timeoutMs: number;
   /** Selects the server to which the client connects, where it has a choice. */
   readonly home: number;
-  /** True if the client uses a replica, where there is one. */
+  /** True if the client reads from a replica or a follower, where there is one. */
   readonly prefersReplica: boolean;
   /** The commands that begin each connection. */
   readonly greeting: readonly Words[];
@@ -56,6 +56,7 @@ export type Departure = 'close' | 'half-close' | 'reset' | 'vanish';
 export type Step = { readonly atMs: number } & (
   | { readonly kind: 'send'; readonly client: number; readonly units: readonly Unit[] }
   | { readonly kind: 'call'; readonly unit: Unit; readonly rollsBack: boolean }
+  | { readonly kind: 'stall'; readonly client: number; readonly ms: number }
   | { readonly kind: 'leave'; readonly client: number; readonly how: Departure }
   | { readonly kind: 'event'; readonly name: EventName; readonly seed: number }
 );
@@ -140,6 +141,8 @@ function drawRound(
     const client = choice.between(0, clients.length - 1);
     if (units.has('departures') && choice.chance(0.08))
       steps.push({ atMs, kind: 'leave', client, how: choice.one(['close', 'close', 'half-close', 'reset', 'vanish']) });
+    else if (units.has('slow readers') && choice.chance(0.05))
+      steps.push({ atMs, kind: 'stall', client, ms: choice.one([5, 50, 500]) });
     else if (units.has('library') && choice.chance(0.3))
       steps.push({ atMs, kind: 'call', unit: units.libraryCall(), rollsBack: choice.chance(0.3) });
     else steps.push({ atMs, kind: 'send', client, units: units.pipeline(client, clients[client]) });

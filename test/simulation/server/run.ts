@@ -233,6 +233,7 @@ export class Run {
         this.library.call(this.topology.leader(new SeededChoice(0)).life, step.unit, step.rollsBack);
       return;
     }
+    if (step.kind === 'stall') return this.clients[step.client].stall(step.ms);
     if (step.kind === 'leave') return this.clients[step.client].leave(step.how);
     const { history, topology } = this;
     const choice = new SeededChoice(step.seed);

@@ -17,6 +17,7 @@ import { type JournalThreadData, journalThread } from '../../../src/storage/jour
 import type { History } from './history.ts';
 import type { State } from './oracles/values.ts';
 import type { Settings } from './plan.ts';
+import { Disk } from './world/disk.ts';
 import { type Ending, type Machine, type Process, type Program, THREADS } from './world/machine.ts';
 import type { Port } from './world/ports.ts';
 
@@ -164,6 +165,13 @@ export class Server {
       onEnd: (end) => this.onEnd(life, end),
     });
     LIVES.set(life.process, life);
+  }
+
+  /** Ends the process, and starts the next one on an empty disk. */
+  loseDisk(): void {
+    this.machine.losePower();
+    this.machine.disk = new Disk();
+    this.life.hasReceivedData = true;
   }
 
   stop(): void {

@@ -80,6 +80,7 @@ function simulateNow(plan: Plan): Result {
   Atomics.wait = () => abort('a thread waits for a lock');
   scheduler.onHang = abort;
   applyThresholds(plan.thresholds);
+  knobs.journalBlockBytes = Object.keys(plan.thresholds).length > 0 ? 4096 : 256 * 1024;
   knobs.firstPosition = Math.max(plan.counterLimit - 5000, 0);
   knobs.firstCount = Math.max(plan.counterLimit - 10, 0);
   knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;

@@ -177,7 +177,10 @@ export class Probe {
       connectedMs: ctx.session === null ? -Infinity : scheduler.nowMs - (ctx.monotonicMs - ctx.session.createdMs),
       serverMs: ctx.nowMs,
       horizonMs: this.horizonMs,
-      isStale: (ctx.process[PROCESS.state] & STATE.replica) !== 0 && life.server.settings['raft-peers'] === undefined,
+      isStale:
+        life.server.settings['raft-peers'] === undefined
+          ? (ctx.process[PROCESS.state] & STATE.replica) !== 0
+          : request?.acceptsStale === true && !ctx.writes && !ctx.isBatch,
       accesses: new Map(),
       hasBlocked: false,
       isMove: false,

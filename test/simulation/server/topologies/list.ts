@@ -25,6 +25,8 @@ export interface Topology {
   settle(): Promise<string | null>;
   /** Returns the sets of servers that must have equal data, once `settle` has succeeded. The source is the first. */
   copies(): Server[][];
+  /** Replaces the disk of a server with an empty one, if the others can spare it. */
+  loseDisk?(server: Server): void;
   failOver?(choice: SeededChoice): Promise<unknown>;
   forceFailOver?(choice: SeededChoice): Promise<unknown>;
   /** Changes which server holds or follows what. */

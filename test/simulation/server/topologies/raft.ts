@@ -25,6 +25,8 @@ export class RaftGroup implements Topology {
   readonly seesAllKeys: boolean;
   private readonly run: Run;
   private lastLeader: Server;
+  /** True from the loss of a disk until the group has replaced that member. */
+  private lacksMember = false;
 
   constructor(run: Run) {
     const { settings } = run.servers[0];
@@ -70,11 +72,18 @@ export class RaftGroup implements Topology {
       if (info['raft_learners'] !== '0' || info['raft_voters'] !== String(run.servers.length))
         return `${server.name} knows ${info['raft_voters']} voters and ${info['raft_learners']} learners`;
     }
+    this.lacksMember = false;
     return null;
   }
 
   copies(): Server[][] {
     return [this.run.servers];
+  }
+
+  loseDisk(server: Server): void {
+    if (this.lacksMember) return;
+    this.lacksMember = true;
+    server.loseDisk();
   }
 
   failOver(choice: SeededChoice): Promise<unknown> {

@@ -74,6 +74,10 @@ export class Replicas implements Topology {
     return [[this.master, ...this.replicas]];
   }
 
+  loseDisk(server: Server): void {
+    if (server !== this.master && !this.isChangingRoles) server.loseDisk();
+  }
+
   /** FAILOVER loses nothing. If its outcome stays unknown, the old master is reinstated, which may. */
   failOver(choice: SeededChoice): Promise<void> {
     return this.changeRoles(async () => {

@@ -55,6 +55,7 @@ export class Client {
     const requests: Request[] = [];
     for (const unit of units) {
       const request = history.addRequest(this.name, unit, this.plan.db, this.plan.resp);
+      request.acceptsStale = this.plan.prefersReplica;
       const names = unit.lines.map((line, index) => probe.spell(request, index, line));
       if (names.includes(null)) continue;
       const commands = unit.commands.map((words) => [...words]);
@@ -74,6 +75,12 @@ export class Client {
       else this.drop(link, true);
     }
     this.links.clear();
+  }
+
+  /** Reads no replies for a while. */
+  stall(ms: number): void {
+    this.run.history.note(this.name, `does not read for ${ms} ms`, 'data');
+    for (const { connection } of this.links.values()) connection.stall(ms);
   }
 
   private serverFor({ key }: Unit): string {
@@ -161,11 +168,12 @@ class Link {
   private readonly messages = new Set<string>();
 
   constructor(run: Run, client: Client, ip: string) {
-    const { resp, db, greeting } = client.plan;
+    const { resp, db, greeting, prefersReplica } = client.plan;
     this.run = run;
     this.client = client;
     this.ip = ip;
     this.unsent = [['HELLO', String(resp)], ['SELECT', String(db)], ...greeting];
+    if (prefersReplica && ['raft', 'cluster'].includes(run.plan.topology)) this.unsent.push(['READONLY']);
     this.greetingsLeft = this.unsent.length;
     this.connection = new Connection(run, ip, this);
   }

@@ -21,6 +21,7 @@ export class Connection {
   private readonly run: Run;
   private readonly listener: ConnectionListener;
   private input = Buffer.alloc(0);
+  private stalls = 0;
 
   constructor(run: Run, ip: string, listener: ConnectionListener) {
     this.run = run;
@@ -35,6 +36,14 @@ export class Connection {
     this.endpoint.write(Buffer.from(commands.map(frame).join(''), 'latin1'));
   }
 
+  stall(ms: number): void {
+    this.stalls++;
+    this.run.loop.after(ms, () => {
+      this.stalls--;
+      this.receive();
+    });
+  }
+
   /** After a half-close, the replies still arrive. */
   close(how: Departure = 'close'): void {
     if (how === 'half-close') this.endpoint.shutDown();
@@ -44,7 +53,7 @@ export class Connection {
 
   private receive(): void {
     const { endpoint, listener } = this;
-    if (endpoint.isClosed) return;
+    if (endpoint.isClosed || this.stalls > 0) return;
     const bytes = endpoint.read(Infinity);
     this.run.history.hash.update(bytes);
     const input = Buffer.concat([this.input, bytes]);

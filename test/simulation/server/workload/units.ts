@@ -27,6 +27,7 @@ export const CLIENT_FEATURES = [
   'large values',
   'departures',
   'library',
+  'slow readers',
 ] as const;
 
 /** In ARGV, each command is preceded by its word count. A count of 0 fails the script, which keeps its writes. */
