@@ -35,7 +35,9 @@ export async function findLeak(run: Run, server: Server): Promise<string | null>
   const sockets = run.network.endpointsOf(server.ip).filter(({ peer }) => !peer.isForgotten);
   if (sockets.length > MAX_SOCKETS_PER_PEER * (run.servers.length - 1)) return `${sockets.length} sockets are open`;
   const info = await run.info(server, 'clients');
-  if (Number(info['connected_clients']) > 1 + MAX_SOCKETS_PER_PEER * (run.servers.length - 1))
+  // The operator has a connection, and so has the library.
+  const own = run.plan.features.includes('library') ? 2 : 1;
+  if (Number(info['connected_clients']) > own + MAX_SOCKETS_PER_PEER * (run.servers.length - 1))
     return `connected_clients is ${info['connected_clients']}`;
   const held = ['blocked_clients', 'watching_clients', 'pubsub_clients', 'tracking_clients'].find(
     (name) => Number(info[name]) > 0,
