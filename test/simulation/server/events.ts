@@ -3,9 +3,11 @@
  * the report counts it. An event that has to be undone must resolve only when it is undone.
  */
 import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
+import { POLICY } from '../../../src/storage/journal/journal-memory.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
 import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import { policyOf } from './oracles/recovery.ts';
 import type { Run } from './run.ts';
 import type { Server } from './server.ts';
 import type { TopologyName } from './topologies/list.ts';
@@ -129,6 +131,19 @@ async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Pr
   }
 }
 
+/** DEBUG RELOAD loads the AOF (docs/guide/differences.md), which lacks the keys whose durability rule is `none`. */
+async function reload(run: Run, server: Server): Promise<void> {
+  const { history } = run;
+  const window = history.allowLoss((id) =>
+    server.lives
+      .flatMap((life) => life.settingsDuring(window.fromSeq, window.toSeq))
+      .some((settings) => policyOf({ ...settings, appendonly: 'yes' }, id) === POLICY.none),
+  );
+  const close = (): void => void (window.toSeq = history.nextSeq());
+  if ((await run.call(server, 'DEBUG', 'RELOAD')) === null) run.afterSettling(close);
+  else close();
+}
+
 export const EVENTS = {
   // ---- faults
   kill: fault((_, server, choice) => crash(server, choice, false)),
@@ -182,7 +197,7 @@ export const EVENTS = {
   BGSAVE: command('BGSAVE'),
   SAVE: command('SAVE'),
   BGREWRITEAOF: command('BGREWRITEAOF'),
-  'DEBUG RELOAD': operation((run, server) => run.call(server, 'DEBUG', 'RELOAD'), ['single', 'replicas']),
+  'DEBUG RELOAD': operation(reload, ['single', 'replicas']),
   'move connections': command('DEBUG', 'SHUFFLE-CLIENTS'),
   'CLIENT KILL': operation((run, server, choice) =>
     run.call(server, 'CLIENT', 'KILL', 'TYPE', choice.one(['normal', 'replica', 'master'])),

@@ -64,6 +64,8 @@ export interface Execution {
   hasBlocked: boolean;
   /** True if the server has deleted a key because another server has it now. */
   isMove: boolean;
+  /** True if the server has received a key from MIGRATE. */
+  isArrival: boolean;
   /** True if the server has rolled the execution back. */
   isUndone: boolean;
 }

@@ -195,6 +195,8 @@ export class Server {
 
   private onLine(line: string): void {
     this.history.note(this.name, line.replace(/^\d+:\w \d+ \w+ \d+ \S+ /, ''), 'log');
+    // A full synchronization runs no handler that the probe would see.
+    if (/REPLICA sync: (Flushing old data|Loading DB in memory)/.test(line)) this.life.hasReceivedData = true;
     // A replica that cannot apply a record says so, and tries again.
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF)/.test(line);
     if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);

@@ -66,7 +66,7 @@ class KeyHistory {
     const mayBeOld =
       execution.isStale || this.windows.some((one) => one.fromSeq <= seq && one.toSeq >= this.confirmedSeq);
     const found = this.current.find(isFound);
-    if (found === undefined) {
+    if (found === undefined && !(execution.isArrival && this.differsOnlyInExpiry(after, execution.serverMs))) {
       const sinceSeq = mayBeOld ? 0 : writes || request === null ? Infinity : request.sentSeq;
       const isExplained = this.versions.findLast((one) => one.visibleUntil >= sinceSeq && isFound(one)) !== undefined;
       if (!isExplained) return lasts ? this.describe(execution, before) : null;
@@ -85,6 +85,17 @@ class KeyHistory {
       this.current.push(made);
     }
     return null;
+  }
+
+  /** As in Redis, MIGRATE sends a relative TTL, so the expiry time shifts by the delay and by the clocks' offset. */
+  private differsOnlyInExpiry(arrived: Value, nowMs: number): boolean {
+    const { expiresAt } = arrived;
+    return (
+      expiresAt !== Infinity &&
+      this.current.some(
+        ({ value }) => value.expiresAt !== Infinity && this.twin.isSame({ ...value, expiresAt }, arrived, nowMs),
+      )
+    );
   }
 
   private describe({ request, life, horizonMs }: Execution, found: Value): string {

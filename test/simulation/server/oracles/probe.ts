@@ -108,6 +108,9 @@ export class Probe {
     this.recordLoaded(life);
     this.commands.add(command.fullName);
     const execution = this.executionOf(life, ctx, command, args);
+    // Only the operator sends FLUSHSLOT, to delete stale copies of another node's keys.
+    execution.isMove = command.fullName === 'cluster|flushslot';
+    execution.isArrival = execution.request === null && command.fullName === 'restore-asking';
     const { db } = ctx;
     const named = this.keysOf(ctx, command, args);
     const isWide = command.spec.keys.length === 0 || Boolean(command.spec.readsUnnamedKeys?.(args));
@@ -181,6 +184,7 @@ export class Probe {
       accesses: new Map(),
       hasBlocked: false,
       isMove: false,
+      isArrival: false,
       isUndone: false,
     };
     history.executions.push(execution);
@@ -251,6 +255,7 @@ prototype.discardEffects = function (this: OperationContext) {
 prototype.signalKeyEvent = function (this: OperationContext, ks, db, buf, start, end, event) {
   signalKeyEvent.call(this, ks, db, buf, start, end, event);
   const isEviction = event === LIFECYCLE_EVENT.evicted;
-  if (isEviction || event === GENERIC_EVENT.del || event === null)
+  // An argument without an event comes from `signalAllKeys`, after a handler such as XCFGSET's, and is not deleted.
+  if (isEviction || event === GENERIC_EVENT.del || (event === null && buf !== this.args.buf))
     active?.onDeletion(this, ks, db, Buffer.from(buf.subarray(start, end)), isEviction);
 };

@@ -4,6 +4,7 @@
  * before a change that a client has seen and that the fsync policy protects. A snapshot has one cut for all shards.
  */
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import { type Execution, fateOf, type History } from '../history.ts';
@@ -62,6 +63,10 @@ export function checkRecovery(next: Life, history: History, twin: Twin): void {
   const text = new Recovery(life, next, hasLostPower, history, twin).check();
   if (text !== null)
     history.fail('recovery', `${next.server.name} after its ${life.ending?.how}: ${text.text}`, text.keys);
+}
+
+function handsOut([name]: readonly string[]): boolean {
+  return COMMANDS.byName(name)?.handsOut === true;
 }
 
 type Violation = { text: string; keys: string[] };
@@ -124,6 +129,8 @@ class Recovery {
     if (!this.hasAof && !(isSaved && life.periods.every(({ settings }) => settings['save'] !== ''))) return floors;
     for (const execution of this.executions) {
       if (fateOf(execution) !== 'lasts') continue;
+      // A reply with removed data, as that of LPOP, is never replaced with UNSAVED, so it does not prove a write.
+      if (life.hadSystemError && execution.request!.unit.commands.some(handsOut)) continue;
       for (const [id, { seq, before, after, isNamed }] of execution.accesses) {
         if (
           !((isNamed && !life.hadSystemError) || before !== after) ||

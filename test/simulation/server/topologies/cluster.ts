@@ -1,13 +1,15 @@
 /** A Redis Cluster of three masters, some of which have a replica. Slots move in both ways that Skein has. */
 import { SLOTS } from '../../../../src/storage/keyspace/slot.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { ReplyError } from '../../../support/reply-reader.ts';
 import type { LossWindow } from '../history.ts';
-import { parseKeyId } from '../oracles/values.ts';
+import { mayLose } from '../oracles/recovery.ts';
+import { keyId, parseKeyId } from '../oracles/values.ts';
 import type { ClientPlan, Settings } from '../plan.ts';
 import type { Run } from '../run.ts';
 import { type Life, PORT, type Server } from '../server.ts';
 import { slotOfKey } from '../workload/client.ts';
-import { draw } from '../workload/settings.ts';
+import { draw, QUIET_SETTINGS } from '../workload/settings.ts';
 import type { Topology } from './list.ts';
 import { REPLICATION_SETTINGS } from './replicas.ts';
 import { allowLossOf } from './single.ts';
@@ -95,6 +97,7 @@ export class Cluster implements Topology {
     let nodes: NodeLine[] = [];
     for (const server of run.servers) {
       nodes = await this.nodesOf(server);
+      await this.dropStaleSlots(server, nodes);
       views.push(JSON.stringify(nodes));
       const info = await run.info(server, 'replication');
       if (info['role'] === 'slave' && info['master_link_status'] !== 'up') return `the link of ${server.name} is down`;
@@ -197,6 +200,9 @@ export class Cluster implements Topology {
           ...(keys as string[]),
         );
         if (reply === 'OK' || reply === 'NOKEY') continue;
+        // The keys may not fit into the target's memory limits, which the operator then lifts.
+        if (!run.isUnderLoad && reply instanceof ReplyError && /\bOOM\b/.test(reply.message))
+          await run.configure(target, QUIET_SETTINGS);
         // As in Redis, the target may now have a copy of a key that the source deletes later.
         const window = run.history.allowLoss((id) => (keys as string[]).includes(parseKeyId(id).key));
         run.afterSettling(() => void (window.toSeq = run.history.nextSeq()));
@@ -206,6 +212,24 @@ export class Cluster implements Topology {
     for (const server of [target, source]) if (!(await sets(server, 'NODE', this.idOf(target)))) return false;
     this.openMove = null;
     return true;
+  }
+
+  /**
+   * A node whose files may lack its last changes can restart with keys of a slot that it has given away. As in Redis,
+   * it marks the slot as importing, and the operator must delete the keys and close the slot.
+   */
+  private async dropStaleSlots(server: Server, nodes: readonly NodeLine[]): Promise<void> {
+    const { run } = this;
+    for (const mark of nodes.find(({ ip }) => ip === server.ip)?.slots ?? []) {
+      const slot = /^\[(\d+)-<-/.exec(mark)?.[1];
+      if (slot === undefined) continue;
+      const keys = await run.call(server, 'CLUSTER', 'GETKEYSINSLOT', slot, '1000');
+      const mayBeStale = (key: unknown): boolean =>
+        server.lives.some((life) => life.ending !== null && mayLose(life, keyId(0, String(key))));
+      if (!Array.isArray(keys) || !keys.every(mayBeStale)) continue;
+      if ((await run.call(server, 'CLUSTER', 'FLUSHSLOT', slot)) === 'OK')
+        await run.call(server, 'CLUSTER', 'SETSLOT', slot, 'STABLE');
+    }
   }
 
   private idOf({ ip }: Server): string {
