@@ -228,6 +228,19 @@ describe('epochs', () => {
 });
 
 describe('slots', () => {
+  test('a slot is migrating only once that is saved, and also after a restart', () => {
+    const { cluster, time, a, b } = formed(0);
+    a.saveMs = 1000;
+    a.ask({ name: 'setslot-migrating', slot: 0, node: b.id });
+    time.pass(400);
+    expect(a.view!.migrating).toEqual([]);
+    cluster.until('the slot is migrating', () => a.view!.migrating.length > 0);
+    a.crash();
+    a.start();
+    time.pass(100);
+    expect(a.view!.migrating).toEqual([[0, b.id]]);
+  });
+
   test('an imported slot stays open until its new owner has saved it', () => {
     const { cluster, time, a, b } = formed();
     const outputs = watch(a);

@@ -35,7 +35,7 @@ export function createBus(
   if (config !== null) restoreConfig(state, config);
   applySettings(state, settings);
   state.savedClaim = state.claim();
-  state.grant = { isMaster: myself.isMaster, slots: myself.slots };
+  state.grant = { isMaster: myself.isMaster, slots: myself.slots, migrating: [...state.migrating.keys()] };
   state.log(
     'notice',
     `${config === null ? 'No cluster configuration found' : 'Node configuration loaded'}, I'm ${myself.id}`,

@@ -17,6 +17,8 @@ export type Claim = Pick<Header, 'sender' | 'flags' | 'master' | 'currentEpoch' 
 export interface Grant {
   isMaster: boolean;
   slots: SlotRange[];
+  /** The migrating slots, for whose missing keys the node may reply ASK. */
+  migrating: number[];
 }
 
 /** An output that is deferred until nodes.conf has been saved. */
@@ -87,7 +89,7 @@ export class BusState {
   held: DeferredOutput[] = [];
   saving: { claim: Claim; grant: Grant; held: DeferredOutput[] } | null = null;
   savedClaim: Claim;
-  grant: Grant = { isMaster: true, slots: [] };
+  grant: Grant = { isMaster: true, slots: [], migrating: [] };
 
   /** This field and the following fields track which outputs the driver has received or still needs. */
   needsView = true;

@@ -34,6 +34,9 @@ export function viewOf(state: BusState): BusView {
     state.nodes().map((node) => recordOf(state, node, node.slots)),
   );
   hideUnsavedGains(state, view);
+  // After a crash, the node would forget an unsaved migration, and ignore the keys that ASK has sent to the target.
+  const saved = new Set(state.grant.migrating);
+  view.migrating = view.migrating.filter(([slot]) => saved.has(slot));
   return Object.assign(view, { isUp: state.isUp });
 }
 

@@ -15,8 +15,8 @@ import { intersect, sameSlots } from './slot-ranges.ts';
 export function emitLocalOutputs(state: BusState): void {
   const { myself, outputs } = state;
   if (state.needsView) {
-    narrow(state.grant, myself);
-    if (state.saving !== null) narrow(state.saving.grant, myself);
+    narrow(state.grant, state);
+    if (state.saving !== null) narrow(state.saving.grant, state);
     if (state.following !== null && state.grant.isMaster) {
       state.following = null;
       outputs.push({ type: 'promote', dropsData: false });
@@ -37,9 +37,10 @@ export function emitLocalOutputs(state: BusState): void {
   }
 }
 
-function narrow(grant: Grant, myself: KnownNode): void {
+function narrow(grant: Grant, { myself, migrating }: BusState): void {
   grant.isMaster &&= myself.isMaster;
   grant.slots = intersect(grant.slots, myself.slots);
+  grant.migrating = grant.migrating.filter((slot) => migrating.has(slot));
 }
 
 function follow(state: BusState, node: KnownNode): void {
@@ -57,7 +58,8 @@ function follow(state: BusState, node: KnownNode): void {
 export function startSave(state: BusState): void {
   if (!state.needsSave || state.saving !== null) return;
   const { isMaster, slots } = state.myself;
-  state.saving = { claim: state.claim(), grant: { isMaster, slots }, held: state.held };
+  const grant = { isMaster, slots, migrating: [...state.migrating.keys()] };
+  state.saving = { claim: state.claim(), grant, held: state.held };
   state.held = [];
   state.needsSave = false;
   state.outputs.push({ type: 'save', config: configOf(state) });
@@ -73,6 +75,7 @@ export function onSaved(state: BusState): void {
   state.saving = null;
   state.savedClaim = claim;
   state.needsView ||= grant.isMaster !== state.grant.isMaster || !sameSlots(grant.slots, state.grant.slots);
+  state.needsView ||= grant.migrating.length !== state.grant.migrating.length;
   state.grant = grant;
   emitLocalOutputs(state);
   for (const one of held) release(state, one);
