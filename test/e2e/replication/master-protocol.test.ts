@@ -57,6 +57,14 @@ describe('the stream', () => {
     expect(await replica.takeCommands(4)).toEqual(['SELECT 0', ...lines]);
   });
 
+  test('cannot express that DEBUG RELOAD drops the keys that the journal omits, so the command fails', async () => {
+    await start({ appendonly: 'yes', 'durability-rule': ['a', 'none'] });
+    await client.must('SET', 'a', '1');
+    await onlineReplica();
+    await expect(client.must('DEBUG', 'RELOAD')).rejects.toThrow(/durability rule none/);
+    expect(await client.must('EXISTS', 'a')).toBe(1);
+  });
+
   test('contains the writes of a keyless script that started before the first replica connected', async () => {
     await start({ 'busy-reply-threshold': 0, 'repl-diskless-sync-delay': 2, workers: 1 });
     const replica = new FakeReplica(master.port);
