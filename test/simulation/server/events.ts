@@ -140,8 +140,10 @@ async function reload(run: Run, server: Server): Promise<void> {
       .some((settings) => policyOf({ ...settings, appendonly: 'yes' }, id) === POLICY.none),
   );
   const close = (): void => void (window.toSeq = history.nextSeq());
-  if ((await run.call(server, 'DEBUG', 'RELOAD')) === null) run.afterSettling(close);
-  else close();
+  const reply = await run.call(server, 'DEBUG', 'RELOAD');
+  if (reply === null) run.afterSettling(close);
+  else if (reply === 'OK') close();
+  else history.lossWindows.splice(history.lossWindows.indexOf(window), 1);
 }
 
 export const EVENTS = {
