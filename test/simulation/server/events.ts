@@ -95,8 +95,11 @@ async function partition(run: Run, server: Server, choice: SeededChoice): Promis
 /** Takes all free pages of the server, and denies it more memory. */
 async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): Promise<void> {
   if (!life.isReady || life.isOutOfMemory || life.ending !== null) return;
-  life.isOutOfMemory = life.hadSystemError = true;
   const { host, access } = life.acceptor!;
+  // The replication stream needs the first segments. They are refused only if the last 256 MB are used up too, in which
+  // case the server may terminate (docs/guide/memory.md).
+  if (['replicas', 'cluster'].includes(run.plan.topology)) access.pools[0].openCleanRun(1);
+  life.isOutOfMemory = life.hadSystemError = true;
   const taken: [PagePool, page: number, pages: number][] = [];
   host.soon(() => {
     for (const pool of life.isOutOfMemory ? access.pools : [])
