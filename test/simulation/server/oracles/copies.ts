@@ -13,6 +13,8 @@ import { ABSENT, keyId } from './values.ts';
 const QUERIES = ['*', '@a:{a|1|12}', 'a|b|x', '@c:[0 +inf]', '@n:[0 +inf]'];
 /** A key that changes by itself before this time is left out of the results of queries. */
 const LASTING_MS = 10 ** 8;
+/** Ends with the 8 bytes of the cached cardinality, which PFCOUNT updates even on a replica, as in Redis. */
+const HYPERLOGLOG_HEADER = /^(string ['"`]HYLL(?:\\x0[01]){4})(?:\\x..|\\.|.){8}/s;
 
 /** Returns a difference between two servers that must be equal, or null. */
 export async function findDifference(run: Run): Promise<string | null> {
@@ -24,9 +26,10 @@ export async function findDifference(run: Run): Promise<string | null> {
       for (const id of new Set([...expected.keys(), ...found.keys()])) {
         const [want, have] = [expected.get(id) ?? ABSENT, found.get(id) ?? ABSENT];
         if (twin.isSame(want, have, probe.horizonMs) || isExempt(source, id)) continue;
+        const [wanted, had] = [want, have].map((value) => twin.visibleAt(value, probe.horizonMs));
+        if (wanted.replace(HYPERLOGLOG_HEADER, '$1') === had.replace(HYPERLOGLOG_HEADER, '$1')) continue;
         run.suspectedKeys = [id];
-        const [wanted, had] = [want, have].map((value) => twin.visibleAt(value, probe.horizonMs).slice(0, 600));
-        return `${id} differs\n  ${source.name}: ${wanted}\n  ${copy.name}: ${had}`;
+        return `${id} differs\n  ${source.name}: ${wanted.slice(0, 600)}\n  ${copy.name}: ${had.slice(0, 600)}`;
       }
     }
   }
@@ -44,8 +47,11 @@ function isExempt({ settings }: Server, id: string): boolean {
   return settings['raft-peers'] !== undefined && policyOf(settings, id) === POLICY.none;
 }
 
-/** Describes the function libraries, the definitions of the indexes, and the keys that some queries find. */
-export async function describeOtherState(run: Run, server: Server): Promise<string> {
+/**
+ * Describes the function libraries, the definitions of the indexes, and the keys that some queries find. Keys that
+ * change by themselves are added to `changing`, so that a later call leaves them out even if their fields have expired.
+ */
+export async function describeOtherState(run: Run, server: Server, changing = new Set<string>()): Promise<string> {
   // With READONLY, a follower answers from its own data.
   const call = async (commands: Words[]) =>
     (await callAll(run, server.ip, [['READONLY'], ...commands], 5000))?.slice(1) ?? [];
@@ -59,7 +65,8 @@ export async function describeOtherState(run: Run, server: Server): Promise<stri
   const lasts = (key: string): boolean => {
     const value = state.get(keyId(0, key)) ?? ABSENT;
     const [now, later] = [0, LASTING_MS].map((ms) => run.twin.visibleAt(value, EPOCH_MS + ms));
-    return now === later && !isExempt(server, keyId(0, key));
+    if (now !== later) changing.add(key);
+    return !changing.has(key) && !isExempt(server, keyId(0, key));
   };
   const keysOf = (reply: Reply) =>
     reply instanceof Map

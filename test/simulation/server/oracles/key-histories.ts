@@ -3,7 +3,7 @@
  * that the last acknowledged write left, or one that a request with an unknown outcome made of it. A lost write, a
  * write that runs twice or in spite of an error, a stale read, and a key that a migration drops all break this chain.
  */
-import { type Access, type Execution, fateOf, type History, type LossWindow } from '../history.ts';
+import { type Access, type Execution, fateOf, finalExecution, type History, type LossWindow } from '../history.ts';
 import type { Twin } from './twin.ts';
 import { ABSENT, isServersOwn, type Value } from './values.ts';
 
@@ -20,7 +20,7 @@ const MAX_SHOWN = 400;
 export function checkKeyHistories(history: History, twin: Twin): void {
   const uses = new Map<string, [Execution, Access][]>();
   for (const execution of history.executions) {
-    if (fateOf(execution) === 'is void' || execution.isMove) continue;
+    if ((fateOf(execution) === 'is void' && !isLostAttempt(execution, history)) || execution.isMove) continue;
     for (const [id, access] of execution.accesses) {
       if (!access.isNamed && access.before === access.after) continue;
       if (!uses.has(id)) uses.set(id, []);
@@ -41,6 +41,16 @@ export function checkKeyHistories(history: History, twin: Twin): void {
     }
   }
   if (first !== null) history.fail('key history', `${first.id}: ${first.text}`, [first.id]);
+}
+
+/**
+ * Returns true for an attempt of CLIENT ONCE that a failover may have lost, so that another server has rightly run the
+ * request again. The old master's other clients may have seen its changes.
+ */
+function isLostAttempt({ request, life, seq, isUndone }: Execution, history: History): boolean {
+  const last = request === null || isUndone ? undefined : finalExecution(request);
+  if (last === undefined || last.life.server === life.server) return false;
+  return history.lossWindows.some(({ fromSeq, toSeq }) => fromSeq <= last.seq && toSeq >= seq);
 }
 
 class KeyHistory {
