@@ -57,7 +57,7 @@ export class LargeValues {
   /**
    * Adds bytes [start, end) of `ks.vBuf`, from the LARGE value of entry `h`, to the reply as a bulk string. The value
    * is pinned now and copied after the latches are released. Until then, nothing may be inserted before the current end
-   * of the reply.
+   * of the reply without a call of `shiftReplies`.
    */
   reply(ks: Keyspace, h: Handle, start: number, end: number, reply: ReplyWriter): void {
     this.replyBlock(ks.arena, ks.largeBlock(h), ks.vBuf, start, end, reply);
@@ -89,6 +89,11 @@ export class LargeValues {
     let bytes = 0;
     for (let i = 0; i < this.outCount; i++) bytes += bulkBytes(this.outEnds[i] - this.outStarts[i]);
     return bytes;
+  }
+
+  /** Moves all but the first `kept` values by `bytes`, because a header of that length was inserted before them. */
+  shiftReplies(kept: number, bytes: number): void {
+    for (let i = kept; i < this.outCount; i++) this.outOffsets[i] += bytes;
   }
 
   /** Unpins all but the first `kept` values, because an error replaces the rest of the reply. */

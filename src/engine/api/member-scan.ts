@@ -53,10 +53,13 @@ export function scanMembers(walk: MemberWalk, ctx: CommandContext, args: Args, r
   reply.array(2);
   reply.bulkText(String(next));
   const mark = reply.mark();
+  const { pinned } = ctx.large;
   const { pattern, namesOnly } = request;
   let replies = isWhole ? walk.replyAll(ctx, pattern, reply, namesOnly) : 0;
   for (const position of positions) replies += walk.replyAt(ctx, position, pattern, reply, namesOnly);
+  const end = reply.pos;
   reply.arrayBefore(mark, replies);
+  ctx.large.shiftReplies(pinned, reply.pos - end);
 }
 
 function collectSome(walk: MemberWalk, ctx: CommandContext): number {

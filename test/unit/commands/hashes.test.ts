@@ -19,6 +19,14 @@ function effectsOf(server: InProcess, ...words: Words): string[] {
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n';
 
 describe('setting and reading fields', () => {
+  it('HSCAN returns a value that is copied after the latch is released', () => {
+    const value = 'x'.repeat(70_000);
+    expectReplies(new InProcess(), [
+      [['HSET', 'h', 'field', value], ':1\r\n'],
+      [['HSCAN', 'h', 0], `*2\r\n$1\r\n0\r\n*2\r\n$5\r\nfield\r\n$70000\r\n${value}\r\n`],
+    ]);
+  });
+
   it('HSET and HDEL change fields, and HGET, HMGET, HLEN, HSTRLEN and HEXISTS reflect that', () => {
     expectReplies(new InProcess(), [
       [['HSET', 'h', 'a', 1, 'b', 'two', 'a', 3], ':2\r\n'],
