@@ -6,6 +6,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { drawnCount, drawRepeatedly, openDrawn, randomBelow } from '../../engine/api/repeated-draws.ts';
 import type { Args } from '../../resp/args.ts';
+import { MINUS } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
 import { readHash, replyValueAt } from './hash-access.ts';
@@ -75,7 +76,10 @@ function replyRepeated(
   else positions.length = 0;
   const mark = reply.mark();
   openDrawn(count, withValues, reply);
+  const { pinned } = ctx.large;
   drawRepeatedly(reply, mark, count, () => replyField(ctx, hashes, draw(ctx, hashes), withValues, reply));
+  // If an error has replaced the array, its long values must not be inserted.
+  if (reply.buf[mark] === MINUS) ctx.large.dropReplies(pinned);
 }
 
 /** Replies with `count` distinct random fields. `live` is the number of unexpired fields, and is at least `count`. */

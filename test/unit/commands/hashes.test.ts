@@ -19,6 +19,13 @@ function effectsOf(server: InProcess, ...words: Words): string[] {
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n';
 
 describe('setting and reading fields', () => {
+  it('HRANDFIELD leaves no long value in the error that replaces its reply', () => {
+    const server = new InProcess();
+    server.run('HSET', 'h', 'f'.repeat(2 ** 20), 'x'.repeat(70_000));
+    const reply = server.run('HRANDFIELD', 'h', -200, 'WITHVALUES');
+    expect(reply.slice(0, 100)).toBe('-ERR the reply would be longer than 134217728 bytes\r\n');
+  });
+
   it('HSCAN returns a value that is copied after the latch is released', () => {
     const value = 'x'.repeat(70_000);
     expectReplies(new InProcess(), [
