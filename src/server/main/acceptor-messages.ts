@@ -104,6 +104,7 @@ async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
     settings,
     log,
     loadsAof,
+    stream: acceptor.stream,
     claims: claimsOf(acceptor.host),
   });
   return errorText === null ? '+OK\r\n' : `-ERR ${errorText}\r\n`;

@@ -13,7 +13,7 @@ import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY, type Policy } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { NOTIFY, PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
+import { SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
 import { dataSetLocation, hasNoDirectory } from './data-directory.ts';
@@ -32,6 +32,8 @@ export interface ReloadDeps extends Loaders {
   memory: JournalMemory;
   snapshots: Snapshots;
   claims: Claims;
+  /** The stream of changes, which is open while this server shares its history with other servers. */
+  stream: { readonly isOpen: boolean };
   /** True for DEBUG LOADAOF. */
   loadsAof: boolean;
 }
@@ -61,8 +63,8 @@ export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
 async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   const { host, settings, access, memory, loadsAof } = deps;
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
-  if (isOn && wouldDiverge(deps))
-    return 'the AOF lacks the keys with the durability rule none, so a reload would make master and replicas differ';
+  if (isOn && deps.stream.isOpen && new DurabilityRules(settings.text('durability-rule')).hasNone)
+    return 'the AOF lacks the keys with the durability rule none, so a reload would drop keys that other servers keep';
   // The location is computed again, because `dir` may have changed since startup.
   const home = dataSetLocation(settings, host);
   if (!isOn && !hasNoDirectory(settings)) {
@@ -98,13 +100,6 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
     removeDataSet(location);
   }
   return errorText;
-}
-
-/** Returns true if loading the AOF would drop keys that the server's master or the readers of its stream keep. */
-function wouldDiverge({ access, settings }: ReloadDeps): boolean {
-  const isReplicated =
-    (access.stateBits() & STATE.replica) !== 0 || (Atomics.load(access.process, PROCESS.notify) & NOTIFY.stream) !== 0;
-  return isReplicated && new DurabilityRules(settings.text('durability-rule')).hasNone;
 }
 
 /**
