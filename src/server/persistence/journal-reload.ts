@@ -1,6 +1,7 @@
 /** Implements DEBUG RELOAD and DEBUG LOADAOF: removes all keys from memory and replays the journal files. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
+import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import {
   type DataSetLocation,
   readDataSet,
@@ -31,6 +32,8 @@ export interface ReloadDeps extends Loaders {
   memory: JournalMemory;
   snapshots: Snapshots;
   claims: Claims;
+  /** The stream of changes, which is open while this server shares its history with other servers. */
+  stream: { readonly isOpen: boolean };
   /** True for DEBUG LOADAOF. */
   loadsAof: boolean;
 }
@@ -60,6 +63,8 @@ export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
 async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
   const { host, settings, access, memory, loadsAof } = deps;
   const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
+  if (isOn && deps.stream.isOpen && new DurabilityRules(settings.text('durability-rule')).hasNone)
+    return 'the AOF lacks the keys with the durability rule none, so a reload would drop keys that other servers keep';
   // The location is computed again, because `dir` may have changed since startup.
   const home = dataSetLocation(settings, host);
   if (!isOn && !hasNoDirectory(settings)) {

@@ -3,9 +3,11 @@
  * the report counts it. An event that has to be undone must resolve only when it is undone.
  */
 import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
+import { POLICY } from '../../../src/storage/journal/journal-memory.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
 import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import { policyOf } from './oracles/recovery.ts';
 import type { Run } from './run.ts';
 import type { Server } from './server.ts';
 import type { TopologyName } from './topologies/list.ts';
@@ -93,8 +95,11 @@ async function partition(run: Run, server: Server, choice: SeededChoice): Promis
 /** Takes all free pages of the server, and denies it more memory. */
 async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): Promise<void> {
   if (!life.isReady || life.isOutOfMemory || life.ending !== null) return;
-  life.isOutOfMemory = life.hadSystemError = true;
   const { host, access } = life.acceptor!;
+  // The replication stream needs the first segments. They are refused only if the last 256 MB are used up too, in which
+  // case the server may terminate (docs/guide/memory.md).
+  if (['replicas', 'cluster'].includes(run.plan.topology)) access.pools[0].openCleanRun(1);
+  life.isOutOfMemory = life.hadSystemError = true;
   const taken: [PagePool, page: number, pages: number][] = [];
   host.soon(() => {
     for (const pool of life.isOutOfMemory ? access.pools : [])
@@ -127,6 +132,21 @@ async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Pr
       });
     await run.loop.pause(holdMs * 2 * choice.fraction());
   }
+}
+
+/** DEBUG RELOAD loads the AOF (docs/guide/differences.md), which lacks the keys whose durability rule is `none`. */
+async function reload(run: Run, server: Server): Promise<void> {
+  const { history } = run;
+  const window = history.allowLoss((id) =>
+    server.lives
+      .flatMap((life) => life.settingsDuring(window.fromSeq, window.toSeq))
+      .some((settings) => policyOf({ ...settings, appendonly: 'yes' }, id) === POLICY.none),
+  );
+  const close = (): void => void (window.toSeq = history.nextSeq());
+  const reply = await run.call(server, 'DEBUG', 'RELOAD');
+  if (reply === null) run.afterSettling(close);
+  else if (reply === 'OK') close();
+  else history.lossWindows.splice(history.lossWindows.indexOf(window), 1);
 }
 
 export const EVENTS = {
@@ -183,7 +203,7 @@ export const EVENTS = {
   BGSAVE: command('BGSAVE'),
   SAVE: command('SAVE'),
   BGREWRITEAOF: command('BGREWRITEAOF'),
-  'DEBUG RELOAD': operation((run, server) => run.call(server, 'DEBUG', 'RELOAD'), ['single', 'replicas']),
+  'DEBUG RELOAD': operation(reload, ['single', 'replicas']),
   'move connections': command('DEBUG', 'SHUFFLE-CLIENTS'),
   'CLIENT KILL': operation((run, server, choice) =>
     run.call(server, 'CLIENT', 'KILL', 'TYPE', choice.one(['normal', 'replica', 'master'])),
