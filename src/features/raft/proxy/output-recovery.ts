@@ -162,6 +162,7 @@ export class OutputRecovery {
     // Further outputs can be lost until all workers have handled the deposal.
     if (openRegions(raft).some(({ mode }) => mode === MODE.deposed)) return false;
     if (!isLate && this.marks().some(({ outcome }) => outcome === 'pending')) return false;
+    this.addLaterOutputs();
     const undecided = new Set(this.lost.keys().filter((output) => this.lost.get(output)!.replies === null));
     for (const output of undecided) this.lost.get(output)!.replies = new Map();
     // By region: true if a later write has been committed, and false if it may have been.
@@ -175,6 +176,18 @@ export class OutputRecovery {
     }
     for (const mark of resends.concat(this.resends.splice(0))) this.resends.push(mark);
     return true;
+  }
+
+  /**
+   * Takes over the outputs that follow a request of their region which may be resent. Their reads may be confirmed
+   * already, but would then have taken effect before that request.
+   */
+  private addLaterOutputs(): void {
+    const regions = new Set<number>();
+    for (const { output, region, outcome } of this.marks()) {
+      if (regions.has(region)) this.add(output);
+      if (this.lost.has(output) && (outcome === 'lost' || outcome === 'read')) regions.add(region);
+    }
   }
 
   /**

@@ -133,3 +133,24 @@ test('a deposed leader resends only what its clients can still rely on', async (
   expect([await ask(leader, 'LLEN', 'jobs'), await ask(leader, 'EXISTS', 'a', 'b', 'c')]).toEqual([1, 0]);
   expect(subscriber.pushes.length).toBeLessThanOrEqual(2);
 });
+
+test('a deposed leader repeats a confirmed read that follows a resent write', async () => {
+  const followers = group.others(leader);
+  const client = await group.connect(leader);
+  const untilRun = (name: string): Promise<void> =>
+    group.until(name, async () => String(await ask(leader, 'INFO', 'commandstats')).includes(`cmdstat_${name}:`));
+  await ask(leader, 'CONFIG', 'SET', 'raft-reads', 'lease');
+  await ask(leader, 'CONFIG', 'RESETSTAT');
+  await Promise.all(followers.map((node) => node.kill()));
+  const written = client.call('INCR', 'a');
+  await untilRun('incr');
+  // The lease confirms this read of another shard, so its reply waits only for the reply before it.
+  const read = client.call('GET', 'b');
+  await untilRun('get');
+  leader.signal('SIGSTOP');
+  const restarted = await Promise.all(followers.map((node) => group.restart(node)));
+  expect(await ask(restarted[0], 'EVAL', "redis.call('SET', 'b', 'new') return redis.call('GET', 'a')", 0)).toBe(null);
+  leader.signal('SIGCONT');
+  expect([await written, await read]).toEqual([1, 'new']);
+  await ask(leader, 'CONFIG', 'SET', 'raft-reads', 'index');
+});
