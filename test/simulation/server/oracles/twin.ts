@@ -5,6 +5,7 @@
  */
 import { inspect } from 'node:util';
 import { COMMANDS } from '../../../../src/features/list.ts';
+import { TOO_MANY } from '../../../../src/server/net/refused-connections.ts';
 import { SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
@@ -63,6 +64,9 @@ export class Twin {
   check(request: Request, history: History, values: ValueReader, seesAllKeys: boolean): void {
     const execution = finalExecution(request);
     const { unit } = request;
+    // A leader rejects a relay link if it has no memory for the client's record. No run has `maxclients` clients.
+    if (request.replies?.[unit.resultAt].includes(TOO_MANY) && !history.events.has('refused memory'))
+      return history.fail('leaks', `request #${request.id} has found too many clients`);
     if (execution?.hasBlocked || outcomeOf(request) !== 'acknowledged') return;
     const real = request.replies![unit.resultAt];
     if (unit.hasOwnRules || !unit.lines.every((words) => isRepeatable(words, seesAllKeys))) return;
