@@ -246,7 +246,8 @@ export class Run {
     if (kind.delays) history.delays.push(delay);
     const event: Promise<void> = Promise.resolve(kind.run(this, server, choice)).then(() => {
       this.events.delete(event);
-      delay[1] = this.scheduler.nowMs + AFTERMATH_MS;
+      // A task pays for all its syncs at the speed that the disk had when the task began.
+      delay[1] = Math.max(this.scheduler.nowMs, server.machine.process?.busyUntilMs ?? 0) + AFTERMATH_MS;
     });
     this.events.add(event);
   }

@@ -142,6 +142,11 @@ export class Process {
     });
   }
 
+  /** The time until which some thread waits for the syncs that it has begun, or is suspended. */
+  get busyUntilMs(): number {
+    return Math.max(0, ...[...this.threads].map(({ loop }) => loop.busyUntilMs));
+  }
+
   /** Stops all threads for `ms`, as SIGSTOP or a paused virtual machine does. */
   suspend(ms: number): void {
     for (const { loop } of this.threads)
