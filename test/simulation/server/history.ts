@@ -60,6 +60,8 @@ export interface Execution {
   readonly horizonMs: number;
   /** True if it ran on a replica, or on a follower for a client that accepts stale data. */
   readonly isStale: boolean;
+  /** The Raft regions of the keys that the commands name. Without several regions, it contains only 0. */
+  readonly regions: Set<number>;
   /** By `keyId`. */
   readonly accesses: Map<string, Access>;
   /** True if a blocking command found no data. */

@@ -110,6 +110,11 @@ export class Probe {
     const execution = this.executionOf(life, ctx, command, args);
     const { db } = ctx;
     const named = this.keysOf(ctx, command, args);
+    const raft = ctx.session?.server.features.raft;
+    if (!raft || raft.count === 1) execution.regions.add(0);
+    else
+      for (const key of named)
+        execution.regions.add(raft.regionOfShard[ctx.shardOfKey(Buffer.from(key, 'latin1'), 0, key.length)]);
     const isWide = command.spec.keys.length === 0 || Boolean(command.spec.readsUnnamedKeys?.(args));
     const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, named));
     const isNamed = (id: string): boolean => named.some((key) => id === keyId(db, key));
@@ -181,6 +186,7 @@ export class Probe {
         life.server.settings['raft-peers'] === undefined
           ? (ctx.process[PROCESS.state] & STATE.replica) !== 0
           : request?.acceptsStale === true && !ctx.writes && !ctx.isBatch,
+      regions: new Set(),
       accesses: new Map(),
       hasBlocked: false,
       isMove: false,

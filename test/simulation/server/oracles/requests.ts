@@ -10,6 +10,7 @@ import { ABSENT } from './values.ts';
 const FORWARDING_MS = 200;
 /** A leader reports a member as unreachable after about two election timeouts. */
 const UNREACHABLE_ELECTIONS = 3;
+const ANY_REGION = -1;
 
 export function isBlocking({ unit: { commands } }: Request): boolean {
   return commands.length === 1 && COMMANDS.byName(commands[0][0])?.spec.flags.includes('blocking') === true;
@@ -20,20 +21,30 @@ const hasChanged = ({ accesses }: Execution, twin: Twin, nowMs: number): boolean
 
 /** The acknowledged requests of a connection must have run in the order in which they were sent. */
 export function checkOrder(history: History): void {
-  const last = new Map<Endpoint | null, Execution>();
+  // For each connection, its last execution in each region, and in ANY_REGION.
+  const lasts = new Map<Endpoint | null, Map<number, Execution>>();
   for (const request of history.requests) {
     const execution = finalExecution(request);
     if (execution === undefined || fateOf(execution) !== 'lasts' || request.attempts !== 1) continue;
-    const earlier = last.get(request.endpoint);
-    last.set(request.endpoint, execution);
-    if (earlier === undefined) continue;
-    // A sorted batch runs the commands of different shards in any order, but within one task.
-    const keys = [...execution.accesses].filter(([id, { seq }]) => seq < (earlier.accesses.get(id)?.seq ?? 0));
-    if (execution.task < earlier.task || keys.length > 0)
+    const last = lasts.get(request.endpoint) ?? new Map<number, Execution>();
+    lasts.set(request.endpoint, last);
+    for (const region of [ANY_REGION, ...execution.regions]) {
+      const earlier = last.get(region);
+      last.set(region, execution);
+      if (earlier === undefined || !hasOvertaken(execution, earlier)) continue;
+      // As raft.md says, a resent request can take effect after a later one in another region.
+      const isResent = earlier.request!.executions[0] !== earlier;
+      if (isResent && earlier.regions.isDisjointFrom(execution.regions)) continue;
       return history.fail('order', `request #${request.id} ran before request #${earlier.request!.id}`, [
         ...execution.accesses.keys(),
       ]);
+    }
   }
+}
+
+/** A sorted batch runs the commands of different shards in any order, but within one task. */
+function hasOvertaken({ task, accesses }: Execution, earlier: Execution): boolean {
+  return task < earlier.task || [...accesses].some(([id, { seq }]) => seq < (earlier.accesses.get(id)?.seq ?? 0));
 }
 
 /**
