@@ -165,14 +165,19 @@ export class Journal extends RecordLog {
   /**
    * Discards the pending records by marking them written and durable, so they reach no log entry and no reply waits for
    * them. Call it while the durability provider is not creating log entries. The head is advanced so that every key
-   * counts as changed, because applied log entries bypass the change table.
+   * counts as changed, because applied log entries bypass the change table. Nothing is appended for that, because the
+   * pool may have no block to give.
    */
   skipRecords(): void {
+    const { i32, words } = this;
+    const head = this.latchedHead() + 1;
     this.begin(this.nowMs);
-    this.select(0);
-    this.words.resetDurable(this.end());
+    this.generation = ++i32[words.generation];
+    this.restartAt(head);
+    this.moveTo(head);
+    words.resetDurable(head);
     this.publish();
-    this.words.storeWritten(this.end());
+    words.storeWritten(head);
   }
 
   /**

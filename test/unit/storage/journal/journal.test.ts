@@ -68,6 +68,23 @@ function stage(journal: Journal, text: string): void {
   journal.verbatim(0, Buffer.from(text), 0, text.length);
 }
 
+test('records can be skipped while the pool has no free page', () => {
+  const { files, journals, pool } = inSmallPool();
+  const pages: number[] = [];
+  for (let page: number; (page = pool.takeForLog(1)) !== 0; ) pages.push(page);
+  journals[0].skipRecords();
+  expect([journals[0].head(), journals[0].durable(), journals[0].undrained()]).toEqual([1, 1, false]);
+  for (const page of pages) pool.give(page, 1);
+  stage(journals[0], frame('SET', 'k', 'lost'));
+  journals[0].publish();
+  journals[0].skipRecords();
+  stage(journals[0], frame('SET', 'k', 'kept'));
+  journals[0].publish();
+  expect(journals[0].head() - journals[0].written()).toBe(frame('SET', 'k', 'kept').length);
+  journals[0].drain();
+  expect(records(files.content('shard-0'))).toBe(frame('SET', 'k', 'kept'));
+});
+
 describe('a long record', () => {
   test('can be written after `reserve`, even if other threads take all remaining pages', () => {
     const { files, journals, pool } = inSmallPool();
