@@ -182,7 +182,23 @@ export function fateOf(execution: Execution): 'lasts' | 'may last' | 'is void' {
   if (request === null || execution.hasBlocked) return 'may last';
   const outcome = outcomeOf(request);
   if (execution !== finalExecution(request) || outcome === 'refused') return 'is void';
+  // A deposed leader replies null for a watched transaction that it has run, but that was not committed.
+  if (outcome === 'acknowledged' && hasAbortedExec(request)) return 'is void';
   return outcome === 'acknowledged' ? 'lasts' : 'may last';
+}
+
+/**
+ * Returns true for WATCH in a Raft group. Its reply reveals no data, so a deposed leader keeps the reply and breaks the
+ * watch, while it resends the requests before it.
+ */
+export function isRaftWatch({ request, life }: Execution): boolean {
+  return request?.unit.commands[0][0] === 'WATCH' && life.server.settings['raft-peers'] !== undefined;
+}
+
+function hasAbortedExec({ unit, replies }: Request): boolean {
+  return (
+    unit.commands[unit.resultAt][0] === 'EXEC' && /^(\*-1|_)\r\n$/.test(replies![unit.resultAt].toString('latin1'))
+  );
 }
 
 const MAX_SHOWN_WORDS = 14;

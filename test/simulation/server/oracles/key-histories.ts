@@ -3,7 +3,7 @@
  * that the last acknowledged write left, or one that a request with an unknown outcome made of it. A lost write, a
  * write that runs twice or in spite of an error, a stale read, and a key that a migration drops all break this chain.
  */
-import { type Access, type Execution, fateOf, type History, type LossWindow } from '../history.ts';
+import { type Access, type Execution, fateOf, type History, isRaftWatch, type LossWindow } from '../history.ts';
 import type { Twin } from './twin.ts';
 import { ABSENT, isServersOwn, type Value } from './values.ts';
 
@@ -20,7 +20,7 @@ const MAX_SHOWN = 400;
 export function checkKeyHistories(history: History, twin: Twin): void {
   const uses = new Map<string, [Execution, Access][]>();
   for (const execution of history.executions) {
-    if (fateOf(execution) === 'is void' || execution.isMove) continue;
+    if (fateOf(execution) === 'is void' || execution.isMove || isRaftWatch(execution)) continue;
     for (const [id, access] of execution.accesses) {
       if (!access.isNamed && access.before === access.after) continue;
       if (!uses.has(id)) uses.set(id, []);

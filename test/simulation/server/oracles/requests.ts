@@ -1,6 +1,6 @@
 /** Checks each connection's requests: their order, and that nothing is taken for a client that is known to be gone. */
 import { COMMANDS } from '../../../../src/features/list.ts';
-import { type Execution, fateOf, finalExecution, type History, type Request } from '../history.ts';
+import { type Execution, fateOf, finalExecution, type History, isRaftWatch, type Request } from '../history.ts';
 import type { Server } from '../server.ts';
 import type { Endpoint } from '../world/network.ts';
 import type { Twin } from './twin.ts';
@@ -26,6 +26,7 @@ export function checkOrder(history: History): void {
   for (const request of history.requests) {
     const execution = finalExecution(request);
     if (execution === undefined || fateOf(execution) !== 'lasts' || request.attempts !== 1) continue;
+    if (isRaftWatch(execution)) continue;
     const last = lasts.get(request.endpoint) ?? new Map<number, Execution>();
     lasts.set(request.endpoint, last);
     for (const region of [ANY_REGION, ...execution.regions]) {
