@@ -53,6 +53,9 @@ function hasOvertaken({ task, accesses }: Execution, earlier: Execution): boolea
  * serving the blocked clients of a member that has died, and a member must not resend for a client that has left.
  */
 export function checkDepartures(history: History, twin: Twin, servers: readonly Server[]): void {
+  // For each connection, when a request last ran in time. Its member had a leader then. As in Redis, the rest of the
+  // backlog runs too, and may have to wait for splits and planned transfers.
+  const progressMs = new Map<Endpoint, number>();
   for (const request of history.requests) {
     const run = finalExecution(request);
     if (run === undefined || run.hasBlocked || request.replies !== null || request.attempts !== 1) continue;
@@ -64,6 +67,10 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const isDelayed = (sinceMs: number): boolean =>
       history.delays.some(([from, to]) => from < run.atMs && to > sinceMs);
     const { sawDepartureMs } = socket;
+    const isLate =
+      run.connectedMs > sawDepartureMs + FORWARDING_MS &&
+      run.atMs > Math.max(progressMs.get(socket) ?? 0, request.sentMs) + 2 * electionMs;
+    if (!isLate) progressMs.set(socket, run.atMs);
     let problem = '';
     if (
       blocked !== undefined &&
@@ -81,12 +88,7 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
       problem = 'was served long after its client had left another member';
     else if (blocked !== undefined && run.atMs > diedMs + UNREACHABLE_ELECTIONS * electionMs && !isDelayed(diedMs))
       problem = `was served long after ${entry.name} had died`;
-    else if (
-      run.connectedMs > sawDepartureMs + FORWARDING_MS &&
-      run.atMs > request.sentMs + 2 * electionMs &&
-      run.life.server !== entry &&
-      !isDelayed(run.connectedMs - FORWARDING_MS)
-    )
+    else if (isLate && run.life.server !== entry && !isDelayed(run.connectedMs - FORWARDING_MS))
       problem = 'was sent to a new leader long after its client had left';
     if (problem !== '' && hasChanged(run, twin, run.horizonMs))
       history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
