@@ -193,13 +193,14 @@ export class Run {
   }
 
   private async checkRestart(): Promise<void> {
-    const before = await this.describeSources();
+    const omitted = new Set<string>();
+    const before = await this.describeSources(omitted);
     await this.restartAll();
     await this.check();
     await this.until(
       'the libraries and indexes from before the restart',
       async () => {
-        const after = await this.describeSources();
+        const after = await this.describeSources(omitted);
         return before === null || after === null || after === before
           ? null
           : `\n  before: ${before}\n  after:  ${after}`;
@@ -370,12 +371,14 @@ export class Run {
   }
 
   /** Describes the state other than keys. Returns null if a restart may lose some of it. */
-  private async describeSources(): Promise<string | null> {
+  private async describeSources(omitted: Set<string>): Promise<string | null> {
     const isKept = ({ settings }: SettingsPeriod): boolean =>
       (settings['appendonly'] === 'yes' || settings['raft-peers'] !== undefined) &&
       !settings['durability-rule']?.includes('none');
     if (!this.servers.every(({ lives }) => lives.every(({ periods }) => periods.every(isKept)))) return null;
-    const texts = await Promise.all(this.topology.copies().map(([source]) => describeOtherState(this, source)));
+    const texts = await Promise.all(
+      this.topology.copies().map(([source]) => describeOtherState(this, source, omitted)),
+    );
     return texts.sort().join();
   }
 

@@ -44,8 +44,11 @@ function isExempt({ settings }: Server, id: string): boolean {
   return settings['raft-peers'] !== undefined && policyOf(settings, id) === POLICY.none;
 }
 
-/** Describes the function libraries, the definitions of the indexes, and the keys that some queries find. */
-export async function describeOtherState(run: Run, server: Server): Promise<string> {
+/**
+ * Describes the function libraries, the definitions of the indexes, and the keys that some queries find. The keys that
+ * are left out are added to `omitted`, so that a later description also omits a hash whose fields have expired since.
+ */
+export async function describeOtherState(run: Run, server: Server, omitted = new Set<string>()): Promise<string> {
   // With READONLY, a follower answers from its own data.
   const call = async (commands: Words[]) =>
     (await callAll(run, server.ip, [['READONLY'], ...commands], 5000))?.slice(1) ?? [];
@@ -55,12 +58,11 @@ export async function describeOtherState(run: Run, server: Server): Promise<stri
   const found = await call(
     indexes.flatMap((name) => QUERIES.map((query) => ['FT.SEARCH', name, query, 'NOCONTENT', 'LIMIT', '0', '1000'])),
   );
-  const state = run.probe.readAll(server.life);
-  const lasts = (key: string): boolean => {
-    const value = state.get(keyId(0, key)) ?? ABSENT;
-    const [now, later] = [0, LASTING_MS].map((ms) => run.twin.visibleAt(value, EPOCH_MS + ms));
-    return now === later && !isExempt(server, keyId(0, key));
-  };
+  // Keys that no query finds count too, because a hash is not indexed until its malformed field has expired.
+  for (const [id, value] of run.probe.readAll(server.life))
+    if (indexes.length > 0 && run.twin.visibleAt(value, EPOCH_MS) !== run.twin.visibleAt(value, EPOCH_MS + LASTING_MS))
+      omitted.add(id);
+  const lasts = (key: string): boolean => !omitted.has(keyId(0, key)) && !isExempt(server, keyId(0, key));
   const keysOf = (reply: Reply) =>
     reply instanceof Map
       ? (reply.get('results') as Map<string, string>[])
