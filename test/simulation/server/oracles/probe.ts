@@ -185,7 +185,7 @@ export class Probe {
       isStale:
         life.server.settings['raft-peers'] === undefined
           ? (ctx.process[PROCESS.state] & STATE.replica) !== 0
-          : request?.acceptsStale === true && !ctx.writes && !ctx.isBatch,
+          : request?.acceptsStale === true && (ctx.isBatch ? isFollower(ctx) : !ctx.writes),
       regions: new Set(),
       accesses: new Map(),
       hasBlocked: false,
@@ -230,6 +230,11 @@ export class Probe {
     }
     return state;
   }
+}
+
+/** Returns true if the running command uses a shard that the member does not lead, as a read-only transaction may. */
+function isFollower(ctx: OperationContext): boolean {
+  return [...ctx.commandShards].some((shard) => ctx.mayUse(shard) && !ctx.leads(shard));
 }
 
 /** Only the name identifies a blocking command, because a follower rewrites its timeout when it resends it. */
