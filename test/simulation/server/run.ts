@@ -317,7 +317,8 @@ export class Run {
     );
     for (const server of this.servers) {
       const reply = await this.call(server, 'DEBUG', 'CHECK');
-      if (reply instanceof ReplyError && !/^(LOADING|MASTERDOWN|MOVED)/.test(reply.message))
+      // TRYAGAIN is the reply of a member that hands a region over meanwhile, to spread the leaders.
+      if (reply instanceof ReplyError && !/^(LOADING|MASTERDOWN|MOVED|TRYAGAIN)/.test(reply.message))
         history.fail('DEBUG CHECK', `${server.name}: ${reply.message}`);
     }
     await this.untilReleased((server) => findLeak(this, server));
