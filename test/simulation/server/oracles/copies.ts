@@ -59,8 +59,9 @@ export async function describeOtherState(run: Run, server: Server, omitted = new
     indexes.flatMap((name) => QUERIES.map((query) => ['FT.SEARCH', name, query, 'NOCONTENT', 'LIMIT', '0', '1000'])),
   );
   // Keys that no query finds count too, because a hash is not indexed until its malformed field has expired.
+  // The comparison begins before the run, because the clock of a server may have jumped back.
   for (const [id, value] of run.probe.readAll(server.life))
-    if (indexes.length > 0 && run.twin.visibleAt(value, EPOCH_MS) !== run.twin.visibleAt(value, EPOCH_MS + LASTING_MS))
+    if (indexes.length > 0 && run.twin.visibleAt(value, 0) !== run.twin.visibleAt(value, EPOCH_MS + LASTING_MS))
       omitted.add(id);
   const lasts = (key: string): boolean => !omitted.has(keyId(0, key)) && !isExempt(server, keyId(0, key));
   const keysOf = (reply: Reply) =>
