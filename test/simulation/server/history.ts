@@ -25,6 +25,8 @@ export interface Request {
   readonly sentMs: number;
   /** True if a follower may answer a read from its own data. */
   acceptsStale?: boolean;
+  /** True if FLUSHALL has removed the request's session of CLIENT ONCE, so that another attempt may run too. */
+  mayRepeat?: boolean;
   attempts: number;
   /** The socket of the last attempt. */
   endpoint: Endpoint | null;
@@ -180,6 +182,7 @@ export function fateOf(execution: Execution): 'lasts' | 'may last' | 'is void' {
   if (execution.isUndone) return 'is void';
   // A blocked XREADGROUP has created its consumer.
   if (request === null || execution.hasBlocked) return 'may last';
+  if (request.mayRepeat && execution !== finalExecution(request)) return 'may last';
   const outcome = outcomeOf(request);
   if (execution !== finalExecution(request) || outcome === 'refused') return 'is void';
   // A deposed leader replies null for a watched transaction that it has run, but that was not committed.

@@ -127,6 +127,8 @@ export class Probe {
     } finally {
       this.isInHandler = false;
     }
+    if (command.fullName === 'flushall')
+      for (const one of this.history.requests) one.mayRepeat ||= one.unit.isOnce && one.executions.length > 0;
     execution.hasBlocked = reply.pos === start && (command.flagBits & FLAG.blocking) !== 0;
     if ((command.flagBits & (FLAG.write | FLAG.may_replicate)) === 0) return;
     const after = read();
