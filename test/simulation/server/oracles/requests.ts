@@ -69,7 +69,7 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const { sawDepartureMs } = socket;
     const isLate =
       run.connectedMs > sawDepartureMs + FORWARDING_MS &&
-      run.atMs > Math.max(progressMs.get(socket) ?? 0, request.sentMs) + 2 * electionMs;
+      run.atMs > Math.max(progressMs.get(socket) ?? socket.firstInputMs, request.sentMs) + 2 * electionMs;
     if (!isLate) progressMs.set(socket, run.atMs);
     let problem = '';
     if (

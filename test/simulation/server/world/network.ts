@@ -43,6 +43,8 @@ export class Endpoint {
   isForgotten = false;
   /** The time at which the owner of the socket learnt that the peer had left. */
   sawDepartureMs = Number.POSITIVE_INFINITY;
+  /** The time at which the socket's first bytes arrived. */
+  firstInputMs = Number.POSITIVE_INFINITY;
   private readonly network: Network;
   private readonly input: Buffer[] = [];
   /** The bytes that were sent, but that the peer's owner has not read. */
@@ -146,6 +148,7 @@ export class Endpoint {
 
   private receive(bytes: Buffer): void {
     if (this.isClosed) return this.reset();
+    this.firstInputMs = Math.min(this.firstInputMs, this.network.scheduler.nowMs);
     this.input.push(bytes);
     this.onChange();
   }
