@@ -235,7 +235,8 @@ export class LeaderRequests implements LinkEvents {
     // Close an idle link to this node itself, which was opened for requests that were pending when this node became
     // leader.
     else if (queue.count === 0 && this.link?.member.id === ownId(raft)) this.ended(BROKEN);
-    if (this.hasInputEnded && queue.sent === queue.count) this.link?.endInput();
+    // Requests after one with a recovered reply stay unsent, which must not keep a departed client blocked.
+    if (this.hasInputEnded && (queue.sent === queue.count || queue.hasSentBlocking)) this.link?.endInput();
     this.onProgress();
   };
 

@@ -165,6 +165,12 @@ export class RequestQueue {
     return this.sent < this.count && this.extrasOf(this.sent)?.reply === undefined;
   }
 
+  /** True if a request that has been sent may block. */
+  get hasSentBlocking(): boolean {
+    for (let i = 0; i < this.sent; i++) if ((this.bitsOf(i) & REQUEST.blocks) !== 0) return true;
+    return false;
+  }
+
   /**
    * Returns `prefix` (latin1) and a copy of the unsent requests, up to the first whose reply is known. They count as
    * sent from now on.

@@ -154,3 +154,14 @@ test('a deposed leader repeats a confirmed read that follows a resent write', as
   expect([await written, await read]).toEqual([1, 'new']);
   await ask(leader, 'CONFIG', 'SET', 'raft-reads', 'index');
 });
+
+test('a disconnect cancels a resent blocking command, although a later request is not resent', async () => {
+  const client = await group.connect(follower);
+  client.send('BLPOP jobs 0\r\nPUBLISH news x\r\n');
+  await untilBlocked(1);
+  await leader.kill();
+  [leader] = await group.roles();
+  await untilBlocked(1);
+  client.close();
+  await untilBlocked(0);
+});
