@@ -25,6 +25,8 @@ export interface Request {
   readonly sentMs: number;
   /** True if a follower may answer a read from its own data. */
   acceptsStale?: boolean;
+  /** True if FLUSHALL has removed the request's session of CLIENT ONCE, so that another attempt may run too. */
+  mayRepeat?: boolean;
   attempts: number;
   /** The socket of the last attempt. */
   endpoint: Endpoint | null;
@@ -60,6 +62,8 @@ export interface Execution {
   readonly horizonMs: number;
   /** True if it ran on a replica, or on a follower for a client that accepts stale data. */
   readonly isStale: boolean;
+  /** The Raft regions of the keys that the commands name. Without several regions, it contains only 0. */
+  readonly regions: Set<number>;
   /** By `keyId`. */
   readonly accesses: Map<string, Access>;
   /** True if a blocking command found no data. */
@@ -151,7 +155,7 @@ export class History {
 
 /** Errors that say that the request has changed nothing, and that depend on the server's state, not on the data. */
 export const REFUSAL =
-  /^-(EXECABORT )?.*?\b(OOM|MISCONF|READONLY|CLUSTERDOWN|MOVED|ASK|TRYAGAIN|LOADING|NOREPLICAS|MASTERDOWN|BUSY|NOSPACE|CROSSSLOT|NOSCRIPT|UNBLOCKED|SNAPSHOT)\b/m;
+  /^-(EXECABORT )?.*?\b(OOM|MISCONF|READONLY|CLUSTERDOWN|MOVED|ASK|TRYAGAIN|LOADING|NOREPLICAS|MASTERDOWN|BUSY|NOSPACE|CROSSSLOT|NOSCRIPT|UNBLOCKED|SNAPSHOT|max number of clients)\b/m;
 /** Errors that leave the outcome open. */
 const UNCERTAIN = /^-(UNSAVED|UNKNOWN|NOREPLY)\b/m;
 
@@ -180,9 +184,26 @@ export function fateOf(execution: Execution): 'lasts' | 'may last' | 'is void' {
   if (execution.isUndone) return 'is void';
   // A blocked XREADGROUP has created its consumer.
   if (request === null || execution.hasBlocked) return 'may last';
+  if (request.mayRepeat && execution !== finalExecution(request)) return 'may last';
   const outcome = outcomeOf(request);
   if (execution !== finalExecution(request) || outcome === 'refused') return 'is void';
+  // A deposed leader replies null for a watched transaction that it has run, but that was not committed.
+  if (outcome === 'acknowledged' && hasAbortedExec(request)) return 'is void';
   return outcome === 'acknowledged' ? 'lasts' : 'may last';
+}
+
+/**
+ * Returns true for WATCH in a Raft group. Its reply reveals no data, so a deposed leader keeps the reply and breaks the
+ * watch, while it resends the requests before it.
+ */
+export function isRaftWatch({ request, life }: Execution): boolean {
+  return request?.unit.commands[0][0] === 'WATCH' && life.server.settings['raft-peers'] !== undefined;
+}
+
+function hasAbortedExec({ unit, replies }: Request): boolean {
+  return (
+    unit.commands[unit.resultAt][0] === 'EXEC' && /^(\*-1|_)\r\n$/.test(replies![unit.resultAt].toString('latin1'))
+  );
 }
 
 const MAX_SHOWN_WORDS = 14;

@@ -193,14 +193,14 @@ export class Run {
   }
 
   private async checkRestart(): Promise<void> {
-    const changing = new Set<string>();
-    const before = await this.describeSources(changing);
+    const omitted = new Set<string>();
+    const before = await this.describeSources(omitted);
     await this.restartAll();
     await this.check();
     await this.until(
       'the libraries and indexes from before the restart',
       async () => {
-        const after = await this.describeSources(changing);
+        const after = await this.describeSources(omitted);
         return before === null || after === null || after === before
           ? null
           : `\n  before: ${before}\n  after:  ${after}`;
@@ -247,7 +247,8 @@ export class Run {
     if (kind.delays) history.delays.push(delay);
     const event: Promise<void> = Promise.resolve(kind.run(this, server, choice)).then(() => {
       this.events.delete(event);
-      delay[1] = this.scheduler.nowMs + AFTERMATH_MS;
+      // A task pays for all its syncs at the speed that the disk had when the task began.
+      delay[1] = Math.max(this.scheduler.nowMs, server.machine.process?.busyUntilMs ?? 0) + AFTERMATH_MS;
     });
     this.events.add(event);
   }
@@ -316,7 +317,8 @@ export class Run {
     );
     for (const server of this.servers) {
       const reply = await this.call(server, 'DEBUG', 'CHECK');
-      if (reply instanceof ReplyError && !/^(LOADING|MASTERDOWN|MOVED)/.test(reply.message))
+      // TRYAGAIN is the reply of a member that hands a region over meanwhile, to spread the leaders.
+      if (reply instanceof ReplyError && !/^(LOADING|MASTERDOWN|MOVED|TRYAGAIN)/.test(reply.message))
         history.fail('DEBUG CHECK', `${server.name}: ${reply.message}`);
     }
     await this.untilReleased((server) => findLeak(this, server));
@@ -370,13 +372,13 @@ export class Run {
   }
 
   /** Describes the state other than keys. Returns null if a restart may lose some of it. */
-  private async describeSources(changing: Set<string>): Promise<string | null> {
+  private async describeSources(omitted: Set<string>): Promise<string | null> {
     const isKept = ({ settings }: SettingsPeriod): boolean =>
       (settings['appendonly'] === 'yes' || settings['raft-peers'] !== undefined) &&
       !settings['durability-rule']?.includes('none');
     if (!this.servers.every(({ lives }) => lives.every(({ periods }) => periods.every(isKept)))) return null;
     const texts = await Promise.all(
-      this.topology.copies().map(([source]) => describeOtherState(this, source, changing)),
+      this.topology.copies().map(([source]) => describeOtherState(this, source, omitted)),
     );
     return texts.sort().join();
   }

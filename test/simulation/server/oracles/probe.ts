@@ -113,6 +113,11 @@ export class Probe {
     execution.isArrival = execution.request === null && command.fullName === 'restore-asking';
     const { db } = ctx;
     const named = this.keysOf(ctx, command, args);
+    const raft = ctx.session?.server.features.raft;
+    if (!raft || raft.count === 1) execution.regions.add(0);
+    else
+      for (const key of named)
+        execution.regions.add(raft.regionOfShard[ctx.shardOfKey(Buffer.from(key, 'latin1'), 0, key.length)]);
     const isWide = command.spec.keys.length === 0 || Boolean(command.spec.readsUnnamedKeys?.(args));
     const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, named));
     const isNamed = (id: string): boolean => named.some((key) => id === keyId(db, key));
@@ -125,6 +130,8 @@ export class Probe {
     } finally {
       this.isInHandler = false;
     }
+    if (command.fullName === 'flushall')
+      for (const one of this.history.requests) one.mayRepeat ||= one.unit.isOnce && one.executions.length > 0;
     execution.hasBlocked = reply.pos === start && (command.flagBits & FLAG.blocking) !== 0;
     if ((command.flagBits & (FLAG.write | FLAG.may_replicate)) === 0) return;
     const after = read();
@@ -183,7 +190,8 @@ export class Probe {
       isStale:
         life.server.settings['raft-peers'] === undefined
           ? (ctx.process[PROCESS.state] & STATE.replica) !== 0
-          : request?.acceptsStale === true && !ctx.writes && !ctx.isBatch,
+          : request?.acceptsStale === true && (ctx.isBatch ? isFollower(ctx) : !ctx.writes),
+      regions: new Set(),
       accesses: new Map(),
       hasBlocked: false,
       isMove: false,
@@ -228,6 +236,11 @@ export class Probe {
     }
     return state;
   }
+}
+
+/** Returns true if the running command uses a shard that the member does not lead, as a read-only transaction may. */
+function isFollower(ctx: OperationContext): boolean {
+  return [...ctx.commandShards].some((shard) => ctx.mayUse(shard) && !ctx.leads(shard));
 }
 
 /** Only the name identifies a blocking command, because a follower rewrites its timeout when it resends it. */

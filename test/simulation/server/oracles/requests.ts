@@ -1,6 +1,6 @@
 /** Checks each connection's requests: their order, and that nothing is taken for a client that is known to be gone. */
 import { COMMANDS } from '../../../../src/features/list.ts';
-import { type Execution, fateOf, finalExecution, type History, type Request } from '../history.ts';
+import { type Execution, fateOf, finalExecution, type History, isRaftWatch, type Request } from '../history.ts';
 import type { Server } from '../server.ts';
 import type { Endpoint } from '../world/network.ts';
 import type { Twin } from './twin.ts';
@@ -10,6 +10,7 @@ import { ABSENT } from './values.ts';
 const FORWARDING_MS = 200;
 /** A leader reports a member as unreachable after about two election timeouts. */
 const UNREACHABLE_ELECTIONS = 3;
+const ANY_REGION = -1;
 
 export function isBlocking({ unit: { commands } }: Request): boolean {
   return commands.length === 1 && COMMANDS.byName(commands[0][0])?.spec.flags.includes('blocking') === true;
@@ -20,20 +21,31 @@ const hasChanged = ({ accesses }: Execution, twin: Twin, nowMs: number): boolean
 
 /** The acknowledged requests of a connection must have run in the order in which they were sent. */
 export function checkOrder(history: History): void {
-  const last = new Map<Endpoint | null, Execution>();
+  // For each connection, its last execution in each region, and in ANY_REGION.
+  const lasts = new Map<Endpoint | null, Map<number, Execution>>();
   for (const request of history.requests) {
     const execution = finalExecution(request);
     if (execution === undefined || fateOf(execution) !== 'lasts' || request.attempts !== 1) continue;
-    const earlier = last.get(request.endpoint);
-    last.set(request.endpoint, execution);
-    if (earlier === undefined) continue;
-    // A sorted batch runs the commands of different shards in any order, but within one task.
-    const keys = [...execution.accesses].filter(([id, { seq }]) => seq < (earlier.accesses.get(id)?.seq ?? 0));
-    if (execution.task < earlier.task || keys.length > 0)
+    if (isRaftWatch(execution)) continue;
+    const last = lasts.get(request.endpoint) ?? new Map<number, Execution>();
+    lasts.set(request.endpoint, last);
+    for (const region of [ANY_REGION, ...execution.regions]) {
+      const earlier = last.get(region);
+      last.set(region, execution);
+      if (earlier === undefined || !hasOvertaken(execution, earlier)) continue;
+      // As raft.md says, a resent request can take effect after a later one in another region.
+      const isResent = earlier.request!.executions[0] !== earlier;
+      if (isResent && earlier.regions.isDisjointFrom(execution.regions)) continue;
       return history.fail('order', `request #${request.id} ran before request #${earlier.request!.id}`, [
         ...execution.accesses.keys(),
       ]);
+    }
   }
+}
+
+/** A sorted batch runs the commands of different shards in any order, but within one task. */
+function hasOvertaken({ task, accesses }: Execution, earlier: Execution): boolean {
+  return task < earlier.task || [...accesses].some(([id, { seq }]) => seq < (earlier.accesses.get(id)?.seq ?? 0));
 }
 
 /**
@@ -41,6 +53,9 @@ export function checkOrder(history: History): void {
  * serving the blocked clients of a member that has died, and a member must not resend for a client that has left.
  */
 export function checkDepartures(history: History, twin: Twin, servers: readonly Server[]): void {
+  // For each connection, when a request last ran in time. Its member had a leader then. As in Redis, the rest of the
+  // backlog runs too, and may have to wait for splits and planned transfers.
+  const progressMs = new Map<Endpoint, number>();
   for (const request of history.requests) {
     const run = finalExecution(request);
     if (run === undefined || run.hasBlocked || request.replies !== null || request.attempts !== 1) continue;
@@ -52,6 +67,10 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const isDelayed = (sinceMs: number): boolean =>
       history.delays.some(([from, to]) => from < run.atMs && to > sinceMs);
     const { sawDepartureMs } = socket;
+    const isLate =
+      run.connectedMs > sawDepartureMs + FORWARDING_MS &&
+      run.atMs > Math.max(progressMs.get(socket) ?? socket.firstInputMs, request.sentMs) + 2 * electionMs;
+    if (!isLate) progressMs.set(socket, run.atMs);
     let problem = '';
     if (
       blocked !== undefined &&
@@ -69,12 +88,7 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
       problem = 'was served long after its client had left another member';
     else if (blocked !== undefined && run.atMs > diedMs + UNREACHABLE_ELECTIONS * electionMs && !isDelayed(diedMs))
       problem = `was served long after ${entry.name} had died`;
-    else if (
-      run.connectedMs > sawDepartureMs + FORWARDING_MS &&
-      run.atMs > request.sentMs + 2 * electionMs &&
-      run.life.server !== entry &&
-      !isDelayed(run.connectedMs - FORWARDING_MS)
-    )
+    else if (isLate && run.life.server !== entry && !isDelayed(run.connectedMs - FORWARDING_MS))
       problem = 'was sent to a new leader long after its client had left';
     if (problem !== '' && hasChanged(run, twin, run.horizonMs))
       history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
