@@ -8,6 +8,7 @@ import { RaftThread } from '../../../src/features/raft/node/raft-thread.ts';
 import { Acceptor } from '../../../src/server/main/acceptor.ts';
 import { prepareFeatures } from '../../../src/server/main/feature.ts';
 import { backgroundTaskRunner } from '../../../src/server/persistence/background-save.ts';
+import type { TaskRequest } from '../../../src/server/threads/background-tasks.ts';
 import { JOURNAL_THREAD_LIMITS, startWorkerThread } from '../../../src/server/threads/supervisor.ts';
 import type { ThreadStart, ToWorker } from '../../../src/server/threads/thread-messages.ts';
 import { maxWorkers, workerRange } from '../../../src/server/threads/worker-count.ts';
@@ -43,6 +44,7 @@ const OTHER_THREADS: Omit<Program, 'main'> = {
     cluster: (host, port, data) => new ClusterThread(data, port as never, host).open(),
   },
   pools: { background: backgroundTaskRunner },
+  mayBlock: ({ name }: TaskRequest) => name === 'runSave',
   // Sync lanes block in a loop.
   mayStart: (_, limits) => limits !== JOURNAL_THREAD_LIMITS,
 };

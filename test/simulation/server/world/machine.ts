@@ -33,6 +33,8 @@ export interface Program {
   main(host: Host, process: Process): Promise<void>;
   readonly threads: Readonly<Record<string, (host: Host, port: Port, workerData: never) => void>>;
   readonly pools: Readonly<Record<string, (host: Host) => (task: never) => unknown>>;
+  /** Returns true for a task of a pool that may wait for other threads. */
+  mayBlock(task: never): boolean;
   /** Returns false for threads that the machine must have no memory for, because they cannot be simulated. */
   mayStart: Threads['hasMemoryFor'];
 }
@@ -388,14 +390,18 @@ export class Thread {
                 settle();
               }),
             );
-          member.thread.loop.post(() => {
+          const attempt = (): void => {
+            // Above a blocked worker, the task could wait for that worker, which cannot continue before the task ends.
+            if (process.machine.scheduler.heldTurns !== null && process.program.mayBlock(copy))
+              return void member.thread.loop.after(1, attempt);
             try {
               const result = structuredClone(member.run(copy)) as Result;
               answer(() => resolve(result));
             } catch (error) {
               answer(() => reject(error));
             }
-          });
+          };
+          member.thread.loop.post(attempt);
         }),
       async close() {
         for (const { thread } of members) thread.end(1);
