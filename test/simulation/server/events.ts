@@ -171,6 +171,13 @@ export const EVENTS = {
     }),
   ),
   'refused memory': fault(refuseMemory),
+  'refused buffers': fault(async (run, { life }, choice) => {
+    if (!life.isReady) return;
+    life.hadSystemError = true;
+    life.refusedBufferBytes = choice.one([500, 5000]);
+    await run.sleep(drawDurationMs(choice));
+    life.refusedBufferBytes = Infinity;
+  }),
   'busy latches': fault(holdLatches),
   partition: delaying(fault(partition, GROUPS)),
   'reset connections': fault((run, { ip }, choice) => {

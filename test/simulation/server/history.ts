@@ -66,6 +66,8 @@ export interface Execution {
   readonly regions: Set<number>;
   /** By `keyId`. */
   readonly accesses: Map<string, Access>;
+  /** The index of the first line that has written. */
+  firstChangeAt?: number;
   /** True if a blocking command found no data. */
   hasBlocked: boolean;
   /** True if the server has deleted a key because another server has it now. */

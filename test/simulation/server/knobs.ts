@@ -8,6 +8,8 @@ export const knobs = {
   firstCount: 0,
   /** The size of a journal's blocks. */
   journalBlockBytes: 256 * 1024,
+  /** Returns true if the operating system denies the running thread a buffer. The product checks only large ones. */
+  refusesBuffer: (_bytes: number): boolean => false,
   /** Returns true if the operating system denies the running thread more shared memory. */
   refusesMemory: (): boolean => false,
 };
@@ -22,6 +24,13 @@ export const KNOB_PLANTS: readonly Plant[] = [
     'src/storage/journal/journal-memory.ts',
     'options.blockBytes ?? 256 * 1024',
     'options.blockBytes ?? knobs.journalBlockBytes',
+  ),
+  plant('native-free-shm/available-memory.ts', 'if (bytes >= MIN_CHECKED_BYTES && !can', 'if (!can'),
+  before('native-free-shm/available-memory.ts', 'const neededBytes =', 'if (knobs.refusesBuffer(bytes)) return false'),
+  plant(
+    'src/features/search/index/shard-indexes.ts',
+    'this.tools.double(this.keys.root, LAST_SERIAL) + 1',
+    '(this.tools.double(this.keys.root, LAST_SERIAL) || knobs.firstCount + 8) + 1',
   ),
   plant('src/storage/files/data-set.ts', 'start: 0 }', 'start: knobs.firstPosition }'),
   plant('src/storage/journal/journal-memory.ts', '{ position: 0,', '{ position: knobs.firstPosition,'),

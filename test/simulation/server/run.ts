@@ -13,7 +13,7 @@ import { checkKeyHistories } from './oracles/key-histories.ts';
 import { findLeak, findUsedMemory } from './oracles/leaks.ts';
 import { Probe } from './oracles/probe.ts';
 import { checkRecovery } from './oracles/recovery.ts';
-import { checkDepartures, checkOrder, checkWatches, isBlocking } from './oracles/requests.ts';
+import { checkDepartures, checkOrder, checkWatches, checkWholeTransactions, isBlocking } from './oracles/requests.ts';
 import type { Twin } from './oracles/twin.ts';
 import { isServersOwn, parseKeyId } from './oracles/values.ts';
 import type { Plan, Round, Settings, Step } from './plan.ts';
@@ -369,6 +369,7 @@ export class Run {
     checkOrder(history);
     checkDepartures(history, twin, this.servers);
     checkWatches(history, twin);
+    checkWholeTransactions(history);
   }
 
   /** Describes the state other than keys. Returns null if a restart may lose some of it. */

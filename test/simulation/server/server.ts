@@ -81,6 +81,8 @@ export class Life {
   readonly workers: WorkerThread[] = [];
   isReady = false;
   isOutOfMemory = false;
+  /** Buffers of this size and more are refused. */
+  refusedBufferBytes = Number.POSITIVE_INFINITY;
   endSeq = Number.POSITIVE_INFINITY;
   endMs = Number.POSITIVE_INFINITY;
   /** True if the disk was full, slow or failing at some time. */

@@ -42,6 +42,9 @@ export const CATALOG: Catalog = {
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 
+/** Raft log entries, undo logs, and the reply of an EXEC that has to wait. */
+const FATAL_ALLOCATIONS = /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log/;
+
 await importLazyModules();
 const payloads = await collectPayloads(callerOf(new InProcess({ journalled: false })));
 const twin = new Twin();
@@ -83,6 +86,7 @@ function simulateNow(plan: Plan): Result {
   knobs.journalBlockBytes = Object.keys(plan.thresholds).length > 0 ? 4096 : 256 * 1024;
   knobs.firstPosition = Math.max(plan.counterLimit - 5000, 0);
   knobs.firstCount = Math.max(plan.counterLimit - 10, 0);
+  knobs.refusesBuffer = (bytes) => bytes >= (run.probe.currentLife()?.refusedBufferBytes ?? Infinity) && canBeRefused();
   knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
   try {
     run.execute();
@@ -91,7 +95,7 @@ function simulateNow(plan: Plan): Result {
     process.nextTick = nextTick;
     Atomics.wait = wait;
     applyThresholds({});
-    knobs.refusesMemory = () => false;
+    knobs.refusesMemory = knobs.refusesBuffer = () => false;
     forgetServers();
   }
   return {
@@ -104,6 +108,11 @@ function simulateNow(plan: Plan): Result {
     virtualMs: scheduler.nowMs,
     trace: history.trace,
   };
+}
+
+/** Returns false inside an allocation whose failure may terminate the server (docs/guide/memory.md). */
+function canBeRefused(): boolean {
+  return !FATAL_ALLOCATIONS.test(new Error().stack!);
 }
 
 function callerOf(server: InProcess) {

@@ -137,6 +137,7 @@ export class Probe {
     const after = read();
     for (const id of new Set([...before.keys(), ...after.keys()]))
       this.access(execution, id, ABSENT).after = after.get(id) ?? ABSENT;
+    if (ctx.dirty > 0) execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
   }
 
   /** Records a deletion outside of a handler: an eviction, a step of FT.DROPINDEX with DD, or the end of a move. */

@@ -1,5 +1,6 @@
 /** Checks each connection's requests: their order, and that nothing is taken for a client that is known to be gone. */
 import { COMMANDS } from '../../../../src/features/list.ts';
+import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
 import { type Execution, fateOf, finalExecution, type History, isRaftWatch, type Request } from '../history.ts';
 import type { Server } from '../server.ts';
 import type { Endpoint } from '../world/network.ts';
@@ -11,6 +12,7 @@ const FORWARDING_MS = 200;
 /** A leader reports a member as unreachable after about two election timeouts. */
 const UNREACHABLE_ELECTIONS = 3;
 const ANY_REGION = -1;
+const REFUSED_BY_STATE = /^(OOM command not allowed|MISCONF|READONLY|NOREPLICAS|NOSPACE)/;
 
 export function isBlocking({ unit: { commands } }: Request): boolean {
   return commands.length === 1 && COMMANDS.byName(commands[0][0])?.spec.flags.includes('blocking') === true;
@@ -72,12 +74,8 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
       run.atMs > Math.max(progressMs.get(socket) ?? socket.firstInputMs, request.sentMs) + 2 * electionMs;
     if (!isLate) progressMs.set(socket, run.atMs);
     let problem = '';
-    if (
-      blocked !== undefined &&
-      entry === run.life.server &&
-      blocked.atMs < sawDepartureMs &&
-      sawDepartureMs < run.atMs
-    )
+    // As in Redis, the requests that arrive together with the end of the input still run.
+    if (isBlocking(request) && entry === run.life.server && socket.sawDepartureTask < run.task)
       problem = 'was served after its client had left';
     else if (
       blocked !== undefined &&
@@ -92,6 +90,19 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
       problem = 'was sent to a new leader long after its client had left';
     if (problem !== '' && hasChanged(run, twin, run.horizonMs))
       history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
+  }
+}
+
+/** A transaction or a script that has begun to write must run to its end (docs/guide/server.md). */
+export function checkWholeTransactions(history: History): void {
+  for (const request of history.requests) {
+    const { firstChangeAt = Infinity } = finalExecution(request) ?? {};
+    if (firstChangeAt === Infinity || request.unit.lines.length < 2 || request.unit.hasOwnRules) continue;
+    const replies = request.replies === null ? null : decodeReply(request.replies[request.unit.resultAt]);
+    const isRefusal = (reply: Reply) => reply instanceof ReplyError && REFUSED_BY_STATE.test(reply.message);
+    const refusal = Array.isArray(replies) ? replies.slice(firstChangeAt + 1).find(isRefusal) : undefined;
+    if (refusal instanceof ReplyError)
+      history.fail('atomicity', `request #${request.id} was stopped after a write: ${refusal.message}`);
   }
 }
 

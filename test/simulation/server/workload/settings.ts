@@ -43,6 +43,7 @@ const FEATURE_SETTINGS = {
       'cache:* 2kb allkeys-random',
       'cache:* 20kb allkeys-lru',
       'db:1 4kb noeviction',
+      'plain:* 2kb noeviction',
       'plain:* 4kb volatile-ttl',
     ],
   },

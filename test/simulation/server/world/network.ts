@@ -43,6 +43,8 @@ export class Endpoint {
   isForgotten = false;
   /** The time at which the owner of the socket learnt that the peer had left. */
   sawDepartureMs = Number.POSITIVE_INFINITY;
+  /** The number of the task in which it did. */
+  sawDepartureTask = Number.POSITIVE_INFINITY;
   /** The time at which the socket's first bytes arrived. */
   firstInputMs = Number.POSITIVE_INFINITY;
   private readonly network: Network;
