@@ -154,8 +154,13 @@ export class SnapshotWriter {
     for (;;) {
       const sliceMs = this.enterShard();
       const begun = pace.uptimeMs();
-      const outcome = this.slice(pace.isSlow() ? begun : begun + sliceMs);
-      shard.latch.release();
+      let outcome: number;
+      try {
+        outcome = this.slice(pace.isSlow() ? begun : begun + sliceMs);
+      } finally {
+        // The output's buffer may fail to grow. A slice changes nothing in the shard, so only the snapshot fails.
+        shard.latch.release();
+      }
       this.longestSliceMs = Math.max(this.longestSliceMs, pace.uptimeMs() - begun);
       pace.afterSlice(this.keys);
       if (outcome === SLICE.longString) this.writeLongString();
