@@ -1,7 +1,8 @@
 /** Checks that a snapshot can be written to any sink, and contains the data as of the snapshot point. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { RdbOutput, type RdbSink } from '../../../../src/storage/files/rdb/rdb-output.ts';
 import { SnapshotWriter } from '../../../../src/storage/files/snapshot-writer.ts';
+import { RdbValueWriter } from '../../../../src/storage/keyspace/rdb/rdb-value-writer.ts';
 import { InProcess } from '../../commands/in-process.ts';
 import { filesWith } from './rdb/rdb-in-process.ts';
 import { load, must, stateOf } from './stored-state.ts';
@@ -71,4 +72,16 @@ test.each(['the sink fails', 'it is stopped'])('a snapshot leaks no memory: %s',
   must(server, 'DEL', 'long');
   arena.freeOrphans();
   expect(arena.liveBytes()).toBe(before);
+});
+
+test('a snapshot whose buffer cannot grow fails, and releases its latch', () => {
+  const server = new InProcess({ settings: SETTINGS });
+  must(server, 'HSET', 'hash', 'field', 'value');
+  const refusal = new RangeError('Array buffer allocation failed');
+  const spy = vi.spyOn(RdbValueWriter.prototype, 'step').mockImplementation(() => {
+    throw refusal;
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(() => writeSnapshot(server, new MemorySink(), () => {})).toThrow(refusal);
+  expect(server.access.latches[0].held()).toBe(false);
 });
