@@ -25,7 +25,8 @@ export interface EventKind {
 
 const GROUPS: readonly TopologyName[] = ['replicas', 'raft', 'cluster'];
 
-const drawDurationMs = (choice: SeededChoice): number => choice.one([20, 300, 1500, 4000]) * (0.5 + choice.fraction());
+const drawDurationMs = (choice: SeededChoice): number =>
+  choice.one([20, 300, 1500, 4000, 8000]) * (0.5 + choice.fraction());
 
 const fault = (run: EventKind['run'], topologies?: readonly TopologyName[]): EventKind => ({
   isFault: true,

@@ -131,7 +131,7 @@ function drawRound(
   clients: readonly ClientPlan[],
   events: EventName[],
 ): Round {
-  const durationMs = choice.one([300, 1500, 4000]);
+  const durationMs = choice.one([300, 1500, 1500, 4000, 10_000]);
   const steps: Step[] = units.prologue().map((list) => ({ atMs: 0, kind: 'send', client: 0, units: list }));
   const bursts = Array.from({ length: choice.between(4, 12) }, () => durationMs * choice.fraction());
   const inBurst = (): number => Math.round(10 * (choice.one(bursts) + 30 * choice.fraction() ** 2)) / 10;

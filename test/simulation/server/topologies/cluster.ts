@@ -15,6 +15,7 @@ import { REPLICATION_SETTINGS } from './replicas.ts';
 import { allowLossOf } from './single.ts';
 
 const MASTERS = 3;
+const STEP_MS = 150;
 const TAG_SLOTS = [...'abcd'].map(slotOfKey);
 
 /** A line of CLUSTER NODES. */
@@ -184,6 +185,8 @@ export class Cluster implements Topology {
       )
         return false;
       for (;;) {
+        // A real reshard takes long, so clients meet the open slot.
+        await run.sleep(STEP_MS);
         const keys = await run.call(source, 'CLUSTER', 'GETKEYSINSLOT', slot, '3');
         if (!Array.isArray(keys)) return false;
         if (keys.length === 0) break;

@@ -77,6 +77,8 @@ export class UnitGenerator {
   private readonly tags: string[];
   /** The share of the commands that write a value that never repeats, which makes a loss easy to see. */
   private readonly uniqueShare: number;
+  /** The share of the pushes that happen. Only if it is low do the queues stay empty, and their consumers blocked. */
+  private readonly pushShare: number;
   private readonly maxPipeline: number;
   private serial = 0;
 
@@ -94,6 +96,7 @@ export class UnitGenerator {
     this.commands = commands.flatMap((command) => Array(command.isWrite ? weightOf(command) : 3).fill(command));
     this.tags = [...choice.one(['ab', 'aaaaaab', 'abcd', 'abcdefgh'])];
     this.uniqueShare = choice.one([0.1, 0.3, 0.7]);
+    this.pushShare = this.has('blocking') ? choice.one([0.1, 0.4, 1]) : 1;
     this.maxPipeline = choice.one([1, 6, 6, 30]);
   }
 
@@ -211,13 +214,14 @@ export class UnitGenerator {
 
   private uniqueWrite(): Words {
     const [serial, counter, queue] = [String(++this.serial), this.key('counter'), this.key('queue')];
+    const push = this.choice.chance(this.pushShare) ? ['RPUSH', queue, serial] : ['LLEN', queue];
     return this.choice.one([
       ['INCRBY', counter, serial],
       ['INCRBY', counter, serial],
       ['GET', counter],
       ['MSET', counter, serial, this.key('counter'), serial],
-      ['RPUSH', queue, serial],
-      ['RPUSH', queue, serial],
+      push,
+      push,
       ['LPOP', queue],
       ['LMOVE', queue, this.key('queue'), 'LEFT', 'RIGHT'],
     ]);
