@@ -104,11 +104,12 @@ export class Blocks {
 
   /**
    * Copies a text, which must lie outside the arena, into `block` if its size fits. Otherwise frees `block` (0 means
-   * none) and allocates a new block. Returns the block used.
+   * none) and allocates a new block. Returns the block used. `tail` is appended to the text.
    */
-  storeText(block: Handle, { buf, start, end }: Text, references: number): Handle {
+  storeText(block: Handle, { buf, start, end }: Text, references: number, tail?: Text): Handle {
     const { arena } = this;
-    const bytes = end - start;
+    const tailBytes = tail === undefined ? 0 : tail.end - tail.start;
+    const bytes = end - start + tailBytes;
     if (block !== 0 && arena.fits(block, TEXT_HEADER_BYTES + bytes)) arena.willChange(block);
     else {
       if (block !== 0) arena.release(block);
@@ -118,7 +119,9 @@ export class Blocks {
     const at = wordIndex(block);
     words[at + TEXT.bytes] = words[at + TEXT.documentBytes] = bytes;
     words[at + TEXT.references] = references;
-    copyInto(arena.buf[segmentOf(block)], textStart(block), buf, start, bytes);
+    const target = arena.buf[segmentOf(block)];
+    copyInto(target, textStart(block), buf, start, end - start);
+    if (tail !== undefined) copyInto(target, textStart(block) + end - start, tail.buf, tail.start, tailBytes);
     return block;
   }
 

@@ -23,7 +23,8 @@ export class Packer {
   private readonly end: number;
   private readonly reserve: (bytes: number) => void;
   private readonly hasReferences: boolean;
-  private readonly scratch = new TextBuffer();
+  /** The reference and the comma that follow a chunk's text. */
+  private readonly tail = new TextBuffer();
   private at: number;
 
   /** `reserve` is called before each allocation, and may throw. */
@@ -140,18 +141,19 @@ export class Packer {
 
   /**
    * Allocates a text block that contains buf[start, end), then a reference to `node` unless it is 0, then a comma if
-   * `hasComma`.
+   * `hasComma`. The text is copied directly into the arena, because a member name can have any length and a temporary
+   * buffer for it could be refused (rule "nothing fails under a latch").
    */
   private store(start: number, end: number, node: Handle, hasComma: boolean): Handle {
-    const { scratch } = this;
-    scratch.end = 0;
-    scratch.raw(this.buf, start, end);
-    const references = this.hasReferences ? nodesInText(scratch).length : 0;
+    const { tail } = this;
+    const text = { buf: this.buf, start, end };
+    const references = this.hasReferences ? nodesInText(text).length : 0;
+    tail.end = 0;
     if (node !== 0) {
-      for (let i = 0; i < REFERENCE_BYTES; i++) scratch.byte(0);
-      writeReference(scratch.buf, scratch.end - REFERENCE_BYTES, node);
+      for (let i = 0; i < REFERENCE_BYTES; i++) tail.byte(0);
+      writeReference(tail.buf, 0, node);
     }
-    if (hasComma) scratch.byte(COMMA);
-    return this.docs.storeText(0, scratch, references + (node === 0 ? 0 : 1));
+    if (hasComma) tail.byte(COMMA);
+    return this.docs.storeText(0, text, references + (node === 0 ? 0 : 1), tail);
   }
 }

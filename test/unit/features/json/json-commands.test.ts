@@ -3,6 +3,7 @@
  * and from the tests of its client libraries.
  */
 import { expect, test, vi } from 'vitest';
+import { createDocument } from '../../../../src/features/json/commands/set-documents.ts';
 import { parsePath } from '../../../../src/features/json/path/parse-path.ts';
 import { allMatches } from '../../../../src/features/json/path/select-values.ts';
 import { JsonValue } from '../../../../src/features/json/store/json-value.ts';
@@ -314,4 +315,15 @@ test('openDocument and allMatches select values from a document that is stored i
       texts.push(String(bytesOf(value.copy())));
   });
   expect(texts).toEqual(['{"a":true,"s":"é\\n"}', '9007199254740993']);
+});
+
+test('a long member name is stored without a temporary buffer, whose allocation could fail', () => {
+  const text = Buffer.from(`{"${'n'.repeat(100_000)}":1,"b":[2]}`);
+  const server = new JsonServer();
+  const [ks] = server.access.spaces;
+  const allocate = vi.spyOn(Buffer, 'allocUnsafe');
+  createDocument(ks, { buf: text, start: 0, end: text.length });
+  const sizes = allocate.mock.calls.map(([bytes]) => bytes);
+  allocate.mockRestore();
+  expect(Math.max(...sizes)).toBeLessThan(1000);
 });
