@@ -16,6 +16,7 @@ import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import { describeFailedRecord, HalfAppliedError, takeReplyError } from '../../../engine/dispatch/record-errors.ts';
 import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
@@ -66,7 +67,7 @@ export class EntryApplier {
    * briefly. Returns the result of `continueBuild`. The caller must eventually call `endEntry`.
    */
   prepare(entry: Buffer, shards: ShardRange, priority: boolean, mayGoOn: () => boolean): ExecutionResult {
-    for (const build of (this.builds ??= this.findBuilds(entry, shards)).values()) {
+    for (const build of (this.builds ?? this.findBuilds(entry, shards)).values()) {
       const outcome = continueBuild(this.executor, build, priority, mayGoOn);
       if (outcome !== DONE) return outcome;
     }
@@ -97,7 +98,7 @@ export class EntryApplier {
    * record. Must be called once per log entry. Ignores malformed input, which `apply` reports later.
    */
   private findBuilds(entry: Buffer, { first, end }: ShardRange): Map<number, PayloadBuild> {
-    const builds = new Map<number, PayloadBuild>();
+    const builds = (this.builds = new Map<number, PayloadBuild>());
     // Command names in records are uppercase, so this search avoids parsing most log entries twice.
     if (!entry.includes('RESTORE', 0, 'latin1')) return builds;
     let args = new Args();
@@ -106,7 +107,11 @@ export class EntryApplier {
       const reader = new RequestReader();
       reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
       for (let at = 0, next = 0; at < records.length; at = next) {
-        next = reader.read(records, at, records.length, args);
+        try {
+          next = reader.read(records, at, records.length, args);
+        } catch (error) {
+          this.failToParse(error, records.byteOffset - entry.byteOffset + at);
+        }
         if (next < 0) break;
         const build = args.count === 0 ? null : this.buildOf(args, shard);
         if (build === null) continue;
@@ -191,7 +196,13 @@ export class EntryApplier {
     const { pipeline } = this;
     let db = 0;
     for (let at = 0; at < records.length; ) {
-      if (pipeline.read(this.reader, records, at, records.length, this.isDatabase(db) ? db : 0) < 0) {
+      let next: number;
+      try {
+        next = pipeline.read(this.reader, records, at, records.length, this.isDatabase(db) ? db : 0);
+      } catch (error) {
+        this.failToParse(error, start + at);
+      }
+      if (next < 0) {
         this.reader.forget();
         return this.onBadRecord(
           new BadEntryError(`the rest of the records of shard ${shard} is malformed`, start + at),
@@ -206,6 +217,18 @@ export class EntryApplier {
         else this.run(command, args, shard, db, start + at);
       }
     }
+  }
+
+  /**
+   * Throws BadEntryError if the parser could not allocate the offsets of a record's arguments, and rethrows any other
+   * error. It throws even if `onBadRecord` returns, because the records are valid and must not be skipped.
+   */
+  private failToParse(error: unknown, offset: number): never {
+    if (!isAllocationFailure(error)) throw error;
+    this.reader.forget();
+    const failure = new BadEntryError('there is not enough memory for the arguments of a record', offset);
+    this.onBadRecord(failure);
+    throw failure;
   }
 
   private isDatabase(db: number): boolean {

@@ -130,6 +130,21 @@ describe('a log entry', () => {
     expect(() => follower.apply(leader.cut())).toThrow(`INCR "${A}" in database 0: ERR value is not an integer`);
   });
 
+  test.each(['member', 'RESTORE'])(
+    'fails and releases its latches if its arguments cannot be allocated: %s',
+    (word) => {
+      const [leader, follower] = pair();
+      leader.send('RPUSH', A, ...Array(200).fill(word));
+      const entry = leader.cut();
+      const grow = vi.spyOn(Args.prototype, 'grow').mockImplementationOnce(() => {
+        throw new RangeError('Array buffer allocation failed');
+      });
+      expect(() => follower.apply(entry)).toThrow(BadEntryError);
+      grow.mockRestore();
+      follower.worker.access.mustHoldNothing();
+    },
+  );
+
   test("advances the follower to the leader's time, up to a limit", () => {
     const [leader, follower] = pair();
     leader.send('SET', A, 1, 'PX', 2 * MAX_AHEAD_MS);
