@@ -59,7 +59,7 @@ export class LinkReceipts {
   read(): LoggedReplies {
     const logged: LoggedReplies = { writes: new Map(), earlier: [] };
     for (const { region, records } of this.batches) {
-      forEachReceipt(records, (args) => {
+      const isParsed = forEachReceipt(records, (args) => {
         for (let i = 2; i < args.count; i += 2) {
           const into = i + 2 === args.count ? logged.writes : (logged.earlier[region] ??= new Map());
           const first = numberAt(args, i);
@@ -67,6 +67,7 @@ export class LinkReceipts {
           if (first === UNCOUNTED || !splitReplies(replies, first, into)) this.onGap();
         }
       });
+      if (!isParsed) this.onGap();
     }
     return logged;
   }

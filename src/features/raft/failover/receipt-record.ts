@@ -8,6 +8,7 @@
  * the receipt, or empty if that request has no reply yet. The other pairs are earlier replies: the number of the first,
  * and their concatenated bytes.
  */
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
@@ -46,7 +47,7 @@ export function numberAt({ buf, starts, ends }: Args, i: number): number {
 
 /**
  * Calls `visit` for each receipt in `records`, with the range of the receipt. `args` is reused. Returns false if the
- * records are malformed.
+ * records are malformed, or if there is not enough memory for the arguments of a record.
  */
 export function forEachReceipt(
   records: Buffer,
@@ -54,14 +55,16 @@ export function forEachReceipt(
   onSlice?: OnSlice,
 ): boolean {
   let next = 0;
-  for (let at = 0; at < records.length; at = next) {
-    next = reader.read(records, at, records.length, parsed);
-    if (next < 0) break;
-    if (isReceipt(parsed)) visit(parsed, at, next);
-    afterProgress(at, next, onSlice);
-  }
+  const hadMemory = tryAllocate(() => {
+    for (let at = 0; at < records.length; at = next) {
+      next = reader.read(records, at, records.length, parsed);
+      if (next < 0) break;
+      if (isReceipt(parsed)) visit(parsed, at, next);
+      afterProgress(at, next, onSlice);
+    }
+  });
   reader.forget();
   parsed.buf = NO_BYTES;
   parsed.shrink(0);
-  return next >= 0;
+  return hadMemory && next >= 0;
 }

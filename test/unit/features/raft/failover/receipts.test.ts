@@ -1,11 +1,12 @@
 /** Follows replies from a leader's commands through its log to the queue of the client's member. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { systemRandom } from '../../../../../src/env/random.ts';
 import { NO_MEMBERS } from '../../../../../src/features/raft/core/members.ts';
 import { NO_BYTES, RaftLog } from '../../../../../src/features/raft/core/raft-log.ts';
 import { LogObserver } from '../../../../../src/features/raft/failover/log-observer.ts';
 import { ReceiptInbox } from '../../../../../src/features/raft/failover/receipt-inbox.ts';
+import { forEachReceipt } from '../../../../../src/features/raft/failover/receipt-record.ts';
 import { ReceiptWriter } from '../../../../../src/features/raft/failover/receipt-writer.ts';
 import { OWN_VERSION } from '../../../../../src/features/raft/group-version.ts';
 import { REQUEST, RequestQueue } from '../../../../../src/features/raft/proxy/request-queue.ts';
@@ -15,6 +16,7 @@ import { MODE, STATUS } from '../../../../../src/features/raft/raft-memory.ts';
 import type { LogReport } from '../../../../../src/features/raft/region-messages.ts';
 import { Args } from '../../../../../src/resp/args.ts';
 import type { InputBuffers } from '../../../../../src/server/net/input-buffers.ts';
+import { frame } from '../../../../support/resp-client.ts';
 import { ALL, DataRig } from '../data-rig.ts';
 
 const RESENT = 'resent';
@@ -171,4 +173,14 @@ test.each([0, 1, 2])('a deposed leader learns that %d of its log entries were co
   expect(link.reports).toEqual([]);
   link.elect(kept);
   expect(link.reports).toEqual([{ kind: 'deposal-outcome', firstShard: 0, ends: entries[kept - 1]?.ends ?? [] }]);
+});
+
+test('a record whose arguments cannot be allocated is reported like a malformed one', () => {
+  const records = Buffer.from(frame(['RPUSH', 'list', ...Array(5000).fill('x')]));
+  const grow = vi.spyOn(Args.prototype, 'grow').mockImplementationOnce(() => {
+    throw new RangeError('Array buffer allocation failed');
+  });
+  expect(forEachReceipt(records, () => {})).toBe(false);
+  grow.mockRestore();
+  expect(forEachReceipt(records, () => {})).toBe(true);
 });
