@@ -42,8 +42,23 @@ export const CATALOG: Catalog = {
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 
-/** Raft log entries, undo logs, and the reply of an EXEC that has to wait. */
-const FATAL_ALLOCATIONS = /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log/;
+/** Matches the allocations that are never refused, by their size and stack trace. */
+const FATAL_ALLOCATIONS = [
+  // Raft log entries and undo logs may terminate the server (docs/guide/memory.md).
+  /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log/,
+  // So may the copy of a key name. Only such a name makes an invalidation large, since it covers one slice of events.
+  /ReplyWriter\.\w+ .*\n.*TrackingClients\./,
+  // Staged replication records are checked before the write from 4 MiB on, and one of unknown size may be fatal.
+  /ReplyWriter\.\w+ .*\n.*StreamSink\./,
+  // The first buffer of a ReplyWriter has a fixed size far below 8 MiB, except for the text of a server-sent event.
+  /new ReplyWriter .*\n(?!.*event-streams)/,
+  // A ReplyWriter replaces a buffer that it gives away or drops with one of 256 KiB.
+  /ReplyWriter\.replace .*\n.*ReplyWriter\.(takeOver|rewind) /,
+  // The event log's smallest read buffer, which is checked as three copies of 128 KiB. A reader cannot do without it.
+  /^Error: 393216 bytes\n.*EventLog\.reserveFor/s,
+  // The first buffer of a file reader has at most 1 MiB.
+  /new (RdbFileReader|FileReplay) /,
+];
 
 await importLazyModules();
 const payloads = await collectPayloads(callerOf(new InProcess({ journalled: false })));
@@ -86,7 +101,8 @@ function simulateNow(plan: Plan): Result {
   knobs.journalBlockBytes = Object.keys(plan.thresholds).length > 0 ? 4096 : 256 * 1024;
   knobs.firstPosition = Math.max(plan.counterLimit - 5000, 0);
   knobs.firstCount = Math.max(plan.counterLimit - 10, 0);
-  knobs.refusesBuffer = (bytes) => bytes >= (run.probe.currentLife()?.refusedBufferBytes ?? Infinity) && canBeRefused();
+  knobs.refusesBuffer = (bytes) =>
+    bytes >= (run.probe.currentLife()?.refusedBufferBytes ?? Infinity) && canBeRefused(bytes);
   knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
   try {
     run.execute();
@@ -110,9 +126,10 @@ function simulateNow(plan: Plan): Result {
   };
 }
 
-/** Returns false inside an allocation whose failure may terminate the server (docs/guide/memory.md). */
-function canBeRefused(): boolean {
-  return !FATAL_ALLOCATIONS.test(new Error().stack!);
+/** Returns false inside an allocation that may terminate the server, or that is too small for the product to check. */
+function canBeRefused(bytes: number): boolean {
+  const stack = new Error(`${bytes} bytes`).stack!;
+  return !FATAL_ALLOCATIONS.some((pattern) => pattern.test(stack));
 }
 
 function callerOf(server: InProcess) {

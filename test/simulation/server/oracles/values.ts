@@ -4,6 +4,7 @@ import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { isHistoryKey } from '../../../../src/storage/keyspace/own-keys.ts';
 import { payloadOf } from '../../../../src/storage/keyspace/rdb/rdb-payload.ts';
+import { knobs } from '../knobs.ts';
 
 /** What a value means, whatever its encoding is. */
 export interface Meaning {
@@ -73,7 +74,11 @@ export class ValueReader {
   }
 
   private valueOf(ks: Keyspace, entry: Handle): Value {
+    // This buffer is the oracle's and not the server's, so it is never refused.
+    const { refusesBuffer } = knobs;
+    knobs.refusesBuffer = () => false;
     const { buf, pos } = payloadOf(ks, entry, false);
+    knobs.refusesBuffer = refusesBuffer;
     const expiresAt = ks.expiryOf(entry) === NO_EXPIRY ? Number.POSITIVE_INFINITY : ks.expiryOf(entry);
     // A payload ends with its CRC-64.
     const checksum = buf.toString('latin1', pos - 8, pos);
