@@ -10,6 +10,7 @@
  * The stream is ordinary data: its records are part of the operation that changes the key.
  */
 
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { Args } from '../../../resp/args.ts';
@@ -89,9 +90,12 @@ function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
   writer.dialect = EXACT_DIALECT;
   writer.writeType();
   writer.begin();
-  while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MAX_BYTES) return null;
-  out.sealPayload(0, RDB_VERSION);
-  return out.buf.subarray(0, out.pos);
+  // A step copies whole elements of any length. A buffer is refused only far above MAX_BYTES, where no value is kept.
+  const hadMemory = tryAllocate(() => {
+    while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MAX_BYTES) return;
+    out.sealPayload(0, RDB_VERSION);
+  });
+  return hadMemory && out.pos <= MAX_BYTES ? out.buf.subarray(0, out.pos) : null;
 }
 
 /** Returns the fields of the entry, or null if the shard or the journal has no space for them. */

@@ -1,11 +1,13 @@
 import { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
+import { oldValueOf } from '../../../../src/engine/api/records/key-history.ts';
 import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
 import { PacketSocket } from '../../../../src/features/cluster/node/packet-socket.ts';
 import { ImportFrames } from '../../../../src/features/cluster/slot-migration/import-frames.ts';
 import { MigrationError } from '../../../../src/features/cluster/slot-migration/migration-job.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { PendingPushes } from '../../../../src/server/net/pending-pushes.ts';
+import { InProcess } from '../../commands/in-process.ts';
 
 const BYTES = Buffer.alloc(2 ** 20);
 afterEach(() => vi.restoreAllMocks());
@@ -38,4 +40,19 @@ test('a failed allocation for a record fails the slot migration', () => {
   const frames = new ImportFrames();
   refuseNext('allocUnsafeSlow');
   expect(() => frames.add(BYTES)).toThrow(MigrationError);
+});
+
+test('a history does not keep an old value whose buffer is refused', () => {
+  const server = new InProcess();
+  server.run('HSET', 'k', 'field', Buffer.alloc(2 ** 21));
+  const key = Buffer.from('k');
+  const find = (ks: (typeof server.access.spaces)[number]) => ks.find(0, ks.hasher.hash(key, 0, 1), key, 0, 1);
+  const ks = server.access.spaces.find((one) => find(one) !== 0)!;
+  const notKept = oldValueOf(ks, find(ks));
+  server.run('HSET', 'k', 'field', Buffer.alloc(2 ** 23));
+  vi.spyOn(Buffer, 'allocUnsafeSlow').mockImplementation((bytes) => {
+    if (bytes >= 2 ** 23) throw new RangeError('Array buffer allocation failed');
+    return Buffer.alloc(bytes);
+  });
+  expect(oldValueOf(ks, find(ks))).toBe(notKept);
 });
