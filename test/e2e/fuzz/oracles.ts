@@ -75,10 +75,14 @@ async function must(server: ServerProcess, ...words: (string | number)[]): Promi
   return String(reply);
 }
 
-async function reloadJournals(server: ServerProcess): Promise<void> {
+/** Returns false if the server refuses, because it has a backlog and a `none` rule. The caller must then restart it. */
+async function reloadJournals(server: ServerProcess): Promise<boolean> {
   const isIdle = async () => !/aof_rewrite_(in_progress|scheduled):1/.test(await must(server, 'INFO', 'persistence'));
   await waitUntil('the end of the rewrite', isIdle);
-  await must(server, 'DEBUG', 'LOADAOF');
+  const reply = await ask(server, 'DEBUG', 'LOADAOF');
+  if (!(reply instanceof ReplyError)) return true;
+  if (reply.message.includes('the AOF lacks the keys with the durability rule none')) return false;
+  throw new Error(`DEBUG LOADAOF: ${reply.message}`);
 }
 
 const JOURNAL_MODES = {
@@ -129,7 +133,7 @@ class RestartOracle extends Oracle {
     if (choice.chance(0.08)) await this.restart();
     else {
       this.note('DEBUG LOADAOF');
-      await reloadJournals(this.primary);
+      if (!(await reloadJournals(this.primary))) await this.restart();
     }
     yield { server: this.primary, durabilityRule: this.settings['durability-rule'] };
   }
@@ -199,12 +203,12 @@ class ReplicaOracle extends Oracle {
   async *copies(): AsyncIterable<Copy> {
     const count = Number(/sync_full:(\d+)/.exec(await must(this.primary, 'INFO', 'stats'))![1]);
     if (count > this.fullSyncs) throw new Error('an unplanned full synchronization may have hidden a difference');
-    const { replica } = this;
-    yield { server: replica, durabilityRule: '' };
+    yield { server: this.replica, durabilityRule: '' };
     if (!this.choice.chance(0.15)) return;
     this.note('the replica becomes a master and loads its own journals');
-    await must(replica, 'REPLICAOF', 'NO', 'ONE');
-    await reloadJournals(replica);
+    await must(this.replica, 'REPLICAOF', 'NO', 'ONE');
+    if (!(await reloadJournals(this.replica))) await this.restartReplica();
+    const { replica } = this;
     // A master enforces its memory limits, which leave no room for a search index.
     await must(replica, 'CONFIG', 'SET', ...Object.entries(END_OF_ROUND).flat());
     const own = this.replicaSettings;
@@ -212,6 +216,13 @@ class ReplicaOracle extends Oracle {
     await must(replica, 'CONFIG', 'SET', 'maxmemory', own['maxmemory'], 'memory-rule', own['memory-rule']);
     await must(replica, 'DEBUG', 'CHANGE-REPL-ID');
     await this.attach();
+  }
+
+  private async restartReplica(): Promise<void> {
+    this.note('SIGTERM and a start of the former replica');
+    this.replica.signal('SIGTERM');
+    await this.replica.exit();
+    this.replica = this.servers.add(await this.replica.restart({ skeinOptions: asOptions(this.replicaSettings) }));
   }
 
   stop(): Promise<void> {
