@@ -10,9 +10,9 @@
  * The stream is ordinary data: its records are part of the operation that changes the key.
  */
 
-import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { typeName } from '../../../storage/keyspace/data-type-table.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY, TYPE_STREAM, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
@@ -90,12 +90,15 @@ function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
   writer.dialect = EXACT_DIALECT;
   writer.writeType();
   writer.begin();
-  // A step copies whole elements of any length. A buffer is refused only far above MAX_BYTES, where no value is kept.
-  const hadMemory = tryAllocate(() => {
-    while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MAX_BYTES) return;
+  try {
+    while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MAX_BYTES) return null;
     out.sealPayload(0, RDB_VERSION);
-  });
-  return hadMemory && out.pos <= MAX_BYTES ? out.buf.subarray(0, out.pos) : null;
+  } catch (error) {
+    // A step copies whole elements of any length. A buffer is refused only far above MAX_BYTES, where no value is kept.
+    if (isAllocationFailure(error)) return null;
+    throw error;
+  }
+  return out.pos <= MAX_BYTES ? out.buf.subarray(0, out.pos) : null;
 }
 
 /** Returns the fields of the entry, or null if the shard or the journal has no space for them. */

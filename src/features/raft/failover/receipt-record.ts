@@ -8,7 +8,7 @@
  * the receipt, or empty if that request has no reply yet. The other pairs are earlier replies: the number of the first,
  * and their concatenated bytes.
  */
-import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
@@ -55,16 +55,19 @@ export function forEachReceipt(
   onSlice?: OnSlice,
 ): boolean {
   let next = 0;
-  const hadMemory = tryAllocate(() => {
+  try {
     for (let at = 0; at < records.length; at = next) {
       next = reader.read(records, at, records.length, parsed);
       if (next < 0) break;
       if (isReceipt(parsed)) visit(parsed, at, next);
       afterProgress(at, next, onSlice);
     }
-  });
+  } catch (error) {
+    if (!isAllocationFailure(error)) throw error;
+    next = -1;
+  }
   reader.forget();
   parsed.buf = NO_BYTES;
   parsed.shrink(0);
-  return hadMemory && next >= 0;
+  return next >= 0;
 }
