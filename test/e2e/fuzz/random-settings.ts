@@ -30,6 +30,16 @@ export const AT_START: Alternatives = {
   'memory-rule': ['', '* 1 noeviction'],
 };
 
+/** The default of each limit, and a value at which a few elements change the encoding. */
+export const ENCODING_LIMITS: Alternatives = {
+  'hash-max-listpack-entries': ['128', '1'],
+  'set-max-intset-entries': ['512', '1'],
+  'set-max-listpack-entries': ['128', '1'],
+  'zset-max-listpack-entries': ['128', '1'],
+  'list-max-listpack-size': ['-2', '2'],
+  'stream-node-max-entries': ['100', '2'],
+};
+
 /** Only the primary gets these settings, because a record must not depend on the settings of its reader. */
 const PER_ROUND: Alternatives = {
   'history-rule': ['', '', 'plain:* 1h', 'cache:* 1h', 'db:1 1h cache:* 1s'],
@@ -38,12 +48,7 @@ const PER_ROUND: Alternatives = {
   'maxmemory-policy': ['noeviction', 'allkeys-random', 'volatile-lru'],
   'notify-keyspace-events': ['', 'KEA'],
   'proto-max-bulk-len': ['1mb', '2mb'],
-  'hash-max-listpack-entries': ['128', '1'],
-  'set-max-intset-entries': ['512', '1'],
-  'set-max-listpack-entries': ['128', '1'],
-  'zset-max-listpack-entries': ['128', '1'],
-  'list-max-listpack-size': ['-2', '2'],
-  'stream-node-max-entries': ['100', '2'],
+  ...ENCODING_LIMITS,
   'stream-node-max-bytes': ['4096', '40'],
 };
 

@@ -1,5 +1,6 @@
 /** The settings of simulated servers. Limits are tiny, so that a few keys reach them. */
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { ENCODING_LIMITS } from '../../../e2e/fuzz/random-settings.ts';
 import type { Feature, Settings } from '../plan.ts';
 
 type Alternatives = Readonly<Record<string, readonly string[]>>;
@@ -54,14 +55,7 @@ const FEATURE_SETTINGS = {
     'active-defrag-threshold-lower': ['0'],
     'active-defrag-max-scan-fields': ['2', '1000'],
   },
-  'small encodings': {
-    'hash-max-listpack-entries': ['128', '1'],
-    'set-max-intset-entries': ['512', '1'],
-    'set-max-listpack-entries': ['128', '1'],
-    'zset-max-listpack-entries': ['128', '1'],
-    'list-max-listpack-size': ['-2', '2'],
-    'stream-node-max-entries': ['100', '2'],
-  },
+  'small encodings': ENCODING_LIMITS,
   'automatic rewrites': { 'auto-aof-rewrite-min-size': ['1kb', '20kb'], 'auto-aof-rewrite-percentage': ['10', '100'] },
   'slow snapshots': { 'rdb-key-save-delay': ['200', '3000'], 'snapshot-memory': ['0', '0', '64kb'] },
   'tiny thresholds': {},
