@@ -173,7 +173,11 @@ export class Region implements DriverContext {
     this.disks.tick(nowMs);
     this.driver.repair.step(nowMs);
     this.stale.step(nowMs);
-    if (this.core.leadership && this.tasks.isIdle) this.findTask(this.core.leadership, nowMs);
+    const { leadership } = this.core;
+    if (leadership && this.tasks.isIdle) this.findTask(leadership, nowMs);
+    // Pending tasks wait until the leader serves, which a broken disk can prevent: a split needs to write to the disk.
+    else if (leadership && !this.driver.serves && this.disks.requiresTransfer(leadership, nowMs))
+      this.core.stepDown(nowMs);
     if (this.takeOvers.length > 0) this.pursueTakeOver(nowMs);
     this.wake();
   }

@@ -454,6 +454,28 @@ export const STORIES = {
     assert.equal(group.countNotes('sends the snapshot'), 0);
   },
 
+  'a leader whose disk fails during a split steps down, although a task is pending'(group) {
+    const region = group.region(1);
+    const { leadership } = region.core;
+    const { propose } = leadership!;
+    leadership!.propose = (kind, bytes) => {
+      const index = propose.call(leadership, kind, bytes);
+      if (kind !== 'split') return index;
+      region.disks.fail('broken');
+      region.amendMembers(
+        (members) => members,
+        () => {},
+      );
+      return index;
+    };
+    group.wantedRegions = 2;
+    group.until('the failure', () => region.status.disk === 'failed');
+    group.time.pass(5 * TIMING.electionMs);
+    assert.ok(region.core.leadership !== leadership, 'node 1 still leads');
+    group.successor();
+    group.restart(1);
+  },
+
   'a snapshot tells a node of the splits that it has missed'(group) {
     group.node(3).crash();
     for (const key of [0, 1, 2, 3]) group.ask(1, set(key, 7));
