@@ -9,7 +9,7 @@ import type { CommandTable } from '../../../engine/api/command.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
 import type { Host } from '../../../env/host.ts';
-import { isSystemError } from '../../../env/thrown.ts';
+import { isAllocationFailure, isSystemError } from '../../../env/thrown.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { DataSetError } from '../../../storage/files/data-set.ts';
 import { isRdbFile } from '../../../storage/files/rdb/rdb-file-reader.ts';
@@ -238,9 +238,9 @@ export class WorkerLoader {
   }
 }
 
-/** Returns true if the error is caused by the data or the disk, not by a bug. */
+/** Returns true if the error is caused by the data, the disk or a lack of memory, not by a bug. */
 function isDataError(error: unknown): error is Error {
   if (error instanceof DamageError || error instanceof DataSetError) return true;
   if (error instanceof FileTooLargeError || error instanceof TruncatedError) return true;
-  return isSystemError(error);
+  return isSystemError(error) || isAllocationFailure(error);
 }
