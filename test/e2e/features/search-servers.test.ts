@@ -196,6 +196,18 @@ test.each(SHARDS)('with %i shards, an index stays correct after Raft snapshots a
   for (const node of nodes) await untilShown(await node.connect(), /search_used_memory_indexes:0\r/);
 });
 
+test('a Raft follower above its own maxmemory indexes all keys, as a replica does', async () => {
+  onTestFinished(() => group.removeAll());
+  const leader = await (await group.add({ workers: 1 })).connect();
+  const follower = await (await group.add({ workers: 1, maxmemory: 1 })).connect();
+  await group.untilVoters(2);
+  await leader.must('FT.CREATE', 'i', 'SCHEMA', 't', 'TAG');
+  await leader.must('HSET', 'key', 't', 'x');
+  await follower.must('READONLY');
+  await waitUntil('the key', async () => (await follower.call('EXISTS', 'key')) === 1);
+  expect(await follower.call('FT.SEARCH', 'i', '@t:{x}', 'NOCONTENT')).toEqual([1, 'key']);
+});
+
 test.skipIf(REDIS === null)('a Redis replica syncs despite indexes, and gets the deletions of DROPINDEX', async () => {
   const options = { workers: 1, shards: 2, 'repl-diskless-sync-delay': 0 };
   const master = await servers.start({ command: SKEIN, skeinOptions: options });

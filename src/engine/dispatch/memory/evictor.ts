@@ -248,13 +248,19 @@ export class Evictor implements ShardLimits {
   roomFor(rule: number): MemoryAvailability {
     const { budget } = this;
     if (!budget.isLimited) return 'now';
-    if (!this.evictsOnReplica && (this.ctx.process[PROCESS.state] & STATE.replica) !== 0)
-      return budget.isContainerFull() ? 'none' : 'now';
+    if (this.leavesEvictionToSource) return budget.isContainerFull() ? 'none' : 'now';
     this.followRules(false);
     const general = budget.isContainerFull() || this.isFarOver(budget) ? this.capacityAfterEviction(budget) : 'now';
     const limit = rule < 0 ? undefined : budget.rules.limits[rule];
     const own = limit !== undefined && this.isFarOver(limit) ? this.capacityAfterEviction(limit) : 'now';
     return general === 'none' || own === 'now' ? general : own;
+  }
+
+  /** True on a replica and on a Raft member that leads no shard. Both store whatever their source has. */
+  private get leavesEvictionToSource(): boolean {
+    const { ctx } = this;
+    if ((ctx.process[PROCESS.state] & STATE.replica) !== 0) return !this.evictsOnReplica;
+    return ctx.placement !== null && !ctx.spaces.some(({ shard }) => ctx.leads(shard));
   }
 
   private isFarOver(limit: MemoryLimit): boolean {
