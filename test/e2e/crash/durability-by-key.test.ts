@@ -101,8 +101,12 @@ async function config(client: RespClient, rules: string): Promise<void> {
  * Runs a random load, kills the server and restarts it. Keys with the durability rule `none` must be gone, and all
  * other keys unchanged.
  */
-async function killAndCompare(shards: number, command: Pick<StartOptions, 'command' | 'nodeOptions'>): Promise<void> {
-  const roll = dice(SEED);
+async function killAndCompare(
+  shards: number,
+  command: Pick<StartOptions, 'command' | 'nodeOptions'>,
+  seed = SEED,
+): Promise<void> {
+  const roll = dice(seed);
   const skeinOptions = { workers: 2, shards, 'durability-rule': ['db:3', 'none', 'n:*', 'none', 'a:*', 'always'] };
   const options = { appendonly: 'yes', 'enable-debug-command': 'yes' };
   const start = { ...command, directory: newDirectory(), options, skeinOptions };
@@ -136,7 +140,11 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
       text: 'if (kept === KEPT.some) this.recordLater(ks, db, args, count);',
       replacement: 'if (kept === KEPT.some) return false;',
     };
-    await expect(killAndCompare(1, planted([plant]))).rejects.toThrow(/to deeply equal|to be .*0|cannot be loaded/);
+    // The later commands of one load may overwrite every key that the fault has damaged.
+    const runLoads = async (): Promise<void> => {
+      for (let load = 0; load < 20; load++) await killAndCompare(1, planted([plant]), SEED + load);
+    };
+    await expect(runLoads()).rejects.toThrow(/to deeply equal|to be .*0|cannot be loaded/);
   });
 
   test('after the rules change at run time, a restart restores only the keys that they journal', async () => {
