@@ -169,6 +169,8 @@ export class ShardRouter {
    * `keyArgs`.
    */
   keysOf(command: CommandInfo, args: Args): number {
+    // Routing allocates nothing for these commands, and later callers cannot handle a failed allocation.
+    if (command.oneKey || command.spec.keys.length === 0) return keyPositions(command, args, this.keyArgs);
     this.ctx.reserveForArgs(args.count);
     if (this.keyArgs.length < args.count) this.keyArgs = newArray(Int32Array, this.ctx.hashes.length);
     return keyPositions(command, args, this.keyArgs);
