@@ -150,7 +150,7 @@ function locations(trace: Trace): (SourceLocation | null)[] {
 /** The stack cost of a call from the library, in units of `run.depth`. */
 const CALL_DEPTH = 3;
 /** The maximum number of nested calls from the library, as in Lua. */
-const MAX_NESTED = 198;
+export const MAX_NESTED = 198;
 
 /** The `this` of a function that pcall has called directly. */
 export const PROTECTED = Symbol('protected');

@@ -3,7 +3,7 @@
 import { isRangeError } from '../../env/thrown.ts';
 import { checkAny } from './arguments.ts';
 import { counted, run } from './limits.ts';
-import { callFromLibrary, LuaError, PROTECTED, whereThrown } from './lua-errors.ts';
+import { callFromLibrary, LuaError, MAX_NESTED, PROTECTED, whereThrown } from './lua-errors.ts';
 import { first, type LuaFunction, type LuaResults, type LuaValue } from './lua-values.ts';
 import { callable, index } from './operators.ts';
 import { LuaTable } from './table.ts';
@@ -78,6 +78,10 @@ export function xpcall(f: LuaValue, handler: LuaValue): LuaResults {
   checkAny(2, 'xpcall', arguments.length);
   const results = attempt(callValue, f);
   if (!(results instanceof LuaError)) return success(results);
+  const { nested } = run;
+  // As in Lua, the handler may exceed the limit of nested calls, so that it can handle "C stack overflow".
+  run.nested = Math.min(nested, MAX_NESTED - 1);
   const handled = typeof handler === 'function' ? attempt(handler, results.value) : results;
+  run.nested = nested;
   return [false, handled instanceof LuaError ? 'error in error handling' : first(handled)];
 }

@@ -21,6 +21,10 @@ const CASES: readonly [source: string, expected: readonly unknown[] | string][] 
   ['return xpcall(function() return 1, 2 end, 5)', [true, 1, 2]],
   ["return xpcall(function() error('x') end, function() error('y') end)", [false, 'error in error handling']],
   ["return xpcall(function() error('x') end, 5)", [false, 'error in error handling']],
+  [
+    "local function f() local _, result = xpcall(f, function() return 'handled' end) return result end return f()",
+    ['handled'],
+  ],
   ['xpcall(type)', "user_script:1: bad argument #2 to 'xpcall' (value expected)"],
   ["return pcall(string.rep, 'x', 2 ^ 30)", [false, 'not enough memory']],
 ];
