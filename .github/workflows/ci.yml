@@ -4,7 +4,7 @@ on:
   workflow_call:
     inputs:
       level:
-        description: run or full
+        description: run, full or weekly
         type: string
         required: true
 permissions:

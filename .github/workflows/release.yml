@@ -11,8 +11,12 @@ jobs:
     uses: ./.github/workflows/ci.yml
     with:
       level: full
+  weekly:
+    uses: ./.github/workflows/ci.yml
+    with:
+      level: weekly
   package:
-    needs: [test, full]
+    needs: [test, full, weekly]
     runs-on: ubuntu-latest
     permissions:
       contents: read

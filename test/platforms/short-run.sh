@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The tests that .ci/full runs on other platforms: `bash test/platforms/short-run.sh wine|arm64 [OPTION OF VITEST…]`.
+# The tests that .ci/weekly runs on other platforms: `bash test/platforms/short-run.sh wine|arm64 [OPTION OF VITEST…]`.
 # To add a test file, list it below. The file must not skip any test on that platform.
 # On arm64, only the processes that a test starts are emulated, and each takes many seconds.
 set -euo pipefail
