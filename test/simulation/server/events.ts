@@ -7,10 +7,14 @@ import { POLICY } from '../../../src/storage/journal/journal-memory.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
 import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import type { Request } from './history.ts';
 import { policyOf } from './oracles/recovery.ts';
+import { isBlocking } from './oracles/requests.ts';
+import type { Feature } from './plan.ts';
 import type { Run } from './run.ts';
 import type { Server } from './server.ts';
 import type { TopologyName } from './topologies/list.ts';
+import { callAll } from './workload/connection.ts';
 import { drawChange } from './workload/settings.ts';
 
 export interface EventKind {
@@ -19,10 +23,13 @@ export interface EventKind {
   readonly delays?: true;
   /** The topologies in which the event occurs. The default is all. */
   readonly topologies?: readonly TopologyName[];
-  /** `server` is the target, which is more often a leader or a master than not. */
+  /** The features without which the event rarely has an effect. */
+  readonly needs?: readonly Feature[];
+  /** `server` is the target, which is more often a leader or a master than another server. */
   run(run: Run, server: Server, choice: SeededChoice): unknown;
 }
 
+const RELOAD_TIMEOUT_MS = 45_000;
 const GROUPS: readonly TopologyName[] = ['replicas', 'raft', 'cluster'];
 
 const drawDurationMs = (choice: SeededChoice): number =>
@@ -70,7 +77,7 @@ function diskFault(causesErrors: boolean, apply: (server: Server, choice: Seeded
     diskFaults.all++;
     diskFaults.errors += Number(causesErrors);
     life.hadDiskFault = true;
-    life.hadSystemError ||= causesErrors;
+    life.hadDiskError ||= causesErrors;
     const repair = apply(server, choice);
     await run.sleep(drawDurationMs(choice));
     repair();
@@ -100,7 +107,7 @@ async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): P
   // The replication stream needs the first segments. They are refused only if the last 256 MB are used up too, in which
   // case the server may terminate (docs/guide/memory.md).
   if (['replicas', 'cluster'].includes(run.plan.topology)) access.pools[0].openCleanRun(1);
-  life.isOutOfMemory = life.hadSystemError = true;
+  life.isOutOfMemory = life.hadMemoryError = true;
   const taken: [PagePool, page: number, pages: number][] = [];
   host.soon(() => {
     for (const pool of life.isOutOfMemory ? access.pools : [])
@@ -110,6 +117,51 @@ async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): P
   await run.sleep(drawDurationMs(choice));
   life.isOutOfMemory = false;
   for (const [pool, page, pages] of taken) pool.giveAs(page, pages, false);
+}
+
+/** Fails some of the allocations whose size a client controls. A small one stands for the same one at a large size. */
+async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Promise<void> {
+  const lives = (choice.chance(0.5) ? run.servers : [server]).map(({ life }) => life).filter(({ isReady }) => isReady);
+  const [minBytes, chance] = [choice.one([1, 500]), choice.one([0.1, 0.3, 0.7])];
+  // Code may check for the sum of its buffers, and then allocate them in the same task.
+  let promised = { task: 0, bytes: 0 };
+  const refuses = (bytes: number, isCheck: boolean): boolean => {
+    if (promised.task !== run.scheduler.tasks) promised = { task: run.scheduler.tasks, bytes: 0 };
+    if (bytes > promised.bytes && bytes >= minBytes && choice.chance(chance)) return true;
+    promised.bytes = isCheck ? Math.max(promised.bytes, bytes) : Math.max(promised.bytes - bytes, 0);
+    return false;
+  };
+  for (const life of lives) {
+    life.hadMemoryError = true;
+    life.refusesBuffer = refuses;
+  }
+  await run.sleep(choice.chance(0.5) ? Infinity : drawDurationMs(choice));
+  for (const life of lives) life.refusesBuffer = null;
+}
+
+/**
+ * Lets one request kill each server that runs it, as a request does that exhausts the heap. A member may resend the
+ * request once (docs/guide/raft.md), because it cannot know why its leader has died.
+ */
+async function sendFatalRequest(run: Run): Promise<void> {
+  const { probe, history } = run;
+  if (probe.isFatal !== null) return;
+  let fatal: Request | undefined;
+  let deaths = 0;
+  probe.isFatal = (request, { server }) => {
+    const connection = run.history.requests.filter(({ endpoint }) => endpoint === request.endpoint);
+    // A blocked command is harmless, so it does not count the leaders that it outlives.
+    const isPlain = !request.unit.isOnce && !connection.some((one) => one.replies === null && isBlocking(one));
+    if (isPlain && request.endpoint?.peer.machine !== server.ip) fatal ??= request;
+    if (request !== fatal) return false;
+    history.note(server.name, `dies in #${request.id}`);
+    if (++deaths > 2 && request.attempts === 1) history.fail('liveness', `request #${request.id} kills a third leader`);
+    return true;
+  };
+  await run.sleep(Infinity);
+  if (fatal !== undefined)
+    await run.until('the fatal request', () => (run.waitingRequests.includes(fatal!) ? 'it waits' : null));
+  probe.isFatal = null;
 }
 
 /**
@@ -123,14 +175,15 @@ async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Pr
   const thread = FIRST_WORKER + memory.shared.maxWorkers;
   const { latches } = new ShardAccess(memory.shared, thread, thread, host);
   const { scheduler } = run;
+  const maxHoldMs = choice.one([1, 10, 50]);
   for (let left = 40; left > 0 && run.isUnderLoad && life.ending === null; left--) {
-    const latch = choice.one(latches);
-    const holdMs = choice.one([0.05, 1, 5]);
-    if (!latch.held() && latch.tryAcquire())
-      scheduler.at(scheduler.nowMs + holdMs, () => {
-        latch.release();
-        life.process.wakeWaiters();
-      });
+    const holdMs = maxHoldMs * choice.fraction();
+    const wanted = choice.chance(0.5) ? latches : [choice.one(latches)];
+    const held = wanted.filter((latch) => !latch.held() && latch.tryAcquire());
+    scheduler.at(scheduler.nowMs + holdMs, () => {
+      for (const latch of held) latch.release();
+      life.process.wakeWaiters();
+    });
     await run.loop.pause(holdMs * 2 * choice.fraction());
   }
 }
@@ -144,7 +197,9 @@ async function reload(run: Run, server: Server): Promise<void> {
       .some((settings) => policyOf({ ...settings, appendonly: 'yes' }, id) === POLICY.none),
   );
   const close = (): void => void (window.toSeq = history.nextSeq());
-  const reply = await run.call(server, 'DEBUG', 'RELOAD');
+  history.note('operator', `sends to ${server.name}: DEBUG RELOAD`);
+  // A reload that began after a timeout could run after its window has closed.
+  const reply = (await callAll(run, server.ip, [['DEBUG', 'RELOAD']], RELOAD_TIMEOUT_MS))?.[0] ?? null;
   if (reply === null) run.afterSettling(close);
   else if (reply === 'OK') close();
   else history.lossWindows.splice(history.lossWindows.indexOf(window), 1);
@@ -156,6 +211,7 @@ export const EVENTS = {
   'power loss': fault((_, server, choice) => crash(server, choice, true)),
   'power loss everywhere': fault((run, _, choice) => run.servers.map((server) => crash(server, choice, true)), GROUPS),
   'lost disk': fault((run, server) => run.topology.loseDisk!(server), ['replicas', 'raft']),
+  'fatal request': fault(sendFatalRequest, ['raft']),
   'crash in file I/O': fault(crashInFiles),
   'full disk': diskFault(true, ({ machine: { disk } }, choice) => {
     disk.freeBytes = choice.one([0, 100, 5000]);
@@ -172,14 +228,8 @@ export const EVENTS = {
     }),
   ),
   'refused memory': fault(refuseMemory),
-  'refused buffers': fault(async (run, { life }, choice) => {
-    if (!life.isReady) return;
-    life.hadSystemError = true;
-    life.refusedBufferBytes = choice.one([500, 5000]);
-    await run.sleep(drawDurationMs(choice));
-    life.refusedBufferBytes = Infinity;
-  }),
-  'busy latches': fault(holdLatches),
+  'refused buffers': { ...fault(refuseBuffers), needs: ['tiny thresholds', 'large values'] },
+  'busy latches': delaying(fault(holdLatches)),
   partition: delaying(fault(partition, GROUPS)),
   'reset connections': fault((run, { ip }, choice) => {
     for (const endpoint of run.network.endpointsOf(ip))
@@ -217,7 +267,7 @@ export const EVENTS = {
     run.call(server, 'CLIENT', 'KILL', 'TYPE', choice.one(['normal', 'replica', 'master'])),
   ),
   'CLIENT PAUSE': operation((run, server, choice) =>
-    run.call(server, 'CLIENT', 'PAUSE', choice.one(['20', '500']), choice.one(['WRITE', 'ALL'])),
+    run.call(server, 'CLIENT', 'PAUSE', choice.one(['20', '300', '1500']), choice.one(['WRITE', 'ALL'])),
   ),
   'CONFIG SET': operation((run, server, choice) => run.configure(server, drawChange(choice, run.plan.features))),
   'toggle the AOF': operation(
@@ -226,6 +276,7 @@ export const EVENTS = {
   ),
   failover: operation((run, _, choice) => run.topology.failOver!(choice), GROUPS),
   'forced failover': operation((run, _, choice) => run.topology.forceFailOver!(choice), ['replicas']),
+  'replace a member': operation((run, server, choice) => run.topology.replace!(server, choice), ['raft']),
   'change the shape': operation((run, _, choice) => run.topology.reshape!(choice), GROUPS),
 } satisfies Record<string, EventKind>;
 

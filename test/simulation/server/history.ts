@@ -98,6 +98,8 @@ export class History {
   readonly lossWindows: LossWindow[] = [];
   /** The times in which a fault has delayed messages or threads. */
   readonly delays: [fromMs: number, toMs: number][] = [];
+  /** The times at which the leader of a Raft group with one region has crashed. */
+  readonly leaderLossesMs: number[] = [];
   readonly trace: TraceLine[] = [];
   /** The faults and operations that have taken place, with their counts. */
   readonly events = new Map<string, number>();

@@ -6,10 +6,17 @@ export const knobs = {
   firstPosition: 0,
   /** The initial value of counters. */
   firstCount: 0,
+  /** The number of a pool's first segment. From 32 on, handles are negative. */
+  firstSegment: 1,
   /** The size of a journal's blocks. */
   journalBlockBytes: 256 * 1024,
-  /** Returns true if the operating system denies the running thread a buffer. The product checks only large ones. */
-  refusesBuffer: (_bytes: number): boolean => false,
+  /**
+   * Returns true if the operating system denies the running thread a buffer, or with `isCheck` the memory for later
+   * buffers. The product asks only for large ones.
+   */
+  refusesBuffer: (_bytes: number, _isCheck = false): boolean => false,
+  /** The size of the write for which a ReplyWriter has last grown. */
+  grownForBytes: 0,
   /** Returns true if the operating system denies the running thread more shared memory. */
   refusesMemory: (): boolean => false,
 };
@@ -25,8 +32,25 @@ export const KNOB_PLANTS: readonly Plant[] = [
     'options.blockBytes ?? 256 * 1024',
     'options.blockBytes ?? knobs.journalBlockBytes',
   ),
-  plant('native-free-shm/available-memory.ts', 'if (bytes >= MIN_CHECKED_BYTES && !can', 'if (!can'),
-  before('native-free-shm/available-memory.ts', 'const neededBytes =', 'if (knobs.refusesBuffer(bytes)) return false'),
+  plant(
+    'native-free-shm/available-memory.ts',
+    'bytes >= MIN_CHECKED_BYTES && !canAllocateBuffers(bytes)',
+    'knobs.refusesBuffer(bytes)',
+  ),
+  before(
+    'native-free-shm/available-memory.ts',
+    'const neededBytes =',
+    'if (knobs.refusesBuffer(bytes, true)) return false',
+  ),
+  // In these two places, buffers grow so rarely that any use must stand for a growth.
+  before('native-free-shm/available-memory.ts', 'if ((heldBytes %', 'if (addedBytes > 0) requireMemory(addedBytes)'),
+  before(
+    'src/server/net/unparsed-input.ts',
+    'if (this.buf === null || this.end + length >',
+    "if (knobs.refusesBuffer(length)) throw new RangeError('Array buffer allocation failed')",
+  ),
+  before('src/resp/reply-writer.ts', 'const maxSize = this.max +', 'knobs.grownForBytes = bytes'),
+  plant('native-free-shm/memory/pool-segments.ts', '[OPEN] = 1;', '[OPEN] = knobs.firstSegment;'),
   plant(
     'src/features/search/index/shard-indexes.ts',
     'this.tools.double(this.keys.root, LAST_SERIAL) + 1',

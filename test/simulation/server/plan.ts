@@ -5,9 +5,10 @@
  */
 import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Payloads, Words } from '../../e2e/fuzz/sample-keys.ts';
-import { EVENTS, type EventName } from './events.ts';
+import { EVENTS, type EventKind, type EventName } from './events.ts';
 import { drawThresholds } from './thresholds.ts';
 import { TOPOLOGIES, type TopologyName } from './topologies/list.ts';
+import { APPLICATIONS } from './workload/applications.ts';
 import { drawServerSettings, SERVER_FEATURES } from './workload/settings.ts';
 import { CLIENT_FEATURES, UnitGenerator } from './workload/units.ts';
 import type { MachineTraits } from './world/machine.ts';
@@ -55,7 +56,9 @@ export type Departure = 'close' | 'half-close' | 'reset' | 'vanish';
 
 export type Step = { readonly atMs: number } & (
   | { readonly kind: 'send'; readonly client: number; readonly units: readonly Unit[] }
+  | { readonly kind: 'consume'; readonly client: number; readonly unit: Unit }
   | { readonly kind: 'call'; readonly unit: Unit; readonly rollsBack: boolean }
+  | { readonly kind: 'async call'; readonly unit: Unit; readonly abortsAfterMs: number | null }
   | { readonly kind: 'stall'; readonly client: number; readonly ms: number }
   | { readonly kind: 'leave'; readonly client: number; readonly how: Departure }
   | { readonly kind: 'event'; readonly name: EventName; readonly seed: number }
@@ -83,21 +86,38 @@ export interface Plan {
 
 const TOPOLOGY_NAMES = Object.keys(TOPOLOGIES) as TopologyName[];
 
+/** Ranges of delays: while an event begins, while the servers react to the event, and after they have. */
+const AFTER_EVENT_MS = [
+  [1, 50],
+  [1, 1000],
+  [1500, 3000],
+];
+
+/** The limit of a round. Several short seeds find more than one long seed. */
+const MAX_UNITS = 400;
+
+const kindOf = (name: EventName): EventKind => EVENTS[name];
+
 /** Consecutive seeds take the topologies in turn. */
 export function drawPlan(seed: number, payloads: Payloads): Plan {
   const choice = new SeededChoice(seed);
   const topology = TOPOLOGY_NAMES[seed % TOPOLOGY_NAMES.length];
-  const share = choice.one([0.15, 0.3, 0.5]);
-  const features = [...SERVER_FEATURES, ...CLIENT_FEATURES].filter(() => choice.chance(share));
+  const events = drawEvents(choice, topology);
+  // An embedded server cannot be a member of a group or a node of a cluster.
+  const isPossible = (name: Feature): boolean => name !== 'library' || ['single', 'replicas'].includes(topology);
+  const stressed = choice.one(APPLICATIONS);
+  const needed = events.flatMap((name) => kindOf(name).needs ?? []);
+  const features = drawFeatures(choice, [...stressed, ...needed]).filter(isPossible);
   const settings = TOPOLOGIES[topology].configure(choice, () => drawServerSettings(choice, features));
   const isSplit = topology === 'cluster' || Number(settings[0]['raft-regions'] ?? 1) > 1;
-  const units = new UnitGenerator(choice, payloads, features, { isSplit, hasDatabases: topology !== 'cluster' });
+  const layout = { isSplit, hasDatabases: topology !== 'cluster' };
+  const units = new UnitGenerator(choice, payloads, { features, stressed }, layout);
   const clients = Array.from({ length: choice.between(2, 6) }, () => units.client());
-  const usable = (Object.keys(EVENTS) as EventName[]).filter(
-    (name) => EVENTS[name].topologies?.includes(topology) ?? true,
+  const consumers = Array.from({ length: units.draws('blocking', 0.4) ? choice.between(2, 5) : 0 }, (_, home) =>
+    units.consumer(home),
   );
-  const eventShare = choice.one([0.1, 0.25, 0.5]);
-  const events = usable.filter((name) => choice.chance(eventShare * (EVENTS[name].topologies?.length === 1 ? 2 : 1)));
+  const drawConsumerSteps = (): Step[] =>
+    consumers.map((_, i) => ({ atMs: 0, kind: 'consume', client: clients.length + i, unit: units.endlessPop() }));
   return {
     seed,
     topology,
@@ -111,9 +131,29 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
     },
     thresholds: features.includes('tiny thresholds') ? drawThresholds(choice) : {},
     counterLimit: features.includes('old counters') ? choice.one([2 ** 31, 2 ** 32]) : 0,
-    clients,
-    rounds: Array.from({ length: choice.between(1, 2) }, () => drawRound(choice, units, clients, events)),
+    clients: [...clients, ...consumers],
+    rounds: Array.from({ length: choice.between(1, 2) }, () => ({
+      steps: [...drawConsumerSteps(), ...drawSteps(choice, units, clients, events)],
+    })),
   };
+}
+
+function drawEvents(choice: SeededChoice, topology: TopologyName): EventName[] {
+  const share = choice.one([0.1, 0.25, 0.5]);
+  return (Object.keys(EVENTS) as EventName[]).flatMap((name) => {
+    if (kindOf(name).topologies?.includes(topology) === false) return [];
+    const isUsual = TOPOLOGIES[topology].usualEvents.includes(name);
+    return choice.chance(isUsual ? 0.5 : share) ? Array(isUsual ? 2 : 1).fill(name) : [];
+  });
+}
+
+function drawFeatures(choice: SeededChoice, wanted: readonly Feature[]): Feature[] {
+  const share = choice.one([0.1, 0.2, 0.5]);
+  // These features change no setting and no command, so they hide nothing.
+  const isFree = (name: Feature): boolean => name === 'tiny thresholds' || name === 'old counters';
+  return [...SERVER_FEATURES, ...CLIENT_FEATURES].filter((name) =>
+    choice.chance(wanted.includes(name) ? 0.85 : isFree(name) ? 0.5 : share),
+  );
 }
 
 function drawMachine(choice: SeededChoice): MachineTraits {
@@ -124,30 +164,57 @@ function drawMachine(choice: SeededChoice): MachineTraits {
   };
 }
 
-/** The steps come in bursts, and most events fall into a burst, so that they meet requests in flight. */
-function drawRound(
+/**
+ * The steps come in bursts, and most events fall into a burst, so that they meet requests in flight. More requests
+ * follow each event, on one of its time scales.
+ */
+function drawSteps(
   choice: SeededChoice,
   units: UnitGenerator,
   clients: readonly ClientPlan[],
   events: EventName[],
-): Round {
-  const durationMs = choice.one([300, 1500, 1500, 4000, 10_000]);
+): Step[] {
+  const durationMs = choice.one([300, 1500, 1500, 4000, 8000]);
   const steps: Step[] = units.prologue().map((list) => ({ atMs: 0, kind: 'send', client: 0, units: list }));
   const bursts = Array.from({ length: choice.between(4, 12) }, () => durationMs * choice.fraction());
-  const inBurst = (): number => Math.round(10 * (choice.one(bursts) + 30 * choice.fraction() ** 2)) / 10;
-  const anyTime = (): number => (choice.chance(0.8) ? inBurst() : Math.round(durationMs * choice.fraction()));
-  const sends = Array.from({ length: choice.between(40, 160) }, anyTime).sort((a, b) => a - b);
-  for (const atMs of sends) {
-    const client = choice.between(0, clients.length - 1);
-    if (units.has('departures') && choice.chance(0.08))
-      steps.push({ atMs, kind: 'leave', client, how: choice.one(['close', 'close', 'half-close', 'reset', 'vanish']) });
-    else if (units.has('slow readers') && choice.chance(0.05))
-      steps.push({ atMs, kind: 'stall', client, ms: choice.one([5, 50, 500]) });
-    else if (units.has('library') && choice.chance(0.3))
-      steps.push({ atMs, kind: 'call', unit: units.libraryCall(), rollsBack: choice.chance(0.3) });
-    else steps.push({ atMs, kind: 'send', client, units: units.pipeline(client, clients[client]) });
+  const inBurst = (): number => choice.one(bursts) + 30 * choice.fraction() ** 2;
+  const anyTime = (): number => (choice.chance(0.8) ? inBurst() : durationMs * choice.fraction());
+  const eventTimes = Array.from({ length: events.length === 0 ? 0 : choice.between(4, 14) }, anyTime);
+  const [minMs, maxMs] = choice.one(AFTER_EVENT_MS);
+  const afterEvent = (): number => choice.one(eventTimes) + onAnyScale(choice, minMs, maxMs);
+  const sendTime = (): number => (eventTimes.length > 0 && choice.chance(0.4) ? afterEvent() : anyTime());
+  for (let left = choice.between(40, 160), count = 0; left > 0 && count < MAX_UNITS; left--) {
+    const more = drawClientSteps(choice, units, clients, sendTime());
+    for (const step of more) count += step.kind === 'send' ? step.units.length : 1;
+    steps.push(...more);
   }
-  for (let left = events.length === 0 ? 0 : choice.between(3, 14); left > 0; left--)
-    steps.push({ atMs: anyTime(), kind: 'event', name: choice.one(events), seed: choice.between(0, 2 ** 30) });
-  return { steps: steps.sort((a, b) => a.atMs - b.atMs) };
+  for (const atMs of eventTimes)
+    steps.push({ atMs, kind: 'event', name: choice.one(events), seed: choice.between(0, 2 ** 30) });
+  return steps.sort((a, b) => a.atMs - b.atMs);
+}
+
+function drawClientSteps(
+  choice: SeededChoice,
+  units: UnitGenerator,
+  clients: readonly ClientPlan[],
+  atMs: number,
+): Step[] {
+  const client = choice.between(0, clients.length - 1);
+  if (units.draws('slow readers', 0.05)) return [{ atMs, kind: 'stall', client, ms: choice.one([5, 50, 500]) }];
+  if (units.draws('library', 0.1))
+    return [{ atMs, kind: 'call', unit: units.libraryCall(), rollsBack: choice.chance(0.3) }];
+  if (units.draws('library', 0.1))
+    return Array.from({ length: choice.between(1, 4) }, () => {
+      const abortsAfterMs = choice.chance(0.7) ? onAnyScale(choice, 0.01, 100) : null;
+      return { atMs, kind: 'async call', unit: units.asyncCall(abortsAfterMs !== null), abortsAfterMs };
+    });
+  const send: Step = { atMs, kind: 'send', client, units: units.pipeline(client, clients[client]) };
+  if (!units.draws('departures', 0.08)) return [send];
+  const how = choice.one<Departure>(['close', 'close', 'half-close', 'reset', 'vanish']);
+  return [send, { atMs: atMs + (choice.chance(0.5) ? 0 : onAnyScale(choice, 0.1, 300)), kind: 'leave', client, how }];
+}
+
+/** Draws a number whose logarithm is uniformly distributed. */
+function onAnyScale(choice: SeededChoice, min: number, max: number): number {
+  return min * (max / min) ** choice.fraction();
 }

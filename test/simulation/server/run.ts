@@ -8,7 +8,7 @@ import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { History, outcomeOf, type Request, shown, shownCommands } from './history.ts';
-import { describeOtherState, findDifference } from './oracles/copies.ts';
+import { describeOtherState, findDifference, findStaleIndex } from './oracles/copies.ts';
 import { checkKeyHistories } from './oracles/key-histories.ts';
 import { findLeak, findUsedMemory } from './oracles/leaks.ts';
 import { Probe } from './oracles/probe.ts';
@@ -97,6 +97,11 @@ export class Run {
 
   // ---- for events, topologies and oracles
 
+  /** The oldest unanswered request of each connection, unless its server has lost power. */
+  get waitingRequests(): Request[] {
+    return this.clients.flatMap((client) => client.waiting).filter(({ endpoint }) => !endpoint!.peer.isForgotten);
+  }
+
   nameOf(ip: string): string {
     return this.servers.find((server) => server.ip === ip)?.name ?? ip;
   }
@@ -148,7 +153,7 @@ export class Run {
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => {
       this.sleepers.add(resolve);
-      this.loop.after(this.isUnderLoad ? ms : 0, resolve);
+      if (ms !== Infinity || !this.isUnderLoad) this.loop.after(this.isUnderLoad ? ms : 0, resolve);
     });
   }
 
@@ -228,17 +233,17 @@ export class Run {
 
   private runStep(step: Step): void {
     if (step.kind === 'send') return void this.clients[step.client].send(step.units);
-    if (step.kind === 'call') {
-      // An embedded server cannot be a member of a group or a node of a cluster.
-      if (['single', 'replicas'].includes(this.plan.topology))
-        this.library.call(this.topology.leader(new SeededChoice(0)).life, step.unit, step.rollsBack);
-      return;
+    if (step.kind === 'consume') return this.clients[step.client].consume(step.unit);
+    if (step.kind === 'call' || step.kind === 'async call') {
+      const { life } = this.topology.leader(new SeededChoice(0));
+      if (step.kind === 'call') return this.library.call(life, step.unit, step.rollsBack);
+      return this.library.callAsync(life, step.unit, step.abortsAfterMs);
     }
     if (step.kind === 'stall') return this.clients[step.client].stall(step.ms);
     if (step.kind === 'leave') return this.clients[step.client].leave(step.how);
     const { history, topology } = this;
     const choice = new SeededChoice(step.seed);
-    const server = choice.chance(0.5) ? topology.leader(choice) : choice.one(this.servers);
+    const server = choice.chance(0.35) ? topology.leader(choice) : choice.one(this.servers);
     const kind: EventKind = EVENTS[step.name];
     history.events.set(step.name, (history.events.get(step.name) ?? 0) + 1);
     history.note(server.name, `${kind.isFault ? 'FAULT' : 'OPERATION'}: ${step.name}`);
@@ -262,10 +267,17 @@ export class Run {
     await Promise.all(this.events);
     for (const server of this.servers) server.start();
     await this.settle();
+    for (const server of this.servers) await this.repeatFailedSave(server);
     await this.until('the replies', () => this.findWaitingClient());
     for (const client of this.clients) client.leave('close');
     // A client that has vanished is noticed only by TCP keepalive.
     for (const endpoint of this.network.endpoints) if (endpoint.peer.isForgotten) endpoint.fail('ETIMEDOUT');
+  }
+
+  /** As in Redis, writes are refused after a failed save, which only a change of the data would repeat. */
+  private async repeatFailedSave(server: Server): Promise<void> {
+    if (server.life.hadMemoryError && (await this.info(server, 'persistence'))['rdb_last_bgsave_status'] === 'err')
+      await this.call(server, 'BGSAVE', 'SCHEDULE');
   }
 
   private async settle(): Promise<void> {
@@ -278,9 +290,11 @@ export class Run {
     return stopped === undefined ? null : `${stopped.name} does not serve`;
   }
 
-  /** As the guides say, some errors of the disk need a restart. */
+  /** As the guides say, a restart is needed after some errors of the disk, and after a replica had no memory for a write. */
   private restartAfterSystemErrors(): void {
-    for (const server of this.servers) if (server.life.hadSystemError) server.machine.process?.end({ how: 'kill' });
+    for (const { life, machine } of this.servers)
+      if (life.hadDiskError || (life.hadMemoryError && life.acceptor!.stream.applyError.exists))
+        machine.process?.end({ how: 'kill' });
   }
 
   /** Returns a request that waits for its reply, other than a blocking command whose keys have no data. */
@@ -300,7 +314,7 @@ export class Run {
             return value !== undefined && this.twin.visibleAt(value, this.probe.horizonMs).startsWith('list');
           }),
       );
-    const request = this.clients.flatMap((client) => client.waiting).find((one) => !isBlocking(one) || hasData(one));
+    const request = this.waitingRequests.find((one) => !isBlocking(one) || hasData(one));
     return request === undefined ? null : `${request.client} waits for #${request.id}`;
   }
 
@@ -315,6 +329,8 @@ export class Run {
       async () => this.findStoppedServer() ?? (await this.topology.settle()) ?? findDifference(this),
       'copies',
     );
+    if (this.plan.features.includes('search'))
+      await this.until('correct indexes', () => findStaleIndex(this), 'copies');
     for (const server of this.servers) {
       const reply = await this.call(server, 'DEBUG', 'CHECK');
       // TRYAGAIN is the reply of a member that hands a region over meanwhile, to spread the leaders.

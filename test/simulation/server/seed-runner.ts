@@ -5,8 +5,8 @@ import type { Plant } from '../../support/planted-server.ts';
 import type { LineCoverage } from './coverage.ts';
 import type { Catalog, ProcessOptions, SeedOrder, SeedReport } from './seed-process.ts';
 
-/** A seed that takes this long never ends, although its tasks do (see watchdog.ts). */
-const HANG_MS = 120_000;
+/** A seed that takes this long never ends, although its tasks do (see watchdog.ts), even on an overloaded machine. */
+const HANG_MS = 600_000;
 /** The address space of ended servers is freed only by garbage collections, so processes are replaced regularly. */
 const SEEDS_PER_PROCESS = 150;
 

@@ -81,14 +81,15 @@ export class Life {
   readonly workers: WorkerThread[] = [];
   isReady = false;
   isOutOfMemory = false;
-  /** Buffers of this size and more are refused. */
-  refusedBufferBytes = Number.POSITIVE_INFINITY;
+  /** Decides on each buffer while the system refuses some. */
+  refusesBuffer: ((bytes: number, isCheck: boolean) => boolean) | null = null;
+  readonly startMs: number;
   endSeq = Number.POSITIVE_INFINITY;
   endMs = Number.POSITIVE_INFINITY;
   /** True if the disk was full, slow or failing at some time. */
   hadDiskFault = false;
-  /** True if the disk has returned an error or memory was refused, after which the server may exit. */
-  hadSystemError = false;
+  hadDiskError = false;
+  hadMemoryError = false;
   /** True once the process was told to shut down. */
   isStopping = false;
   /** The data that the process has loaded, and when it was read. */
@@ -99,7 +100,13 @@ export class Life {
   constructor(server: Server, previous: Life | null, seq: number) {
     this.server = server;
     this.previous = previous;
+    this.startMs = server.machine.scheduler.nowMs;
     this.periods = [{ settings: server.settings, fromSeq: seq, toSeq: Number.POSITIVE_INFINITY }];
+  }
+
+  /** True if the disk has returned an error or memory was refused, after which the server may exit. */
+  get hadSystemError(): boolean {
+    return this.hadDiskError || this.hadMemoryError;
   }
 
   get ending(): Ending | null {
@@ -160,7 +167,7 @@ export class Server {
     if (machine.process !== null) return;
     const life = new Life(this, this.lives.at(-1) ?? null, history.nextSeq());
     life.hadDiskFault = this.diskFaults.all > 0;
-    life.hadSystemError = this.diskFaults.errors > 0;
+    life.hadDiskError = this.diskFaults.errors > 0;
     this.lives.push(life);
     history.note(this.name, 'starts');
     const program = { ...OTHER_THREADS, main: (host: Host) => this.runAcceptor(host, life) };

@@ -78,7 +78,10 @@ async function runSeeds(plants: readonly Plant[]): Promise<Outcome> {
       const seed = first + Number(options.step ?? 1) * started++;
       const report = await runner.run({ seed, twice: options.twice, traces: options.trace, shrinkSeconds });
       const { history, failure, topology } = report;
-      if (plants.length > 0 && failure !== null && !(await passes(seed))) continue;
+      if (plants.length > 0 && failure !== null && !(await passes(seed))) {
+        console.log(`Seed ${seed} (${topology}) fails without the defect too.`);
+        continue;
+      }
       reports.push(report);
       if (history !== '') console.log(history);
       if (failure !== null) console.log(`Seed ${seed} (${topology}) fails. ${failure.oracle}: ${failure.text}`);

@@ -42,24 +42,34 @@ export const CATALOG: Catalog = {
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 
+const MIN_LONG_WRITE_BYTES = 500;
 /** Matches the allocations that are never refused, by their size and stack trace. */
 const FATAL_ALLOCATIONS = [
   // Raft log entries and undo logs may terminate the server (docs/guide/memory.md).
-  /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log/,
+  /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log|PartCollector\.add .*\n.*EntryApplier/,
+  // So may the argument list of a queued command.
+  /Args\.grow .*\n.*Transaction\.load /,
   // So may the copy of a key name. Only such a name makes an invalidation large, since it covers one slice of events.
   /ReplyWriter\.\w+ .*\n.*TrackingClients\./,
+  / at (afterWaiting|SteppedCopies\.execute) /,
   // Staged replication records are checked before the write from 4 MiB on, and one of unknown size may be fatal.
-  /ReplyWriter\.\w+ .*\n.*StreamSink\./,
+  /ReplyWriter\.\w+ .*StreamSink\./s,
   // The first buffer of a ReplyWriter has a fixed size far below 8 MiB, except for the text of a server-sent event.
   /new ReplyWriter .*\n(?!.*event-streams)/,
   // A ReplyWriter replaces a buffer that it gives away or drops with one of 256 KiB.
   /ReplyWriter\.replace .*\n.*ReplyWriter\.(takeOver|rewind) /,
   // The event log's smallest read buffer, which is checked as three copies of 128 KiB. A reader cannot do without it.
   /^Error: 393216 bytes\n.*EventLog\.reserveFor/s,
+  // Args begins with space for a few arguments, and a LatchSet has one byte for each shard.
+  /^Error: (\d{1,2}|256) bytes\n.*new (Args|LatchSet) /s,
+  // One step of a slot's deletion or migration has few keys.
+  /SlotIndex\.entries .*\n.*features\/(migrate|cluster\/slot-migration)/,
   // The first buffer of a file reader has at most 1 MiB.
   /new (RdbFileReader|FileReplay) /,
 ];
 
+// FATAL_ALLOCATIONS needs the callers of an allocation.
+Error.stackTraceLimit = 16;
 await importLazyModules();
 const payloads = await collectPayloads(callerOf(new InProcess({ journalled: false })));
 const twin = new Twin();
@@ -101,8 +111,8 @@ function simulateNow(plan: Plan): Result {
   knobs.journalBlockBytes = Object.keys(plan.thresholds).length > 0 ? 4096 : 256 * 1024;
   knobs.firstPosition = Math.max(plan.counterLimit - 5000, 0);
   knobs.firstCount = Math.max(plan.counterLimit - 10, 0);
-  knobs.refusesBuffer = (bytes) =>
-    bytes >= (run.probe.currentLife()?.refusedBufferBytes ?? Infinity) && canBeRefused(bytes);
+  knobs.firstSegment = plan.counterLimit === 0 ? 1 : 32;
+  knobs.refusesBuffer = (bytes, isCheck = false) => refusesBuffer(run, bytes, isCheck);
   knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
   try {
     run.execute();
@@ -126,10 +136,18 @@ function simulateNow(plan: Plan): Result {
   };
 }
 
-/** Returns false inside an allocation that may terminate the server, or that is too small for the product to check. */
-function canBeRefused(bytes: number): boolean {
+/** Spares the allocations that may terminate the server, or that are too small for the product to check. */
+function refusesBuffer({ probe, history }: Run, bytes: number, isCheck: boolean): boolean {
+  const life = probe.currentLife();
+  if (life?.refusesBuffer?.(bytes, isCheck) !== true) return false;
   const stack = new Error(`${bytes} bytes`).stack!;
-  return !FATAL_ALLOCATIONS.some((pattern) => pattern.test(stack));
+  // Short writes end a batch long before its buffer is large.
+  if (stack.includes('ReplyWriter.grow') && knobs.grownForBytes < MIN_LONG_WRITE_BYTES) return false;
+  if (FATAL_ALLOCATIONS.some((pattern) => pattern.test(stack))) return false;
+  const callers = () =>
+    [...stack.matchAll(/ at (\S+) \((?!.*(?:simulation\/|available-memory))/g)].map(([, name]) => name);
+  history.note(life.server.name, () => `is refused ${bytes} bytes in ${callers().join(' < ')}`, 'data');
+  return true;
 }
 
 function callerOf(server: InProcess) {

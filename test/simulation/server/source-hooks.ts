@@ -1,5 +1,5 @@
 /** Changes the server's modules while they are loaded: it adds the knobs and thresholds, and plants past defects. */
-import { readFileSync } from 'node:fs';
+import { globSync, readFileSync } from 'node:fs';
 import { registerHooks, stripTypeScriptTypes } from 'node:module';
 import type { Plant } from '../../support/planted-server.ts';
 import { KNOB_PLANTS } from './knobs.ts';
@@ -8,6 +8,9 @@ import { THRESHOLDS } from './thresholds.ts';
 const PROJECT = new URL('../../../', import.meta.url);
 const KNOBS_URL = new URL('./knobs.ts', import.meta.url).href;
 const THRESHOLDS_URL = new URL('./thresholds.ts', import.meta.url).href;
+const MODULE_STATE_URL = new URL('src/env/module-state.ts', PROJECT).href;
+const SCRATCH_ARRAY = /^let (\w+) = ((?:new \w+Array|Buffer\.alloc\w*)\(.*\));$/gm;
+const SCRATCH_OBJECT = /^const (\w+) = new (?:Args|RdbWriter|ReplyWriter|ScoreCollector|TextBuffer)\(.*\);$/gm;
 
 /** Must be called before any module of the server is imported. */
 export function installSourceHooks(plants: readonly Plant[]): void {
@@ -23,6 +26,10 @@ export function installSourceHooks(plants: readonly Plant[]): void {
     edit(file, (source) => `${source}import { knobs } from '${KNOBS_URL}';\n`);
   for (const [file, values] of Object.entries(THRESHOLDS))
     for (const name of Object.keys(values)) edit(`src/${file}.ts`, (source) => withVariable(source, file, name));
+  for (const path of globSync('src/**/*.ts', { cwd: PROJECT })) {
+    const source = readFileSync(new URL(path, PROJECT), 'utf8');
+    if (source.search(SCRATCH_ARRAY) >= 0 || source.search(SCRATCH_OBJECT) >= 0) edit(path, withFreshBuffers);
+  }
   registerHooks({
     load(url, context, nextLoad) {
       const source = sources.get(url);
@@ -30,6 +37,14 @@ export function installSourceHooks(plants: readonly Plant[]): void {
       return { format: 'module', source: stripTypeScriptTypes(source), shortCircuit: true };
     },
   });
+}
+
+/** Makes a module drop its scratch buffers after each run. Whether one must grow would otherwise depend on earlier seeds. */
+function withFreshBuffers(source: string): string {
+  const changed = source
+    .replace(SCRATCH_ARRAY, '$& resetAfterRun(() => void ($1 = $2));')
+    .replace(SCRATCH_OBJECT, '$& restoreAfterRun($1);');
+  return `${changed}import { afterEachServer as resetAfterRun, reused as restoreAfterRun } from '${MODULE_STATE_URL}';\n`;
 }
 
 function replaced(source: string, file: string, text: string, replacement: string): string {

@@ -34,6 +34,7 @@ export const THRESHOLDS: Readonly<Record<string, Readonly<Record<string, number>
   'features/replication/master/replica-feed': { CHUNK_BYTES: 256 },
   'features/replication/replica/master-socket': { MAX_WAITING_BYTES: 1024 },
   'features/vectors/graph-layout': { MIN_GRAPH_ROWS: 16 },
+  'resp/reply-writer': { FIRST_BYTES: 256, KEPT_BYTES: 512, WORTH_KEEPING_BYTES: 64 },
   'server/net/connection': { READ_AHEAD_BYTES: 256 },
   'server/net/outbox': { LONG_OUTPUT_BYTES: 256, MAX_STAGED_BYTES: 1024 },
   'server/net/outgoing/resp-link': { WRITE_BYTES: 256 },

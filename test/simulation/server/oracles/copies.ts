@@ -6,6 +6,7 @@ import type { Reply } from '../../../support/reply-reader.ts';
 import type { Run } from '../run.ts';
 import type { Server } from '../server.ts';
 import { callAll } from '../workload/connection.ts';
+import { INDEXES } from '../workload/units.ts';
 import { EPOCH_MS } from '../world/machine.ts';
 import { policyOf } from './recovery.ts';
 import { ABSENT, keyId } from './values.ts';
@@ -15,6 +16,8 @@ const QUERIES = ['*', '@a:{a|1|12}', 'a|b|x', '@c:[0 +inf]', '@n:[0 +inf]'];
 const LASTING_MS = 10 ** 8;
 /** Ends with the 8 bytes of the cached cardinality, which PFCOUNT updates even on a replica, as in Redis. */
 const HYPERLOGLOG_HEADER = /^(string ['"`]HYLL(?:\\x0[01]){4})(?:\\x..|\\.|.){8}/s;
+
+const search = (index: string, query: string): Words => ['FT.SEARCH', index, query, 'NOCONTENT', 'LIMIT', '0', '1000'];
 
 /** Returns a difference between two servers that must be equal, or null. */
 export async function findDifference(run: Run): Promise<string | null> {
@@ -42,6 +45,29 @@ export async function findDifference(run: Run): Promise<string | null> {
   return null;
 }
 
+/** Returns a query for which an index that has followed the writes differs from one that is built now, or null. */
+export async function findStaleIndex(run: Run): Promise<string | null> {
+  const [[source]] = run.topology.copies();
+  for (const [name, definition] of Object.entries(INDEXES)) {
+    const create = ['FT.CREATE', 'fresh', ...definition.split(' ')];
+    const searches = QUERIES.flatMap((query) => [search(name, query), search('fresh', query)]);
+    const replies = await callAll(run, source.ip, [create, ...searches, ['FT.DROPINDEX', 'fresh']], 5000);
+    if (replies === null) return `${source.name} does not answer`;
+    for (const [i, query] of QUERIES.entries()) {
+      const [old, fresh] = replies.slice(1 + 2 * i, 3 + 2 * i).map(foundKeys);
+      if (old !== null && fresh !== null && old.join() !== fresh.join())
+        return `${query} finds [${old}] in the index ${name}, but [${fresh}] in a new one`;
+    }
+  }
+  return null;
+}
+
+/** Returns the sorted keys in a reply of FT.SEARCH, or null for an error. */
+function foundKeys(reply: Reply): string[] | null {
+  if (!(reply instanceof Map)) return null;
+  return (reply.get('results') as Map<string, string>[]).map((hit) => hit.get('id')!).sort();
+}
+
 /** In a Raft group, a key with the policy `none` exists only on the leader. */
 function isExempt({ settings }: Server, id: string): boolean {
   return settings['raft-peers'] !== undefined && policyOf(settings, id) === POLICY.none;
@@ -58,22 +84,14 @@ export async function describeOtherState(run: Run, server: Server, omitted = new
   const [libraries, names] = await call([['FUNCTION', 'LIST', 'WITHCODE'], ['FT._LIST']]);
   const indexes = Array.isArray(names) ? (names as string[]).sort() : [];
   const infos = await call(indexes.map((name) => ['FT.INFO', name]));
-  const found = await call(
-    indexes.flatMap((name) => QUERIES.map((query) => ['FT.SEARCH', name, query, 'NOCONTENT', 'LIMIT', '0', '1000'])),
-  );
+  const found = await call(indexes.flatMap((name) => QUERIES.map((query) => search(name, query))));
   // Keys that no query finds count too, because a hash is not indexed until its malformed field has expired.
   // The comparison begins before the run, because the clock of a server may have jumped back.
   for (const [id, value] of run.probe.readAll(server.life))
     if (indexes.length > 0 && run.twin.visibleAt(value, 0) !== run.twin.visibleAt(value, EPOCH_MS + LASTING_MS))
       omitted.add(id);
   const lasts = (key: string): boolean => !omitted.has(keyId(0, key)) && !isExempt(server, keyId(0, key));
-  const keysOf = (reply: Reply) =>
-    reply instanceof Map
-      ? (reply.get('results') as Map<string, string>[])
-          .map((hit) => hit.get('id')!)
-          .filter(lasts)
-          .sort()
-      : reply;
+  const keysOf = (reply: Reply) => foundKeys(reply)?.filter(lasts) ?? reply;
   const definitionOf = (info: Reply) =>
     info instanceof Map ? ['index_name', 'index_definition', 'attributes'].map((part) => info.get(part)) : info;
   const show = (value: unknown): string =>

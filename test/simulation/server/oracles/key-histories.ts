@@ -53,12 +53,13 @@ export function checkKeyHistories(history: History, twin: Twin): void {
 }
 
 /**
- * Returns true for an attempt of CLIENT ONCE that a failover may have lost, so that another server has rightly run the
- * request again. The old master's other clients may have seen its changes.
+ * Returns true for an attempt whose changes may have been lost, so that the request has rightly run again: under CLIENT
+ * ONCE after a failover, or on a key that Raft does not log. Other clients may have seen the changes before the loss.
  */
-function isLostAttempt({ request, life, seq, isUndone }: Execution, history: History): boolean {
+function isLostAttempt(execution: Execution, history: History): boolean {
+  const { request, seq, isUndone } = execution;
   const last = request === null || isUndone ? undefined : finalExecution(request);
-  if (last === undefined || last.life.server === life.server) return false;
+  if (last === undefined || last === execution) return false;
   return history.lossWindows.some(({ fromSeq, toSeq }) => fromSeq <= last.seq && toSeq >= seq);
 }
 
@@ -77,14 +78,18 @@ class KeyHistory {
   }
 
   /** Adds the next use of the key. Returns the violation, or null. */
-  add(execution: Execution, { seq, before, after }: Access): string | null {
-    const { request, horizonMs } = execution;
-    const lasts = fateOf(execution) === 'lasts';
+  add(execution: Execution, { seq, before, after, isNamed }: Access): string | null {
+    const { request, horizonMs, life } = execution;
+    // FLUSHDB at a node also deletes the copies that the node still has of a slot that it has given away.
+    const lasts = fateOf(execution) === 'lasts' && (isNamed || life.server.settings['cluster-enabled'] !== 'yes');
     const writes = !this.twin.isSame(before, after, execution.serverMs);
     const isFound = ({ value }: Version): boolean => this.twin.isSame(value, before, horizonMs);
     const mayBeOld =
       execution.isStale || this.windows.some((one) => one.fromSeq <= seq && one.toSeq >= this.confirmedSeq);
     const found = this.current.find(isFound);
+    const isOwn = ({ origin }: Version): boolean => origin?.request === request && fateOf(origin) === 'is void';
+    if (lasts && writes && found !== undefined && this.versions.filter(isFound).every(isOwn))
+      return `request #${request!.id} has run twice: it found the value that its earlier attempt had left`;
     if (found === undefined && !(execution.isArrival && this.differsOnlyInExpiry(after, execution.serverMs))) {
       const sinceSeq = mayBeOld ? 0 : writes || request === null ? Infinity : request.sentSeq;
       const isExplained = this.versions.findLast((one) => one.visibleUntil >= sinceSeq && isFound(one)) !== undefined;

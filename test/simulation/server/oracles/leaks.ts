@@ -1,4 +1,5 @@
 /** With all clients gone, a server must hold nothing that it took for them, and after FLUSHALL no memory either. */
+import { basename, dirname } from 'node:path/posix';
 import { isLatchFree } from '../../../../native-free-shm/sync/latch.ts';
 import { INTEREST, SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import type { Run } from '../run.ts';
@@ -8,6 +9,8 @@ import type { Server } from '../server.ts';
 const EMPTY_SHARD_BYTES = 1024;
 /** The peers of a server, each with a few connections. */
 const MAX_SOCKETS_PER_PEER = 8;
+/** One for synchronous calls, one that `db.async` shares, and four idle ones. */
+const LIBRARY_CONNECTIONS = 6;
 
 /** Returns the memory that a server without keys still uses, or null. */
 export function findUsedMemory(server: Server): string | null {
@@ -35,12 +38,27 @@ export async function findLeak(run: Run, server: Server): Promise<string | null>
   const sockets = run.network.endpointsOf(server.ip).filter(({ peer }) => !peer.isForgotten);
   if (sockets.length > MAX_SOCKETS_PER_PEER * (run.servers.length - 1)) return `${sockets.length} sockets are open`;
   const info = await run.info(server, 'clients');
-  // The operator has a connection, and so has the library.
-  const own = run.plan.features.includes('library') ? 2 : 1;
+  // The operator has a connection, and the library has a pool of them.
+  const own = 1 + (run.plan.features.includes('library') ? LIBRARY_CONNECTIONS : 0);
   if (Number(info['connected_clients']) > own + MAX_SOCKETS_PER_PEER * (run.servers.length - 1))
     return `connected_clients is ${info['connected_clients']}`;
   const held = ['blocked_clients', 'watching_clients', 'pubsub_clients', 'tracking_clients'].find(
     (name) => Number(info[name]) > 0,
   );
-  return held === undefined ? null : `${held} is ${info[held]}`;
+  return held === undefined ? findUncountedBytes(run, server) : `${held} is ${info[held]}`;
+}
+
+/** The AOF's reported size decides when it is rewritten, so a file that the size omits would stay forever. */
+async function findUncountedBytes(run: Run, server: Server): Promise<string | null> {
+  const reported = (await run.info(server, 'persistence'))['aof_current_size'];
+  if (reported === undefined || server.settings['raft-peers'] !== undefined) return null;
+  const files = server.machine.disk.files();
+  const manifests = files.filter(([path]) => path.endsWith('.manifest'));
+  const isListed = (path: string): boolean =>
+    manifests.some(
+      ([own, { content }]) =>
+        dirname(own) === dirname(path) && Buffer.from(content.view()).includes(`file ${basename(path)} `),
+    );
+  const bytes = files.reduce((sum, [path, { content }]) => sum + (isListed(path) ? content.view().length : 0), 0);
+  return bytes === Number(reported) ? null : `aof_current_size is ${reported}, but the files have ${bytes} bytes`;
 }

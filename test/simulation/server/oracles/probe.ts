@@ -42,6 +42,10 @@ export class Probe {
   readonly values = new ValueReader();
   /** The commands whose handlers have run for clients. */
   readonly commands = new Set<string>();
+  /** For each key name, the number of write commands that have named it. */
+  readonly writes = new Map<string, number>();
+  /** Returns true if a request kills the process that is about to run it. */
+  isFatal: ((request: Request, life: Life) => boolean) | null = null;
   private readonly history: History;
   private readonly scheduler: Scheduler;
   private readonly choice: SeededChoice;
@@ -111,8 +115,10 @@ export class Probe {
     // Only the operator sends FLUSHSLOT, to delete stale copies of another node's keys.
     execution.isMove = command.fullName === 'cluster|flushslot';
     execution.isArrival = execution.request === null && command.fullName === 'restore-asking';
+    if (execution.request !== null && this.isFatal?.(execution.request, life)) this.kill(life);
     const { db } = ctx;
     const named = this.keysOf(ctx, command, args);
+    if (command.isWrite) for (const key of named) this.writes.set(key, (this.writes.get(key) ?? 0) + 1);
     const raft = ctx.session?.server.features.raft;
     if (!raft || raft.count === 1) execution.regions.add(0);
     else
@@ -161,6 +167,12 @@ export class Probe {
     const loop = this.scheduler.current;
     const thread = loop === null || loop.hasEnded ? undefined : THREADS.get(loop);
     return thread === undefined ? null : LIVES.get(thread.process)!;
+  }
+
+  /** Ends the running process, and unwinds the stack of its thread. */
+  private kill({ process }: Life): void {
+    process.end({ how: 'kill' });
+    THREADS.get(this.scheduler.current!)!.mustRun();
   }
 
   /** Returns the execution that this call continues, or begins a new one. */

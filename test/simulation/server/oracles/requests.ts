@@ -65,13 +65,18 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const entry = servers.find(({ ip }) => ip === socket.machine)!;
     const blocked = request.executions.findLast(({ hasBlocked, life }) => hasBlocked && life === run.life);
     const electionMs = Number(entry.settings['raft-election-timeout']);
-    const diedMs = entry.lives.find(({ endSeq }) => endSeq > request.sentSeq)?.endMs ?? Infinity;
+    const { startMs, endMs: diedMs } = entry.lives.find(({ endSeq }) => endSeq > request.sentSeq) ?? entry.life;
     const isDelayed = (sinceMs: number): boolean =>
       history.delays.some(([from, to]) => from < run.atMs && to > sinceMs);
     const { sawDepartureMs } = socket;
+    const waitsSinceMs = Math.max(progressMs.get(socket) ?? socket.firstInputMs, request.sentMs);
+    // A member that has started since cannot tell the loss from a leader that has yet to contact it.
+    const hasLostLeader = history.leaderLossesMs.some(
+      (ms) => ms > Math.max(startMs, waitsSinceMs - electionMs) && ms + electionMs < run.connectedMs,
+    );
     const isLate =
-      run.connectedMs > sawDepartureMs + FORWARDING_MS &&
-      run.atMs > Math.max(progressMs.get(socket) ?? socket.firstInputMs, request.sentMs) + 2 * electionMs;
+      run.connectedMs > Math.max(sawDepartureMs, waitsSinceMs) + FORWARDING_MS &&
+      (hasLostLeader || run.atMs > waitsSinceMs + 2 * electionMs);
     if (!isLate) progressMs.set(socket, run.atMs);
     let problem = '';
     // As in Redis, the requests that arrive together with the end of the input still run.

@@ -29,6 +29,7 @@ interface NodeLine {
 }
 
 export class Cluster implements Topology {
+  static readonly usualEvents = ['change the shape', 'failover'] as const;
   readonly seesAllKeys = false;
   private readonly run: Run;
   /** The nodes, as the last successful `settle` saw them. */

@@ -1,5 +1,6 @@
 /** The ways in which servers work together. */
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import type { EventName } from '../events.ts';
 import type { ClientPlan, Settings } from '../plan.ts';
 import type { Run } from '../run.ts';
 import type { Life, Server } from '../server.ts';
@@ -27,6 +28,8 @@ export interface Topology {
   copies(): Server[][];
   /** Replaces the disk of a server with an empty one, if the others can spare it. */
   loseDisk?(server: Server): void;
+  /** Removes a server from the others, and later adds it again with an empty disk. */
+  replace?(server: Server, choice: SeededChoice): Promise<unknown>;
   failOver?(choice: SeededChoice): Promise<unknown>;
   forceFailOver?(choice: SeededChoice): Promise<unknown>;
   /** Changes which server holds or follows what. */
@@ -35,6 +38,8 @@ export interface Topology {
 
 interface TopologyKind {
   new (run: Run): Topology;
+  /** The events for which the topology exists. Seeds draw them more often. */
+  readonly usualEvents: readonly EventName[];
   /** Returns the settings of each server. `drawSettings` draws those that do not depend on the topology. */
   configure(choice: SeededChoice, drawSettings: () => Settings): Settings[];
 }

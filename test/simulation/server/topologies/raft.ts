@@ -2,9 +2,10 @@
 import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { policyOf } from '../oracles/recovery.ts';
+import { isBlocking } from '../oracles/requests.ts';
 import type { ClientPlan, Settings } from '../plan.ts';
 import type { Run } from '../run.ts';
-import type { Server } from '../server.ts';
+import type { Life, Server } from '../server.ts';
 import { draw } from '../workload/settings.ts';
 import type { Topology } from './list.ts';
 import { ipOf } from './single.ts';
@@ -17,11 +18,12 @@ const GROUP_SETTINGS = {
   'raft-redirect': ['proxy', 'proxy', 'proxy', 'moved'],
   'raft-regions': ['1', '1', '1', '2', '4'],
   'raft-reads': ['index', 'index', 'lease'],
-  'raft-wait': ['-1', '-1', '500'],
+  'raft-wait': ['-1', '-1', '-1', '500'],
   'shutdown-timeout': ['1'],
 };
 
 export class RaftGroup implements Topology {
+  static readonly usualEvents = ['kill', 'power loss', 'partition', 'failover', 'replace a member'] as const;
   readonly seesAllKeys: boolean;
   private readonly run: Run;
   private lastLeader: Server;
@@ -61,7 +63,11 @@ export class RaftGroup implements Topology {
     return (this.lastLeader = this.run.servers.find(leads) ?? this.lastLeader);
   }
 
-  onEnd(): void {}
+  onEnd(life: Life): void {
+    const { history, scheduler } = this.run;
+    if (this.seesAllKeys && life.isReady && !life.isStopping && !life.acceptor!.stream.follows)
+      history.leaderLossesMs.push(scheduler.nowMs);
+  }
 
   async settle(): Promise<string | null> {
     const { run } = this;
@@ -83,6 +89,25 @@ export class RaftGroup implements Topology {
   loseDisk(server: Server): void {
     if (this.lacksMember) return;
     this.lacksMember = true;
+    server.loseDisk();
+  }
+
+  /** Follows "Remove a member" and "Add a member" in raft.md. */
+  async replace(server: Server, choice: SeededChoice): Promise<void> {
+    const { run } = this;
+    if (this.lacksMember) return;
+    this.lacksMember = true;
+    const { life } = server;
+    const id = (await run.info(server, 'raft'))['raft_node_id'];
+    const reply = id === undefined ? null : await run.call(choice.one(run.servers), 'CLUSTER', 'FORGET', id);
+    await run.sleep(choice.one([20, 1000]));
+    if (reply === 'OK')
+      await run.until(`${server.name} to release its clients`, async () => {
+        const knows = (await run.info(server, 'raft'))['raft_voters'] === String(run.servers.length - 1);
+        const request = run.waitingRequests.find(({ endpoint }) => endpoint!.peer.machine === server.ip);
+        const waits = knows && server.life === life && request !== undefined && isBlocking(request);
+        return waits ? `${request.client} waits for #${request.id}` : null;
+      });
     server.loseDisk();
   }
 

@@ -21,6 +21,7 @@ export const REPLICATION_SETTINGS = {
 };
 
 export class Replicas implements Topology {
+  static readonly usualEvents = ['failover', 'reset connections'] as const;
   readonly seesAllKeys = true;
   private readonly run: Run;
   private master: Server;

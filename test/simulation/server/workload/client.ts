@@ -3,6 +3,7 @@ import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { decodeReply, type ReplyPush } from '../../../support/reply-reader.ts';
 import { outcomeOf, type Request, shown, shownCommands } from '../history.ts';
+import { isServersOwn, keyId } from '../oracles/values.ts';
 import type { ClientPlan, Departure, Unit } from '../plan.ts';
 import type { Run } from '../run.ts';
 import { Connection } from './connection.ts';
@@ -10,6 +11,7 @@ import { CHANNEL } from './units.ts';
 
 const MAX_ATTEMPTS = 4;
 const RETRY_MS = 150;
+const CONSUMER_POLL_MS = 25;
 
 /** One transmission of a request. */
 interface Attempt {
@@ -65,6 +67,14 @@ export class Client {
     }
     for (const link of this.links.values()) link.flush();
     return requests;
+  }
+
+  /** Sends a blocking pop whenever none is waiting, until the load ends. */
+  consume(unit: Unit): void {
+    const { run } = this;
+    if (!run.isUnderLoad) return;
+    if (this.waiting.length === 0) this.send([unit]);
+    run.loop.after(CONSUMER_POLL_MS, () => this.consume(unit));
   }
 
   leave(how: Departure): void {
@@ -166,6 +176,8 @@ class Link {
   private readonly client: Client;
   private greetingsLeft: number;
   private readonly messages = new Set<string>();
+  /** The number of `new` events for each key. */
+  private readonly creations = new Map<string, number>();
 
   constructor(run: Run, client: Client, ip: string) {
     const { resp, db, greeting, prefersReplica } = client.plan;
@@ -201,11 +213,23 @@ class Link {
 
   /** Pub/sub delivers at most once. */
   onPush(bytes: Buffer): void {
-    const [kind, channel, text] = (decodeReply(bytes) as ReplyPush).items as string[];
+    const [kind, channel, text, ...rest] = (decodeReply(bytes) as ReplyPush).items as string[];
     if (kind.endsWith('subscribe')) this.greetingsLeft--;
+    if (kind === 'pmessage' && /^__keyevent@\d+__:new$/.test(text)) this.countCreation(rest[0]);
     if (kind !== 'message' || channel !== CHANNEL) return;
     if (this.messages.has(text)) this.run.history.fail('pub/sub', `${this.client.name} got the message ${text} twice`);
     this.messages.add(text);
+  }
+
+  /** A command creates a key at most once. */
+  private countCreation(key: string): void {
+    const count = (this.creations.get(key) ?? 0) + 1;
+    this.creations.set(key, count);
+    if (count > (this.run.probe.writes.get(key) ?? Infinity) && !isServersOwn(keyId(0, key)))
+      this.run.history.fail(
+        'pub/sub',
+        `${this.client.name} got the event "new" for ${key} more often than it was written`,
+      );
   }
 
   onClose(): void {

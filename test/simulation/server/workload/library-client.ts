@@ -12,6 +12,7 @@ import type { Life } from '../server.ts';
 type Db = ReturnType<typeof createDb>;
 
 const ROLL_BACK = new Error('the application has rolled the transaction back');
+const ABORT = new Error('the application has aborted the call');
 
 export class LibraryClient {
   private readonly run: Run;
@@ -23,6 +24,31 @@ export class LibraryClient {
 
   /** Runs the lines of a unit: one as a call, and several as a transaction, which throws at its end if `rollsBack`. */
   call(life: Life, unit: Unit, rollsBack: boolean): void {
+    this.submit(life, unit, (lines, answer) => answer(this.attempt(this.dbOf(life), lines, rollsBack)));
+  }
+
+  /** Runs a command through `db.async`. A call that rejects with the reason of its signal must have had no effect. */
+  callAsync(life: Life, unit: Unit, abortsAfterMs: number | null): void {
+    const {
+      history: { events },
+      scheduler,
+    } = this.run;
+    this.submit(life, unit, ([[name, ...words]], answer) => {
+      const controller = new AbortController();
+      const { async } = this.dbOf(life);
+      if (abortsAfterMs !== null) scheduler.current!.after(abortsAfterMs, () => controller.abort(ABORT));
+      const target = abortsAfterMs === null ? async : async.withSignal(controller.signal);
+      const fail = (error: Error & { code?: string }): void => {
+        const mayBeDisconnected = life.hadSystemError || life.isStopping || events.has('CLIENT KILL');
+        if (error === ABORT) answer(mayBeDisconnected ? '-UNKNOWN' : '-EXECABORT the call was aborted');
+        else answer(error.code?.startsWith('SKEIN_') ? `-UNKNOWN ${error.message}` : `-${error.message}`);
+      };
+      target.call(name, ...words.map((word) => Buffer.from(word, 'latin1'))).then(() => answer('+OK'), fail);
+    });
+  }
+
+  /** Calls `start` on the worker's thread, with the spelled lines and a function that records the outcome. */
+  private submit(life: Life, unit: Unit, start: (lines: Words[], answer: (reply: string) => void) => void): void {
     const { history, probe, scheduler } = this.run;
     life.workers[0]?.host.soon(() => {
       // A call may wait for any other thread, so none may be blocked below it.
@@ -36,11 +62,12 @@ export class LibraryClient {
         () => `calls #${request.id} at ${life.server.name}: ${shownCommands(unit.lines)}`,
         'data',
       );
-      const reply = this.attempt(this.dbOf(life), lines as Words[], rollsBack);
-      if (life.ending !== null) return;
-      history.note('library', `gets for #${request.id}: ${shown(reply, 200)}`, 'data');
-      const answer: Partial<Request> = { answeredSeq: history.nextSeq(), answeredMs: scheduler.nowMs };
-      Object.assign(request, answer, { replies: [Buffer.from(reply)] });
+      start(lines as Words[], (reply) => {
+        if (life.ending !== null) return;
+        history.note('library', `gets for #${request.id}: ${shown(reply, 200)}`, 'data');
+        const answer: Partial<Request> = { answeredSeq: history.nextSeq(), answeredMs: scheduler.nowMs };
+        Object.assign(request, answer, { replies: [Buffer.from(reply)] });
+      });
     });
   }
 

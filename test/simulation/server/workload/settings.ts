@@ -45,6 +45,7 @@ const FEATURE_SETTINGS = {
       'cache:* 20kb allkeys-lru',
       'db:1 4kb noeviction',
       'plain:* 2kb noeviction',
+      'plain:* 20kb noeviction',
       'plain:* 4kb volatile-ttl',
     ],
   },

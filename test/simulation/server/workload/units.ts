@@ -54,6 +54,14 @@ const DATA_COMMANDS = COMMANDS.byId.filter(
 );
 
 const KEY = /^(plain|cache):([\w-]+)\{\w\}$/;
+/** A client with this timeout outlasts the liveness oracle. */
+const PATIENT_MS = 100_000;
+/** The definitions of indexes that no generated command names, so that oracles can build them again. */
+export const INDEXES: Readonly<Record<string, string>> = {
+  hashes: 'ON HASH SCHEMA a TAG b TEXT c NUMERIC',
+  documents: 'ON JSON PREFIX 1 plain: SCHEMA $.b AS b TEXT $.n AS n NUMERIC',
+  vectors: 'ON JSON SCHEMA $..n AS v VECTOR HNSW 6 TYPE FLOAT32 DIM 1 DISTANCE_METRIC L2',
+};
 export const CHANNEL = 'channel';
 
 const isBlocking = ({ spec }: Command): boolean => spec.flags.includes('blocking');
@@ -66,9 +74,15 @@ export interface KeyLayout {
   readonly hasDatabases: boolean;
 }
 
+export interface Mix {
+  readonly features: readonly Feature[];
+  /** The features that are drawn more often, if they are on. */
+  readonly stressed: readonly Feature[];
+}
+
 export class UnitGenerator {
   private readonly choice: SeededChoice;
-  private readonly features: readonly Feature[];
+  private readonly mix: Mix;
   private readonly layout: KeyLayout;
   private readonly generator: CommandGenerator;
   private readonly types: string[];
@@ -82,26 +96,33 @@ export class UnitGenerator {
   private readonly maxPipeline: number;
   private serial = 0;
 
-  constructor(choice: SeededChoice, payloads: Payloads, features: readonly Feature[], layout: KeyLayout) {
+  constructor(choice: SeededChoice, payloads: Payloads, mix: Mix, layout: KeyLayout) {
     this.choice = choice;
-    this.features = features;
+    this.mix = mix;
     this.layout = layout;
     this.types = Array.from({ length: choice.between(1, 3) }, () => choice.one(TYPES));
-    if (this.has('search')) this.types.push(choice.one(['hash', 'json']));
+    if (mix.stressed.includes('search')) this.types = ['hash', 'json'];
+    else if (this.has('search')) this.types.push(choice.one(['hash', 'json']));
     if (this.has('blocking')) this.types.push(choice.one(['list', 'list', 'sorted-set', 'stream']));
     this.generator = new CommandGenerator(choice, payloads);
     this.generator.focus(this.types);
     const share = choice.one([0.3, 0.6, 1]);
     const commands = DATA_COMMANDS.filter((command) => this.fits(command) && choice.chance(share));
     this.commands = commands.flatMap((command) => Array(command.isWrite ? weightOf(command) : 3).fill(command));
-    this.tags = [...choice.one(['ab', 'aaaaaab', 'abcd', 'abcdefgh'])];
+    // With many tags, the producers of a queue would rarely meet its consumers.
+    this.tags = [...choice.one(['ab', 'aaaaaab', ...(mix.stressed.includes('blocking') ? [] : ['abcd', 'abcdefgh'])])];
     this.uniqueShare = choice.one([0.1, 0.3, 0.7]);
     this.pushShare = this.has('blocking') ? choice.one([0.1, 0.4, 1]) : 1;
     this.maxPipeline = choice.one([1, 6, 6, 30]);
   }
 
   has(feature: Feature): boolean {
-    return this.features.includes(feature);
+    return this.mix.features.includes(feature);
+  }
+
+  /** Decides whether the next step uses a feature. */
+  draws(feature: Feature, chance: number): boolean {
+    return this.has(feature) && this.choice.chance(chance * (this.mix.stressed.includes(feature) ? 2 : 1));
   }
 
   client(): ClientPlan {
@@ -110,25 +131,34 @@ export class UnitGenerator {
     const greeting: Words[] = [];
     if (resp === 3 && this.has('tracking')) greeting.push(['CLIENT', 'TRACKING', 'ON', ...choice.one([[], ['BCAST']])]);
     if (resp === 3 && this.has('pub/sub')) greeting.push(['SUBSCRIBE', CHANNEL]);
-    if (resp === 3 && this.has('keyspace events') && choice.chance(0.5)) greeting.push(['PSUBSCRIBE', '__key*']);
+    if (resp === 3 && this.draws('keyspace events', 0.5)) greeting.push(['PSUBSCRIBE', '__key*']);
     return {
       db: this.layout.hasDatabases && choice.chance(0.2) ? 1 : 0,
       resp,
-      timeoutMs: choice.one([100, 1000, 60_000, 60_000]),
+      timeoutMs: choice.one([30, 200, 1000, PATIENT_MS, PATIENT_MS, PATIENT_MS]),
       home: choice.between(0, 59),
       prefersReplica: choice.chance(0.2),
       greeting,
     };
   }
 
+  /** Returns a queue worker, which does nothing but wait for jobs. */
+  consumer(home: number): ClientPlan {
+    return { db: 0, resp: 2, timeoutMs: PATIENT_MS, home, prefersReplica: false, greeting: [] };
+  }
+
+  endlessPop(): Unit {
+    return single(
+      this.place([this.choice.one(['BLPOP', 'BRPOP']), this.key('queue'), '0'], this.choice.one(this.tags)),
+    );
+  }
+
   /** Returns the pipelines that begin a round. */
   prologue(): Unit[][] {
     const lines = this.types.flatMap((type) => [0, 1, 2].flatMap(() => this.sample(type)));
     if (this.has('scripts')) lines.push(['FUNCTION', 'LOAD', 'REPLACE', RUNNER_LIBRARY]);
-    if (this.has('search')) {
-      lines.push('FT.CREATE i ON HASH SCHEMA a TAG b TEXT c NUMERIC'.split(' '));
-      lines.push('FT.CREATE j ON JSON PREFIX 1 plain: SCHEMA $.b AS b TEXT $.n AS n NUMERIC'.split(' '));
-    }
+    for (const [name, definition] of this.has('search') ? Object.entries({ i: INDEXES['hashes'], ...INDEXES }) : [])
+      lines.push(['FT.CREATE', name, ...definition.split(' ')]);
     return [lines.map(single)];
   }
 
@@ -149,6 +179,12 @@ export class UnitGenerator {
     return transaction(Array.from({ length: choice.one([1, 1, 2, 4]) }, line));
   }
 
+  /** Returns a command for `db.async`. Only a call that will be aborted may block. */
+  asyncCall(mayBlock: boolean): Unit {
+    if (mayBlock && this.draws('blocking', 0.2)) return single(this.place(this.blockingPop(), 'a'));
+    return single(this.libraryCall().lines[0]);
+  }
+
   private fits(command: Command): boolean {
     if (isBlocking(command) && !this.has('blocking')) return false;
     if (command.isScript || command.spec.group === 'scripting')
@@ -161,7 +197,7 @@ export class UnitGenerator {
 
   private units(number: number, client: ClientPlan): Unit[] {
     const { choice } = this;
-    const draws = (feature: Feature, chance: number): boolean => this.has(feature) && choice.chance(chance);
+    const draws = this.draws.bind(this);
     if (choice.chance(0.05)) return this.sample(choice.one(this.types)).map(single);
     if (draws('transactions', 0.2)) return [transaction(this.lines(client))];
     if (draws('scripts', 0.2)) return [this.script(this.lines(client))];
@@ -179,7 +215,6 @@ export class UnitGenerator {
         ),
       ];
     if (draws('many keys', 0.05)) return this.manyKeys().map(single);
-    if (draws('large values', 0.06)) return [single(this.place(this.largeWrite(), choice.one(this.tags)))];
     // Only some clients block, so that the others can serve them.
     if (number % 2 === 1 && draws('blocking', 0.3))
       return [single(this.place(this.blockingPop(), choice.one(this.tags)))];
@@ -200,6 +235,7 @@ export class UnitGenerator {
   private line(isAllowed: (command: Command) => boolean): Words {
     const { choice } = this;
     const command = choice.one(this.commands) as Command | undefined;
+    if (this.draws('large values', 0.05)) return this.largeWrite();
     if (this.has('expiry') && choice.chance(0.08))
       return ['PEXPIRE', this.key(choice.one(this.types)), choice.one(['1', '10', '100', '1000'])];
     if (command === undefined || !isAllowed(command) || choice.chance(this.uniqueShare)) return this.uniqueWrite();
@@ -214,7 +250,8 @@ export class UnitGenerator {
 
   private uniqueWrite(): Words {
     const [serial, counter, queue] = [String(++this.serial), this.key('counter'), this.key('queue')];
-    const push = this.choice.chance(this.pushShare) ? ['RPUSH', queue, serial] : ['LLEN', queue];
+    const job = this.draws('large values', 0.4) ? serial.padEnd(600, '.') : serial;
+    const push = this.choice.chance(this.pushShare) ? ['RPUSH', queue, job] : ['LLEN', queue];
     return this.choice.one([
       ['INCRBY', counter, serial],
       ['INCRBY', counter, serial],

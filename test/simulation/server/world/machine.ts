@@ -229,7 +229,8 @@ export class Thread {
     }
   }
 
-  private mustRun(): void {
+  /** Throws if the thread has ended, so that it runs no further code. */
+  mustRun(): void {
     if (this.loop.hasEnded) throw ENDED;
   }
 

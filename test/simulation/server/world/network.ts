@@ -72,6 +72,8 @@ export class Endpoint {
 
   /** Sends a copy of the bytes, however full the window is. */
   write(bytes: Uint8Array): void {
+    // A thread may catch the exception with which its process has ended.
+    if (this.isClosed) return;
     const { choice, traits } = this.network;
     const copy = Buffer.from(bytes);
     const split = choice.chance(traits.splitChance) ? choice.between(0, copy.length) : 0;
