@@ -8,6 +8,7 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { afterWaiting, timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import type { Args } from '../../../resp/args.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { MARK_WORDS, READ, UNKNOWN_OUTCOME, WIDE_WRITE } from '../data/data-replies.ts';
@@ -29,6 +30,7 @@ import { leaderWaitMs } from './wait-limits.ts';
 const FATAL_REPLY = Buffer.from(`-${FATAL_REQUEST}\r\n`);
 const POLL_MS = 10;
 const ALL_REGIONS = -1;
+const MAY_WRITE = FLAG.write | FLAG.may_replicate;
 /** Positions that are never committed, so that the outbox keeps holding an output. */
 const NEVER_COMMITTED = [0, Number.POSITIVE_INFINITY];
 
@@ -143,8 +145,10 @@ export class OutputRecovery {
       for (let index = 0; index < output.ledgerEntries.length; index += MARK_WORDS) {
         if (!isDataReply(output, index)) continue;
         const [, shard, position] = output.ledgerEntries.slice(index, index + MARK_WORDS);
-        if (shard === READ) yield { output, index, region: regionOfShard[position], outcome: 'read' };
-        else if (shard === WIDE_WRITE) yield { output, index, region: ALL_REGIONS, outcome: 'unknown' };
+        if (shard === READ) {
+          const outcome = this.mayHaveUnloggedEffect({ output, index }) ? 'unknown' : 'read';
+          yield { output, index, region: regionOfShard[position], outcome };
+        } else if (shard === WIDE_WRITE) yield { output, index, region: ALL_REGIONS, outcome: 'unknown' };
         else
           yield {
             output,
@@ -154,6 +158,17 @@ export class OutputRecovery {
           };
       }
     }
+  }
+
+  /**
+   * Returns true if a request without records may have changed a key with the durability rule `none`. A deposal
+   * discards such keys, but with several regions this node may still lead the request's region.
+   */
+  private mayHaveUnloggedEffect(mark: Pick<Mark, 'output' | 'index'>): boolean {
+    const { server, commands, executor } = this.deps.worker;
+    if (server.features.raft!.count === 1 || executor.ctx.rules?.hasNone !== true) return false;
+    const mayWrite = (args: Args): boolean => (commands.lookup(args)!.flagBits & MAY_WRITE) !== 0;
+    return this.requestOf(mark)?.commands.some(mayWrite) ?? true;
   }
 
   /** Decides for each lost reply whether it stays, fails or is replaced. Returns false if it is too early for that. */
@@ -286,7 +301,7 @@ export class OutputRecovery {
     return true;
   }
 
-  private requestOf({ output, index }: Mark): KeptRequest | null {
+  private requestOf({ output, index }: Pick<Mark, 'output' | 'index'>): KeptRequest | null {
     return this.deps.waits.replies.requests.read(this.deps.session, output.ledgerEntries[index + 3]);
   }
 
