@@ -4,7 +4,7 @@
  *   source ──► parser.ts: Chunk ──► variable-types.ts, bindings.ts ──► generate-*.ts: text ──► function
  */
 import { Script } from 'node:vm';
-import { isRangeError } from '../../env/thrown.ts';
+import { isAllocationFailure, isRangeError } from '../../env/thrown.ts';
 import { newFileName, registerCode } from '../runtime/code-files.ts';
 import * as coroutines from '../runtime/coroutine.ts';
 import { allocate, counted, look, MAX_DEPTH, overflow, run } from '../runtime/limits.ts';
@@ -82,6 +82,7 @@ export function compile(source: string, name: string, library: Library): LuaFunc
     registerCode(filename, code, main);
     return main;
   } catch (error) {
+    if (isAllocationFailure(error)) throw new LuaSyntaxError(`${name}: not enough memory`);
     // A chain of thousands of operators overflows the stack, because each operator adds a level to the syntax tree.
     if (isRangeError(error)) throw new LuaSyntaxError(`${name}: chunk has too many syntax levels`);
     throw error;
