@@ -65,7 +65,7 @@ const FATAL_ALLOCATIONS = [
   // One step of a slot's deletion or migration has few keys.
   /SlotIndex\.entries .*\n.*features\/(migrate|cluster\/slot-migration)/,
   // The first buffer of a file reader has at most 1 MiB.
-  /new (RdbFileReader|FileReplay) /,
+  /new (RdbFileReader|FileReplay) |newBuffer .*\n.*checkRdbFile /,
 ];
 
 // FATAL_ALLOCATIONS needs the callers of an allocation.
@@ -139,8 +139,10 @@ function simulateNow(plan: Plan): Result {
 /** Spares the allocations that may terminate the server, or that are too small for the product to check. */
 function refusesBuffer({ probe, history }: Run, bytes: number, isCheck: boolean): boolean {
   const life = probe.currentLife();
-  if (life?.refusesBuffer?.(bytes, isCheck) !== true) return false;
+  if (!life?.refusesBuffer) return false;
   const stack = new Error(`${bytes} bytes`).stack!;
+  // A ScoreCollector cannot be reset between runs, so its growth depends on earlier seeds and must draw nothing.
+  if (stack.includes('ScoreCollector.') || !life.refusesBuffer(bytes, isCheck)) return false;
   // Short writes end a batch long before its buffer is large.
   if (stack.includes('ReplyWriter.grow') && knobs.grownForBytes < MIN_LONG_WRITE_BYTES) return false;
   if (FATAL_ALLOCATIONS.some((pattern) => pattern.test(stack))) return false;

@@ -9,8 +9,11 @@ const PROJECT = new URL('../../../', import.meta.url);
 const KNOBS_URL = new URL('./knobs.ts', import.meta.url).href;
 const THRESHOLDS_URL = new URL('./thresholds.ts', import.meta.url).href;
 const MODULE_STATE_URL = new URL('src/env/module-state.ts', PROJECT).href;
-const SCRATCH_ARRAY = /^let (\w+) = ((?:new \w+Array|Buffer\.alloc\w*)\(.*\));$/gm;
-const SCRATCH_OBJECT = /^const (\w+) = new (?:Args|RdbWriter|ReplyWriter|ScoreCollector|TextBuffer)\(.*\);$/gm;
+/** The classes whose module-level instances contain a buffer that grows. `--twice` shows if one is missing. */
+const SCRATCH_CLASSES = 'Args|DeleteRequest|FieldOutcomes|RdbWriter|ReplyWriter|RequestReader|TextBuffer';
+const SCRATCH_OBJECT = new RegExp(`^const (\\w+) = (?:reused\\()?new (?:${SCRATCH_CLASSES})\\(.*\\);$`, 'gm');
+const SCRATCH_VARIABLE =
+  /^let (\w+)(?:: (?:OpenValues|Request) \| null)? = ((?:new \w+Array|Buffer\.alloc\w*)\(.*\)|(?<=null = )null);$/gm;
 
 /** Must be called before any module of the server is imported. */
 export function installSourceHooks(plants: readonly Plant[]): void {
@@ -28,7 +31,7 @@ export function installSourceHooks(plants: readonly Plant[]): void {
     for (const name of Object.keys(values)) edit(`src/${file}.ts`, (source) => withVariable(source, file, name));
   for (const path of globSync('src/**/*.ts', { cwd: PROJECT })) {
     const source = readFileSync(new URL(path, PROJECT), 'utf8');
-    if (source.search(SCRATCH_ARRAY) >= 0 || source.search(SCRATCH_OBJECT) >= 0) edit(path, withFreshBuffers);
+    if (source.search(SCRATCH_VARIABLE) >= 0 || source.search(SCRATCH_OBJECT) >= 0) edit(path, withFreshBuffers);
   }
   registerHooks({
     load(url, context, nextLoad) {
@@ -42,7 +45,7 @@ export function installSourceHooks(plants: readonly Plant[]): void {
 /** Makes a module drop its scratch buffers after each run. Whether one must grow would otherwise depend on earlier seeds. */
 function withFreshBuffers(source: string): string {
   const changed = source
-    .replace(SCRATCH_ARRAY, '$& resetAfterRun(() => void ($1 = $2));')
+    .replace(SCRATCH_VARIABLE, '$& resetAfterRun(() => void ($1 = $2));')
     .replace(SCRATCH_OBJECT, '$& restoreAfterRun($1);');
   return `${changed}import { afterEachServer as resetAfterRun, reused as restoreAfterRun } from '${MODULE_STATE_URL}';\n`;
 }

@@ -5,6 +5,7 @@
  */
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
+import { MINUS } from '../../../../src/resp/ascii.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import { type Execution, fateOf, type History } from '../history.ts';
@@ -129,8 +130,9 @@ class Recovery {
     if (!this.hasAof && !(isSaved && life.periods.every(({ settings }) => settings['save'] !== ''))) return floors;
     for (const execution of this.executions) {
       if (fateOf(execution) !== 'lasts') continue;
-      // A reply with removed data, as that of LPOP, is never replaced with UNSAVED, so it does not prove a write.
-      if (life.hadSystemError && execution.request!.unit.commands.some(handsOut)) continue;
+      // UNSAVED replaces neither an error nor a reply with removed data, as that of LPOP, so these prove no write.
+      const { unit, replies } = execution.request!;
+      if (life.hadSystemError && (replies![unit.resultAt][0] === MINUS || unit.commands.some(handsOut))) continue;
       for (const [id, { seq, before, after, isNamed }] of execution.accesses) {
         if (
           !((isNamed && !life.hadSystemError) || before !== after) ||

@@ -74,7 +74,7 @@ export class Twin {
     if (REFUSAL.test(text) || OF_TOPOLOGY.test(text) || isAbortedByWatch(request, text, history)) return;
     // The script does not say which error it has met, and the error may have been a refusal.
     if (text.includes('halfway, after an error')) return;
-    if (execution?.life.hadMemoryError && text.startsWith('-ERR not enough memory script')) return;
+    if (history.events.has('refused buffers') && /^-ERR .*not enough memory/.test(text)) return;
     if (execution === undefined) return this.checkWithoutExecution(request, text, history);
     const expected = this.run(request, execution);
     const keys = [...execution.accesses.keys()];
