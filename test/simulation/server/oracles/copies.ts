@@ -2,7 +2,7 @@
 import { inspect } from 'node:util';
 import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
-import type { Reply } from '../../../support/reply-reader.ts';
+import { type Reply, ReplyError } from '../../../support/reply-reader.ts';
 import type { Run } from '../run.ts';
 import type { Server } from '../server.ts';
 import { callAll } from '../workload/connection.ts';
@@ -12,6 +12,8 @@ import { policyOf } from './recovery.ts';
 import { ABSENT, keyId } from './values.ts';
 
 const QUERIES = ['*', '@a:{a|1|12}', 'a|b|x', '@c:[0 +inf]', '@n:[0 +inf]'];
+/** The index that `findStaleIndex` builds. A follower may still have it for a moment afterwards. */
+const OWN_INDEX = 'fresh';
 /** A key that changes by itself before this time is left out of the results of queries. */
 const LASTING_MS = 10 ** 8;
 /** Ends with the 8 bytes of the cached cardinality, which PFCOUNT updates even on a replica, as in Redis. */
@@ -49,10 +51,13 @@ export async function findDifference(run: Run): Promise<string | null> {
 export async function findStaleIndex(run: Run): Promise<string | null> {
   const [[source]] = run.topology.copies();
   for (const [name, definition] of Object.entries(INDEXES)) {
-    const create = ['FT.CREATE', 'fresh', ...definition.split(' ')];
-    const searches = QUERIES.flatMap((query) => [search(name, query), search('fresh', query)]);
-    const replies = await callAll(run, source.ip, [create, ...searches, ['FT.DROPINDEX', 'fresh']], 5000);
+    const create = ['FT.CREATE', OWN_INDEX, ...definition.split(' ')];
+    const searches = QUERIES.flatMap((query) => [search(name, query), search(OWN_INDEX, query)]);
+    const replies = await callAll(run, source.ip, [create, ...searches, ['FT.DROPINDEX', OWN_INDEX]], 5000);
     if (replies === null) return `${source.name} does not answer`;
+    const dropped = replies.at(-1);
+    if (dropped instanceof ReplyError && /^(TRYAGAIN|UNKNOWN|CLUSTERDOWN)/.test(dropped.message))
+      return dropped.message;
     for (const [i, query] of QUERIES.entries()) {
       const [old, fresh] = replies.slice(1 + 2 * i, 3 + 2 * i).map(foundKeys);
       if (old !== null && fresh !== null && old.join() !== fresh.join())
@@ -82,7 +87,7 @@ export async function describeOtherState(run: Run, server: Server, omitted = new
   const call = async (commands: Words[]) =>
     (await callAll(run, server.ip, [['READONLY'], ...commands], 5000))?.slice(1) ?? [];
   const [libraries, names] = await call([['FUNCTION', 'LIST', 'WITHCODE'], ['FT._LIST']]);
-  const indexes = Array.isArray(names) ? (names as string[]).sort() : [];
+  const indexes = Array.isArray(names) ? (names as string[]).filter((name) => name !== OWN_INDEX).sort() : [];
   const infos = await call(indexes.map((name) => ['FT.INFO', name]));
   const found = await call(indexes.flatMap((name) => QUERIES.map((query) => search(name, query))));
   // Keys that no query finds count too, because a hash is not indexed until its malformed field has expired.
