@@ -290,7 +290,7 @@ export class Run {
     return stopped === undefined ? null : `${stopped.name} does not serve`;
   }
 
-  /** As the guides say, a restart is needed after some errors of the disk, and after a replica had no memory for a write. */
+  /** As the guides say, some errors of the disk need a restart, and so does a replica that had no memory. */
   private restartAfterSystemErrors(): void {
     for (const { life, machine } of this.servers)
       if (life.hadDiskError || (life.hadMemoryError && life.acceptor!.stream.applyError.exists))

@@ -42,7 +42,7 @@ export function installSourceHooks(plants: readonly Plant[]): void {
   });
 }
 
-/** Makes a module drop its scratch buffers after each run. Whether one must grow would otherwise depend on earlier seeds. */
+/** Makes a module drop its scratch buffers after each run, so that their growth does not depend on earlier seeds. */
 function withFreshBuffers(source: string): string {
   const changed = source
     .replace(SCRATCH_VARIABLE, '$& resetAfterRun(() => void ($1 = $2));')

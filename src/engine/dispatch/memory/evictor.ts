@@ -256,7 +256,7 @@ export class Evictor implements ShardLimits {
     return general === 'none' || own === 'now' ? general : own;
   }
 
-  /** True on a replica and on a Raft member that leads no shard. Both store whatever their source has. */
+  /** True if this node follows another node in all shards, and so stores whatever that node has. */
   private get leavesEvictionToSource(): boolean {
     const { ctx } = this;
     if ((ctx.process[PROCESS.state] & STATE.replica) !== 0) return !this.evictsOnReplica;
