@@ -130,7 +130,14 @@ export class ConnectionPool<Connection extends PooledConnection> implements Pick
       if (this.shared.get(db)?.isClosed !== false) this.shared.set(db, this.connect(db));
       return this.send(this.shared.get(db)!, request, signal);
     }
-    return this.send(this.takeExclusive(db), request, signal);
+    const connection = this.takeExclusive(db);
+    try {
+      return this.send(connection, request, signal);
+    } catch (error) {
+      // The request was not sent, so no reply will return the connection to the idle list.
+      connection.onIdle();
+      throw error;
+    }
   }
 
   /**
