@@ -166,7 +166,7 @@ export class Dispatcher {
     const strategies = (this.strategies = new CommandStrategies({ ...deps, transactions, scripts, cleanup, uptimeMs }));
     const replies = (this.replies = new CommandReplies({ server, reply, calls, batch: executor.batch }));
     const runAgain = (session: Session, command: Command, args: Args): void =>
-      this.waiting.add(session, command, args, session.tracks);
+      this.waiting.addOwned(session, command, args, session.tracks);
     this.blocked.attach({ ...deps, replies, runAgain });
     const transport = (this.transport = new RingTransport(deps.rings));
     const onResult = (ring: Buffer, start: number): void => this.pipelineBatch.queued.sender.onResult(ring, start);

@@ -115,8 +115,12 @@ export class WaitingCommands {
    * tracked.
    */
   add(session: Session, command: Command, args: Args, tracks: boolean): void {
+    this.addOwned(session, command, this.copyArguments(args), tracks);
+  }
+
+  /** Works like `add` for arguments that the caller gives away, so it allocates no buffer that could be refused. */
+  addOwned(session: Session, command: Command, ownArgs: Args, tracks: boolean): void {
     const { latching, large } = this.deps.executor;
-    const ownArgs = this.copyArguments(args);
     session.park();
     this.items.push({
       session,
