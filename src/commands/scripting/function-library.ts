@@ -197,6 +197,7 @@ export function functionList(session: Session, args: Args, reply: ReplyWriter): 
   }
   const { scripting } = session.server;
   scripting.libraries.sync();
+  scripting.libraries.retryFailed();
   const names = [...scripting.store.libraries.keys()].filter((name) => pattern === null || fits(pattern, name));
   reply.array(names.length);
   for (const name of names) replyLibrary(session, name, withCode, reply);

@@ -208,7 +208,8 @@ export class LoadedLibraries {
     this.failures.set(name, { error, retryMs: nowMs + Math.max(MIN_RETRY_MS, (nowMs - beganMs) * RETRY_FACTOR) });
   }
 
-  private retryFailed(): void {
+  /** Loads the libraries again whose last load has failed, unless that was recently. No script may be running. */
+  retryFailed(): void {
     for (const [name, { retryMs }] of [...this.failures]) {
       if (this.engine().monotonicMs() >= retryMs) this.loadStored(name, this.known.get(name)!.code);
     }
