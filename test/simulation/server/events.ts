@@ -6,7 +6,7 @@ import type { PagePool } from '../../../native-free-shm/memory/page-pool.ts';
 import { POLICY } from '../../../src/storage/journal/journal-memory.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
-import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Request } from './history.ts';
 import { policyOf } from './oracles/recovery.ts';
 import { isBlocking } from './oracles/requests.ts';
@@ -30,6 +30,8 @@ export interface EventKind {
 }
 
 const RELOAD_TIMEOUT_MS = 45_000;
+const FATAL_REQUESTS = 3;
+const REPLY_WAIT_MS = 100;
 const GROUPS: readonly TopologyName[] = ['replicas', 'raft', 'cluster'];
 
 const drawDurationMs = (choice: SeededChoice): number =>
@@ -53,6 +55,15 @@ function crash(server: Server, choice: SeededChoice, losesPower: boolean): void 
   server.downMs = drawDurationMs(choice);
   if (losesPower) server.machine.losePower();
   else server.machine.process.end({ how: 'kill' });
+}
+
+/** Half of these crashes come right after a reply, when the least time has passed to make its data durable. */
+function crashFault(losesPower: boolean, victims: (run: Run, server: Server) => readonly Server[]): EventKind['run'] {
+  return async (run, server, choice) => {
+    for (let left = choice.chance(0.5) ? choice.between(1, 10) : 0; left > 0; left--)
+      await run.nextReply(REPLY_WAIT_MS);
+    if (run.isUnderLoad) for (const victim of victims(run, server)) crash(victim, choice, losesPower);
+  };
 }
 
 /** Crashes the server between two of its next system calls on files, which an operator's command may cause. */
@@ -122,12 +133,15 @@ async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): P
 /** Fails some of the allocations whose size a client controls. A small one stands for the same one at a large size. */
 async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Promise<void> {
   const lives = (choice.chance(0.5) ? run.servers : [server]).map(({ life }) => life).filter(({ isReady }) => isReady);
-  const [minBytes, chance] = [choice.one([1, 500]), choice.one([0.1, 0.3, 0.7])];
+  const [minBytes, chance] = [choice.one([1, 1, 500]), choice.one([0.1, 0.3, 0.7])];
+  const salt = choice.between(0, 2 ** 30);
   // Code may check for the sum of its buffers, and then allocate them in the same task.
   let promised = { task: 0, bytes: 0 };
   const refuses = (bytes: number, isCheck: boolean): boolean => {
-    if (promised.task !== run.scheduler.tasks) promised = { task: run.scheduler.tasks, bytes: 0 };
-    if (bytes > promised.bytes && bytes >= minBytes && choice.chance(chance)) return true;
+    if (promised.task !== run.scheduler.task) promised = { task: run.scheduler.task, bytes: 0 };
+    // No draw depends on an earlier one, because a module's scratch buffer may have grown in an earlier run.
+    const isDrawn = new SeededChoice(salt + 65_537 * run.scheduler.task + bytes).chance(chance);
+    if (bytes > promised.bytes && bytes >= minBytes && isDrawn) return true;
     promised.bytes = isCheck ? Math.max(promised.bytes, bytes) : Math.max(promised.bytes - bytes, 0);
     return false;
   };
@@ -140,19 +154,24 @@ async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Pr
 }
 
 /**
- * Lets one request kill each server that runs it, as a request does that exhausts the heap. A member may resend the
- * request once (docs/guide/raft.md), because it cannot know why its leader has died.
+ * Lets a few requests in turn kill each server that runs them, as a request does that exhausts the heap. A member may
+ * resend a request once (docs/guide/raft.md), because it cannot know why its leader has died.
  */
 async function sendFatalRequest(run: Run): Promise<void> {
   const { probe, history } = run;
   if (probe.isFatal !== null) return;
   let fatal: Request | undefined;
-  let deaths = 0;
+  let [deaths, left] = [0, FATAL_REQUESTS];
   probe.isFatal = (request, { server }) => {
     const connection = run.history.requests.filter(({ endpoint }) => endpoint === request.endpoint);
     // A blocked command is harmless, so it does not count the leaders that it outlives.
-    const isPlain = !request.unit.isOnce && !connection.some((one) => one.replies === null && isBlocking(one));
-    if (isPlain && request.endpoint?.peer.machine !== server.ip) fatal ??= request;
+    const isPlain =
+      !request.unit.isOnce &&
+      run.isPatient(request) &&
+      !connection.some((one) => one.replies === null && isBlocking(one));
+    const isNext = fatal === undefined || (left > 0 && !run.waitingRequests.includes(fatal));
+    if (isPlain && isNext && request.endpoint?.peer.machine !== server.ip)
+      [fatal, deaths, left] = [request, 0, left - 1];
     if (request !== fatal) return false;
     history.note(server.name, `dies in #${request.id}`);
     if (++deaths > 2 && request.attempts === 1) history.fail('liveness', `request #${request.id} kills a third leader`);
@@ -207,9 +226,12 @@ async function reload(run: Run, server: Server): Promise<void> {
 
 export const EVENTS = {
   // ---- faults
-  kill: fault((_, server, choice) => crash(server, choice, false)),
-  'power loss': fault((_, server, choice) => crash(server, choice, true)),
-  'power loss everywhere': fault((run, _, choice) => run.servers.map((server) => crash(server, choice, true)), GROUPS),
+  kill: fault(crashFault(false, (_, server) => [server])),
+  'power loss': fault(crashFault(true, (_, server) => [server])),
+  'power loss everywhere': fault(
+    crashFault(true, ({ servers }) => servers),
+    GROUPS,
+  ),
   'lost disk': fault((run, server) => run.topology.loseDisk!(server), ['replicas', 'raft']),
   'fatal request': fault(sendFatalRequest, ['raft']),
   'crash in file I/O': fault(crashInFiles),

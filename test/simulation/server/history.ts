@@ -143,6 +143,11 @@ export class History {
     return request;
   }
 
+  /** Returns true if a fault has delayed messages or threads at some time in a range. */
+  isDelayed(fromMs: number, toMs: number): boolean {
+    return this.delays.some(([from, to]) => from < toMs && to > fromMs);
+  }
+
   /** Opens a loss window. The caller must set its end. */
   allowLoss(includes: LossWindow['includes'] = () => true): LossWindow {
     const window = { fromSeq: this.nextSeq(), toSeq: Number.POSITIVE_INFINITY, includes };
@@ -178,8 +183,11 @@ export function outcomeOf({ replies, unit }: Request): Outcome {
  * Returns the execution whose reply the client got, or may have got. The request's other executions must have left no
  * trace, because nothing runs twice.
  */
-export function finalExecution({ executions, answeredSeq }: Request): Execution | undefined {
-  return executions.findLast(({ seq, isUndone }) => seq < answeredSeq && !isUndone);
+export function finalExecution(request: Request): Execution | undefined {
+  const { executions, answeredSeq } = request;
+  // After UNKNOWN, a request may still take effect later (docs/guide/consistency.md).
+  const mayCount = (seq: number): boolean => seq < answeredSeq || outcomeOf(request) === 'unknown';
+  return executions.findLast(({ seq, isUndone }) => !isUndone && mayCount(seq));
 }
 
 /** Returns what the oracles may assume about an execution's changes: they must, may or must not last. */

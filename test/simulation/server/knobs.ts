@@ -19,6 +19,8 @@ export const knobs = {
   grownForBytes: 0,
   /** Returns true if the operating system denies the running thread more shared memory. */
   refusesMemory: (): boolean => false,
+  /** Returns true if another thread seems to hold a latch during the running thread's first attempt to acquire it. */
+  losesLatch: (): boolean => false,
 };
 
 const plant = (file: string, text: string, replacement: string): Plant => ({ file, text, replacement });
@@ -48,6 +50,12 @@ export const KNOB_PLANTS: readonly Plant[] = [
     'src/server/net/unparsed-input.ts',
     'if (this.buf === null || this.end + length >',
     "if (knobs.refusesBuffer(length)) throw new RangeError('Array buffer allocation failed')",
+  ),
+  before('src/storage/shard/latch-set.ts', 'if (!(spins ?', 'if (spins && knobs.losesLatch()) return false'),
+  before(
+    'src/engine/dispatch/command-latches.ts',
+    'if (!(shares ? latch.tryShare()',
+    'if (knobs.losesLatch()) return this.giveUp()',
   ),
   before('src/resp/reply-writer.ts', 'const maxSize = this.max +', 'knobs.grownForBytes = bytes'),
   plant('native-free-shm/memory/pool-segments.ts', '[OPEN] = 1;', '[OPEN] = knobs.firstSegment;'),

@@ -93,6 +93,15 @@ const AFTER_EVENT_MS = [
   [1500, 3000],
 ];
 
+/** These features displace no setting and no command, so they hide nothing, and half of the seeds have each. */
+const FREE_FEATURES: readonly Feature[] = [
+  'tiny thresholds',
+  'old counters',
+  'preemption',
+  'contention',
+  'queue workers',
+];
+
 /** The limit of a round. Several short seeds find more than one long seed. */
 const MAX_UNITS = 400;
 
@@ -102,18 +111,18 @@ const kindOf = (name: EventName): EventKind => EVENTS[name];
 export function drawPlan(seed: number, payloads: Payloads): Plan {
   const choice = new SeededChoice(seed);
   const topology = TOPOLOGY_NAMES[seed % TOPOLOGY_NAMES.length];
-  const events = drawEvents(choice, topology);
+  const application = choice.one(APPLICATIONS);
+  const events = drawEvents(choice, topology, [...TOPOLOGIES[topology].usualEvents, ...application.events]);
   // An embedded server cannot be a member of a group or a node of a cluster.
   const isPossible = (name: Feature): boolean => name !== 'library' || ['single', 'replicas'].includes(topology);
-  const stressed = choice.one(APPLICATIONS);
   const needed = events.flatMap((name) => kindOf(name).needs ?? []);
-  const features = drawFeatures(choice, [...stressed, ...needed]).filter(isPossible);
+  const features = drawFeatures(choice, [...application.features, ...needed]).filter(isPossible);
   const settings = TOPOLOGIES[topology].configure(choice, () => drawServerSettings(choice, features));
   const isSplit = topology === 'cluster' || Number(settings[0]['raft-regions'] ?? 1) > 1;
   const layout = { isSplit, hasDatabases: topology !== 'cluster' };
-  const units = new UnitGenerator(choice, payloads, { features, stressed }, layout);
+  const units = new UnitGenerator(choice, payloads, { features, application }, layout);
   const clients = Array.from({ length: choice.between(2, 6) }, () => units.client());
-  const consumers = Array.from({ length: units.draws('blocking', 0.4) ? choice.between(2, 5) : 0 }, (_, home) =>
+  const consumers = Array.from({ length: units.has('queue workers') ? choice.between(2, 5) : 0 }, (_, home) =>
     units.consumer(home),
   );
   const drawConsumerSteps = (): Step[] =>
@@ -138,21 +147,20 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
   };
 }
 
-function drawEvents(choice: SeededChoice, topology: TopologyName): EventName[] {
+function drawEvents(choice: SeededChoice, topology: TopologyName, usual: readonly EventName[]): EventName[] {
   const share = choice.one([0.1, 0.25, 0.5]);
   return (Object.keys(EVENTS) as EventName[]).flatMap((name) => {
     if (kindOf(name).topologies?.includes(topology) === false) return [];
-    const isUsual = TOPOLOGIES[topology].usualEvents.includes(name);
-    return choice.chance(isUsual ? 0.5 : share) ? Array(isUsual ? 2 : 1).fill(name) : [];
+    // An event that is listed several times is more usual.
+    const weight = usual.filter((one) => one === name).length;
+    return choice.chance(weight === 0 ? share : 1 - 0.4 ** weight) ? Array(1 + weight).fill(name) : [];
   });
 }
 
 function drawFeatures(choice: SeededChoice, wanted: readonly Feature[]): Feature[] {
   const share = choice.one([0.1, 0.2, 0.5]);
-  // These features change no setting and no command, so they hide nothing.
-  const isFree = (name: Feature): boolean => name === 'tiny thresholds' || name === 'old counters';
   return [...SERVER_FEATURES, ...CLIENT_FEATURES].filter((name) =>
-    choice.chance(wanted.includes(name) ? 0.85 : isFree(name) ? 0.5 : share),
+    choice.chance(wanted.includes(name) ? 0.85 : FREE_FEATURES.includes(name) ? 0.5 : share),
   );
 }
 
@@ -160,7 +168,7 @@ function drawMachine(choice: SeededChoice): MachineTraits {
   return {
     cores: choice.one([1, 4, 8]),
     syncMs: choice.one([0.3, 2, 15]),
-    readAheadBytes: choice.one([2 ** 8, 2 ** 20]),
+    readAheadBytes: choice.one([2 ** 4, 2 ** 8, 2 ** 20]),
   };
 }
 

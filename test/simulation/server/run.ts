@@ -16,6 +16,7 @@ import { checkRecovery } from './oracles/recovery.ts';
 import { checkDepartures, checkOrder, checkWatches, checkWholeTransactions, isBlocking } from './oracles/requests.ts';
 import type { Twin } from './oracles/twin.ts';
 import { isServersOwn, parseKeyId } from './oracles/values.ts';
+import { WaiterWatch } from './oracles/waiters.ts';
 import type { Plan, Round, Settings, Step } from './plan.ts';
 import { type Life, Server, type SettingsPeriod } from './server.ts';
 import { applyThresholds } from './thresholds.ts';
@@ -25,8 +26,8 @@ import { Client } from './workload/client.ts';
 import { callAll } from './workload/connection.ts';
 import { LibraryClient } from './workload/library-client.ts';
 import { QUIET_SETTINGS } from './workload/settings.ts';
-import { single } from './workload/units.ts';
-import { Machine } from './world/machine.ts';
+import { PATIENT_MS, single } from './workload/units.ts';
+import { Machine, THREADS } from './world/machine.ts';
 import { Network } from './world/network.ts';
 import { EventLoop, Scheduler } from './world/scheduler.ts';
 
@@ -34,6 +35,11 @@ import { EventLoop, Scheduler } from './world/scheduler.ts';
 const LIVENESS_MS = 60_000;
 /** Retransmissions and blocked threads outlast their fault by up to this long. */
 const AFTERMATH_MS = 600;
+const SHORT_PREEMPTION_MS = 5;
+/** During an event, some operations last long enough for the event to have its effects meanwhile. */
+const LONG_PREEMPTION_MS = 1500;
+/** How often the blocked clients are checked during the load. */
+const WAITER_CHECK_MS = 100;
 const CALL_TIMEOUT_MS = 5000;
 /** After this time, an operator restarts a server that has not recovered from an error of its disk. */
 const RESTART_AFTER_MS = 5000;
@@ -59,8 +65,12 @@ export class Run {
   private readonly events = new Set<Promise<unknown>>();
   private readonly sleepers = new Set<() => void>();
   private readonly settledListeners: (() => void)[] = [];
+  private readonly replyListeners: (() => void)[] = [];
   private readonly configuring = new Set<Server>();
   private readonly checkedLives = new Set<Life>();
+  private readonly races: SeededChoice;
+  /** The probability that an attempt to acquire a latch fails. */
+  private readonly contention: number;
   private checkedRequests = 0;
 
   constructor(plan: Plan, twin: Twin) {
@@ -84,6 +94,9 @@ export class Run {
     });
     this.topology = new TOPOLOGIES[plan.topology](this);
     this.clients = plan.clients.map((client, i) => new Client(this, `client ${i + 1}`, client));
+    this.races = new SeededChoice(fork());
+    this.contention = plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0;
+    if (plan.features.includes('preemption')) this.probe.afterWriteInBatch = (life) => this.preempt(life, this.races);
   }
 
   /** Runs the plan to its end or to its first failure. It must not be called from a microtask. */
@@ -100,6 +113,15 @@ export class Run {
   /** The oldest unanswered request of each connection, unless its server has lost power. */
   get waitingRequests(): Request[] {
     return this.clients.flatMap((client) => client.waiting).filter(({ endpoint }) => !endpoint!.peer.isForgotten);
+  }
+
+  /** Returns true if the client of a request waits for the reply as long as the run lasts. */
+  isPatient({ client }: Request): boolean {
+    return this.clients.find(({ name }) => name === client)?.plan.timeoutMs === PATIENT_MS;
+  }
+
+  losesLatch(): boolean {
+    return this.contention > 0 && this.probe.currentLife()?.isReady === true && this.races.chance(this.contention);
   }
 
   nameOf(ip: string): string {
@@ -155,6 +177,15 @@ export class Run {
       this.sleepers.add(resolve);
       if (ms !== Infinity || !this.isUnderLoad) this.loop.after(this.isUnderLoad ? ms : 0, resolve);
     });
+  }
+
+  /** Resolves when a client has received a reply, or after `ms`. */
+  nextReply(ms: number): Promise<void> {
+    return Promise.race([this.sleep(ms), new Promise<void>((resolve) => this.replyListeners.push(resolve))]);
+  }
+
+  onReply(): void {
+    for (const listener of this.replyListeners.splice(0)) listener();
   }
 
   afterSettling(listener: () => void): void {
@@ -223,12 +254,18 @@ export class Run {
     }
     const beganMs = this.scheduler.nowMs;
     this.isUnderLoad = true;
+    void this.watchWaiters();
     for (const step of steps) {
       const leftMs = beganMs + step.atMs - this.scheduler.nowMs;
       if (leftMs > 0) await this.loop.pause(leftMs);
       this.runStep(step);
     }
     await this.loop.pause(50);
+  }
+
+  private async watchWaiters(): Promise<void> {
+    const watch = new WaiterWatch(this);
+    for (; this.isUnderLoad; await this.sleep(WAITER_CHECK_MS)) watch.check();
   }
 
   private runStep(step: Step): void {
@@ -258,6 +295,19 @@ export class Run {
     this.events.add(event);
   }
 
+  /** Lets the threads of the journals, of Raft and of the cluster bus act in the middle of an operation. */
+  private preempt({ server }: Life, choice: SeededChoice): void {
+    const { scheduler, history } = this;
+    const loop = scheduler.current!;
+    if (!loop.isExclusive || scheduler.blockedThreads > 0 || choice.chance(0.5)) return;
+    const isLong = this.events.size > 0 && choice.chance(0.15);
+    const ms = (isLong ? LONG_PREEMPTION_MS : SHORT_PREEMPTION_MS) * choice.fraction();
+    history.note(server.name, `is preempted for ${ms.toFixed(1)} ms`, 'data');
+    history.delays.push([scheduler.nowMs, scheduler.nowMs + ms]);
+    scheduler.preempt(ms);
+    THREADS.get(loop)!.mustRun();
+  }
+
   /** Ends all faults, and waits until the servers work and the clients are answered. */
   private async repair(): Promise<void> {
     this.isUnderLoad = false;
@@ -267,7 +317,6 @@ export class Run {
     await Promise.all(this.events);
     for (const server of this.servers) server.start();
     await this.settle();
-    for (const server of this.servers) await this.repeatFailedSave(server);
     await this.until('the replies', () => this.findWaitingClient());
     for (const client of this.clients) client.leave('close');
     // A client that has vanished is noticed only by TCP keepalive.
@@ -281,7 +330,10 @@ export class Run {
   }
 
   private async settle(): Promise<void> {
-    await this.until('the servers', async () => this.findStoppedServer() ?? (await this.topology.settle()));
+    await this.until('the servers', async () => {
+      for (const server of this.servers) await this.repeatFailedSave(server);
+      return this.findStoppedServer() ?? (await this.topology.settle());
+    });
     for (const listener of this.settledListeners.splice(0)) listener();
   }
 
@@ -290,10 +342,13 @@ export class Run {
     return stopped === undefined ? null : `${stopped.name} does not serve`;
   }
 
-  /** As the guides say, some errors of the disk need a restart, and so does a replica that had no memory. */
+  /**
+   * As the guides say, some errors of the disk need a restart, and so does a replica that had no memory. As in Redis, a
+   * server whose last save fails ignores SIGTERM.
+   */
   private restartAfterSystemErrors(): void {
     for (const { life, machine } of this.servers)
-      if (life.hadDiskError || (life.hadMemoryError && life.acceptor!.stream.applyError.exists))
+      if (life.hadDiskError || (life.hadMemoryError && (life.isStopping || life.acceptor!.stream.applyError.exists)))
         machine.process?.end({ how: 'kill' });
   }
 
@@ -404,8 +459,9 @@ export class Run {
   private async restartAll(): Promise<void> {
     const choice = new SeededChoice(this.plan.seed + 1);
     for (const server of this.servers) {
-      if (choice.chance(0.3)) await this.call(server, 'BGREWRITEAOF');
-      await this.loop.pause(choice.one([0, 100]));
+      const rewrites = choice.chance(0.5);
+      if (rewrites) await this.call(server, 'BGREWRITEAOF');
+      await this.loop.pause(choice.one(rewrites ? [0, 100, 500, 500] : [0, 100]));
       if (choice.chance(0.5)) server.stop();
       else server.machine.process?.end({ how: 'kill' });
     }

@@ -48,20 +48,20 @@ const FATAL_ALLOCATIONS = [
   // Raft log entries and undo logs may terminate the server (docs/guide/memory.md).
   /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log|PartCollector\.add .*\n.*EntryApplier/,
   // So may the argument list of a queued command.
-  /Args\.grow .*\n.*Transaction\.load /,
+  /Args\.grow .*\n.*Transaction\.load |RuleLimits\.fullLimit .*\n.*\n.*Transactions\.refusesByMemoryRule /,
   // So may the copy of a key name. Only such a name makes an invalidation large, since it covers one slice of events.
   /ReplyWriter\.\w+ .*\n.*TrackingClients\./,
   / at (afterWaiting|SteppedCopies\.execute) /,
   // Staged replication records are checked before the write from 4 MiB on, and one of unknown size may be fatal.
-  /ReplyWriter\.\w+ .*StreamSink\./s,
+  /(ReplyWriter\.\w+|Args\.grow) .*StreamSink\./s,
   // The first buffer of a ReplyWriter has a fixed size far below 8 MiB, except for the text of a server-sent event.
   /new ReplyWriter .*\n(?!.*event-streams)/,
   // A ReplyWriter replaces a buffer that it gives away or drops with one of 256 KiB.
   /ReplyWriter\.replace .*\n.*ReplyWriter\.(takeOver|rewind) /,
   // The event log's smallest read buffer, which is checked as three copies of 128 KiB. A reader cannot do without it.
   /^Error: 393216 bytes\n.*EventLog\.reserveFor/s,
-  // Args begins with space for a few arguments, and a LatchSet has one byte for each shard.
-  /^Error: (\d{1,2}|256) bytes\n.*new (Args|LatchSet) /s,
+  // Args and TextBuffer begin with space for a few items, and a LatchSet has one byte for each shard.
+  /^Error: (\d{1,2}|256) bytes\n.*new (Args|TextBuffer|LatchSet) /s,
   // One step of a slot's deletion or migration has few keys.
   /SlotIndex\.entries .*\n.*features\/(migrate|cluster\/slot-migration)/,
   // The first buffer of a file reader has at most 1 MiB.
@@ -114,6 +114,7 @@ function simulateNow(plan: Plan): Result {
   knobs.firstSegment = plan.counterLimit === 0 ? 1 : 32;
   knobs.refusesBuffer = (bytes, isCheck = false) => refusesBuffer(run, bytes, isCheck);
   knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
+  knobs.losesLatch = () => run.losesLatch();
   try {
     run.execute();
   } finally {
@@ -121,7 +122,7 @@ function simulateNow(plan: Plan): Result {
     process.nextTick = nextTick;
     Atomics.wait = wait;
     applyThresholds({});
-    knobs.refusesMemory = knobs.refusesBuffer = () => false;
+    knobs.refusesMemory = knobs.refusesBuffer = knobs.losesLatch = () => false;
     forgetServers();
   }
   return {
@@ -141,7 +142,7 @@ function refusesBuffer({ probe, history }: Run, bytes: number, isCheck: boolean)
   const life = probe.currentLife();
   if (!life?.refusesBuffer) return false;
   const stack = new Error(`${bytes} bytes`).stack!;
-  // A ScoreCollector cannot be reset between runs, so its growth depends on earlier seeds and must draw nothing.
+  // A ScoreCollector cannot be reset between runs, so its growth depends on earlier seeds.
   if (stack.includes('ScoreCollector.') || !life.refusesBuffer(bytes, isCheck)) return false;
   // Short writes end a batch long before its buffer is large.
   if (stack.includes('ReplyWriter.grow') && knobs.grownForBytes < MIN_LONG_WRITE_BYTES) return false;

@@ -41,7 +41,7 @@ export async function findLeak(run: Run, server: Server): Promise<string | null>
   // The operator has a connection, and the library has a pool of them.
   const own = 1 + (run.plan.features.includes('library') ? LIBRARY_CONNECTIONS : 0);
   if (Number(info['connected_clients']) > own + MAX_SOCKETS_PER_PEER * (run.servers.length - 1))
-    return `connected_clients is ${info['connected_clients']}`;
+    return `connected_clients is ${info['connected_clients']}:\n${await run.call(server, 'CLIENT', 'LIST')}`;
   const held = ['blocked_clients', 'watching_clients', 'pubsub_clients', 'tracking_clients'].find(
     (name) => Number(info[name]) > 0,
   );

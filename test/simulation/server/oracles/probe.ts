@@ -8,6 +8,7 @@
 import type { Command } from '../../../../src/engine/api/command.ts';
 import type { DataHandler } from '../../../../src/engine/api/command-spec.ts';
 import { OperationContext } from '../../../../src/engine/api/operation-context.ts';
+import type { CommandInfo } from '../../../../src/engine/api/spec/command-info.ts';
 import { FLAG } from '../../../../src/engine/api/spec/spec.ts';
 import { ShardRouter } from '../../../../src/engine/dispatch/shard-router.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
@@ -46,6 +47,8 @@ export class Probe {
   readonly writes = new Map<string, number>();
   /** Returns true if a request kills the process that is about to run it. */
   isFatal: ((request: Request, life: Life) => boolean) | null = null;
+  /** Called after each write of a transaction or a script, under its latches. */
+  afterWriteInBatch = (_life: Life): void => {};
   private readonly history: History;
   private readonly scheduler: Scheduler;
   private readonly choice: SeededChoice;
@@ -143,7 +146,9 @@ export class Probe {
     const after = read();
     for (const id of new Set([...before.keys(), ...after.keys()]))
       this.access(execution, id, ABSENT).after = after.get(id) ?? ABSENT;
-    if (ctx.dirty > 0) execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
+    if (ctx.dirty === 0) return;
+    execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
+    if (ctx.isBatch) this.afterWriteInBatch(life);
   }
 
   /** Records a deletion outside of a handler: an eviction, a step of FT.DROPINDEX with DD, or the end of a move. */
@@ -159,7 +164,7 @@ export class Probe {
 
   endOperation(isUndone: boolean): void {
     for (const execution of this.unpublished.splice(0))
-      execution.isUndone = isUndone && execution.task === this.scheduler.tasks;
+      execution.isUndone = isUndone && execution.task === this.scheduler.task;
   }
 
   /** Returns the process whose thread is running, or null. */
@@ -169,21 +174,30 @@ export class Probe {
     return thread === undefined ? null : LIVES.get(thread.process)!;
   }
 
+  /** Returns the request of a command that a server holds. */
+  requestOf(command: CommandInfo, args: Args): Request | undefined {
+    return this.partOf(command, args)?.request;
+  }
+
   /** Ends the running process, and unwinds the stack of its thread. */
   private kill({ process }: Life): void {
     process.end({ how: 'kill' });
     THREADS.get(this.scheduler.current!)!.mustRun();
   }
 
-  /** Returns the execution that this call continues, or begins a new one. */
-  private executionOf(life: Life, ctx: OperationContext, command: Command, args: Args): Execution {
+  private partOf(command: CommandInfo, args: Args): Part | undefined {
     const words = Array.from({ length: Math.min(args.count, COMPARED_WORDS) }, (_, i) =>
       args.buf.toString('latin1', args.starts[i], Math.min(args.ends[i], args.starts[i] + COMPARED_BYTES)),
     );
-    const part = this.parts.get(identityOf(words, command.parent === null && (command.flagBits & FLAG.blocking) !== 0));
+    return this.parts.get(identityOf(words, command.parent === null && (command.flagBits & FLAG.blocking) !== 0));
+  }
+
+  /** Returns the execution that this call continues, or begins a new one. */
+  private executionOf(life: Life, ctx: OperationContext, command: Command, args: Args): Execution {
+    const part = this.partOf(command, args);
     if (part === undefined) return this.begin(null, life, ctx);
     const last = part.request.executions.at(-1);
-    const continues = last?.task === this.scheduler.tasks && !last.isUndone && !this.indexes.get(last)!.has(part.index);
+    const continues = last?.task === this.scheduler.task && !last.isUndone && !this.indexes.get(last)!.has(part.index);
     const execution = continues ? last : this.begin(part.request, life, ctx);
     this.indexes.set(execution, (this.indexes.get(execution) ?? new Set<number>()).add(part.index));
     return execution;
@@ -195,7 +209,7 @@ export class Probe {
       request,
       life,
       seq: history.nextSeq(),
-      task: scheduler.tasks,
+      task: scheduler.task,
       atMs: scheduler.nowMs,
       connectedMs: ctx.session === null ? -Infinity : scheduler.nowMs - (ctx.monotonicMs - ctx.session.createdMs),
       serverMs: ctx.nowMs,

@@ -2,7 +2,7 @@
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
 import { type Execution, fateOf, finalExecution, type History, isRaftWatch, type Request } from '../history.ts';
-import type { Server } from '../server.ts';
+import type { Life, Server } from '../server.ts';
 import type { Endpoint } from '../world/network.ts';
 import type { Twin } from './twin.ts';
 import { ABSENT } from './values.ts';
@@ -65,9 +65,7 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const entry = servers.find(({ ip }) => ip === socket.machine)!;
     const blocked = request.executions.findLast(({ hasBlocked, life }) => hasBlocked && life === run.life);
     const electionMs = Number(entry.settings['raft-election-timeout']);
-    const { startMs, endMs: diedMs } = entry.lives.find(({ endSeq }) => endSeq > request.sentSeq) ?? entry.life;
-    const isDelayed = (sinceMs: number): boolean =>
-      history.delays.some(([from, to]) => from < run.atMs && to > sinceMs);
+    const { startMs } = entryLifeOf(request, servers);
     const { sawDepartureMs } = socket;
     const waitsSinceMs = Math.max(progressMs.get(socket) ?? socket.firstInputMs, request.sentMs);
     // A member that has started since cannot tell the loss from a leader that has yet to contact it.
@@ -78,24 +76,40 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
       run.connectedMs > Math.max(sawDepartureMs, waitsSinceMs) + FORWARDING_MS &&
       (hasLostLeader || run.atMs > waitsSinceMs + 2 * electionMs);
     if (!isLate) progressMs.set(socket, run.atMs);
+    const absence = blocked === undefined ? null : findAbsence(request, run.atMs, history, servers);
     let problem = '';
     // As in Redis, the requests that arrive together with the end of the input still run.
     if (isBlocking(request) && entry === run.life.server && socket.sawDepartureTask < run.task)
       problem = 'was served after its client had left';
-    else if (
-      blocked !== undefined &&
-      run.atMs > sawDepartureMs + FORWARDING_MS &&
-      !isDelayed(sawDepartureMs) &&
-      diedMs > run.atMs
-    )
-      problem = 'was served long after its client had left another member';
-    else if (blocked !== undefined && run.atMs > diedMs + UNREACHABLE_ELECTIONS * electionMs && !isDelayed(diedMs))
-      problem = `was served long after ${entry.name} had died`;
-    else if (isLate && run.life.server !== entry && !isDelayed(run.connectedMs - FORWARDING_MS))
+    else if (absence !== null) problem = `was served long after ${absence}`;
+    else if (isLate && run.life.server !== entry && !history.isDelayed(run.connectedMs - FORWARDING_MS, run.atMs))
       problem = 'was sent to a new leader long after its client had left';
     if (problem !== '' && hasChanged(run, twin, run.horizonMs))
       history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
   }
+}
+
+/** Returns the reason why every server must know at `atMs` that a blocked request has no client, or null. */
+export function findAbsence(
+  request: Request,
+  atMs: number,
+  history: History,
+  servers: readonly Server[],
+): string | null {
+  const { server, endMs } = entryLifeOf(request, servers);
+  const { sawDepartureMs } = request.endpoint!.peer;
+  const electionMs = Number(server.settings['raft-election-timeout']);
+  if (atMs > sawDepartureMs + FORWARDING_MS && !history.isDelayed(sawDepartureMs, atMs) && endMs > atMs)
+    return `its client had left ${server.name}`;
+  if (atMs > endMs + UNREACHABLE_ELECTIONS * electionMs && !history.isDelayed(endMs, atMs))
+    return `${server.name} had died`;
+  return null;
+}
+
+/** Returns the process to which the client has sent the request. */
+function entryLifeOf({ endpoint, sentSeq }: Request, servers: readonly Server[]): Life {
+  const entry = servers.find(({ ip }) => ip === endpoint!.peer.machine)!;
+  return entry.lives.find(({ endSeq }) => endSeq > sentSeq) ?? entry.life;
 }
 
 /** A transaction or a script that has begun to write must run to its end (docs/guide/server.md). */

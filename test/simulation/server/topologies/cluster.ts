@@ -1,6 +1,6 @@
 /** A Redis Cluster of three masters, some of which have a replica. Slots move in both ways that Skein has. */
 import { SLOTS } from '../../../../src/storage/keyspace/slot.ts';
-import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { ReplyError } from '../../../support/reply-reader.ts';
 import type { LossWindow } from '../history.ts';
 import { mayLose } from '../oracles/recovery.ts';
@@ -15,8 +15,10 @@ import { REPLICATION_SETTINGS } from './replicas.ts';
 import { allowLossOf } from './single.ts';
 
 const MASTERS = 3;
-const STEP_MS = 150;
-const TAG_SLOTS = [...'abcd'].map(slotOfKey);
+/** The pauses between the steps of a move by keys. A real reshard takes long, so clients meet the open slot. */
+const STEP_MS = [100, 1000, 3000];
+/** Each hash tag occurs about as often as in the workload. */
+const TAG_SLOTS = [...'aaaabbbc'].map(slotOfKey);
 
 /** A line of CLUSTER NODES. */
 interface NodeLine {
@@ -29,7 +31,7 @@ interface NodeLine {
 }
 
 export class Cluster implements Topology {
-  static readonly usualEvents = ['change the shape', 'failover'] as const;
+  static readonly usualEvents = ['change the shape', 'change the shape', 'refused buffers', 'failover'] as const;
   readonly seesAllKeys = false;
   private readonly run: Run;
   /** The nodes, as the last successful `settle` saw them. */
@@ -38,7 +40,7 @@ export class Cluster implements Topology {
   private window: LossWindow | null = null;
   private isMoving = false;
   /** A slot that the operator has begun to move key by key, and must finish. */
-  private openMove: { slot: number; source: Server; target: Server } | null = null;
+  private openMove: { slot: number; source: Server; target: Server; stepMs: number } | null = null;
 
   constructor(run: Run) {
     this.run = run;
@@ -63,10 +65,11 @@ export class Cluster implements Topology {
   async form(): Promise<void> {
     const { run } = this;
     const { servers } = run;
-    const bound = (master: number): number => Math.floor((master * SLOTS) / MASTERS);
+    // Before a scale-out, one master has nearly all slots, and so keys in several of its shards.
+    const bounds = new SeededChoice(run.plan.seed + 3).chance(0.5) ? [0, 5461, 10922, SLOTS] : [0, 16000, 16200, SLOTS];
     for (const [i, server] of servers.entries()) {
       await run.call(server, 'CLUSTER', 'SET-CONFIG-EPOCH', String(i + 1));
-      if (i < MASTERS) await run.call(server, 'CLUSTER', 'ADDSLOTSRANGE', String(bound(i)), String(bound(i + 1) - 1));
+      if (i < MASTERS) await run.call(server, 'CLUSTER', 'ADDSLOTSRANGE', String(bounds[i]), String(bounds[i + 1] - 1));
       for (const other of servers.slice(0, i)) await run.call(server, 'CLUSTER', 'MEET', other.ip, String(PORT));
     }
     await run.until('the nodes to meet', () => this.settle());
@@ -149,14 +152,14 @@ export class Cluster implements Topology {
     const [source, target] = [owner, other].map((node) => run.servers.find(({ ip }) => ip === node?.ip));
     if (source !== undefined && target !== undefined) {
       // A failover during a move by keys needs a repair that only a person can judge, so that way needs no replicas.
-      if (run.servers.length > MASTERS || choice.chance(0.6))
+      if (run.servers.length > MASTERS || choice.chance(0.5))
         await run.call(source, 'CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', String(slot), String(slot), 'NODE', other!.id);
-      else await this.beginMove(slot, source, target);
+      else await this.beginMove(slot, source, target, choice.one(STEP_MS));
     }
     this.isMoving = false;
   }
 
-  private async beginMove(slot: number, source: Server, target: Server): Promise<void> {
+  private async beginMove(slot: number, source: Server, target: Server, stepMs: number): Promise<void> {
     const jobs = await Promise.all(
       this.run.servers.map((server) => this.run.call(server, 'CLUSTER', 'GETSLOTMIGRATIONS')),
     );
@@ -164,14 +167,14 @@ export class Cluster implements Topology {
       /success|failed|cancelled/.test(String((job as Map<string, string>).get('state')));
     const owner = (await this.nodesOf(source)).find(({ slots }) => slots.some((range) => contains(range, slot)));
     if (!jobs.every((list) => Array.isArray(list) && list.every(hasEnded)) || owner?.ip !== source.ip) return;
-    this.openMove = { slot, source, target };
+    this.openMove = { slot, source, target, stepMs };
     await this.finishMove();
   }
 
   /** Works like `redis-cli --cluster reshard`, and can be repeated after a failure. Returns true once it is done. */
   private async finishMove(): Promise<boolean> {
     const { run } = this;
-    const { source, target } = this.openMove!;
+    const { source, target, stepMs } = this.openMove!;
     const slot = String(this.openMove!.slot);
     const owns = async (server: Server) =>
       (await this.nodesOf(server)).some(
@@ -186,8 +189,7 @@ export class Cluster implements Topology {
       )
         return false;
       for (;;) {
-        // A real reshard takes long, so clients meet the open slot.
-        await run.sleep(STEP_MS);
+        await run.sleep(stepMs);
         const keys = await run.call(source, 'CLUSTER', 'GETKEYSINSLOT', slot, '3');
         if (!Array.isArray(keys)) return false;
         if (keys.length === 0) break;

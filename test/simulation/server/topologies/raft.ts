@@ -23,7 +23,14 @@ const GROUP_SETTINGS = {
 };
 
 export class RaftGroup implements Topology {
-  static readonly usualEvents = ['kill', 'power loss', 'partition', 'failover', 'replace a member'] as const;
+  static readonly usualEvents = [
+    'kill',
+    'power loss',
+    'partition',
+    'failover',
+    'replace a member',
+    'fatal request',
+  ] as const;
   readonly seesAllKeys: boolean;
   private readonly run: Run;
   private lastLeader: Server;

@@ -19,7 +19,13 @@ export function allowLossOf(life: Life, history: History): void {
 }
 
 export class SingleServer implements Topology {
-  static readonly usualEvents = ['crash in file I/O', 'refused buffers', 'busy latches', 'CLIENT PAUSE'] as const;
+  static readonly usualEvents = [
+    'power loss',
+    'crash in file I/O',
+    'refused buffers',
+    'busy latches',
+    'CLIENT PAUSE',
+  ] as const;
   readonly seesAllKeys = true;
   private readonly run: Run;
 

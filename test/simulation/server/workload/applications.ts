@@ -2,18 +2,39 @@
  * The kinds of application that a seed imitates. Most defects need several features of one kind together, and often.
  * If each feature were drawn on its own, few seeds would have them all.
  */
+import type { EventName } from '../events.ts';
 import type { Feature } from '../plan.ts';
 
-const QUEUE: readonly Feature[] = ['blocking', 'departures'];
+export interface Application {
+  /** The features that it uses heavily. */
+  readonly features: readonly Feature[];
+  /** The events that are most likely to harm it. */
+  readonly events: readonly EventName[];
+  /** The types of its keys. By default they are drawn. */
+  readonly types?: readonly string[];
+}
 
-/** The features that each application uses heavily. Queues occur twice, because they lose data in the most ways. */
-export const APPLICATIONS: readonly (readonly Feature[])[] = [
+const QUEUE: Application = {
+  features: ['blocking', 'queue workers', 'departures'],
+  events: ['power loss', 'CLIENT PAUSE'],
+};
+
+/** Queues occur several times, because they lose data in the most ways. */
+export const APPLICATIONS: readonly Application[] = [
   QUEUE,
   QUEUE,
-  ['maxmemory', 'memory rules', 'large values', 'expiry', 'transactions', 'scripts'],
-  ['transactions', 'scripts', 'WATCH', 'CLIENT ONCE'],
-  ['search', 'large values'],
-  ['pub/sub', 'keyspace events', 'tracking', 'many keys'],
-  ['library', 'blocking'],
-  [],
+  { features: ['blocking', 'queue workers', 'large values'], events: ['refused buffers', 'refused buffers'] },
+  {
+    features: ['maxmemory', 'memory rules', 'large values', 'expiry', 'transactions', 'scripts'],
+    events: ['refused memory'],
+  },
+  {
+    features: ['transactions', 'scripts', 'WATCH', 'CLIENT ONCE', 'preemption'],
+    events: ['full disk', 'failed syncs'],
+  },
+  { features: ['search', 'large values'], events: ['refused buffers'], types: ['hash', 'json'] },
+  { features: ['pub/sub', 'keyspace events', 'tracking', 'many keys'], events: ['failover'] },
+  { features: ['library', 'blocking'], events: [] },
+  { features: ['durability rules', 'databases'], events: ['kill', 'power loss', 'restart'] },
+  { features: ['tiny thresholds'], events: ['refused buffers', 'BGREWRITEAOF'], types: ['json'] },
 ];

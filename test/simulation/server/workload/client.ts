@@ -163,6 +163,7 @@ export class Client {
       return void (request.replies = null);
     request.answeredSeq = history.nextSeq();
     request.answeredMs = scheduler.nowMs;
+    this.run.onReply();
   }
 }
 
@@ -221,11 +222,12 @@ class Link {
     this.messages.add(text);
   }
 
-  /** A command creates a key at most once. */
+  /** A command creates a key at most once, and so does each move of its slot. */
   private countCreation(key: string): void {
     const count = (this.creations.get(key) ?? 0) + 1;
     this.creations.set(key, count);
-    if (count > (this.run.probe.writes.get(key) ?? Infinity) && !isServersOwn(keyId(0, key)))
+    const moves = this.run.plan.topology === 'cluster' ? (this.run.history.events.get('change the shape') ?? 0) : 0;
+    if (count > (this.run.probe.writes.get(key) ?? Infinity) + moves && !isServersOwn(keyId(0, key)))
       this.run.history.fail(
         'pub/sub',
         `${this.client.name} got the event "new" for ${key} more often than it was written`,

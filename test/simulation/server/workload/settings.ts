@@ -19,7 +19,7 @@ const ALWAYS_DRAWN: Alternatives = {
   appendfsync: ['always', 'always', 'everysec', 'everysec', 'no'],
   save: ['', '3600 1', '1 1'],
   hz: ['10', '10', '50'],
-  'tcp-keepalive': ['1', '300'],
+  'tcp-keepalive': ['1', '300', '300'],
   rdbcompression: ['yes', 'no'],
 };
 
@@ -28,9 +28,11 @@ const FEATURE_SETTINGS = {
   'durability rules': {
     'durability-rule': [
       'cache:* none',
+      'cache:* none db:1 always',
       'cache:* none plain:* always',
       'plain:* always',
       'db:1 none',
+      'db:0 none',
       'plain:* everysec db:1 none',
       'cache:* everysec',
     ],
@@ -61,6 +63,8 @@ const FEATURE_SETTINGS = {
   'slow snapshots': { 'rdb-key-save-delay': ['200', '3000'], 'snapshot-memory': ['0', '0', '64kb'] },
   'tiny thresholds': {},
   'old counters': {},
+  preemption: {},
+  contention: {},
 } satisfies Record<string, Alternatives>;
 
 export const SERVER_FEATURES = Object.keys(FEATURE_SETTINGS) as (keyof typeof FEATURE_SETTINGS)[];

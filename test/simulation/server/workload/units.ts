@@ -9,11 +9,13 @@ import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { CommandGenerator, LEFT_OUT, weightOf } from '../../../e2e/fuzz/command-generator.ts';
 import { type Payloads, PREFIXES, TYPES, typeOfGroup, type Words } from '../../../e2e/fuzz/sample-keys.ts';
 import type { ClientPlan, Feature, Unit } from '../plan.ts';
+import type { Application } from './applications.ts';
 
 export const CLIENT_FEATURES = [
   'transactions',
   'scripts',
   'blocking',
+  'queue workers',
   'WATCH',
   'CLIENT ONCE',
   'CLIENT SNAPSHOT',
@@ -23,6 +25,7 @@ export const CLIENT_FEATURES = [
   'search',
   'flushes',
   'expiry',
+  'databases',
   'many keys',
   'large values',
   'departures',
@@ -52,10 +55,11 @@ const DATA_COMMANDS = COMMANDS.byId.filter(
     !(fullName in LEFT_OUT) &&
     !/^(debug|client|cluster|feed)\||^(watch|clusterscan|restore-asking)$/.test(fullName),
 );
+const BETWEEN_DATABASES = DATA_COMMANDS.filter(({ spec }) => spec.otherDatabase !== undefined);
 
 const KEY = /^(plain|cache):([\w-]+)\{\w\}$/;
 /** A client with this timeout outlasts the liveness oracle. */
-const PATIENT_MS = 100_000;
+export const PATIENT_MS = 100_000;
 /** The definitions of indexes that no generated command names, so that oracles can build them again. */
 export const INDEXES: Readonly<Record<string, string>> = {
   hashes: 'ON HASH SCHEMA a TAG b TEXT c NUMERIC',
@@ -67,6 +71,9 @@ export const CHANNEL = 'channel';
 const isBlocking = ({ spec }: Command): boolean => spec.flags.includes('blocking');
 const flushes = ({ fullName }: Command): boolean => /^(flush|swapdb|function\|(flush|delete|restore))/.test(fullName);
 const searches = ({ fullName }: Command): boolean => /^ft\.(?!sug)/.test(fullName);
+/** A write to several keys can fail halfway, so it is drawn more often. */
+const weightInMix = (command: Command): number =>
+  command.isWrite ? weightOf(command) * (command.spec.keys.length === 1 && !command.oneKey ? 3 : 1) : 3;
 
 export interface KeyLayout {
   /** True if the keys of one unit should share a slot. */
@@ -76,8 +83,8 @@ export interface KeyLayout {
 
 export interface Mix {
   readonly features: readonly Feature[];
-  /** The features that are drawn more often, if they are on. */
-  readonly stressed: readonly Feature[];
+  /** Its features are drawn more often, if they are on. */
+  readonly application: Application;
 }
 
 export class UnitGenerator {
@@ -101,17 +108,17 @@ export class UnitGenerator {
     this.mix = mix;
     this.layout = layout;
     this.types = Array.from({ length: choice.between(1, 3) }, () => choice.one(TYPES));
-    if (mix.stressed.includes('search')) this.types = ['hash', 'json'];
+    if (mix.application.types !== undefined) this.types = [...mix.application.types];
     else if (this.has('search')) this.types.push(choice.one(['hash', 'json']));
     if (this.has('blocking')) this.types.push(choice.one(['list', 'list', 'sorted-set', 'stream']));
     this.generator = new CommandGenerator(choice, payloads);
     this.generator.focus(this.types);
-    const share = choice.one([0.3, 0.6, 1]);
+    const share = choice.one([0.3, 0.6, 1, 1]);
     const commands = DATA_COMMANDS.filter((command) => this.fits(command) && choice.chance(share));
-    this.commands = commands.flatMap((command) => Array(command.isWrite ? weightOf(command) : 3).fill(command));
+    this.commands = commands.flatMap((command) => Array(weightInMix(command)).fill(command));
     // With many tags, the producers of a queue would rarely meet its consumers.
-    this.tags = [...choice.one(['ab', 'aaaaaab', ...(mix.stressed.includes('blocking') ? [] : ['abcd', 'abcdefgh'])])];
-    this.uniqueShare = choice.one([0.1, 0.3, 0.7]);
+    this.tags = [...choice.one(['ab', 'aaaaaab', ...(this.stresses('blocking') ? [] : ['abcd', 'abcdefgh'])])];
+    this.uniqueShare = mix.application.types === undefined ? choice.one([0.1, 0.3, 0.7]) : 0.1;
     this.pushShare = this.has('blocking') ? choice.one([0.1, 0.4, 1]) : 1;
     this.maxPipeline = choice.one([1, 6, 6, 30]);
   }
@@ -122,7 +129,11 @@ export class UnitGenerator {
 
   /** Decides whether the next step uses a feature. */
   draws(feature: Feature, chance: number): boolean {
-    return this.has(feature) && this.choice.chance(chance * (this.mix.stressed.includes(feature) ? 2 : 1));
+    return this.has(feature) && this.choice.chance(chance * (this.stresses(feature) ? 2 : 1));
+  }
+
+  private stresses(feature: Feature): boolean {
+    return this.mix.application.features.includes(feature);
   }
 
   client(): ClientPlan {
@@ -133,7 +144,7 @@ export class UnitGenerator {
     if (resp === 3 && this.has('pub/sub')) greeting.push(['SUBSCRIBE', CHANNEL]);
     if (resp === 3 && this.draws('keyspace events', 0.5)) greeting.push(['PSUBSCRIBE', '__key*']);
     return {
-      db: this.layout.hasDatabases && choice.chance(0.2) ? 1 : 0,
+      db: this.layout.hasDatabases && choice.chance(this.has('databases') ? 0.5 : 0.15) ? 1 : 0,
       resp,
       timeoutMs: choice.one([30, 200, 1000, PATIENT_MS, PATIENT_MS, PATIENT_MS]),
       home: choice.between(0, 59),
@@ -148,9 +159,10 @@ export class UnitGenerator {
   }
 
   endlessPop(): Unit {
-    return single(
-      this.place([this.choice.one(['BLPOP', 'BRPOP']), this.key('queue'), '0'], this.choice.one(this.tags)),
-    );
+    const { choice } = this;
+    // Nobody pushes to an idle queue, so its worker is blocked during every event.
+    const queue = this.key(choice.one(['queue', 'idle-queue']));
+    return single(this.place([choice.one(['BLPOP', 'BRPOP']), queue, '0'], choice.one(this.tags)));
   }
 
   /** Returns the pipelines that begin a round. */
@@ -234,7 +246,8 @@ export class UnitGenerator {
 
   private line(isAllowed: (command: Command) => boolean): Words {
     const { choice } = this;
-    const command = choice.one(this.commands) as Command | undefined;
+    const crossesDatabases = this.layout.hasDatabases && this.draws('databases', 0.15);
+    const command = choice.one(crossesDatabases ? BETWEEN_DATABASES : this.commands) as Command | undefined;
     if (this.draws('large values', 0.05)) return this.largeWrite();
     if (this.has('expiry') && choice.chance(0.08))
       return ['PEXPIRE', this.key(choice.one(this.types)), choice.one(['1', '10', '100', '1000'])];

@@ -358,6 +358,7 @@ export class Thread {
         const [own, theirs] = Port.pair(loop, thread.loop);
         const data = cloneFor(thread.loop, options.workerData, options.transferList) as never;
         thread.loop.isExclusive = name === 'shard';
+        thread.loop.takesNoLatch = !thread.loop.isExclusive;
         if (name === 'journal') thread.loop.extraDelayMs = () => process.machine.drawSyncMs();
         const startMs = 20 * process.machine.choice.fraction() ** 4;
         thread.loop.after(startMs, () => process.program.threads[name](thread.host, theirs, data));

@@ -46,6 +46,8 @@ export class EventLoop {
   /** Called with an exception or a rejection that a task has not handled. */
   onError: (error: unknown) => void;
   isExclusive = false;
+  /** True if the thread may run while another is preempted in the middle of an operation. */
+  takesNoLatch = false;
   tasks = 0;
   /** The time at which the running task began, or NaN between tasks. */
   private taskBeganMs = Number.NaN;
@@ -102,7 +104,8 @@ export class EventLoop {
     const { scheduler } = this;
     if (this.hasEnded) return;
     if (this.busyUntilMs > scheduler.nowMs) return void scheduler.at(this.busyUntilMs, this.turn);
-    if (this.isExclusive && scheduler.heldTurns !== null) return void scheduler.heldTurns.push(this.turn);
+    const isHeld = this.isExclusive || (scheduler.isPreempted && !this.takesNoLatch);
+    if (isHeld && scheduler.heldTurns !== null) return void scheduler.heldTurns.push(this.turn);
     // `hasTurn` stays set while the task runs, so a blocked thread gets no second turn.
     this.tasks++;
     this.taskBeganMs = scheduler.nowMs;
@@ -117,11 +120,14 @@ export class EventLoop {
 export class Scheduler {
   nowMs = 0;
   tasks = 0;
+  /** The number of the running task. While a thread is blocked, later tasks begin and end. */
+  task = 0;
   blockedThreads = 0;
   /** The thread whose task is running. */
   current: EventLoop | null = null;
   /** The turns that wait for a blocked exclusive thread, or null if none is blocked. */
   heldTurns: (() => void)[] | null = null;
+  isPreempted = false;
   /** Called in a task if the task or the run seems to be endless. It must throw. */
   onHang = (_text: string): void => {};
   readonly pace: Pace;
@@ -188,10 +194,20 @@ export class Scheduler {
     this.heldTurns = null;
   }
 
+  /**
+   * Takes the core from the current thread, which must be exclusive and may hold latches. A thread that waited for such
+   * a latch would block above the holder forever, so only threads that take no latch run meanwhile.
+   */
+  preempt(ms: number): void {
+    this.isPreempted = true;
+    this.block(ms, () => false);
+    this.isPreempted = false;
+  }
+
   runTask(loop: EventLoop, task: () => void): void {
-    const below = this.current;
+    const [below, taskBelow] = [this.current, this.task];
     this.current = loop;
-    this.tasks++;
+    this.task = ++this.tasks;
     this.readingsInTask = 0;
     PROGRESS[0]++;
     try {
@@ -203,6 +219,7 @@ export class Scheduler {
     runMicrotasks();
     loop.afterTask();
     this.current = below;
+    this.task = taskBelow;
   }
 
   private step(): boolean {

@@ -160,7 +160,7 @@ export class SimulatedSocket extends Duplex {
     }
     if (handle.error === null && !handle.hasInputEnded) return;
     handle.sawDepartureMs = Math.min(handle.sawDepartureMs, this.network.scheduler.nowMs);
-    handle.sawDepartureTask = Math.min(handle.sawDepartureTask, this.network.scheduler.tasks);
+    handle.sawDepartureTask = Math.min(handle.sawDepartureTask, this.network.scheduler.task);
     if (this.hasPushedEnd) return;
     if (handle.error !== null) return void this.destroy(handle.error);
     this.hasPushedEnd = true;
