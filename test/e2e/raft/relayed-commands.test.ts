@@ -7,7 +7,7 @@ import { MAX_TEXT_BYTES } from '../../../src/resp/args.ts';
 import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
-import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
+import { type Command, ConnectionLost, frame, type RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 import { ClientGroup, errorLike, PATIENT } from './client-group.ts';
 import { ask, raftInfo } from './raft-group.ts';
@@ -242,6 +242,20 @@ test('a subscriber gets each keyspace event once, and is disconnected when it ma
   expect(String(await client.nextReply())).toContain('end');
   await ask(leader, 'CLIENT', 'KILL', 'TYPE', 'pubsub');
   await client.closed;
+});
+
+test('the refusal of a subscription link is not sent in place of the reply to a forwarded command', async () => {
+  for (const member of [leader, follower])
+    await ask(member, 'ACL', 'SETUSER', 'listener', 'on', '>pw', '~*', '&*', '+@all');
+  await client.must('HELLO', 3, 'AUTH', 'listener', 'pw');
+  client.send(frame(['SUBSCRIBE', 'news']));
+  await group.until('the subscription', async () => client.pushes.length > 0);
+  const popped = client.call('BLPOP', 'jobs', 0);
+  await untilBlocked(1);
+  await ask(leader, 'ACL', 'SETUSER', 'listener', 'off');
+  await ask(leader, 'CLIENT', 'KILL', 'TYPE', 'pubsub');
+  await expect(popped).rejects.toThrow(ConnectionLost);
+  await untilBlocked(0);
 });
 
 test('a follower emits the keyspace event of an overwritten key', async () => {

@@ -193,9 +193,11 @@ export class RelayedClient implements Relayed {
   recordSubscription(topic: number, name: string, isOn: boolean): void {
     this.closeExpiredLinks();
     if (this.session.isSubscriber)
-      this.subscriptions ??= new SubscriptionLinks(this.worker, this.session, this.continue);
+      this.subscriptions ??= new SubscriptionLinks(this.worker, this.session, this.continue, this.owesReply);
     this.subscriptions?.change(topic, name, isOn);
   }
+
+  private readonly owesReply = (): boolean => this.held === null && (this.session.parked || this.isBusy);
 
   closeExpiredLinks(): void {
     if (this.subscriptions?.isExpired !== true) return;

@@ -49,16 +49,19 @@ export class SubscriptionLinks {
   private readonly raft: SharedRaftState;
   private readonly session: Session;
   private readonly onProgress: () => void;
+  private readonly owesReply: () => boolean;
   private readonly user: Session['user'];
   /** The uptime in ms at which the last subscription ended, or null while there is one. */
   private idleSinceMs: number | null = null;
   private readonly mirrors = new Map<NodeId, Mirror>();
 
-  constructor(worker: WorkerThread, session: Session, onProgress: () => void) {
+  /** `owesReply` returns true while a command other than a subscribe command waits for its reply. */
+  constructor(worker: WorkerThread, session: Session, onProgress: () => void, owesReply: () => boolean) {
     this.worker = worker;
     this.raft = worker.server.features.raft!;
     this.session = session;
     this.onProgress = onProgress;
+    this.owesReply = owesReply;
     this.user = session.user;
     this.connect();
   }
@@ -152,6 +155,8 @@ export class SubscriptionLinks {
     mirror.retryMs = worker.server.uptimeMs() + (refusal === null ? RETRY_MS : REFUSED_RETRY_MS);
     session.peer?.flushPushes();
     if (refusal === null || !leadsAny(this.raft, member.id) || !session.isSubscriber) return this.onProgress();
+    // The client would take the error for the reply to a command that may still run.
+    if (this.owesReply()) return session.peer?.close();
     const line = Buffer.from(`-${refusal}\r\n`, 'latin1');
     session.peer?.passOn(line, 0, line.length);
     session.peer?.endAfterOutput();
