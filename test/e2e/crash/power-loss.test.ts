@@ -1,6 +1,7 @@
 /**
  * Simulates power loss by dropping bytes that no fsync has covered. Nothing acknowledged may be lost under `always`,
- * and cross-shard commands must be recovered entirely or not at all under every policy.
+ * and cross-shard commands must be recovered entirely or not at all under every policy. These are the cases that need
+ * real threads, or settings that the simulator (test/simulation/server) does not draw.
  *
  *   POWER_ROUNDS=50 npx vitest run test/e2e/crash/power-loss      longer
  */
@@ -51,9 +52,9 @@ afterEach(async () => {
 
 /**
  * Repeats these steps on the same data: run a load, kill the server, drop unsynced bytes, restart and check. Throws if
- * the durability guarantee is violated. Returns the total number of bytes dropped.
+ * the durability guarantee is violated.
  */
-async function crashAgainAndAgain(run: Run): Promise<number> {
+async function crashAgainAndAgain(run: Run): Promise<void> {
   const roll = dice(SEED);
   const directory = mkdtempSync(join(tmpdir(), 'skein-power-'));
   directories.push(directory);
@@ -63,7 +64,6 @@ async function crashAgainAndAgain(run: Run): Promise<number> {
   const start = { directory, options: { appendonly: 'yes' }, skeinOptions, ...withNotedSyncs(directory, run.plants) };
   let server = await servers.start(start);
   let contents: KeyValues[] = [];
-  let dropped = 0;
   for (let round = 0; round < run.rounds; round++) {
     const killAfter = 1 + roll(run.maxAnswers);
     const notBefore = performance.now() + (run.minMs ?? 0);
@@ -78,13 +78,12 @@ async function crashAgainAndAgain(run: Run): Promise<number> {
     const histories = await runLoad(server, load, contents);
     await rewriter;
     await server.exit();
-    if (!run.keepsPower) dropped += losePower(directory, shards, roll);
+    if (!run.keepsPower) losePower(directory, shards, roll);
     server = servers.add(await ServerProcess.start(start));
     contents = await readBack(server, clients);
     const durability = { shards, durable: run.durable(killedAtMs) };
     for (const history of histories) checkRecovered(history, contents[history.client], durability);
   }
-  return dropped;
 }
 
 async function keepRewriting(server: ServerProcess): Promise<void> {
@@ -97,25 +96,6 @@ async function keepRewriting(server: ServerProcess): Promise<void> {
 }
 
 describeSkein(`power loss (seed ${SEED})`, () => {
-  test('always: every acknowledged write survives', async () => {
-    await crashAgainAndAgain({
-      options: { appendfsync: 'always' },
-      rounds: ROUNDS,
-      maxAnswers: 2000,
-      durable: () => ACKNOWLEDGED,
-    });
-  });
-
-  test('no: each shard recovers a prefix, and transactions stay atomic', async () => {
-    const dropped = await crashAgainAndAgain({
-      options: { appendfsync: 'no' },
-      rounds: ROUNDS,
-      maxAnswers: 8000,
-      durable: () => NOTHING,
-    });
-    expect(dropped).toBeGreaterThan(0);
-  });
-
   test('strict everysec: at most the last two seconds are missing', async () => {
     await crashAgainAndAgain({
       options: { appendfsync: 'everysec', 'aof-strict-everysec': 'yes' },
@@ -181,37 +161,6 @@ describeSkein(`power loss (seed ${SEED})`, () => {
     test('detect a planted inconsistent cut', { timeout: 900_000 }, async () => {
       await expect(crashAgainAndAgain({ ...run, rounds: 60, plants: [plant] })).rejects.toThrow(/in part/);
     });
-  });
-
-  test.each<[string, Plant, Run['options']]>([
-    [
-      'a reply that is sent before the sync',
-      {
-        file: 'src/server/net/commit-wait.ts',
-        text: 'for (let i = 0; i < positions.length; i += 2) {',
-        replacement: 'for (let i = 0; i < positions.length; i += 2) { if (positions) return true;',
-      },
-      { appendfsync: 'always' },
-    ],
-    [
-      'a recovery that does not look for the cut',
-      {
-        file: 'src/storage/files/recovery.ts',
-        text: 'const cut = greatestCut(scans);',
-        replacement: 'const cut = scans.map((scan) => scan.end);',
-      },
-      { appendfsync: 'no' },
-    ],
-  ])('a planted fault is detected: %s', async (_, plant, options) => {
-    const always = options['appendfsync'] === 'always';
-    const run: Run = {
-      options,
-      rounds: 60,
-      plants: [plant],
-      maxAnswers: 3000,
-      durable: () => (always ? ACKNOWLEDGED : NOTHING),
-    };
-    await expect(crashAgainAndAgain(run)).rejects.toThrow(/must be there|in part|would be cut|safe/);
   });
 
   /** Cuts the power right after a journal rewrite. Returns how many acknowledged writes survive. */

@@ -298,7 +298,10 @@ export const EVENTS = {
   ),
   failover: operation((run, _, choice) => run.topology.failOver!(choice), GROUPS),
   'forced failover': operation((run, _, choice) => run.topology.forceFailOver!(choice), ['replicas']),
-  'replace a member': operation((run, server, choice) => run.topology.replace!(server, choice), ['raft']),
+  'replace a member': {
+    ...operation((run, server, choice) => run.topology.replace!(server, choice), ['raft']),
+    needs: ['queue workers'],
+  },
   'change the shape': operation((run, _, choice) => run.topology.reshape!(choice), GROUPS),
 } satisfies Record<string, EventKind>;
 

@@ -67,6 +67,8 @@ export type Step = { readonly atMs: number } & (
 /** Load and faults, after which everything is repaired and the oracles run. */
 export interface Round {
   readonly steps: readonly Step[];
+  /** The time after the last step, in which the servers are left alone with the faults. */
+  readonly tailMs: number;
 }
 
 export interface Plan {
@@ -143,6 +145,7 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
     clients: [...clients, ...consumers],
     rounds: Array.from({ length: choice.between(1, 2) }, () => ({
       steps: [...drawConsumerSteps(), ...drawSteps(choice, units, clients, events)],
+      tailMs: choice.chance(topology === 'raft' ? 0.7 : 0.1) ? 2200 : 50,
     })),
   };
 }
@@ -182,7 +185,7 @@ function drawSteps(
   clients: readonly ClientPlan[],
   events: EventName[],
 ): Step[] {
-  const durationMs = choice.one([300, 1500, 1500, 4000, 8000]);
+  const durationMs = choice.one([300, 300, 1500, 1500, 4000]);
   const steps: Step[] = units.prologue().map((list) => ({ atMs: 0, kind: 'send', client: 0, units: list }));
   const bursts = Array.from({ length: choice.between(4, 12) }, () => durationMs * choice.fraction());
   const inBurst = (): number => choice.one(bursts) + 30 * choice.fraction() ** 2;

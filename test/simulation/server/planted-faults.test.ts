@@ -12,6 +12,16 @@ const MSET_WITHOUT_WRITING: Plant = {
   replacement: "if (ctx.isCrossShard) return reply.ok(); if (!pairsComplete(args, reply, 'mset') ||",
 };
 const NO_SYNC: Plant = { file: 'src/storage/journal/sync-lanes.ts', text: 'files.syncData(fd);', replacement: '' };
+const REPLY_BEFORE_SYNC: Plant = {
+  file: 'src/server/net/commit-wait.ts',
+  text: 'for (let i = 0; i < positions.length; i += 2) {',
+  replacement: 'for (let i = 0; i < positions.length; i += 2) { if (positions) return true;',
+};
+const RECOVERY_WITHOUT_CUT: Plant = {
+  file: 'src/storage/files/recovery.ts',
+  text: 'const cut = greatestCut(scans);',
+  replacement: 'const cut = scans.map((scan) => scan.end);',
+};
 const NO_STREAM_RECORD: Plant = {
   file: 'src/commands/strings/string-multi.ts',
   text: "if (!pairsComplete(args, reply, 'mset') ||",
@@ -38,10 +48,12 @@ async function firstFailure(plant: Plant, topology: number, oracle: string, shri
 
 test.each([
   ['recovery', 0, NO_SYNC],
+  ['recovery', 0, REPLY_BEFORE_SYNC],
+  ['recovery', 0, RECOVERY_WITHOUT_CUT],
   ['copies', 1, NO_STREAM_RECORD],
   ['key history', 2, NO_STREAM_RECORD],
   ['leaks', 0, KEPT_CLIENT_RECORD],
-])('the oracle "%s" finds its fault', async (oracle, topology, plant) => {
+])('the oracle "%s" finds fault %#', async (oracle, topology, plant) => {
   expect((await firstFailure(plant, topology, oracle)).failure?.oracle).toBe(oracle);
 });
 

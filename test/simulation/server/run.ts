@@ -245,7 +245,7 @@ export class Run {
     );
   }
 
-  private async runRound({ steps }: Round): Promise<void> {
+  private async runRound({ steps, tailMs }: Round): Promise<void> {
     for (const [i, { settings }] of this.plan.servers.entries()) {
       const names = Object.keys(QUIET_SETTINGS).filter(
         (name) => settings[name] !== undefined && settings[name] !== this.servers[i].settings[name],
@@ -260,7 +260,7 @@ export class Run {
       if (leftMs > 0) await this.loop.pause(leftMs);
       this.runStep(step);
     }
-    await this.loop.pause(50);
+    await this.loop.pause(tailMs);
   }
 
   private async watchWaiters(): Promise<void> {
@@ -321,6 +321,14 @@ export class Run {
     for (const client of this.clients) client.leave('close');
     // A client that has vanished is noticed only by TCP keepalive.
     for (const endpoint of this.network.endpoints) if (endpoint.peer.isForgotten) endpoint.fail('ETIMEDOUT');
+    // As in Redis, a server runs the backlog of a client that has left.
+    await this.until('the servers to close the connections of the clients', () => this.findOpenConnection(), 'leaks');
+  }
+
+  private findOpenConnection(): string | null {
+    const isOpen = ({ endpoint }: Request): boolean => endpoint !== null && this.network.endpoints.has(endpoint.peer);
+    const request = this.history.requests.find((one) => one.client !== 'checker' && isOpen(one));
+    return request === undefined ? null : `the connection of #${request.id} is open`;
   }
 
   /** As in Redis, writes are refused after a failed save, which only a change of the data would repeat. */
@@ -482,10 +490,16 @@ export class Run {
 
   private async checkMemory(): Promise<void> {
     await this.until('FLUSHALL', async () => {
-      const servers = this.plan.topology === 'raft' ? this.servers : this.topology.copies().map(([source]) => source);
+      // A failover may still end now, and with `raft-redirect moved` a member flushes only the regions that it leads.
+      const problem = await this.topology.settle();
+      if (problem !== null) return problem;
+      const sources = this.topology.copies().map(([source]) => source);
+      const servers = this.plan.topology === 'raft' ? this.servers : sources;
       const replies = await Promise.all(servers.map((server) => this.call(server, 'FLUSHALL', 'SYNC')));
-      const isDone = this.plan.topology === 'raft' ? replies.includes('OK') : replies.every((reply) => reply === 'OK');
-      return isDone ? null : `it gets ${replies.map((reply) => JSON.stringify(reply))}`;
+      const hasRun = this.plan.topology === 'raft' ? replies.includes('OK') : replies.every((reply) => reply === 'OK');
+      const isEmpty = ({ isServing, life }: Server) =>
+        isServing && [...this.probe.readAll(life).keys()].every(isServersOwn);
+      return hasRun && sources.every(isEmpty) ? null : `it gets ${replies.map((reply) => JSON.stringify(reply))}`;
     });
     await this.untilReleased(findUsedMemory);
   }

@@ -41,7 +41,7 @@ function assemble(plan: Plan, pieces: readonly Piece[]): Plan {
     const steps = [...groups].map(([step, kept]) =>
       step.kind === 'send' ? { ...step, units: kept.map(({ unit }) => step.units[unit]) } : step,
     );
-    return { steps };
+    return { ...plan.rounds[round], steps };
   });
   return { ...plan, rounds: rounds.filter(({ steps }) => steps.length > 0) };
 }

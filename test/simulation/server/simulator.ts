@@ -54,6 +54,10 @@ const FATAL_ALLOCATIONS = [
   / at (afterWaiting|SteppedCopies\.execute) /,
   // Staged replication records are checked before the write from 4 MiB on, and one of unknown size may be fatal.
   /(ReplyWriter\.\w+|Args\.grow) .*StreamSink\./s,
+  // So may the record of a command that spans keys with and without the durability rule `none`.
+  / at DurabilityFilter\.takeValue /,
+  // Only short requests are parsed ahead.
+  / at PipelineReader\.expect /,
   // The first buffer of a ReplyWriter has a fixed size far below 8 MiB, except for the text of a server-sent event.
   /new ReplyWriter .*\n(?!.*event-streams)/,
   // A ReplyWriter replaces a buffer that it gives away or drops with one of 256 KiB.

@@ -9,8 +9,13 @@ import { ABSENT } from './values.ts';
 
 /** The time within which a member passes news on to the leader, unless a fault delays it. */
 const FORWARDING_MS = 200;
-/** A leader reports a member as unreachable after about two election timeouts. */
-const UNREACHABLE_ELECTIONS = 3;
+/** A leader closes its link to a silent member after two election timeouts, and the periodic checks take this long. */
+const UNREACHABLE_MS = 1000;
+const MIN_LINK_TIMEOUT_MS = 1250;
+/** The reply to SUBSCRIBE, which may begin a connection, waits up to this long for the other members. */
+const GREETING_MS = 300;
+/** A request that finds its latch busy runs within this time, unless a fault delays it. */
+const LATCH_WAIT_MS = 5;
 const ANY_REGION = -1;
 const REFUSED_BY_STATE = /^(OOM command not allowed|MISCONF|READONLY|NOREPLICAS|NOSPACE)/;
 
@@ -67,7 +72,7 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const electionMs = Number(entry.settings['raft-election-timeout']);
     const { startMs } = entryLifeOf(request, servers);
     const { sawDepartureMs } = socket;
-    const waitsSinceMs = Math.max(progressMs.get(socket) ?? socket.firstInputMs, request.sentMs);
+    const waitsSinceMs = Math.max(progressMs.get(socket) ?? socket.firstInputMs + GREETING_MS, request.sentMs);
     // A member that has started since cannot tell the loss from a leader that has yet to contact it.
     const hasLostLeader = history.leaderLossesMs.some(
       (ms) => ms > Math.max(startMs, waitsSinceMs - electionMs) && ms + electionMs < run.connectedMs,
@@ -75,14 +80,19 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const isLate =
       run.connectedMs > Math.max(sawDepartureMs, waitsSinceMs) + FORWARDING_MS &&
       (hasLostLeader || run.atMs > waitsSinceMs + 2 * electionMs);
-    if (!isLate) progressMs.set(socket, run.atMs);
+    const isExcused = !isLate || history.isDelayed(run.connectedMs - FORWARDING_MS, run.atMs);
+    const hasWaitedForLatch =
+      blocked === undefined &&
+      (progressMs.get(socket) ?? 0) < sawDepartureMs &&
+      (run.atMs < sawDepartureMs + LATCH_WAIT_MS || history.isDelayed(sawDepartureMs, run.atMs));
+    if (isExcused) progressMs.set(socket, run.atMs);
     const absence = blocked === undefined ? null : findAbsence(request, run.atMs, history, servers);
     let problem = '';
     // As in Redis, the requests that arrive together with the end of the input still run.
-    if (isBlocking(request) && entry === run.life.server && socket.sawDepartureTask < run.task)
+    if (isBlocking(request) && entry === run.life.server && socket.sawDepartureTask < run.task && !hasWaitedForLatch)
       problem = 'was served after its client had left';
     else if (absence !== null) problem = `was served long after ${absence}`;
-    else if (isLate && run.life.server !== entry && !history.isDelayed(run.connectedMs - FORWARDING_MS, run.atMs))
+    else if (!isExcused && run.life.server !== entry)
       problem = 'was sent to a new leader long after its client had left';
     if (problem !== '' && hasChanged(run, twin, run.horizonMs))
       history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
@@ -96,14 +106,16 @@ export function findAbsence(
   history: History,
   servers: readonly Server[],
 ): string | null {
-  const { server, endMs } = entryLifeOf(request, servers);
+  const life = entryLifeOf(request, servers);
+  const { server, endMs } = life;
   const { sawDepartureMs } = request.endpoint!.peer;
   const electionMs = Number(server.settings['raft-election-timeout']);
   if (atMs > sawDepartureMs + FORWARDING_MS && !history.isDelayed(sawDepartureMs, atMs) && endMs > atMs)
     return `its client had left ${server.name}`;
-  if (atMs > endMs + UNREACHABLE_ELECTIONS * electionMs && !history.isDelayed(endMs, atMs))
-    return `${server.name} had died`;
-  return null;
+  const reportedMs = endMs + Math.max(2 * electionMs, MIN_LINK_TIMEOUT_MS) + UNREACHABLE_MS;
+  // If the member is back before it was reported, only TCP can tell that its old connections are dead, as in Redis.
+  const isBack = (server.lives[server.lives.indexOf(life) + 1]?.startMs ?? Infinity) < reportedMs;
+  return atMs > reportedMs && !isBack && !history.isDelayed(endMs, atMs) ? `${server.name} had died` : null;
 }
 
 /** Returns the process to which the client has sent the request. */

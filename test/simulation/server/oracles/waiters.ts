@@ -13,7 +13,7 @@ const MAX_CHECKS = 3;
 export class WaiterWatch {
   private readonly run: Run;
   /** The number of consecutive checks in which each command belonged to an unreachable member. */
-  private checks = new Map<BlockedCommand, number>();
+  private readonly checks = new WeakMap<BlockedCommand, number>();
 
   constructor(run: Run) {
     this.run = run;
@@ -21,16 +21,15 @@ export class WaiterWatch {
 
   check(): void {
     const { servers, history, probe, scheduler } = this.run;
-    const earlier = this.checks;
-    this.checks = new Map();
     for (const { life, name, isServing } of servers) {
       if (!isServing || life.process.busyUntilMs > scheduler.nowMs || scheduler.blockedThreads > 0) continue;
       const inspect = (blocked: BlockedCommand): false => {
         const request = probe.requestOf(blocked.command, blocked.args);
         if (request?.attempts !== 1) return false;
-        if (isOfUnreachableMember(blocked)) this.checks.set(blocked, (earlier.get(blocked) ?? 0) + 1);
+        const checks = isOfUnreachableMember(blocked) ? (this.checks.get(blocked) ?? 0) + 1 : 0;
+        this.checks.set(blocked, checks);
         const absence =
-          (this.checks.get(blocked) ?? 0) > MAX_CHECKS
+          checks > MAX_CHECKS
             ? 'it has reported the member as unreachable'
             : findAbsence(request, scheduler.nowMs, history, servers);
         if (absence !== null) history.fail('leaks', `${name} has #${request.id} blocked long after ${absence}`);

@@ -1,4 +1,5 @@
 /** A Raft group of three or five members, with one or several regions. No fault may lose an acknowledged write. */
+import { leadsAny, ownId } from '../../../../src/features/raft/group-view.ts';
 import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { policyOf } from '../oracles/recovery.ts';
@@ -26,8 +27,10 @@ export class RaftGroup implements Topology {
   static readonly usualEvents = [
     'kill',
     'power loss',
+    'power loss',
     'partition',
     'failover',
+    'replace a member',
     'replace a member',
     'fatal request',
   ] as const;
@@ -72,8 +75,9 @@ export class RaftGroup implements Topology {
 
   onEnd(life: Life): void {
     const { history, scheduler } = this.run;
-    if (this.seesAllKeys && life.isReady && !life.isStopping && !life.acceptor!.stream.follows)
-      history.leaderLossesMs.push(scheduler.nowMs);
+    if (!this.seesAllKeys || !life.isReady || life.isStopping) return;
+    const raft = life.workers[0].server.features.raft!;
+    if (leadsAny(raft, ownId(raft))) history.leaderLossesMs.push(scheduler.nowMs);
   }
 
   async settle(): Promise<string | null> {
@@ -111,8 +115,8 @@ export class RaftGroup implements Topology {
     if (reply === 'OK')
       await run.until(`${server.name} to release its clients`, async () => {
         const knows = (await run.info(server, 'raft'))['raft_voters'] === String(run.servers.length - 1);
-        const request = run.waitingRequests.find(({ endpoint }) => endpoint!.peer.machine === server.ip);
-        const waits = knows && server.life === life && request !== undefined && isBlocking(request);
+        const request = run.waitingRequests.find((one) => one.endpoint!.peer.machine === server.ip && isBlocking(one));
+        const waits = knows && server.life === life && request !== undefined;
         return waits ? `${request.client} waits for #${request.id}` : null;
       });
     server.loseDisk();

@@ -23,7 +23,7 @@ const QUEUE: Application = {
 export const APPLICATIONS: readonly Application[] = [
   QUEUE,
   QUEUE,
-  { features: ['blocking', 'queue workers', 'large values'], events: ['refused buffers', 'refused buffers'] },
+  { features: ['queue workers', 'large values'], events: ['refused buffers', 'refused buffers'] },
   {
     features: ['maxmemory', 'memory rules', 'large values', 'expiry', 'transactions', 'scripts'],
     events: ['refused memory'],

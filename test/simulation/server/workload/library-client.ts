@@ -85,7 +85,8 @@ export class LibraryClient {
       return '+OK';
     } catch (error) {
       if (error instanceof ServerEndedError) throw error;
-      const { message } = error as Error;
+      const { message, code } = error as Error & { code?: string };
+      if (code === 'SKEIN_CONNECTION_CLOSED') return `-UNKNOWN ${message}`;
       // A transaction whose callback throws has changed nothing.
       return lines.length === 1 || /^(UNSAVED|UNKNOWN)/.test(message) ? `-${message}` : `-EXECABORT ${message}`;
     }

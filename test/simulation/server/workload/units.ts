@@ -119,7 +119,7 @@ export class UnitGenerator {
     // With many tags, the producers of a queue would rarely meet its consumers.
     this.tags = [...choice.one(['ab', 'aaaaaab', ...(this.stresses('blocking') ? [] : ['abcd', 'abcdefgh'])])];
     this.uniqueShare = mix.application.types === undefined ? choice.one([0.1, 0.3, 0.7]) : 0.1;
-    this.pushShare = this.has('blocking') ? choice.one([0.1, 0.4, 1]) : 1;
+    this.pushShare = this.has('blocking') ? choice.one([0.2, 1, 1]) : 1;
     this.maxPipeline = choice.one([1, 6, 6, 30]);
   }
 
@@ -161,8 +161,9 @@ export class UnitGenerator {
   endlessPop(): Unit {
     const { choice } = this;
     // Nobody pushes to an idle queue, so its worker is blocked during every event.
-    const queue = this.key(choice.one(['queue', 'idle-queue']));
-    return single(this.place([choice.one(['BLPOP', 'BRPOP']), queue, '0'], choice.one(this.tags)));
+    const name = choice.one(['queue', 'queue', 'idle-queue']);
+    const queues = PREFIXES.map((prefix) => `${prefix}${name}{a}`);
+    return single(this.place([choice.one(['BLPOP', 'BRPOP']), ...queues, '0'], choice.one(this.tags)));
   }
 
   /** Returns the pipelines that begin a round. */
@@ -226,6 +227,7 @@ export class UnitGenerator {
           ]),
         ),
       ];
+    if (draws('queue workers', 0.1 * this.pushShare)) return [single(this.place(this.push(), choice.one(this.tags)))];
     if (draws('many keys', 0.05)) return this.manyKeys().map(single);
     // Only some clients block, so that the others can serve them.
     if (number % 2 === 1 && draws('blocking', 0.3))
@@ -263,8 +265,7 @@ export class UnitGenerator {
 
   private uniqueWrite(): Words {
     const [serial, counter, queue] = [String(++this.serial), this.key('counter'), this.key('queue')];
-    const job = this.draws('large values', 0.4) ? serial.padEnd(600, '.') : serial;
-    const push = this.choice.chance(this.pushShare) ? ['RPUSH', queue, job] : ['LLEN', queue];
+    const push = this.choice.chance(this.pushShare) ? this.push() : ['LLEN', queue];
     return this.choice.one([
       ['INCRBY', counter, serial],
       ['INCRBY', counter, serial],
@@ -275,6 +276,11 @@ export class UnitGenerator {
       ['LPOP', queue],
       ['LMOVE', queue, this.key('queue'), 'LEFT', 'RIGHT'],
     ]);
+  }
+
+  private push(): Words {
+    const job = String(++this.serial);
+    return ['RPUSH', this.key('queue'), this.draws('large values', 0.4) ? job.padEnd(600, '.') : job];
   }
 
   private blockingPop(): Words {
