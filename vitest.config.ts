@@ -98,8 +98,10 @@ const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
  * These files test the checkers rather than the server: each test plants a fault that must be detected. test/tidy
  * checks that the source text which each fault replaces still exists.
  */
-const PLANTS =
-  'test/e2e/faults/planted-{blocking,move,raft,record,retirement,rights,script,transaction}-faults.test.ts';
+const PLANTS = [
+  'test/e2e/faults/planted-{blocking,move,raft,record,retirement,rights,script,transaction}-faults.test.ts',
+  'test/simulation/server/planted-faults.test.ts',
+];
 
 /** Runs all hostile clients at once. This keeps both cores busy for half a minute, so it is one of the long runs. */
 const ATTACKS = 'test/e2e/soak/attacks.test.ts';
@@ -167,7 +169,7 @@ export default defineConfig({
             FRAMEWORKS,
             TOOLCHAINS,
             FAULT_RUNS,
-            PLANTS,
+            ...PLANTS,
             ATTACKS,
             ...QUICK,
             ...BEFORE_MERGE,
@@ -179,7 +181,7 @@ export default defineConfig({
       { test: { ...withOwnPackages('built-library'), name: 'frameworks', include: [FRAMEWORKS] } },
       { test: { ...withOwnPackages('packed-package'), name: 'toolchains', include: [TOOLCHAINS] } },
       { test: { ...withServers, name: 'fault-runs', include: [FAULT_RUNS] } },
-      { test: { ...withServers, name: 'plants', include: [PLANTS] } },
+      { test: { ...withServers, name: 'plants', include: PLANTS } },
       { test: { ...withServers, name: 'attacks', include: [ATTACKS] } },
       { test: { ...inProcess, name: 'slow-parts', include: SLOW_PARTS } },
       { test: { ...inProcess, name: 'large-parts', include: LARGE_PARTS } },

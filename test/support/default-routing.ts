@@ -3,13 +3,11 @@
  * name. With the default routing, one worker serves the light load of a test, as it would in production. The other
  * files spread their connections over all workers (`connection-routing even`) to expose races.
  *
- * `node test/support/default-routing.ts` prints the files that use the default routing. `.ci/full` runs them a second
- * time with `connection-routing even`.
+ * With a new seed, as in `.ci/full`, a random half of the former files spreads its connections too. So every file runs
+ * in that mode every other night.
  */
-import { globSync } from 'node:fs';
 import { basename } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { PROJECT_DIRECTORY } from './server-command.ts';
 
 /** These files test interactions between workers. With the default routing they would pass without testing anything. */
 const BETWEEN_WORKERS = [
@@ -23,14 +21,8 @@ const BETWEEN_WORKERS = [
 ];
 
 export function hasDefaultRouting(testFile: string): boolean {
-  return (crc32(basename(testFile)) & 2) === 0 && !BETWEEN_WORKERS.some((pattern) => pattern.test(testFile));
-}
-
-if (import.meta.main) {
-  // The excluded directories start no server process, or only embedded servers, or servers with one worker or default
-  // settings. Rerunning them would test nothing new.
-  const files = globSync('test/{compat,deploy,e2e/!(attach|budgets|life-cycle|toolchains)}/*.test.ts', {
-    cwd: PROJECT_DIRECTORY,
-  });
-  console.log(files.filter(hasDefaultRouting).join('\n'));
+  const hash = crc32(basename(testFile));
+  const seed = process.env['PROPERTY_SEED'];
+  if (seed !== undefined && ((hash >>> 2) + Number(seed)) % 2 === 1) return false;
+  return (hash & 2) === 0 && !BETWEEN_WORKERS.some((pattern) => pattern.test(testFile));
 }

@@ -17,3 +17,11 @@ fc.configureGlobal({ seed: PROPERTY_SEED });
 export function seedOf(name: string): number {
   return Number(process.env[name] ?? PROPERTY_SEED % 100_000);
 }
+
+/**
+ * Returns every `step`th case of a table whose cases are expensive. The seed selects the first, so nightly runs take
+ * turns. With ALL_CASES=1, as in `.ci/weekly`, it returns the whole table.
+ */
+export function shareOf<Case>(cases: readonly Case[], step: number): readonly Case[] {
+  return process.env['ALL_CASES'] === '1' ? cases : cases.filter((_, i) => i % step === PROPERTY_SEED % step);
+}

@@ -1,12 +1,13 @@
 /**
  * Runs worst-case invocations of every command in the command table against large values, on a server with a small heap
  * and low limits (rule "one budget"). No invocation may crash the server, block other clients for long, or use much
- * memory. The environment variable BUDGET_COMMANDS is a regular expression that selects commands by name.
+ * memory. A run takes an eighth of the commands, or those whose names match the regular expression BUDGET_COMMANDS.
  */
 import { afterAll, describe, expect, test } from 'vitest';
 import type { Command } from '../../../src/engine/api/command.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
 import type { Plant } from '../../support/planted-server.ts';
+import { shareOf } from '../../support/property-seed.ts';
 import { hostileLines, REPEATS } from './hostile-lines.ts';
 import { MAX_PIECE_MS, WatchedServer } from './watched-server.ts';
 
@@ -46,10 +47,10 @@ const LEFT_OUT: Readonly<Record<string, string>> = {
 const namesIn = (table: Readonly<Record<string, string>>): string[] =>
   Object.keys(table).flatMap((names) => names.split(' '));
 const isLeftOut = ({ fullName }: Command): boolean => /^debug\b/.test(fullName) || namesIn(LEFT_OUT).includes(fullName);
-const SELECTED = new RegExp(process.env['BUDGET_COMMANDS'] ?? '');
-const TESTED = COMMANDS.byId.filter(
-  (command) => !command.isContainer && !isLeftOut(command) && SELECTED.test(command.fullName),
-);
+const SELECTED = process.env['BUDGET_COMMANDS'];
+const TESTABLE = COMMANDS.byId.filter((command) => !command.isContainer && !isLeftOut(command));
+const TESTED =
+  SELECTED === undefined ? shareOf(TESTABLE, 8) : TESTABLE.filter(({ fullName }) => fullName.match(SELECTED));
 
 /**
  * Runs the worst-case invocations of `command` and describes each violation. Stops at the first invocation that the
