@@ -14,13 +14,14 @@ import type { Feature } from './plan.ts';
 import type { Run } from './run.ts';
 import type { Server } from './server.ts';
 import type { TopologyName } from './topologies/list.ts';
-import { callAll } from './workload/connection.ts';
 import { drawChange } from './workload/settings.ts';
 
 export interface EventKind {
   readonly isFault: boolean;
   /** True if the event holds messages or threads up while it lasts. */
   readonly delays?: true;
+  /** True if the event also occurs at the beginning of each round, because it is harmless without many requests. */
+  readonly isEarly?: true;
   /** The topologies in which the event occurs. The default is all. */
   readonly topologies?: readonly TopologyName[];
   /** The features without which the event rarely has an effect. */
@@ -29,7 +30,6 @@ export interface EventKind {
   run(run: Run, server: Server, choice: SeededChoice): unknown;
 }
 
-const RELOAD_TIMEOUT_MS = 45_000;
 const FATAL_REQUESTS = 3;
 const REPLY_WAIT_MS = 100;
 const GROUPS: readonly TopologyName[] = ['replicas', 'raft', 'cluster'];
@@ -149,8 +149,8 @@ async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Pr
     life.hadMemoryError = true;
     life.refusesBuffer = refuses;
   }
-  await run.sleep(choice.chance(0.5) ? Infinity : drawDurationMs(choice));
-  for (const life of lives) life.refusesBuffer = null;
+  await run.sleep(choice.chance(0.7) ? Infinity : drawDurationMs(choice));
+  for (const life of lives) if (life.refusesBuffer === refuses) life.refusesBuffer = null;
 }
 
 /**
@@ -216,9 +216,7 @@ async function reload(run: Run, server: Server): Promise<void> {
       .some((settings) => policyOf({ ...settings, appendonly: 'yes' }, id) === POLICY.none),
   );
   const close = (): void => void (window.toSeq = history.nextSeq());
-  history.note('operator', `sends to ${server.name}: DEBUG RELOAD`);
-  // A reload that began after a timeout could run after its window has closed.
-  const reply = (await callAll(run, server.ip, [['DEBUG', 'RELOAD']], RELOAD_TIMEOUT_MS))?.[0] ?? null;
+  const reply = await run.callPatiently(server, 'DEBUG', 'RELOAD');
   if (reply === null) run.afterSettling(close);
   else if (reply === 'OK') close();
   else history.lossWindows.splice(history.lossWindows.indexOf(window), 1);
@@ -250,7 +248,7 @@ export const EVENTS = {
     }),
   ),
   'refused memory': fault(refuseMemory),
-  'refused buffers': { ...fault(refuseBuffers), needs: ['tiny thresholds', 'large values'] },
+  'refused buffers': { ...fault(refuseBuffers), isEarly: true, needs: ['tiny thresholds', 'large values'] },
   'busy latches': delaying(fault(holdLatches)),
   partition: delaying(fault(partition, GROUPS)),
   'reset connections': fault((run, { ip }, choice) => {
@@ -302,7 +300,10 @@ export const EVENTS = {
     ...operation((run, server, choice) => run.topology.replace!(server, choice), ['raft']),
     needs: ['queue workers'],
   },
-  'change the shape': operation((run, _, choice) => run.topology.reshape!(choice), GROUPS),
+  'change the shape': {
+    ...operation((run, _, choice) => run.topology.reshape!(choice), GROUPS),
+    needs: ['transactions', 'contention'],
+  },
 } satisfies Record<string, EventKind>;
 
 export type EventName = keyof typeof EVENTS;

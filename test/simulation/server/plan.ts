@@ -104,6 +104,9 @@ const FREE_FEATURES: readonly Feature[] = [
   'queue workers',
 ];
 
+/** The prologue of a round has usually run by this time. */
+const EARLY_MS = 30;
+
 /** The limit of a round. Several short seeds find more than one long seed. */
 const MAX_UNITS = 400;
 
@@ -201,6 +204,8 @@ function drawSteps(
   }
   for (const atMs of eventTimes)
     steps.push({ atMs, kind: 'event', name: choice.one(events), seed: choice.between(0, 2 ** 30) });
+  for (const name of new Set(events.filter((one) => kindOf(one).isEarly)))
+    steps.push({ atMs: EARLY_MS, kind: 'event', name, seed: choice.between(0, 2 ** 30) });
   return steps.sort((a, b) => a.atMs - b.atMs);
 }
 

@@ -41,6 +41,7 @@ const LONG_PREEMPTION_MS = 1500;
 /** How often the blocked clients are checked during the load. */
 const WAITER_CHECK_MS = 100;
 const CALL_TIMEOUT_MS = 5000;
+const PATIENT_CALL_MS = 45_000;
 /** After this time, an operator restarts a server that has not recovered from an error of its disk. */
 const RESTART_AFTER_MS = 5000;
 
@@ -139,6 +140,12 @@ export class Run {
         `gets for ${words[0]}: ${shown(String(reply instanceof ReplyError ? reply.message : reply), 200)}`,
       );
     return reply;
+  }
+
+  /** Works like `call` for a command that must not run after the operator has given up on it. */
+  async callPatiently(server: Server, ...words: string[]): Promise<Reply> {
+    this.history.note('operator', `sends to ${server.name}: ${shownCommands([words])}`);
+    return (await callAll(this, server.ip, [words], PATIENT_CALL_MS))?.[0] ?? null;
   }
 
   /** Returns the fields of a section of INFO, or none if the server does not answer. */

@@ -139,7 +139,8 @@ export class Probe {
     } finally {
       this.isInHandler = false;
     }
-    if (command.fullName === 'flushall')
+    // In a cluster, the sessions of CLIENT ONCE are in the only database.
+    if (command.fullName === 'flushall' || (command.fullName === 'flushdb' && life.server.settings['cluster-enabled']))
       for (const one of this.history.requests) one.mayRepeat ||= one.unit.isOnce && one.executions.length > 0;
     execution.hasBlocked = reply.pos === start && (command.flagBits & FLAG.blocking) !== 0;
     if ((command.flagBits & (FLAG.write | FLAG.may_replicate)) === 0) return;

@@ -78,7 +78,9 @@ export class Twin {
     if (execution === undefined) return this.checkWithoutExecution(request, text, history);
     const expected = this.run(request, execution);
     const keys = [...execution.accesses.keys()];
-    const fail = (text: string): void => history.fail('twin', `request #${request.id}: ${text}`, keys);
+    const fail = (text: string): void => {
+      if (!this.hasFoundEmptyHash(execution)) history.fail('twin', `request #${request.id}: ${text}`, keys);
+    };
     if (expected !== null && !isSameReply(real, Buffer.from(expected, 'latin1'), unit.lines))
       return fail(`the reply is ${shown(text, 600)}, but the twin's is ${shown(expected, 600)}`);
     const results = values.readAll(this.server.access.spaces);
@@ -88,6 +90,14 @@ export class Twin {
       const [had, wanted] = [have, want].map((value) => this.visibleAt(value, execution.serverMs).slice(0, 600));
       return fail(`${id} became ${had}, but the twin's became ${wanted}`);
     }
+  }
+
+  /** As in Redis, a hash exists until its last expired field is deleted, which may take several commands. */
+  private hasFoundEmptyHash({ accesses, serverMs }: Execution): boolean {
+    return [...accesses.values()].some(
+      ({ before }) =>
+        before !== ABSENT && before.expiresAt > serverMs && this.visibleAt(before, serverMs) === 'nothing',
+    );
   }
 
   /** If no handler has run, the reply must be an error that the twin sends too, whatever the data is. */

@@ -53,7 +53,7 @@ export class Cluster implements Topology {
       'cluster-allow-replica-migration': 'no',
     };
     const timeout = { 'cluster-node-timeout': choice.one(['500', '2000']), 'cluster-require-full-coverage': 'no' };
-    const length = MASTERS + choice.one([0, 0, 1, 2]);
+    const length = MASTERS + choice.one([0, 0, 0, 1, 2]);
     return Array.from({ length }, () => ({
       ...drawSettings(),
       ...draw(choice, REPLICATION_SETTINGS),
@@ -152,7 +152,7 @@ export class Cluster implements Topology {
     const [source, target] = [owner, other].map((node) => run.servers.find(({ ip }) => ip === node?.ip));
     if (source !== undefined && target !== undefined) {
       // A failover during a move by keys needs a repair that only a person can judge, so that way needs no replicas.
-      if (run.servers.length > MASTERS || choice.chance(0.5))
+      if (run.servers.length > MASTERS || choice.chance(0.35))
         await run.call(source, 'CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', String(slot), String(slot), 'NODE', other!.id);
       else await this.beginMove(slot, source, target, choice.one(STEP_MS));
     }

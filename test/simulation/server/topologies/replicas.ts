@@ -84,7 +84,8 @@ export class Replicas implements Topology {
     return this.changeRoles(async () => {
       const { run, master } = this;
       const target = choice.one(this.replicas);
-      const reply = await run.call(master, 'FAILOVER', 'TO', target.ip, String(PORT), 'TIMEOUT', '500');
+      const failover = ['FAILOVER', 'TO', target.ip, String(PORT), 'TIMEOUT', '500'];
+      const reply = await run.callPatiently(master, ...failover);
       if (reply !== null && reply !== 'OK') return;
       for (let polls = 0; polls < 100 && reply !== null; polls++, await run.loop.pause(20)) {
         const info = await run.info(master, 'replication');

@@ -36,5 +36,5 @@ export const APPLICATIONS: readonly Application[] = [
   { features: ['pub/sub', 'keyspace events', 'tracking', 'many keys'], events: ['failover'] },
   { features: ['library', 'blocking'], events: [] },
   { features: ['durability rules', 'databases'], events: ['kill', 'power loss', 'restart'] },
-  { features: ['tiny thresholds'], events: ['refused buffers', 'BGREWRITEAOF'], types: ['json'] },
+  { features: ['tiny thresholds'], events: ['refused buffers', 'refused buffers', 'BGREWRITEAOF'], types: ['json'] },
 ];
