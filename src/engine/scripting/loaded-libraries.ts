@@ -208,10 +208,11 @@ export class LoadedLibraries {
     this.failures.set(name, { error, retryMs: nowMs + Math.max(MIN_RETRY_MS, (nowMs - beganMs) * RETRY_FACTOR) });
   }
 
-  /** Loads the libraries again whose last load has failed, unless that was recently. No script may be running. */
+  /** Loads the libraries again whose last load has failed, unless that was recently or a script is running. */
   retryFailed(): void {
     for (const [name, { retryMs }] of [...this.failures]) {
-      if (this.engine().monotonicMs() >= retryMs) this.loadStored(name, this.known.get(name)!.code);
+      const engine = this.engine();
+      if (!engine.isRunning && engine.monotonicMs() >= retryMs) this.loadStored(name, this.known.get(name)!.code);
     }
   }
 
