@@ -251,7 +251,7 @@ export class Acceptor {
       stopListening: () => this.listeners.close(),
       manager: (this.manager = new ServiceManager(settings, log)),
     });
-    const renewal = new JournalRenewal({ host, settings, access, memory: journal, snapshots, log });
+    const renewal = new JournalRenewal({ host, settings, access, memory: journal, snapshots, saves, log });
     this.journalThreads = new JournalThreads({
       host,
       memory,

@@ -16,6 +16,7 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
 import { closeQuietly } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -48,6 +49,8 @@ export interface RenewalDeps {
   access: ShardAccess;
   memory: JournalMemory;
   snapshots: Snapshots;
+  /** The shared state of saves and rewrites, indexed by SAVE. */
+  saves: Float64Array;
   log: Log;
 }
 
@@ -122,13 +125,15 @@ export class JournalRenewal {
   }
 
   private async renew(location: DataSetLocation): Promise<string | null> {
-    const { access, memory, snapshots } = this.deps;
+    const { access, memory, snapshots, saves } = this.deps;
     const written = await writeBases(location, memory.shards, snapshots, () => {});
     if (typeof written === 'string') return written;
     let failure: unknown = null;
     await underAllLatchesSoon(access, () => {
       try {
         this.switchFiles(location, written.bases);
+        saves[SAVE.baseBytes] = written.fileBytes;
+        saves[SAVE.closedIncrementBytes] = 0;
       } catch (error) {
         failure = error; // Rethrown below, after the latches have been released.
       }

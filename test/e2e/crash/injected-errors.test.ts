@@ -118,6 +118,8 @@ describeSkein('a disk that fails', () => {
       await end();
       await waitUntil('writes are taken again', async () => (await client.call('SET', 'k1', '1')) === 'OK');
       await waitUntil('that is in the log', () => server.log().includes('The AOF is writable again'));
+      // The size of the new bases decides when the next rewrite is due.
+      expect(await client.call('INFO', 'persistence')).not.toContain('aof_base_size:0\r');
       await server.kill();
       await expectKeys(servers.add(await server.restart()), 2);
     });
