@@ -4,7 +4,7 @@
  *
  *   processHost     a standalone server, which may reconfigure and exit its process (process-host.ts)
  *   EmbeddedHost    a server inside an application, which does neither (src/embedded/embedded-host.ts)
- *   SimulatedHost   one of many threads on many machines, all of which run in one real thread (test/simulation/server)
+ *   the simulator   one of many threads on many machines, all of which run in one real thread (test/simulation/server)
  */
 import type net from 'node:net';
 import type { MessageChannel, ResourceLimits, Worker, WorkerOptions } from 'node:worker_threads';

@@ -26,7 +26,10 @@ export interface EventKind {
   readonly topologies?: readonly TopologyName[];
   /** The features without which the event rarely has an effect. */
   readonly needs?: readonly Feature[];
-  /** `server` is the target, which is more often a leader or a master than another server. */
+  /**
+   * `server` is the target, which is more often a leader or a master than another server. An event that returns false,
+   * or resolves with it, has had no effect and is not counted.
+   */
   run(run: Run, server: Server, choice: SeededChoice): unknown;
 }
 
@@ -50,11 +53,12 @@ const operation = (run: EventKind['run'], topologies?: readonly TopologyName[]):
 const delaying = (kind: EventKind): EventKind => ({ ...kind, delays: true });
 const command = (...words: string[]): EventKind => operation((run, server) => run.call(server, ...words));
 
-function crash(server: Server, choice: SeededChoice, losesPower: boolean): void {
-  if (server.machine.process === null) return;
+function crash(server: Server, choice: SeededChoice, losesPower: boolean): boolean {
+  if (server.machine.process === null) return false;
   server.downMs = drawDurationMs(choice);
   if (losesPower) server.machine.losePower();
   else server.machine.process.end({ how: 'kill' });
+  return true;
 }
 
 /** Half of these crashes come right after a reply, when the least time has passed to make its data durable. */
@@ -62,12 +66,12 @@ function crashFault(losesPower: boolean, victims: (run: Run, server: Server) => 
   return async (run, server, choice) => {
     for (let left = choice.chance(0.5) ? choice.between(1, 10) : 0; left > 0; left--)
       await run.nextReply(REPLY_WAIT_MS);
-    if (run.isUnderLoad) for (const victim of victims(run, server)) crash(victim, choice, losesPower);
+    return run.isUnderLoad && victims(run, server).filter((victim) => crash(victim, choice, losesPower)).length > 0;
   };
 }
 
 /** Crashes the server between two of its next system calls on files, which an operator's command may cause. */
-async function crashInFiles(run: Run, server: Server, choice: SeededChoice): Promise<void> {
+async function crashInFiles(run: Run, server: Server, choice: SeededChoice): Promise<boolean> {
   const { machine } = server;
   let left = choice.between(1, choice.one([4, 20, 100]));
   machine.beforeChange = (syscall) => {
@@ -77,14 +81,16 @@ async function crashInFiles(run: Run, server: Server, choice: SeededChoice): Pro
   };
   if (choice.chance(0.5)) void run.call(server, choice.one(['BGREWRITEAOF', 'BGSAVE']));
   await run.sleep(1000);
+  const hasCrashed = left <= 0;
   left = 0;
+  return hasCrashed;
 }
 
 /** Applies a fault of the disk for a while. `apply` returns the function that repairs it. */
 function diskFault(causesErrors: boolean, apply: (server: Server, choice: SeededChoice) => () => void): EventKind {
   return fault(async (run, server, choice) => {
     const { diskFaults, life } = server;
-    if (diskFaults.all > 0) return;
+    if (diskFaults.all > 0) return false;
     diskFaults.all++;
     diskFaults.errors += Number(causesErrors);
     life.hadDiskFault = true;
@@ -94,6 +100,7 @@ function diskFault(causesErrors: boolean, apply: (server: Server, choice: Seeded
     repair();
     diskFaults.all = diskFaults.errors = 0;
     run.history.note(server.name, 'has a healthy disk again');
+    return true;
   });
 }
 
@@ -112,8 +119,8 @@ async function partition(run: Run, server: Server, choice: SeededChoice): Promis
 }
 
 /** Takes all free pages of the server, and denies it more memory. */
-async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): Promise<void> {
-  if (!life.isReady || life.isOutOfMemory || life.ending !== null) return;
+async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): Promise<boolean> {
+  if (!life.isReady || life.isOutOfMemory || life.ending !== null) return false;
   const { host, access } = life.acceptor!;
   // The replication stream needs the first segments. They are refused only if the last 256 MB are used up too, in which
   // case the server may terminate (docs/guide/memory.md).
@@ -128,20 +135,22 @@ async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): P
   await run.sleep(drawDurationMs(choice));
   life.isOutOfMemory = false;
   for (const [pool, page, pages] of taken) pool.giveAs(page, pages, false);
+  return true;
 }
 
 /** Fails some of the allocations whose size a client controls. A small one stands for the same one at a large size. */
-async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Promise<void> {
+async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Promise<boolean> {
   const lives = (choice.chance(0.5) ? run.servers : [server]).map(({ life }) => life).filter(({ isReady }) => isReady);
   const [minBytes, chance] = [choice.one([1, 1, 500]), choice.one([0.1, 0.3, 0.7])];
   const salt = choice.between(0, 2 ** 30);
+  let hasRefused = false;
   // Code may check for the sum of its buffers, and then allocate them in the same task.
   let promised = { task: 0, bytes: 0 };
   const refuses = (bytes: number, isCheck: boolean): boolean => {
     if (promised.task !== run.scheduler.task) promised = { task: run.scheduler.task, bytes: 0 };
     // No draw depends on an earlier one, because a module's scratch buffer may have grown in an earlier run.
     const isDrawn = new SeededChoice(salt + 65_537 * run.scheduler.task + bytes).chance(chance);
-    if (bytes > promised.bytes && bytes >= minBytes && isDrawn) return true;
+    if (bytes > promised.bytes && bytes >= minBytes && isDrawn) return (hasRefused = true);
     promised.bytes = isCheck ? Math.max(promised.bytes, bytes) : Math.max(promised.bytes - bytes, 0);
     return false;
   };
@@ -151,15 +160,16 @@ async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Pr
   }
   await run.sleep(choice.chance(0.7) ? Infinity : drawDurationMs(choice));
   for (const life of lives) if (life.refusesBuffer === refuses) life.refusesBuffer = null;
+  return hasRefused;
 }
 
 /**
  * Lets a few requests in turn kill each server that runs them, as a request does that exhausts the heap. A member may
  * resend a request once (docs/guide/raft.md), because it cannot know why its leader has died.
  */
-async function sendFatalRequest(run: Run): Promise<void> {
+async function sendFatalRequest(run: Run): Promise<boolean> {
   const { probe, history } = run;
-  if (probe.isFatal !== null) return;
+  if (probe.isFatal !== null) return false;
   let fatal: Request | undefined;
   let [deaths, left] = [0, FATAL_REQUESTS];
   probe.isFatal = (request, { server }) => {
@@ -181,14 +191,15 @@ async function sendFatalRequest(run: Run): Promise<void> {
   if (fatal !== undefined)
     await run.until('the fatal request', () => (run.waitingRequests.includes(fatal!) ? 'it waits' : null));
   probe.isFatal = null;
+  return fatal !== undefined;
 }
 
 /**
  * Holds latches for a moment, as a thread does that has lost its core. No operation of one thread overlaps another's,
  * so commands would otherwise never have to wait and try again.
  */
-async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Promise<void> {
-  if (!life.isReady || life.ending !== null) return;
+async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Promise<boolean> {
+  if (!life.isReady || life.ending !== null) return false;
   const { host, memory } = life.acceptor!;
   // The journal thread has the highest number, and takes no latch.
   const thread = FIRST_WORKER + memory.shared.maxWorkers;
@@ -205,6 +216,7 @@ async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Pr
     });
     await run.loop.pause(holdMs * 2 * choice.fraction());
   }
+  return true;
 }
 
 /** DEBUG RELOAD loads the AOF (docs/guide/differences.md), which lacks the keys whose durability rule is `none`. */
@@ -252,9 +264,9 @@ export const EVENTS = {
   'busy latches': delaying(fault(holdLatches)),
   partition: delaying(fault(partition, GROUPS)),
   'reset connections': fault((run, { ip }, choice) => {
-    for (const endpoint of run.network.endpointsOf(ip))
-      if (endpoint.isConnected && choice.chance(0.5))
-        for (const end of [endpoint, endpoint.peer]) end.fail('ECONNRESET');
+    const endpoints = run.network.endpointsOf(ip).filter(({ isConnected }) => isConnected && choice.chance(0.5));
+    for (const endpoint of endpoints) for (const end of [endpoint, endpoint.peer]) end.fail('ECONNRESET');
+    return endpoints.length > 0;
   }),
   'slow network': delaying(
     fault(async (run, _, choice) => {
@@ -267,8 +279,10 @@ export const EVENTS = {
     fault(async (run, server, choice) => {
       const ms = drawDurationMs(choice);
       server.life.hadDiskFault = true;
-      server.machine.process?.suspend(ms);
+      const { process } = server.machine;
+      process?.suspend(ms);
       await run.loop.pause(ms);
+      return process !== null;
     }),
   ),
   'clock jump': fault(({ history }, server, choice) => {

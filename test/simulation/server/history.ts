@@ -123,6 +123,12 @@ export class History {
     this.trace.push({ atMs: this.scheduler.nowMs, who, text, kind });
   }
 
+  countEvent(name: string, change: number): void {
+    const count = (this.events.get(name) ?? 0) + change;
+    if (count === 0) this.events.delete(name);
+    else this.events.set(name, count);
+  }
+
   addRequest(client: string, unit: Unit, db: number, resp: 2 | 3): Request {
     const unanswered = { replies: null, answeredSeq: Infinity, answeredMs: Infinity };
     const id = this.requests.length + 1;

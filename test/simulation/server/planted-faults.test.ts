@@ -32,6 +32,21 @@ const KEPT_CLIENT_RECORD: Plant = {
   text: 'this.records.close(session.record);',
   replacement: '',
 };
+const NO_RECEIPTS: Plant = {
+  file: 'src/features/raft/failover/receipt-inbox.ts',
+  text: 'this.batches.push({ region, last, records: Buffer.from(records) });',
+  replacement: '',
+};
+const NO_BLOCKING_TIMEOUT: Plant = {
+  file: 'src/engine/dispatch/waiting/blocked-clients.ts',
+  text: 'if (deadlineMs === NEVER_MS) return;',
+  replacement: 'return;',
+};
+const NO_RENEWAL: Plant = {
+  file: 'src/server/persistence/journal-renewal.ts',
+  text: 'if (this.running) return;',
+  replacement: 'return;',
+};
 
 /** Runs the seeds of one topology until `oracle` rejects one. */
 async function firstFailure(plant: Plant, topology: number, oracle: string, shrinkSeconds = 0): Promise<SeedReport> {
@@ -52,6 +67,9 @@ test.each([
   ['recovery', 0, RECOVERY_WITHOUT_CUT],
   ['copies', 1, NO_STREAM_RECORD],
   ['key history', 2, NO_STREAM_RECORD],
+  ['key history', 2, NO_RECEIPTS],
+  ['liveness', 0, NO_BLOCKING_TIMEOUT],
+  ['liveness', 0, NO_RENEWAL],
   ['leaks', 0, KEPT_CLIENT_RECORD],
 ])('the oracle "%s" finds fault %#', async (oracle, topology, plant) => {
   expect((await firstFailure(plant, topology, oracle)).failure?.oracle).toBe(oracle);

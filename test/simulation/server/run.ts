@@ -13,11 +13,19 @@ import { checkKeyHistories } from './oracles/key-histories.ts';
 import { findLeak, findUsedMemory } from './oracles/leaks.ts';
 import { Probe } from './oracles/probe.ts';
 import { checkRecovery } from './oracles/recovery.ts';
-import { checkDepartures, checkOrder, checkWatches, checkWholeTransactions, isBlocking } from './oracles/requests.ts';
+import {
+  blocksForLong,
+  checkDepartures,
+  checkOrder,
+  checkWatches,
+  checkWholeTransactions,
+} from './oracles/requests.ts';
+import { findPendingRewrite, recordKeys } from './oracles/restart.ts';
 import type { Twin } from './oracles/twin.ts';
 import { isServersOwn, parseKeyId } from './oracles/values.ts';
 import { WaiterWatch } from './oracles/waiters.ts';
 import type { Plan, Round, Settings, Step } from './plan.ts';
+import { Races } from './races.ts';
 import { type Life, Server, type SettingsPeriod } from './server.ts';
 import { applyThresholds } from './thresholds.ts';
 import { TOPOLOGIES, type Topology } from './topologies/list.ts';
@@ -27,7 +35,7 @@ import { callAll } from './workload/connection.ts';
 import { LibraryClient } from './workload/library-client.ts';
 import { QUIET_SETTINGS } from './workload/settings.ts';
 import { PATIENT_MS, single } from './workload/units.ts';
-import { Machine, THREADS } from './world/machine.ts';
+import { Machine } from './world/machine.ts';
 import { Network } from './world/network.ts';
 import { EventLoop, Scheduler } from './world/scheduler.ts';
 
@@ -35,9 +43,6 @@ import { EventLoop, Scheduler } from './world/scheduler.ts';
 const LIVENESS_MS = 60_000;
 /** Retransmissions and blocked threads outlast their fault by up to this long. */
 const AFTERMATH_MS = 600;
-const SHORT_PREEMPTION_MS = 5;
-/** During an event, some operations last long enough for the event to have its effects meanwhile. */
-const LONG_PREEMPTION_MS = 1500;
 /** How often the blocked clients are checked during the load. */
 const WAITER_CHECK_MS = 100;
 const CALL_TIMEOUT_MS = 5000;
@@ -56,6 +61,7 @@ export class Run {
   readonly loop: EventLoop;
   readonly servers: Server[];
   readonly topology: Topology;
+  readonly races: Races;
   /** False while the faults are being repaired, and clients send nothing again. */
   isUnderLoad = true;
   /** The keys that the next failure of `until` concerns. */
@@ -69,9 +75,6 @@ export class Run {
   private readonly replyListeners: (() => void)[] = [];
   private readonly configuring = new Set<Server>();
   private readonly checkedLives = new Set<Life>();
-  private readonly races: SeededChoice;
-  /** The probability that an attempt to acquire a latch fails. */
-  private readonly contention: number;
   private checkedRequests = 0;
 
   constructor(plan: Plan, twin: Twin) {
@@ -90,21 +93,28 @@ export class Run {
       const machine = new Machine(this.network, ipOf(i), traits, fork());
       return new Server(`server ${i + 1}`, machine, settings, history, {
         onReady: (life) => this.probe.recordLoaded(life),
+        onLog: (line) => this.topology.onLog?.(line),
         onEnd: (life) => this.topology.onEnd(life),
       });
     });
     this.topology = new TOPOLOGIES[plan.topology](this);
     this.clients = plan.clients.map((client, i) => new Client(this, `client ${i + 1}`, client));
-    this.races = new SeededChoice(fork());
-    this.contention = plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0;
-    if (plan.features.includes('preemption')) this.probe.afterWriteInBatch = (life) => this.preempt(life, this.races);
+    const raceChoice = new SeededChoice(fork());
+    this.races = new Races(this, raceChoice, plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0);
+    if (plan.features.includes('preemption')) this.probe.afterWriteInBatch = (life) => this.races.preempt(life);
   }
 
   /** Runs the plan to its end or to its first failure. It must not be called from a microtask. */
   execute(): void {
     const { scheduler } = this;
-    this.loop.post(() => void this.runAll().then(() => scheduler.stop()));
+    let hasFinished = false;
+    this.loop.post(async () => {
+      await this.runAll();
+      hasFinished = true;
+      scheduler.stop();
+    });
     this.probe.during(() => scheduler.run());
+    if (!hasFinished) this.history.fail('hang', 'no thread has anything to do, but the run has not finished');
     for (const { machine } of this.servers)
       for (const [path, file] of machine.disk.files()) this.history.hash.update(path).update(file.content.view());
   }
@@ -116,13 +126,14 @@ export class Run {
     return this.clients.flatMap((client) => client.waiting).filter(({ endpoint }) => !endpoint!.peer.isForgotten);
   }
 
+  /** True while a fault or an operator's action lasts. */
+  get hasEvents(): boolean {
+    return this.events.size > 0;
+  }
+
   /** Returns true if the client of a request waits for the reply as long as the run lasts. */
   isPatient({ client }: Request): boolean {
     return this.clients.find(({ name }) => name === client)?.plan.timeoutMs === PATIENT_MS;
-  }
-
-  losesLatch(): boolean {
-    return this.contention > 0 && this.probe.currentLife()?.isReady === true && this.races.chance(this.contention);
   }
 
   nameOf(ip: string): string {
@@ -238,7 +249,11 @@ export class Run {
   private async checkRestart(): Promise<void> {
     const omitted = new Set<string>();
     const before = await this.describeSources(omitted);
+    await this.until('the rewrites', () => findPendingRewrite(this));
+    const findChangedKey = recordKeys(this);
     await this.restartAll();
+    // The members of a group serve before they have applied their logs.
+    await this.until('the keys from before the restart', findChangedKey, 'recovery');
     await this.check();
     await this.until(
       'the libraries and indexes from before the restart',
@@ -289,30 +304,18 @@ export class Run {
     const choice = new SeededChoice(step.seed);
     const server = choice.chance(0.35) ? topology.leader(choice) : choice.one(this.servers);
     const kind: EventKind = EVENTS[step.name];
-    history.events.set(step.name, (history.events.get(step.name) ?? 0) + 1);
+    history.countEvent(step.name, 1);
     history.note(server.name, `${kind.isFault ? 'FAULT' : 'OPERATION'}: ${step.name}`);
     if (kind.isFault) topology.onFault?.();
     const delay: [number, number] = [this.scheduler.nowMs, Infinity];
     if (kind.delays) history.delays.push(delay);
-    const event: Promise<void> = Promise.resolve(kind.run(this, server, choice)).then(() => {
+    const event: Promise<void> = Promise.resolve(kind.run(this, server, choice)).then((outcome) => {
       this.events.delete(event);
+      if (outcome === false) history.countEvent(step.name, -1);
       // A task pays for all its syncs at the speed that the disk had when the task began.
       delay[1] = Math.max(this.scheduler.nowMs, server.machine.process?.busyUntilMs ?? 0) + AFTERMATH_MS;
     });
     this.events.add(event);
-  }
-
-  /** Lets the threads of the journals, of Raft and of the cluster bus act in the middle of an operation. */
-  private preempt({ server }: Life, choice: SeededChoice): void {
-    const { scheduler, history } = this;
-    const loop = scheduler.current!;
-    if (!loop.isExclusive || scheduler.blockedThreads > 0 || choice.chance(0.5)) return;
-    const isLong = this.events.size > 0 && choice.chance(0.15);
-    const ms = (isLong ? LONG_PREEMPTION_MS : SHORT_PREEMPTION_MS) * choice.fraction();
-    history.note(server.name, `is preempted for ${ms.toFixed(1)} ms`, 'data');
-    history.delays.push([scheduler.nowMs, scheduler.nowMs + ms]);
-    scheduler.preempt(ms);
-    THREADS.get(loop)!.mustRun();
   }
 
   /** Ends all faults, and waits until the servers work and the clients are answered. */
@@ -358,16 +361,22 @@ export class Run {
   }
 
   /**
-   * As the guides say, some errors of the disk need a restart, and so does a replica that had no memory. As in Redis, a
-   * server whose last save fails ignores SIGTERM.
+   * As the guides say, a failed sync needs a restart under the policy `always`, and so does a replica that had no
+   * memory. As in Redis, a server whose last save fails ignores SIGTERM.
    */
   private restartAfterSystemErrors(): void {
+    const syncsAlways = ({ settings }: SettingsPeriod): boolean =>
+      'raft-peers' in settings || `${settings['appendfsync']} ${settings['durability-rule']}`.includes('always');
     for (const { life, machine } of this.servers)
-      if (life.hadDiskError || (life.hadMemoryError && (life.isStopping || life.acceptor!.stream.applyError.exists)))
+      if (
+        (life.process.hadFailedSync && life.periods.some(syncsAlways)) ||
+        (life.hadSystemError && life.isStopping) ||
+        (life.hadMemoryError && life.acceptor!.stream.applyError.exists)
+      )
         machine.process?.end({ how: 'kill' });
   }
 
-  /** Returns a request that waits for its reply, other than a blocking command whose keys have no data. */
+  /** Returns a request that waits for its reply, other than one that blocks for long on keys without data. */
   private findWaitingClient(): string | null {
     const hasData = ({
       unit: {
@@ -384,7 +393,9 @@ export class Run {
             return value !== undefined && this.twin.visibleAt(value, this.probe.horizonMs).startsWith('list');
           }),
       );
-    const request = this.waitingRequests.find((one) => !isBlocking(one) || hasData(one));
+    const request = [...this.waitingRequests, ...this.library.waiting].find(
+      (one) => !blocksForLong(one) || hasData(one),
+    );
     return request === undefined ? null : `${request.client} waits for #${request.id}`;
   }
 

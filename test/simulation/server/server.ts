@@ -104,7 +104,7 @@ export class Life {
     this.periods = [{ settings: server.settings, fromSeq: seq, toSeq: Number.POSITIVE_INFINITY }];
   }
 
-  /** True if the disk has returned an error or memory was refused, after which the server may exit. */
+  /** True if the disk has returned an error or memory was refused. */
   get hadSystemError(): boolean {
     return this.hadDiskError || this.hadMemoryError;
   }
@@ -121,6 +121,7 @@ export class Life {
 
 export interface ServerListener {
   onReady(life: Life): void;
+  onLog(line: string): void;
   onEnd(life: Life): void;
 }
 
@@ -214,6 +215,7 @@ export class Server {
 
   private onLine(line: string): void {
     this.history.note(this.name, line.replace(/^\d+:\w \d+ \w+ \d+ \S+ /, ''), 'log');
+    this.listener.onLog(line);
     // A full synchronization runs no handler that the probe would see.
     if (/REPLICA sync: (Flushing old data|Loading DB in memory)/.test(line)) this.life.hasReceivedData = true;
     // A replica that cannot apply a record says so, and tries again.
@@ -226,12 +228,22 @@ export class Server {
     life.endSeq = history.nextSeq();
     life.endMs = machine.scheduler.nowMs;
     history.note(this.name, ending.how === 'exit' ? `exits with ${ending.code}` : `ends: ${ending.how}`);
-    if (ending.how === 'exit' && !life.hadSystemError && !(life.isStopping && ending.code === 0))
+    if (ending.how === 'exit' && !mayExit(life, ending))
       history.fail('exit', `${this.name} has exited with code ${ending.code}: ${ending.cause}`);
     this.listener.onEnd(life);
     machine.scheduler.at(machine.scheduler.nowMs + this.downMs, () => this.life === life && this.start());
     this.downMs = RESTART_MS;
   }
+}
+
+/** Returns true for the exits that the guides describe. */
+function mayExit(life: Life, { code, cause }: { code: number; cause: string }): boolean {
+  const { isStopping, isReady, hadDiskError, hadMemoryError } = life;
+  if (isStopping && code === 0) return true;
+  if (hadMemoryError && /^The data cannot be loaded: .*(out of memory|allocation failed|OOM)/.test(cause)) return true;
+  if (hadDiskError && cause.startsWith("Fatal: can't update cluster config file")) return true;
+  // A start needs a working disk, and a shutdown reports that it could not write everything.
+  return hadDiskError && (isReady ? isStopping : /ENOSPC|EIO/.test(cause));
 }
 
 /** Converts a setting in the format of CONFIG SET to lines of a configuration file. */

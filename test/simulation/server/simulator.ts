@@ -66,6 +66,8 @@ const FATAL_ALLOCATIONS = [
   /^Error: 393216 bytes\n.*EventLog\.reserveFor/s,
   // Args and TextBuffer begin with space for a few items, and a LatchSet has one byte for each shard.
   /^Error: (\d{1,2}|256) bytes\n.*new (Args|TextBuffer|LatchSet) /s,
+  // The cache of script names keeps at most 32 KiB for each.
+  /Args\.bytes .*\n.*RecentNames\.of /,
   // One step of a slot's deletion or migration has few keys.
   /SlotIndex\.entries .*\n.*features\/(migrate|cluster\/slot-migration)/,
   // The first buffer of a file reader has at most 1 MiB.
@@ -118,7 +120,7 @@ function simulateNow(plan: Plan): Result {
   knobs.firstSegment = plan.counterLimit === 0 ? 1 : 32;
   knobs.refusesBuffer = (bytes, isCheck = false) => refusesBuffer(run, bytes, isCheck);
   knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
-  knobs.losesLatch = () => run.losesLatch();
+  knobs.losesLatch = () => run.races.losesLatch();
   try {
     run.execute();
   } finally {

@@ -9,7 +9,7 @@ import { callAll } from '../workload/connection.ts';
 import { INDEXES } from '../workload/units.ts';
 import { EPOCH_MS } from '../world/machine.ts';
 import { policyOf } from './recovery.ts';
-import { ABSENT, keyId } from './values.ts';
+import { ABSENT, keyId, type State } from './values.ts';
 
 const QUERIES = ['*', '@a:{a|1|12}', 'a|b|x', '@c:[0 +inf]', '@n:[0 +inf]'];
 /** The index that `findStaleIndex` builds. A follower may still have it for a moment afterwards. */
@@ -23,19 +23,15 @@ const search = (index: string, query: string): Words => ['FT.SEARCH', index, que
 
 /** Returns a difference between two servers that must be equal, or null. */
 export async function findDifference(run: Run): Promise<string | null> {
-  const { probe, twin } = run;
+  const { probe } = run;
   for (const [source, ...copies] of run.topology.copies()) {
     const expected = probe.readAll(source.life);
     for (const copy of copies) {
-      const found = probe.readAll(copy.life);
-      for (const id of new Set([...expected.keys(), ...found.keys()])) {
-        const [want, have] = [expected.get(id) ?? ABSENT, found.get(id) ?? ABSENT];
-        if (twin.isSame(want, have, probe.horizonMs) || isExempt(source, id)) continue;
-        const [wanted, had] = [want, have].map((value) => twin.visibleAt(value, probe.horizonMs));
-        if (wanted.replace(HYPERLOGLOG_HEADER, '$1') === had.replace(HYPERLOGLOG_HEADER, '$1')) continue;
-        run.suspectedKeys = [id];
-        return `${id} differs\n  ${source.name}: ${wanted.slice(0, 600)}\n  ${copy.name}: ${had.slice(0, 600)}`;
-      }
+      const difference = describeDifference(run, expected, probe.readAll(copy.life), (id) => !isExempt(source, id));
+      if (difference === null) continue;
+      const { id, wanted, had } = difference;
+      run.suspectedKeys = [id];
+      return `${id} differs\n  ${source.name}: ${wanted}\n  ${copy.name}: ${had}`;
     }
   }
   for (const servers of run.topology.copies()) {
@@ -43,6 +39,23 @@ export async function findDifference(run: Run): Promise<string | null> {
     const other = texts.findIndex((text) => text !== texts[0]);
     if (other > 0)
       return `libraries or indexes differ\n  ${servers[0].name}: ${texts[0]}\n  ${servers[other].name}: ${texts[other]}`;
+  }
+  return null;
+}
+
+/** Returns a key whose values differ, with the beginnings of both values, or null. */
+export function describeDifference(
+  { probe, twin }: Run,
+  expected: State,
+  found: State,
+  isChecked: (id: string) => boolean,
+): { id: string; wanted: string; had: string } | null {
+  for (const id of new Set([...expected.keys(), ...found.keys()])) {
+    const [want, have] = [expected.get(id) ?? ABSENT, found.get(id) ?? ABSENT];
+    if (twin.isSame(want, have, probe.horizonMs) || !isChecked(id)) continue;
+    const [wanted, had] = [want, have].map((value) => twin.visibleAt(value, probe.horizonMs));
+    if (wanted.replace(HYPERLOGLOG_HEADER, '$1') !== had.replace(HYPERLOGLOG_HEADER, '$1'))
+      return { id, wanted: wanted.slice(0, 600), had: had.slice(0, 600) };
   }
   return null;
 }

@@ -60,7 +60,9 @@ function isLostAttempt(execution: Execution, history: History): boolean {
   const { request, seq, isUndone } = execution;
   const last = request === null || isUndone ? undefined : finalExecution(request);
   if (last === undefined || last === execution) return false;
-  return history.lossWindows.some(({ fromSeq, toSeq }) => fromSeq <= last.seq && toSeq >= seq);
+  return history.lossWindows.some(
+    ({ fromSeq, toSeq, includes }) => fromSeq <= last.seq && toSeq >= seq && execution.accesses.keys().some(includes),
+  );
 }
 
 class KeyHistory {

@@ -38,6 +38,8 @@ export class Cluster implements Topology {
   private nodes: NodeLine[] = [];
   /** Open while a replica may be promoted without all writes of its master. */
   private window: LossWindow | null = null;
+  /** Gives the window its effect. A fault that promotes no replica excuses no loss. */
+  private excuseLoss = (): void => {};
   private isMoving = false;
   /** A slot that the operator has begun to move key by key, and must finish. */
   private openMove: { slot: number; source: Server; target: Server; stepMs: number } | null = null;
@@ -88,11 +90,20 @@ export class Cluster implements Topology {
 
   onEnd(life: Life): void {
     this.onFault();
+    // The files of a promoted replica need not contain what the old master has acknowledged.
+    if (life.hasReceivedData && life.acceptor?.stream.follows === false) this.excuseLoss();
     allowLossOf(life, this.run.history);
   }
 
   onFault(): void {
-    if (this.run.servers.length > MASTERS) this.window ??= this.run.history.allowLoss();
+    if (this.run.servers.length === MASTERS || this.window !== null) return;
+    let isExcused = false;
+    this.excuseLoss = () => void (isExcused = true);
+    this.window = this.run.history.allowLoss(() => isExcused);
+  }
+
+  onLog(line: string): void {
+    if (this.window !== null && line.includes('Failover election won')) this.excuseLoss();
   }
 
   async settle(): Promise<string | null> {

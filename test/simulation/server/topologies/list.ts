@@ -22,12 +22,14 @@ export interface Topology {
   onEnd(life: Life): void;
   /** Is told of each fault before it begins. */
   onFault?(): void;
+  /** Is told of each line that a server logs. */
+  onLog?(line: string): void;
   /** Does what an operator does once the faults are over. Returns what is still wrong, or null. */
   settle(): Promise<string | null>;
   /** Returns the sets of servers that must have equal data, once `settle` has succeeded. The source is the first. */
   copies(): Server[][];
-  /** Replaces the disk of a server with an empty one, if the others can spare it. */
-  loseDisk?(server: Server): void;
+  /** Replaces the disk of a server with an empty one, and returns true, if the others can spare it. */
+  loseDisk?(server: Server): boolean;
   /** Removes a server from the others, and later adds it again with an empty disk. */
   replace?(server: Server, choice: SeededChoice): Promise<unknown>;
   failOver?(choice: SeededChoice): Promise<unknown>;

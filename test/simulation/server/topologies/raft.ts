@@ -97,10 +97,11 @@ export class RaftGroup implements Topology {
     return [this.run.servers];
   }
 
-  loseDisk(server: Server): void {
-    if (this.lacksMember) return;
+  loseDisk(server: Server): boolean {
+    if (this.lacksMember) return false;
     this.lacksMember = true;
     server.loseDisk();
+    return true;
   }
 
   /** Follows "Remove a member" and "Add a member" in raft.md. */

@@ -75,8 +75,10 @@ export class Replicas implements Topology {
     return [[this.master, ...this.replicas]];
   }
 
-  loseDisk(server: Server): void {
-    if (server !== this.master && !this.isChangingRoles) server.loseDisk();
+  loseDisk(server: Server): boolean {
+    if (server === this.master || this.isChangingRoles) return false;
+    server.loseDisk();
+    return true;
   }
 
   /** FAILOVER loses nothing. If its outcome stays unknown, the old master is reinstated, which may. */

@@ -3,6 +3,7 @@ import { createDb } from '../../../../src/embedded/db/create-db.ts';
 import { LocalRunner } from '../../../../src/embedded/db/local-runner.ts';
 import type { EmbeddedHost } from '../../../../src/embedded/embedded-host.ts';
 import { ServerEndedError } from '../../../../src/env/host.ts';
+import { isAllocationFailure } from '../../../../src/env/thrown.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { type Request, shown, shownCommands } from '../history.ts';
 import type { Unit } from '../plan.ts';
@@ -17,9 +18,15 @@ const ABORT = new Error('the application has aborted the call');
 export class LibraryClient {
   private readonly run: Run;
   private readonly dbs = new WeakMap<Life, Db>();
+  private readonly unanswered = new Map<Request, Life>();
 
   constructor(run: Run) {
     this.run = run;
+  }
+
+  /** The calls that have not settled, and whose process still runs. */
+  get waiting(): Request[] {
+    return [...this.unanswered].filter(([, life]) => life.ending === null).map(([request]) => request);
   }
 
   /** Runs the lines of a unit: one as a call, and several as a transaction, which throws at its end if `rollsBack`. */
@@ -39,6 +46,7 @@ export class LibraryClient {
       if (abortsAfterMs !== null) scheduler.current!.after(abortsAfterMs, () => controller.abort(ABORT));
       const target = abortsAfterMs === null ? async : async.withSignal(controller.signal);
       const fail = (error: Error & { code?: string }): void => {
+        this.rejectDefect(error);
         const mayBeDisconnected = life.hadSystemError || life.isStopping || events.has('CLIENT KILL');
         if (error === ABORT) answer(mayBeDisconnected ? '-UNKNOWN' : '-EXECABORT the call was aborted');
         else answer(error.code?.startsWith('SKEIN_') ? `-UNKNOWN ${error.message}` : `-${error.message}`);
@@ -62,7 +70,9 @@ export class LibraryClient {
         () => `calls #${request.id} at ${life.server.name}: ${shownCommands(unit.lines)}`,
         'data',
       );
+      this.unanswered.set(request, life);
       start(lines as Words[], (reply) => {
+        this.unanswered.delete(request);
         if (life.ending !== null) return;
         history.note('library', `gets for #${request.id}: ${shown(reply, 200)}`, 'data');
         const answer: Partial<Request> = { answeredSeq: history.nextSeq(), answeredMs: scheduler.nowMs };
@@ -85,11 +95,18 @@ export class LibraryClient {
       return '+OK';
     } catch (error) {
       if (error instanceof ServerEndedError) throw error;
+      this.rejectDefect(error);
       const { message, code } = error as Error & { code?: string };
       if (code === 'SKEIN_CONNECTION_CLOSED') return `-UNKNOWN ${message}`;
       // A transaction whose callback throws has changed nothing.
       return lines.length === 1 || /^(UNSAVED|UNKNOWN)/.test(message) ? `-${message}` : `-EXECABORT ${message}`;
     }
+  }
+
+  /** The errors of JavaScript itself are never an outcome of a call, except for a lack of memory. */
+  private rejectDefect(error: unknown): void {
+    if ([TypeError, RangeError, ReferenceError].some((kind) => error instanceof kind) && !isAllocationFailure(error))
+      this.run.history.fail('library', String((error as Error).stack));
   }
 
   private dbOf(life: Life): Db {

@@ -1,6 +1,6 @@
 /**
  * A simulated machine, the process that runs on it, and the `Host` of each of that process's threads. This file knows
- * nothing of Skein but its `Host`; server-program.ts supplies the code of the threads.
+ * nothing of Skein but its `Host`; ../server.ts supplies the code of the threads.
  */
 import type { MessageChannel, Worker } from 'node:worker_threads';
 import type { Clock } from '../../../../src/env/clock.ts';
@@ -108,6 +108,7 @@ export class Process {
   readonly clock: Clock;
   readonly random: Random;
   ending: Ending | null = null;
+  hadFailedSync = false;
   /** The functions that close the listening sockets. */
   readonly listening: (() => void)[] = [];
   readonly stopListeners = new Set<() => void>();
@@ -322,7 +323,9 @@ export class Thread {
       beforeSync() {
         // No other thread runs during the sync, because this thread may hold a lock. It loses the time afterwards.
         if (!isInPool) loop.busyUntilMs = Math.max(loop.busyUntilMs, scheduler.nowMs) + machine.drawSyncMs();
-        return !machine.choice.chance(machine.syncFailureChance);
+        const fails = machine.choice.chance(machine.syncFailureChance);
+        process.hadFailedSync ||= fails;
+        return !fails;
       },
       inPool: (call) =>
         new Promise((resolve, reject) =>

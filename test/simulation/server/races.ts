@@ -1,0 +1,40 @@
+/** Imitates two effects of threads that overlap: a latch that another thread holds, and a preempted operation. */
+import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import type { Run } from './run.ts';
+import type { Life } from './server.ts';
+import { THREADS } from './world/machine.ts';
+
+const SHORT_PREEMPTION_MS = 5;
+/** During an event, some operations last long enough for the event to have its effects meanwhile. */
+const LONG_PREEMPTION_MS = 1500;
+
+export class Races {
+  private readonly run: Run;
+  private readonly choice: SeededChoice;
+  /** The probability that an attempt to acquire a latch fails. */
+  private readonly contention: number;
+
+  constructor(run: Run, choice: SeededChoice, contention: number) {
+    this.run = run;
+    this.choice = choice;
+    this.contention = contention;
+  }
+
+  losesLatch(): boolean {
+    return this.contention > 0 && this.run.probe.currentLife()?.isReady === true && this.choice.chance(this.contention);
+  }
+
+  /** Lets the threads of the journals, of Raft and of the cluster bus act in the middle of an operation. */
+  preempt({ server }: Life): void {
+    const { scheduler, history, hasEvents } = this.run;
+    const { choice } = this;
+    const loop = scheduler.current!;
+    if (!loop.isExclusive || scheduler.blockedThreads > 0 || choice.chance(0.5)) return;
+    const isLong = hasEvents && choice.chance(0.15);
+    const ms = (isLong ? LONG_PREEMPTION_MS : SHORT_PREEMPTION_MS) * choice.fraction();
+    history.note(server.name, `is preempted for ${ms.toFixed(1)} ms`, 'data');
+    history.delays.push([scheduler.nowMs, scheduler.nowMs + ms]);
+    scheduler.preempt(ms);
+    THREADS.get(loop)!.mustRun();
+  }
+}
