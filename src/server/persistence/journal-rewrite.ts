@@ -226,12 +226,13 @@ class Rewrite {
     });
     let rotated: Rotated | null = null;
     const rotate = (): boolean => {
-      const sizes = journals.map((journal) => journal.fileBytes());
-      rotated = control.rotateJournals(
-        journals,
-        (shard, start) => beginIncrement(this.location, this.plans[shard].fd, { shard, shards: memory.shards, start }),
-        (shard) => this.renameManifest(this.plans[shard]),
-      );
+      const sizes: number[] = [];
+      const begin = (shard: number, start: number) => {
+        // The old increment has its final size only now, after its journal was drained.
+        sizes.push(journals[shard].fileBytes());
+        return beginIncrement(this.location, this.plans[shard].fd, { shard, shards: memory.shards, start });
+      };
+      rotated = control.rotateJournals(journals, begin, (shard) => this.renameManifest(this.plans[shard]));
       for (const bytes of sizes.slice(0, rotated?.rotated ?? 0)) saves[SAVE.closedIncrementBytes] += bytes;
       return rotated !== null;
     };
