@@ -7,6 +7,7 @@ import type net from 'node:net';
 import Denque from 'denque';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host, Timer } from '../../../env/host.ts';
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { type Reply, ReplyDecoder } from '../../../resp/reply-decoder.ts';
 import { dial } from './dial.ts';
 
@@ -160,10 +161,11 @@ export class RespLink {
   }
 
   private onData(bytes: Buffer): void {
-    this.decoder.push(bytes);
     try {
+      this.decoder.push(bytes);
       for (let reply = this.decoder.next(); reply !== null; reply = this.decoder.next()) this.take(reply);
     } catch (error) {
+      if (isAllocationFailure(error)) return this.fail('out of memory for the reply of the target');
       return this.fail(`the target has sent an unexpected reply: ${(error as Error).message}`);
     }
     this.restartTimer();
