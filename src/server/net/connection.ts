@@ -512,14 +512,14 @@ export class Connection implements Peer, OutputOwner {
     const { shared, sharedStart, bytes } = pushes;
     if (this.closed || bytes === 0) return;
     this.session.nowMs = this.thread.readClock();
-    if (shared === null) {
+    if (shared === null || !this.thread.outbox.share(shared)) {
       const start = this.thread.reply.pos;
       this.takePushes();
       this.endBatch(start);
       return;
     }
     pushes.clear();
-    this.thread.outbox.endShared(this.output, shared, sharedStart, sharedStart + bytes);
+    this.thread.outbox.endShared(this.output, sharedStart, sharedStart + bytes);
     this.recordOutput();
     if (this.hasBacklog) this.scheduleResume();
   }

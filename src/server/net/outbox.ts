@@ -20,7 +20,7 @@
  * Invariant 2: while ranges are staged, the reply buffer is neither rewound below them nor handed over to a socket.
  */
 
-import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
+import { canAllocateBuffers, tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { OperationContext } from '../../engine/api/operation-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
@@ -254,17 +254,22 @@ export class Outbox {
   }
 
   /**
-   * Stages a range of pushes that other connections also receive. The shared bytes are copied into the reply buffer
-   * only once. They reflect no change to the data, so they wait for no journal. The previous batch must have ended.
+   * Copies pushes that several connections receive into the reply buffer, unless they are there. Returns false if there
+   * is no memory for them. The previous batch must have ended.
    */
-  endShared(sink: OutputSink, pushes: SharedPushes, start: number, end: number): void {
+  share(pushes: SharedPushes): boolean {
     const { reply } = this;
-    if (this.shared !== pushes || this.sharedVersion !== pushes.version) {
-      this.shared = pushes;
-      this.sharedVersion = pushes.version;
-      this.sharedAt = reply.pos;
-      reply.raw(pushes.buf, 0, pushes.pos);
-    }
+    if (this.shared === pushes && this.sharedVersion === pushes.version) return true;
+    const at = reply.pos;
+    if (!tryAllocate(() => reply.raw(pushes.buf, 0, pushes.pos))) return false;
+    this.shared = pushes;
+    this.sharedVersion = pushes.version;
+    this.sharedAt = at;
+    return true;
+  }
+
+  /** Stages a range of the pushes that were last shared. They reflect no change, so they wait for no journal. */
+  endShared(sink: OutputSink, start: number, end: number): void {
     this.stage(sink, this.sharedAt + start, this.sharedAt + end, NO_POSITIONS, false, 0, false, NO_LEDGER_ENTRIES);
   }
 
