@@ -115,7 +115,10 @@ export class Dictionary extends Blocks {
 
   /** Removes a term from the dictionary and frees it. Its posting list must be empty. */
   drop(root: Handle, term: Handle): void {
-    this.setKey(this.spaceOf(term), this.textOf(term));
+    // The key is a view of the term, because a removal cannot report that a copy of a long term was refused.
+    const start = this.startOf(term) + KEY_AT;
+    this.keyBytes = this.word(term, TERM.keyBytes);
+    this.key = this.bufferOf(term).subarray(start, start + this.keyBytes);
     this.table.remove(this.word(root, ROOT.table), this.word(term, TERM.hash), term);
     this.ordered.remove(this.word(root, ROOT.ordered), this.orderOfKey());
     this.probedTerm = term;
