@@ -361,15 +361,15 @@ export class Run {
   }
 
   /**
-   * As the guides say, a failed sync needs a restart under the policy `always`, and so does a replica that had no
-   * memory. As in Redis, a server whose last save fails ignores SIGTERM.
+   * As the guides say, a failed sync needs a restart under the policy `always` or during a renewal of the AOF, and so
+   * does a replica that had no memory. As in Redis, a server whose last save fails ignores SIGTERM.
    */
   private restartAfterSystemErrors(): void {
     const syncsAlways = ({ settings }: SettingsPeriod): boolean =>
       'raft-peers' in settings || `${settings['appendfsync']} ${settings['durability-rule']}`.includes('always');
     for (const { life, machine } of this.servers)
       if (
-        (life.process.hadFailedSync && life.periods.some(syncsAlways)) ||
+        (life.process.hadFailedSync && (life.hasGivenUpDisk || life.periods.some(syncsAlways))) ||
         (life.hadSystemError && life.isStopping) ||
         (life.hadMemoryError && life.acceptor!.stream.applyError.exists)
       )

@@ -26,7 +26,7 @@ export const PORT = 6379;
 const DIRECTORY = '/data';
 const RESTART_MS = 100;
 /** Log lines that mean a defect, even if the server continues. */
-const DEFECT_IN_LOG = /BUG|CRITICAL|internal error/;
+const DEFECT_IN_LOG = /BUG|CRITICAL|internal error|=== worker \d/;
 
 /** The threads other than the acceptor. Each entry repeats the wiring of its file in `workers`. */
 const OTHER_THREADS: Omit<Program, 'main'> = {
@@ -90,6 +90,8 @@ export class Life {
   hadDiskFault = false;
   hadDiskError = false;
   hadMemoryError = false;
+  /** True once the log has said that the disk has failed. */
+  hasGivenUpDisk = false;
   /** True once the process was told to shut down. */
   isStopping = false;
   /** The data that the process has loaded, and when it was read. */
@@ -218,6 +220,7 @@ export class Server {
     this.listener.onLog(line);
     // A full synchronization runs no handler that the probe would see.
     if (/REPLICA sync: (Flushing old data|Loading DB in memory)/.test(line)) this.life.hasReceivedData = true;
+    if (line.includes('The disk has failed')) this.life.hasGivenUpDisk = true;
     // A replica that cannot apply a record says so, and tries again.
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF)/.test(line);
     if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);
@@ -242,6 +245,8 @@ function mayExit(life: Life, { code, cause }: { code: number; cause: string }): 
   if (isStopping && code === 0) return true;
   if (hadMemoryError && /^The data cannot be loaded: .*(out of memory|allocation failed|OOM)/.test(cause)) return true;
   if (hadDiskError && cause.startsWith("Fatal: can't update cluster config file")) return true;
+  const hasRegions = Number(life.server.settings['raft-regions']) > 1;
+  if (hasRegions && life.process.hadFailedSync && cause.startsWith('Raft cannot go on: EIO')) return true;
   // A start needs a working disk, and a shutdown reports that it could not write everything.
   return hadDiskError && (isReady ? isStopping : /ENOSPC|EIO/.test(cause));
 }

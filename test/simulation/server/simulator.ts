@@ -66,6 +66,8 @@ const FATAL_ALLOCATIONS = [
   /^Error: 393216 bytes\n.*EventLog\.reserveFor/s,
   // Args and TextBuffer begin with space for a few items, and a LatchSet has one byte for each shard.
   /^Error: (\d{1,2}|256) bytes\n.*new (Args|TextBuffer|LatchSet) /s,
+  // A leader keeps only requests of up to 1 MiB for a resend.
+  /Args\.grow .*\n.*\n.*RequestRing\.read /,
   // The cache of script names keeps at most 32 KiB for each.
   /Args\.bytes .*\n.*RecentNames\.of /,
   // One step of a slot's deletion or migration has few keys.
@@ -147,7 +149,8 @@ function simulateNow(plan: Plan): Result {
 function refusesBuffer({ probe, history }: Run, bytes: number, isCheck: boolean): boolean {
   const life = probe.currentLife();
   if (!life?.refusesBuffer) return false;
-  const stack = new Error(`${bytes} bytes`).stack!;
+  // V8 omits the "new" of a constructor that it has inlined.
+  const stack = new Error(`${bytes} bytes`).stack!.replace(/ at (?=[A-Z]\w* \()/g, ' at new ');
   // A ScoreCollector cannot be reset between runs, so its growth depends on earlier seeds.
   if (stack.includes('ScoreCollector.') || !life.refusesBuffer(bytes, isCheck)) return false;
   // Short writes end a batch long before its buffer is large.

@@ -134,12 +134,11 @@ class Recovery {
       const { unit, replies } = execution.request!;
       if (life.hadSystemError && (replies![unit.resultAt][0] === MINUS || unit.commands.some(handsOut))) continue;
       for (const [id, { seq, before, after, isNamed }] of execution.accesses) {
-        if (
-          !((isNamed && !life.hadSystemError) || before !== after) ||
-          !this.isChecked(id) ||
-          !this.isProtected(execution, id)
-        )
-          continue;
+        // While the disk fails, a reply proves only its own changes, and the deletion of an expired key is none.
+        const isProved = life.hadSystemError
+          ? !this.twin.isSame(before, after, execution.serverMs)
+          : isNamed || before !== after;
+        if (!isProved || !this.isChecked(id) || !this.isProtected(execution, id)) continue;
         const shard = this.shardOf(id);
         const count = 1 + this.changes[shard].findLastIndex((change) => change.id === id && change.seq <= seq);
         floors[shard] = Math.max(floors[shard], count);
