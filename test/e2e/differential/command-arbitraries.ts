@@ -168,7 +168,8 @@ function distorted(words: fc.Arbitrary<Words>): fc.Arbitrary<Words> {
   return fc.tuple(words, fc.nat(40)).map(([text, how]) => {
     // Without its count, SPOP removes a random member, and the two servers would diverge.
     if (how === 0) return text.length > 1 && text[0] !== 'SPOP' ? text.slice(0, -1) : text;
-    if (how === 1) return [...text, 'extra'];
+    // MOVE has the option REPLACE, so Skein rejects a further argument only when the command runs.
+    if (how === 1) return text[0] === 'MOVE' ? text : [...text, 'extra'];
     if (how < 5) return [text[0].toLowerCase(), ...text.slice(1)];
     return text;
   });
