@@ -28,7 +28,7 @@ export interface Topology {
   settle(): Promise<string | null>;
   /** Returns the sets of servers that must have equal data, once `settle` has succeeded. The source is the first. */
   copies(): Server[][];
-  /** Replaces the disk of a server with an empty one, and returns true, if the others can spare it. */
+  /** Gives the server, or its replica, an empty disk and returns true, if the others can spare the data. */
   loseDisk?(server: Server): boolean;
   /** Removes a server from the others, and later adds it again with an empty disk. */
   replace?(server: Server, choice: SeededChoice): Promise<unknown>;

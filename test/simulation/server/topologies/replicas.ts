@@ -76,8 +76,8 @@ export class Replicas implements Topology {
   }
 
   loseDisk(server: Server): boolean {
-    if (server === this.master || this.isChangingRoles) return false;
-    server.loseDisk();
+    if (this.isChangingRoles) return false;
+    (server === this.master ? this.replicas[0] : server).loseDisk();
     return true;
   }
 
