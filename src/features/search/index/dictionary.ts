@@ -41,7 +41,7 @@ export class Dictionary extends Blocks {
   private readonly ordered: OrderedTree;
   private readonly stems: OrderedTree;
   /** The current lookup key is key[0, keyBytes). */
-  private key = SHORT_KEY;
+  private key: Buffer = SHORT_KEY;
   private keyBytes = 0;
   private probedTerm: Handle = 0;
 
