@@ -154,9 +154,9 @@ export class History {
     return this.delays.some(([from, to]) => from < toMs && to > fromMs);
   }
 
-  /** Opens a loss window. The caller must set its end. */
-  allowLoss(includes: LossWindow['includes'] = () => true): LossWindow {
-    const window = { fromSeq: this.nextSeq(), toSeq: Number.POSITIVE_INFINITY, includes };
+  /** Opens a loss window, by default from now on. The caller must set its end. */
+  allowLoss(includes: LossWindow['includes'] = () => true, fromSeq = this.nextSeq()): LossWindow {
+    const window = { fromSeq, toSeq: Number.POSITIVE_INFINITY, includes };
     this.lossWindows.push(window);
     return window;
   }

@@ -341,9 +341,9 @@ export class Run {
     return request === undefined ? null : `the connection of #${request.id} is open`;
   }
 
-  /** As in Redis, writes are refused after a failed save, which only a change of the data would repeat. */
+  /** As in Redis, writes are refused after a failed save, which only a due save point would repeat. */
   private async repeatFailedSave(server: Server): Promise<void> {
-    if (server.life.hadMemoryError && (await this.info(server, 'persistence'))['rdb_last_bgsave_status'] === 'err')
+    if (server.life.hadSystemError && (await this.info(server, 'persistence'))['rdb_last_bgsave_status'] === 'err')
       await this.call(server, 'BGSAVE', 'SCHEDULE');
   }
 

@@ -87,6 +87,7 @@ export class Replicas implements Topology {
       const { run, master } = this;
       const target = choice.one(this.replicas);
       const failover = ['FAILOVER', 'TO', target.ip, String(PORT), 'TIMEOUT', '500'];
+      const fromSeq = run.history.nextSeq();
       const reply = await run.callPatiently(master, ...failover);
       if (reply !== null && reply !== 'OK') return;
       for (let polls = 0; polls < 100 && reply !== null; polls++, await run.loop.pause(20)) {
@@ -95,7 +96,10 @@ export class Replicas implements Topology {
         if (info['role'] === 'slave') return this.promote(target);
         if ((await run.info(target, 'replication'))['role'] === 'slave') return;
       }
-      this.window ??= run.history.allowLoss();
+      // As in Redis, both servers are masters if the target's reply to PSYNC FAILOVER was lost.
+      const window = run.history.allowLoss(undefined, fromSeq);
+      if (this.window === null) this.window = window;
+      else window.toSeq = run.history.nextSeq();
       await run.call(master, 'FAILOVER', 'ABORT');
     });
   }

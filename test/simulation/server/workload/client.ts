@@ -144,11 +144,9 @@ export class Client {
     const { request, replies } = attempt;
     const { history, scheduler } = this.run;
     attempt.cancelTimeout();
-    history.note(
-      this.name,
-      () => `gets for #${request.id}: ${shown(replies[request.unit.resultAt].toString('latin1'), 200)}`,
-      'data',
-    );
+    const results = request.unit.hasOwnRules ? replies : [replies[request.unit.resultAt]];
+    const text = () => results.map((reply) => shown(reply.toString('latin1'), 200)).join('; ');
+    history.note(this.name, () => `gets for #${request.id}: ${text()}`, 'data');
     request.replies = replies;
     const redirect = replies
       .map((reply) => /^-(MOVED|ASK) (\d+) (\S+):/.exec(reply.toString('latin1', 0, 50)))
@@ -198,9 +196,8 @@ class Link {
   onReply(bytes: Buffer): void {
     if (this.greetingsLeft > 0) {
       this.greetingsLeft--;
-      if (bytes[0] !== 0x2d) return;
-      this.connection.close();
-      return this.onClose();
+      if (bytes[0] === 0x2d) this.giveUp();
+      return;
     }
     const [attempt] = this.attempts;
     if (attempt === undefined)
@@ -209,7 +206,10 @@ class Link {
         `${this.client.name} got a reply to nothing: ${shown(String(bytes), 200)}`,
       );
     if (attempt.skipped-- > 0) return;
-    if (attempt.replies.push(bytes) === attempt.commands.length) this.client.complete(this.attempts.shift()!);
+    if (attempt.replies.push(bytes) < attempt.commands.length) return;
+    this.client.complete(this.attempts.shift()!);
+    // The later requests of the connection would see old values.
+    if (attempt.commands.at(-1)!.join(' ') === 'CLIENT SNAPSHOT OFF' && bytes.includes('-OOM')) this.giveUp();
   }
 
   /** Pub/sub delivers at most once. */
@@ -236,6 +236,12 @@ class Link {
 
   onClose(): void {
     this.client.drop(this, false);
+  }
+
+  /** Closes a connection whose state is not the one that the application has asked for. */
+  private giveUp(): void {
+    this.connection.close();
+    this.onClose();
   }
 }
 
