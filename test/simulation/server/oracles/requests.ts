@@ -154,6 +154,8 @@ export function checkWatches(history: History, twin: Twin): void {
   for (const [i, request] of history.requests.entries()) {
     const watch = history.requests[i - 1];
     if (!request.unit.watches || watch?.unit.lines[0]?.[0] !== 'WATCH' || watch.endpoint !== request.endpoint) continue;
+    // A redirected transaction is sent again without its WATCH, which the first EXEC has ended.
+    if (request.attempts !== 1) continue;
     const [from, to] = [finalExecution(watch), finalExecution(request)];
     if (!from || !to || fateOf(from) !== 'lasts' || fateOf(to) !== 'lasts' || String(watch.replies![0]) !== '+OK\r\n')
       continue;
