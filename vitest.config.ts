@@ -53,8 +53,8 @@ const QUICK = [
 
 /**
  * End-to-end tests that `.ci/run` adds: a few of each kind, chosen for their coverage relative to their duration.
- * Together with LARGE_PARTS they may take 750 s of CPU time, so that `.ci/run` stays within 15 minutes on two cores.
- * `.ci/full` also runs the remaining tests.
+ * Together with LARGE_PARTS and FIXED_SEEDS they may take 750 s of CPU time, so that `.ci/run` stays within 15 minutes
+ * on two cores. `.ci/full` also runs the remaining tests.
  */
 const BEFORE_MERGE = [
   'test/compat/{command-metadata,newer-metadata,newer-reports,newer-scripts,old-files,replay-digests}.test.ts',
@@ -83,7 +83,7 @@ const BEFORE_MERGE = [
   'test/e2e/server/{module-lines,process-start,reply-reader,server-lifecycle,shard-fsync}.test.ts',
   'test/e2e/server/{sync-threads,tuning-guide}.test.ts',
   'test/e2e/versions/mode-rules.test.ts',
-  'test/simulation/{cluster/bus-stories,server/simulation}.test.ts',
+  'test/simulation/cluster/bus-stories.test.ts',
   'test/unit/{**/*stock*,embedded/embedded-server}.test.ts',
 ];
 
@@ -99,9 +99,15 @@ const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
  * checks that the source text which each fault replaces still exists.
  */
 const PLANTS = [
-  'test/e2e/faults/planted-{blocking,move,raft,record,retirement,rights,script,transaction}-faults.test.ts',
+  'test/e2e/faults/planted-*.test.ts',
   'test/simulation/server/planted-faults.test.ts',
 ];
+
+/** These tests need data sets or values of 70 MB and more, which take minutes. `.ci/weekly` runs them. */
+const LARGE_DATA = 'test/e2e/life-cycle/{large-values,life-cycle}.test.ts';
+
+/** `.ci/run` runs the simulator's fixed seeds, and `.ci/full` runs new ones in their place. */
+const FIXED_SEEDS = 'test/simulation/server/simulation.test.ts';
 
 /** Runs all hostile clients at once. This keeps both cores busy for half a minute, so it is one of the long runs. */
 const ATTACKS = 'test/e2e/soak/attacks.test.ts';
@@ -170,6 +176,8 @@ export default defineConfig({
             TOOLCHAINS,
             FAULT_RUNS,
             ...PLANTS,
+            LARGE_DATA,
+            FIXED_SEEDS,
             ATTACKS,
             ...QUICK,
             ...BEFORE_MERGE,
@@ -178,6 +186,8 @@ export default defineConfig({
       },
       { test: { ...withServers, name: 'quick', include: QUICK } },
       { test: { ...withServers, name: 'before-merge', include: BEFORE_MERGE } },
+      { test: { ...withServers, name: 'fixed-seeds', include: [FIXED_SEEDS] } },
+      { test: { ...withServers, name: 'large-data', include: [LARGE_DATA] } },
       { test: { ...withOwnPackages('built-library'), name: 'frameworks', include: [FRAMEWORKS] } },
       { test: { ...withOwnPackages('packed-package'), name: 'toolchains', include: [TOOLCHAINS] } },
       { test: { ...withServers, name: 'fault-runs', include: [FAULT_RUNS] } },

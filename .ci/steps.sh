@@ -23,9 +23,11 @@ trap finish EXIT
 trap 'exit 130' INT TERM HUP
 
 # Runs a command with a timeout. The timeout only terminates a step that hangs, so it must be long enough for a slow machine.
+# With WHEN_IDLE=yes the command has the lowest priority. Linux shares the processors between sessions first (autogroups).
 step() { # step SECONDS COMMAND...
   local seconds=$1 label=${LABEL:-${*:2}} began=$SECONDS group status
   shift
+  [[ ${WHEN_IDLE:-} == yes ]] && set -- bash -c '[[ -e /proc/self/autogroup ]] && echo 19 >/proc/self/autogroup; exec nice -n 19 "$@"' - "$@"
   echo "== $label"
   LABEL='' setsid timeout --kill-after=10 "$seconds" "$@" &
   group=$!

@@ -25,7 +25,7 @@ const LONG_RUNS: NamedRuns = {
   ],
   'large-values': [
     'moves and stores a value of LARGE_VALUE_MB (1,100) with every such command; needs 12 times that memory',
-    `ALL_CASES=1 LARGE_VALUE_MB=\${LARGE_VALUE_MB:-1100} ${vitest('e2e/life-cycle/large-values')}`,
+    `LARGE_VALUE_MB=\${LARGE_VALUE_MB:-1100} ${vitest('e2e/life-cycle/large-values')}`,
   ],
   attacks: [
     'runs all hostile clients concurrently for ATTACK_SECONDS (600)',

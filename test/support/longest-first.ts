@@ -5,7 +5,7 @@
 import { BaseSequencer, type TestSpecification } from 'vitest/node';
 
 /** Small files that run for many minutes. In a fresh clone, their size would schedule them near the end. */
-const LONG_FILES = /\/(budgets\/command-table|life-cycle\/life-cycle)\.test\.ts$/;
+const LONG_FILES = /\/(budgets\/command-table|life-cycle\/life-cycle|server\/simulation)\.test\.ts$/;
 
 export class LongestFirst extends BaseSequencer {
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {

@@ -5,7 +5,6 @@
  */
 import { crc32 } from 'node:zlib';
 import { afterEach, expect, test } from 'vitest';
-import { shareOf } from '../../support/property-seed.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -107,7 +106,7 @@ async function killAndRestart(server: ServerProcess): Promise<ServerProcess> {
 
 const CASES = Object.entries(KINDS).flatMap(([name, kind]) => kind.moves.map((move) => [move, name, kind] as const));
 
-test.each(shareOf(CASES, 4))(
+test.each(CASES)(
   `%s: a %s of ${MEGABYTES} MB reaches the replica and survives a kill`,
   { timeout: TIMEOUT_MS },
   async (move, _, kind) => {
