@@ -21,7 +21,9 @@ const ANY_REGION = -1;
 const REFUSED_BY_STATE = /^(OOM command not allowed|MISCONF|READONLY|NOREPLICAS|NOSPACE)/;
 
 export function isBlocking({ unit: { commands } }: Request): boolean {
-  return commands.length === 1 && COMMANDS.byName(commands[0][0])?.spec.flags.includes('blocking') === true;
+  const [name, ...words] = commands[0];
+  if (/^X/.test(name) && !words.some((word) => /^block$/i.test(word))) return false;
+  return commands.length === 1 && COMMANDS.byName(name)?.spec.flags.includes('blocking') === true;
 }
 
 /** Returns true for a blocking command without a timeout, or with one that the run need not wait for. */
@@ -29,7 +31,6 @@ export function blocksForLong(request: Request): boolean {
   if (!isBlocking(request) || request.client === 'library') return false;
   const [name, ...words] = request.unit.commands[0];
   const blockAt = words.findIndex((word) => /^block$/i.test(word));
-  if (/^X/.test(name) && blockAt < 0) return false;
   const seconds = Number(/MPOP$/.test(name) ? words[0] : words.at(-1));
   const ms = /^B/.test(name) ? 1000 * seconds : Number(/^X/.test(name) ? words[blockAt + 1] : words.at(-1));
   return !(ms > 0 && ms <= MAX_AWAITED_TIMEOUT_MS);
