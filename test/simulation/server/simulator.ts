@@ -54,7 +54,9 @@ const FATAL_ALLOCATIONS = [
   / at (afterWaiting|SteppedCopies\.execute) /,
   // Staged replication records are checked before the write from 4 MiB on, and one of unknown size may be fatal.
   /(ReplyWriter\.\w+|Args\.grow) .*StreamSink\./s,
-  // So may the record of a command that spans keys with and without the durability rule `none`.
+  // The same holds for the durability filter's copy of a record.
+  /Args\.grow .*\n.*DurabilityFilter\.start /,
+  // The record of a command that spans keys with and without the durability rule `none` may be fatal too.
   / at DurabilityFilter\.takeValue /,
   // Only short requests are parsed ahead.
   / at PipelineReader\.expect /,
