@@ -8,7 +8,13 @@ import type { Catalog, ProcessOptions, SeedOrder, SeedReport } from './seed-proc
 /** A seed that takes this long never ends, although its tasks do (see watchdog.ts), even on an overloaded machine. */
 const HANG_MS = 600_000;
 /** The address space of ended servers is freed only by garbage collections, so processes are replaced regularly. */
-const SEEDS_PER_PROCESS = 150;
+const SEEDS_PER_PROCESS = 500;
+/** By default, the servers' buffers cause a major garbage collection in each seed, which costs a quarter of the time. */
+const HEAP_OPTIONS = [
+  '--external-memory-accounted-in-global-limit',
+  '--initial-old-space-size=700',
+  '--min-semi-space-size=32',
+];
 
 /** Runs one seed at a time. */
 export class SeedRunner {
@@ -67,7 +73,7 @@ export class SeedRunner {
 
   private async start(): Promise<ChildProcess> {
     const child = fork(new URL('./seed-process.ts', import.meta.url), [JSON.stringify(this.options)], {
-      execArgv: ['--disable-warning=ExperimentalWarning'],
+      execArgv: ['--disable-warning=ExperimentalWarning', ...HEAP_OPTIONS],
       env: {
         ...process.env,
         SKEIN_ASSERT_LATCHES: 'yes',

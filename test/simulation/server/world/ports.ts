@@ -81,10 +81,12 @@ export function cloneFor(receiver: EventLoop, value: unknown, transfer: readonly
   const moved = transfer.filter(
     (one) => one instanceof SimulatedSocket || one instanceof Port || one instanceof Endpoint,
   );
-  if (moved.length === 0) return structuredClone(value, { transfer: transfer as ArrayBuffer[] });
+  if (moved.length === 0 && transfer.length > 0) return structuredClone(value, { transfer: transfer as ArrayBuffer[] });
   for (const one of moved) if (!(one instanceof Endpoint)) one.loop = receiver;
   const copy = (part: unknown): unknown => {
-    if ((moved as unknown[]).includes(part)) return part;
+    // A clone of shared memory would be the same memory, and a thread's first message has thousands of such buffers.
+    const isShared = part instanceof SharedArrayBuffer || typeof part === 'number' || typeof part === 'string';
+    if (isShared || (moved as unknown[]).includes(part)) return part;
     if (Array.isArray(part)) return part.map(copy);
     if (part?.constructor !== Object) return structuredClone(part);
     return Object.fromEntries(Object.entries(part).map(([name, field]) => [name, copy(field)]));
