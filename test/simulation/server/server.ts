@@ -92,6 +92,8 @@ export class Life {
   hadMemoryError = false;
   /** True once the log has said that the disk has failed. */
   hasGivenUpDisk = false;
+  /** True once the log has said that no leader can repair the member's data. */
+  hasGivenUpRepair = false;
   /** True once the process was told to shut down. */
   isStopping = false;
   /** The data that the process has loaded, and when it was read. */
@@ -221,6 +223,7 @@ export class Server {
     // A full synchronization runs no handler that the probe would see.
     if (/REPLICA sync: (Flushing old data|Loading DB in memory)/.test(line)) this.life.hasReceivedData = true;
     if (line.includes('The disk has failed')) this.life.hasGivenUpDisk = true;
+    if (line.includes('no leader that could repair')) this.life.hasGivenUpRepair = true;
     // A replica that cannot apply a record says so, and tries again.
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF)/.test(line);
     if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);

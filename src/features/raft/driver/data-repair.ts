@@ -77,7 +77,8 @@ export class DataRepair {
     this.remindAtMs = nowMs + REMINDER_MS;
     region.warn(
       `there is no leader that could repair this node, which cannot apply log entry ${failure.index}. ` +
-        `Start the members that are down: one may have a snapshot. If none does: ${ADVICE_FOR_BAD_ENTRIES}`,
+        'Start the members that are down: one may have a snapshot. Restart the members that have lacked memory. ' +
+        `If neither helps: ${ADVICE_FOR_BAD_ENTRIES}`,
     );
   }
 
