@@ -1,4 +1,5 @@
 /** An application's client: it pipelines, follows redirects, times out, reconnects and leaves. */
+import { TOO_MANY } from '../../../../src/server/net/refused-connections.ts';
 import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { decodeReply, type ReplyPush } from '../../../support/reply-reader.ts';
@@ -200,6 +201,9 @@ class Link {
       return;
     }
     const [attempt] = this.attempts;
+    // A Raft member tells a subscriber why it closes the connection, if the leader has refused the subscriptions.
+    if (attempt === undefined && bytes.includes(TOO_MANY) && this.run.history.events.has('refused memory'))
+      return this.giveUp();
     if (attempt === undefined)
       return this.run.history.fail(
         'protocol',
