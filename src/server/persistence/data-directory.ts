@@ -29,7 +29,7 @@ import {
   findRedisSnapshot,
   type RedisData,
 } from '../../storage/files/redis-files.ts';
-import { writeRedisGuard } from '../../storage/files/redis-guard.ts';
+import { hasRedisGuard, writeRedisGuard } from '../../storage/files/redis-guard.ts';
 import { type JournalMemory, openJournal } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
@@ -325,7 +325,10 @@ export class DataDirectory {
   writeGuard(): void {
     if (this.dataSet === null && !this.mode.hasDurabilityProvider) return;
     try {
-      writeRedisGuard(this.location);
+      const { location } = this;
+      // The guard is the last step of a creation, so without the guard the directory's name may not be durable.
+      if (this.dataSet !== null && !hasRedisGuard(location)) location.files.syncDirectory(location.parent);
+      writeRedisGuard(location);
     } catch (error) {
       if (!isSystemError(error)) throw error;
       this.log.line(

@@ -7,8 +7,8 @@
  *   0 commit log          restores bytes that the files lost in a power failure (commit-log-file.ts)
  *   1 scan, cut, checks   modifies nothing; if startup is aborted, the files are as after step 0
  *   2 truncate and sync   file by file, each shard's last file first. The removed bytes belong to no kept
- *                         transaction. The previous increment is synced as well, because an interrupted rewrite
- *                         may not have synced it
+ *                         transaction. The previous increment and the shard's directory are synced as well, because
+ *                         an interrupted rewrite may not have synced them
  *   3 replay              by the caller (replay.ts), each shard on any thread
  *   4 append              only after step 2 has finished for all shards
  */
@@ -16,7 +16,7 @@ import { type Files, OPEN } from '../../env/files.ts';
 import type { JournalStart, Policy } from '../journal/journal-memory.ts';
 import { applyCommitLog, commitLogPath } from './commit-log-file.ts';
 import { DamageError } from './damage.ts';
-import { type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
+import { type DataSet, type DataSetLocation, readShardManifest, shardDirectory, shardFiles } from './data-set.ts';
 import { checkSafe, greatestCut } from './greatest-cut.ts';
 import { beginIncrement, upgradeFileLine } from './journal-file.ts';
 import { type ScanResult, type ShardFile, scanShard } from './scan.ts';
@@ -173,6 +173,8 @@ function applyCut(
   const { end, size } = emptied ? { end: 0, size: scan.fileBytes[lastIndex] } : at;
   if (end < size) files.truncate(fd, end);
   if (lastIndex > 0 && !scan.files[lastIndex - 1].isBase) {
+    // Otherwise a power loss could restore the previous manifest, which does not list the file that gets new writes.
+    files.syncDirectory(shardDirectory(location, scan.shard));
     // The truncation of the last file must be durable before the previous file is truncated. Otherwise a crash could
     // leave a gap between the two.
     if (emptied) files.syncData(fd);

@@ -13,6 +13,16 @@ const GUARD_LINE =
   `${GUARD_PREFIX} This directory has data of Skein that Redis and Valkey cannot see. To go back to them, run: skein export --help. ` +
   'To start them without what Skein has written, delete this line, or this file if it has no other line.\n';
 
+/** Returns true if Redis's manifest has the guard. Throws system errors. */
+export function hasRedisGuard({ files, directory, prefix }: DataSetLocation): boolean {
+  const path = `${directory}/${manifestFileName(prefix)}`;
+  return files.exists(path) && startsWithGuard(readWhole(files, path));
+}
+
+function startsWithGuard(content: Buffer): boolean {
+  return content.toString('latin1', 0, GUARD_PREFIX.length) === GUARD_PREFIX;
+}
+
 /**
  * Inserts the guard as the first line of Redis's manifest, unless it is already there. Creates the manifest if there is
  * none. Throws system errors.
@@ -21,7 +31,7 @@ export function writeRedisGuard({ files, parent, directory, prefix }: DataSetLoc
   const name = manifestFileName(prefix);
   const path = `${directory}/${name}`;
   const content = files.exists(path) ? readWhole(files, path) : Buffer.alloc(0);
-  if (withoutGuardLine(content).length < content.length) return;
+  if (startsWithGuard(content)) return;
   if (!files.exists(directory)) {
     files.makeDirectory(directory);
     files.syncDirectory(parent);
@@ -37,6 +47,5 @@ export function writeRedisGuard({ files, parent, directory, prefix }: DataSetLoc
 
 /** Returns the content of a manifest without the guard line, that is, as Redis wrote it. */
 export function withoutGuardLine(content: Buffer): Buffer {
-  const hasGuard = content.toString('latin1', 0, GUARD_PREFIX.length) === GUARD_PREFIX;
-  return hasGuard ? content.subarray(content.indexOf('\n') + 1) : content;
+  return startsWithGuard(content) ? content.subarray(content.indexOf('\n') + 1) : content;
 }

@@ -1,5 +1,5 @@
 import fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
 import {
   createDataSet,
@@ -226,8 +226,11 @@ describe('recovery of one shard', () => {
     world.unit([0], 'behind', 'z');
     world.journals[0].drain();
     world.files.onSync = () => {};
+    const syncDirectory = vi.spyOn(world.files, 'syncDirectory');
     const again = new JournalWorld(world.files, 1);
     expect(again.replayed[0]).toEqual([...ALL, '0 SET behind z']);
+    // The rename of the manifest may not be durable either.
+    expect(syncDirectory).toHaveBeenCalledWith(expect.stringMatching(/shard-0$/));
     const third = new JournalWorld(
       world.files.afterPowerLoss(() => 0),
       1,
