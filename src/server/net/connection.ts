@@ -345,7 +345,9 @@ export class Connection implements Peer, OutputOwner {
   }
 
   private endWithError(error: string): void {
-    const { busyState } = this.session;
+    const { busyState, readsStream } = this.session;
+    // A replica would take the error for a part of the replication stream.
+    if (readsStream) return this.close();
     if (busyState !== undefined) busyState.failLast(error);
     else this.thread.reply.error(error);
     this.ending = true;

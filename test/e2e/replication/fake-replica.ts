@@ -28,6 +28,10 @@ export class FakeReplica {
     this.send('PSYNC', '?', '-1');
   }
 
+  sendBytes(text: string): void {
+    this.socket.write(text);
+  }
+
   send(...command: Command): void {
     this.socket.write(frame(command));
   }

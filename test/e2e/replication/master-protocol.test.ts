@@ -199,6 +199,14 @@ describe('a replica', () => {
     expect(await waiting).toBe(1);
   });
 
+  test('that sends a malformed request is disconnected, and gets no error in its stream', async () => {
+    await start();
+    const replica = await onlineReplica();
+    replica.sendBytes('*1\r\n:1\r\n');
+    await replica.closed();
+    expect(replica.unread).toBe('');
+  });
+
   test('counts for WAIT only after it has acknowledged, and for WAITAOF after it has synced', async () => {
     await start({ 'repl-diskless-sync': 'no' });
     await client.must('SET', 'a', '1');
