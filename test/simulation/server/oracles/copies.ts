@@ -64,6 +64,7 @@ export function describeDifference(
 export async function findStaleIndex(run: Run): Promise<string | null> {
   const [[source]] = run.topology.copies();
   for (const [name, definition] of Object.entries(INDEXES)) {
+    if (maySkipKeys(run, name)) continue;
     const create = ['FT.CREATE', OWN_INDEX, ...definition.split(' ')];
     const searches = QUERIES.flatMap((query) => [search(name, query), search(OWN_INDEX, query)]);
     const replies = await callAll(run, source.ip, [create, ...searches, ['FT.DROPINDEX', OWN_INDEX]], 5000);
@@ -86,6 +87,14 @@ function foundKeys(reply: Reply): string[] | null {
   return (reply.get('results') as Map<string, string>[]).map((hit) => hit.get('id')!).sort();
 }
 
+/** SKIPINITIALSCAN applies only on the server that has received it, and until a restart (docs/guide/search.md). */
+function maySkipKeys({ history }: Run, index: string): boolean {
+  const skips = (words: Words) => words[1] === index && words.some((word) => /^SKIPINITIALSCAN$/i.test(word));
+  return history.executions.some(
+    ({ request }) => request?.unit.lines.some(skips) && !request.replies?.[request.unit.resultAt].includes('-ERR'),
+  );
+}
+
 /** In a Raft group, a key with the policy `none` exists only on the leader. */
 function isExempt({ settings }: Server, id: string): boolean {
   return settings['raft-peers'] !== undefined && policyOf(settings, id) === POLICY.none;
@@ -102,7 +111,8 @@ export async function describeOtherState(run: Run, server: Server, omitted = new
   const [libraries, names] = await call([['FUNCTION', 'LIST', 'WITHCODE'], ['FT._LIST']]);
   const indexes = Array.isArray(names) ? (names as string[]).filter((name) => name !== OWN_INDEX).sort() : [];
   const infos = await call(indexes.map((name) => ['FT.INFO', name]));
-  const found = await call(indexes.flatMap((name) => QUERIES.map((query) => search(name, query))));
+  const complete = indexes.filter((name) => !maySkipKeys(run, name));
+  const found = await call(complete.flatMap((name) => QUERIES.map((query) => search(name, query))));
   // Keys that no query finds count too, because a hash is not indexed until its malformed field has expired.
   // The comparison begins before the run, because the clock of a server may have jumped back.
   for (const [id, value] of run.probe.readAll(server.life))
