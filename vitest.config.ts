@@ -98,10 +98,7 @@ const FAULT_RUNS = 'test/e2e/raft/raft-fault-runs.test.ts';
  * These files test the checkers rather than the server: each test plants a fault that must be detected. test/tidy
  * checks that the source text which each fault replaces still exists.
  */
-const PLANTS = [
-  'test/e2e/faults/planted-*.test.ts',
-  'test/simulation/server/planted-faults.test.ts',
-];
+const PLANTS = ['test/e2e/faults/planted-*.test.ts', 'test/simulation/server/planted-faults.test.ts'];
 
 /** These tests need data sets or values of 70 MB and more, which take minutes. `.ci/weekly` runs them. */
 const LARGE_DATA = 'test/e2e/life-cycle/{large-values,life-cycle}.test.ts';

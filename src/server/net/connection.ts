@@ -346,7 +346,7 @@ export class Connection implements Peer, OutputOwner {
 
   private endWithError(error: string): void {
     const { busyState, readsStream } = this.session;
-    // A replica would take the error for a part of the replication stream.
+    // The client would take the error for one of the changes that it reads.
     if (readsStream) return this.close();
     if (busyState !== undefined) busyState.failLast(error);
     else this.thread.reply.error(error);

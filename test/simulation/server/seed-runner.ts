@@ -9,7 +9,7 @@ import type { Catalog, ProcessOptions, SeedOrder, SeedReport } from './seed-proc
 const HANG_MS = 600_000;
 /** The address space of ended servers is freed only by garbage collections, so processes are replaced regularly. */
 const SEEDS_PER_PROCESS = 500;
-/** By default, the servers' buffers cause a major garbage collection in each seed, which costs a quarter of the time. */
+/** By default, the servers' buffers cause a major garbage collection in each seed, a sixth of its CPU time. */
 const HEAP_OPTIONS = [
   '--external-memory-accounted-in-global-limit',
   '--initial-old-space-size=700',
