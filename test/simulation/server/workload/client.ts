@@ -201,9 +201,7 @@ class Link {
       return;
     }
     const [attempt] = this.attempts;
-    // A Raft member tells a subscriber why it closes the connection, if the leader has refused the subscriptions.
-    if (attempt === undefined && bytes.includes(TOO_MANY) && this.run.history.events.has('refused memory'))
-      return this.giveUp();
+    if (attempt === undefined && this.isRefusedSubscription(bytes)) return this.giveUp();
     if (attempt === undefined)
       return this.run.history.fail(
         'protocol',
@@ -240,6 +238,17 @@ class Link {
 
   onClose(): void {
     this.client.drop(this, false);
+  }
+
+  /** A Raft member tells a subscriber why it closes the connection, if the leader has no memory for the link. */
+  private isRefusedSubscription(reply: Buffer): boolean {
+    const { plan, servers } = this.run;
+    return (
+      plan.topology === 'raft' &&
+      this.client.plan.greeting.some(([name]) => name.endsWith('SUBSCRIBE')) &&
+      servers.some(({ life }) => life.hadMemoryError) &&
+      (reply.includes(TOO_MANY) || reply.includes('-OOM'))
+    );
   }
 
   /** Closes a connection whose state is not the one that the application has asked for. */
