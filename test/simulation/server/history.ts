@@ -64,6 +64,8 @@ export interface Execution {
   readonly isStale: boolean;
   /** The Raft regions of the keys that the commands name. Without several regions, it contains only 0. */
   readonly regions: Set<number>;
+  /** The server's Raft term in the region of the first key that the commands name, or 0. */
+  term: number;
   /** By `keyId`. */
   readonly accesses: Map<string, Access>;
   /** The index of the first line that has written. */
@@ -193,7 +195,9 @@ export function finalExecution(request: Request): Execution | undefined {
   const { executions, answeredSeq } = request;
   // After UNKNOWN, a request may still take effect later (docs/guide/consistency.md).
   const mayCount = (seq: number): boolean => seq < answeredSeq || outcomeOf(request) === 'unknown';
-  return executions.findLast(({ seq, isUndone }) => !isUndone && mayCount(seq));
+  const candidates = executions.filter(({ seq, isUndone }) => !isUndone && mayCount(seq));
+  // A paused leader may still run its copy of a request that a later leader has run, but cannot commit it.
+  return candidates.findLast(({ term }) => candidates.every((other) => other.term <= term));
 }
 
 /** Returns what the oracles may assume about an execution's changes: they must, may or must not last. */

@@ -12,6 +12,7 @@ import type { CommandInfo } from '../../../../src/engine/api/spec/command-info.t
 import { FLAG } from '../../../../src/engine/api/spec/spec.ts';
 import { ShardRouter } from '../../../../src/engine/dispatch/shard-router.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
+import { STATUS } from '../../../../src/features/raft/raft-memory.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { GENERIC_EVENT, LIFECYCLE_EVENT } from '../../../../src/storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
@@ -127,6 +128,7 @@ export class Probe {
     else
       for (const key of named)
         execution.regions.add(raft.regionOfShard[ctx.shardOfKey(Buffer.from(key, 'latin1'), 0, key.length)]);
+    if (named.length > 0) execution.term ||= termOf(life, ctx, named[0]);
     const isWide = command.spec.keys.length === 0 || Boolean(command.spec.readsUnnamedKeys?.(args));
     const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, named));
     const isNamed = (id: string): boolean => named.some((key) => id === keyId(db, key));
@@ -220,6 +222,7 @@ export class Probe {
           ? (ctx.process[PROCESS.state] & STATE.replica) !== 0
           : request?.acceptsStale === true && (ctx.isBatch ? isFollower(ctx) : !ctx.writes),
       regions: new Set(),
+      term: 0,
       accesses: new Map(),
       hasBlocked: false,
       isMove: false,
@@ -269,6 +272,12 @@ export class Probe {
 /** Returns true if the running command uses a shard that the member does not lead, as a read-only transaction may. */
 function isFollower(ctx: OperationContext): boolean {
   return [...ctx.commandShards].some((shard) => ctx.mayUse(shard) && !ctx.leads(shard));
+}
+
+/** Returns the member's term in the region of a key, or 0 outside of a Raft group. */
+function termOf({ workers }: Life, ctx: OperationContext, key: string): number {
+  const shard = ctx.shardOfKey(Buffer.from(key, 'latin1'), 0, key.length);
+  return workers[0]?.server.features.raft?.regionOf(shard).status[STATUS.term] ?? 0;
 }
 
 /** Only the name identifies a blocking command, because a follower rewrites its timeout when it resends it. */
