@@ -120,6 +120,8 @@ export class Cluster implements Topology {
       const state = String(await run.call(server, 'CLUSTER', 'INFO'));
       if (!/cluster_state:ok/.test(state) || !state.includes(`cluster_slots_ok:${SLOTS}`))
         return `${server.name} is down`;
+      const migrations = server.life.acceptor?.features.cluster?.migrations;
+      if (TAG_SLOTS.some((slot) => migrations?.isMoving(slot))) return `${server.name} still migrates a slot`;
     }
     if (
       nodes.length !== run.servers.length ||
