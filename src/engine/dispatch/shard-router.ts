@@ -171,8 +171,16 @@ export class ShardRouter {
   keysOf(command: CommandInfo, args: Args): number {
     // Routing allocates nothing for these commands, and later callers cannot handle a failed allocation.
     if (command.oneKey || command.spec.keys.length === 0) return keyPositions(command, args, this.keyArgs);
+    this.reserveFor(args);
+    return keyPositions(command, args, this.keyArgs);
+  }
+
+  /**
+   * Allocates what `keysOf` needs for `args`, or throws. Call it for a request that is not routed by its keys, before
+   * its latches are acquired: a failed allocation under a latch ends the process.
+   */
+  reserveFor(args: Args): void {
     this.ctx.reserveForArgs(args.count);
     if (this.keyArgs.length < args.count) this.keyArgs = newArray(Int32Array, this.ctx.hashes.length);
-    return keyPositions(command, args, this.keyArgs);
   }
 }

@@ -91,6 +91,7 @@ export class AtomicBatch {
     }
     // Mark all shards: a script can use any key, and EXEC cannot roll back in order to acquire more latches.
     if (command.reach !== REACH.keys || command.isScript) {
+      executor.router.reserveFor(args);
       for (let shard = 0; shard < this.shards; shard++) marks.add(shard);
       return;
     }

@@ -240,6 +240,7 @@ export class Scripts implements ScriptHost {
   private collect(called: ScriptCall, args: Args): void {
     const { atomicBatch, undeclared } = this;
     const { shards } = this.executor.ctx;
+    this.executor.router.reserveFor(args);
     atomicBatch.beginCollecting();
     const needsAll = (undeclared.size > 0 && undeclared.has(called.name)) || this.collectDeclared(called, args);
     if (needsAll) for (let shard = 0; shard < shards; shard++) atomicBatch.collectShard(shard);
