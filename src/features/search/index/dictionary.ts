@@ -6,7 +6,7 @@
  *   term   | hash | key bytes | postings | hash of the stem, with the memory rule plus 1 in the low bits | key: 2-byte space, then the text |
  */
 
-import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { newBuffer, tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { Handle, HandleField } from '../../../../native-free-shm/memory/handle.ts';
@@ -43,6 +43,8 @@ export class Dictionary extends Blocks {
   /** The current lookup key is key[0, keyBytes). */
   private key: Buffer = SHORT_KEY;
   private keyBytes = 0;
+  /** The buffer for lookup keys: SHORT_KEY, or a larger one until the next short key. */
+  private keyBuffer: Buffer = SHORT_KEY;
   private probedTerm: Handle = 0;
 
   constructor(arena: Arena, hasher: HalfSipHash) {
@@ -66,6 +68,15 @@ export class Dictionary extends Blocks {
 
   count(root: Handle): number {
     return this.table.count(this.word(root, ROOT.table));
+  }
+
+  /**
+   * Allocates the lookup key for a text of `length` bytes, so that the next `find` and `add` of that text cannot throw.
+   * Returns false if memory is exhausted.
+   */
+  reserveKey(length: number): boolean {
+    const bytes = SPACE_BYTES + length;
+    return bytes <= SHORT_KEY.length || tryAllocate(() => this.bufferFor(bytes));
   }
 
   /** Returns the term for text[start, end), or 0. */
@@ -205,11 +216,17 @@ export class Dictionary extends Blocks {
 
   private setKey(space: number, text: string, start = 0, end = text.length): void {
     this.keyBytes = SPACE_BYTES + end - start;
-    const key = this.keyBytes > SHORT_KEY.length ? newBuffer(this.keyBytes) : SHORT_KEY;
+    const key = this.bufferFor(this.keyBytes);
     this.key = key;
     key[0] = space >> 8;
     key[1] = space;
     for (let i = start; i < end; i++) key[SPACE_BYTES + i - start] = text.charCodeAt(i);
+  }
+
+  private bufferFor(bytes: number): Buffer {
+    if (bytes <= SHORT_KEY.length) this.keyBuffer = SHORT_KEY;
+    else if (bytes > this.keyBuffer.length) this.keyBuffer = newBuffer(bytes);
+    return this.keyBuffer;
   }
 
   private orderOfKey(): number {

@@ -70,6 +70,10 @@ export class DocumentTerms {
   }
 
   private add(space: number, field: number, text: string, start: number, end: number): void {
+    if (!this.dictionary.reserveKey(end - start)) {
+      this.isComplete = false;
+      return;
+    }
     const isWord = space === TEXT_SPACE && end > start;
     let term = this.dictionary.find(this.root, space, text, start, end);
     if (term === 0) {
