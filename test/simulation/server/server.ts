@@ -225,7 +225,7 @@ export class Server {
     if (line.includes('The disk has failed')) this.life.hasGivenUpDisk = true;
     if (line.includes('no leader that could repair')) this.life.hasGivenUpRepair = true;
     // A replica that cannot apply a record says so, and tries again.
-    const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF)/.test(line);
+    const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF|not enough memory)/.test(line);
     if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);
   }
 
