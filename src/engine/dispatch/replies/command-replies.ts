@@ -101,11 +101,14 @@ export class CommandReplies {
    * Moves a reply from the reply buffer to a parked session. If the reply was truncated, closes the connection instead.
    */
   complete(session: Session, start: number): void {
-    const { reply } = this;
-    const bytes = reply.copyFrom(start);
+    const { reply, batch } = this;
+    const { peer } = session;
+    const bytes = peer === null ? null : reply.copyFrom(start);
     reply.rewind(start);
-    if (bytes !== null) return session.peer?.complete(bytes);
-    this.batch.written.takeBack(reply, start);
-    session.peer?.closeOverOutput();
+    if (bytes !== null) return peer!.complete(bytes);
+    // No batch ends here, so the next connection's batch would inherit the entries of this reply.
+    batch.written.takeBack(reply, start);
+    batch.replies?.takeBack(start);
+    peer?.closeOverOutput();
   }
 }

@@ -47,6 +47,8 @@ export interface ReplyLedger {
   addPushes(start: number, end: number): void;
   /** Called with all replies of a connection, in order, before they are sent or held. */
   recordOutput(session: Session, buf: Buffer, start: number, end: number): void;
+  /** Removes the entries of the replies from offset `start` on, which will not be sent. */
+  takeBack(start: number): void;
   /** Returns a copy of the entries of the current batch. */
   copyOffsets(): number[];
   endBatch(): void;

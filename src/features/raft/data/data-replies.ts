@@ -219,6 +219,10 @@ export class DataReplies implements ReplyLedger {
     this.count = count + MARK_WORDS;
   }
 
+  takeBack(start: number): void {
+    while (this.count > 0 && this.marks[this.count - MARK_WORDS] >= start) this.count -= MARK_WORDS;
+  }
+
   copyOffsets(): number[] {
     return this.marks.slice(0, this.count);
   }
