@@ -475,6 +475,9 @@ export class Connection implements Peer, OutputOwner {
     // Mark the buffered input as a backlog: if this reply throttles the client, the commands after it must still run
     // before the connection closes.
     if (this.input.buf !== null) this.hasBacklog = true;
+    // `resume` does nothing if the end of this connection's own batch has served the command, or if the connection is
+    // about to move. Nothing else would then run the backlog, or start the move.
+    if (this.hasBacklog && (this.resuming || this.isLeaving)) this.scheduleResume();
     this.resume();
   }
 

@@ -1,7 +1,7 @@
 /** Blocking commands as applications use them, over several workers. */
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
-import { afterAll, afterEach, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, afterEach, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { frame, type RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -199,6 +199,26 @@ describe.each(SHAPES)('$reader reader', (shape) => {
     expect(await client.call('WAIT', 1, 20)).toBe(0);
     if (shape.reader === 'data') expect(await client.call('WAITAOF', 0, 1, 20)).toEqual([0, 0]);
   });
+});
+
+test('a pipeline continues after a pop that is served by the client which the pipeline has unblocked', async () => {
+  server = await startShape(servers, SHAPES[0], { skeinOptions: { workers: 1 } });
+  onTestFinished(() => servers.removeAll());
+  admin = await server.connect();
+  const [asking, answering] = [await server.connect(), await server.connect()];
+  const answered = answering.pipeline([
+    ['BLPOP', 'requests', 0],
+    ['RPUSH', 'replies', 'reply'],
+  ]);
+  await blocked(1);
+  const asked = asking.pipeline([
+    ['BLPOP', 'replies', 0.01],
+    ['RPUSH', 'requests', 'request'],
+    ['BLPOP', 'replies', 0],
+    ['PING'],
+  ]);
+  expect(await answered).toEqual([['requests', 'request'], 1]);
+  expect(await asked).toEqual([null, 1, ['replies', 'reply'], 'PONG']);
 });
 
 function io(): Redis {
