@@ -90,9 +90,10 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const hasLostLeader = history.leaderLossesMs.some(
       (ms) => ms > Math.max(startMs, waitsSinceMs - electionMs) && ms + electionMs < run.connectedMs,
     );
+    // A leader without memory closes relay links, so that the backlog advances without any request taking effect.
+    const hasStalled = run.atMs > waitsSinceMs + 2 * electionMs && !run.life.hadSystemError;
     const isLate =
-      run.connectedMs > Math.max(sawDepartureMs, waitsSinceMs) + FORWARDING_MS &&
-      (hasLostLeader || run.atMs > waitsSinceMs + 2 * electionMs);
+      run.connectedMs > Math.max(sawDepartureMs, waitsSinceMs) + FORWARDING_MS && (hasLostLeader || hasStalled);
     const isExcused = !isLate || history.isDelayed(run.connectedMs - FORWARDING_MS, run.atMs);
     const hasWaitedForLatch =
       blocked === undefined &&
