@@ -48,7 +48,7 @@ const FATAL_ALLOCATIONS = [
   // Raft log entries and undo logs may terminate the server (docs/guide/memory.md).
   /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log|PartCollector\.add .*\n.*EntryApplier/,
   // So may the argument list of a queued command.
-  /Args\.grow .*\n.*Transaction\.load |RuleLimits\.fullLimit .*\n.*\n.*Transactions\.refusesByMemoryRule /,
+  /Args\.grow .*\n.*Transaction\.load /,
   // So may the copy of a key name. Only such a name makes an invalidation large, since it covers one slice of events.
   /ReplyWriter\.\w+ .*\n.*TrackingClients\./,
   / at (afterWaiting|SteppedCopies\.execute) /,

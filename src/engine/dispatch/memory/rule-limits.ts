@@ -3,7 +3,7 @@
  * one instance per thread.
  */
 
-import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import { newArray, tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../../resp/args.ts';
 import { CHOICE, type EvictionPolicy, evictionPolicy } from '../../../storage/keyspace/eviction-policy.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
@@ -68,7 +68,7 @@ export class RuleLimits {
 
   /** Returns true if a rule whose keys cannot be evicted has exceeded its limit. */
   hasFullLimit(): boolean {
-    return this.limits.some((limit) => !limit.canEvict && limit.isExceeded());
+    return this.limits.some(isFull);
   }
 
   /**
@@ -87,7 +87,8 @@ export class RuleLimits {
    */
   fullLimit(command: Command, args: Args, db: number): RuleLimit | null {
     if (!this.hasFullLimit()) return null;
-    if (this.positions.length < args.count) this.positions = newArray(Int32Array, 2 * args.count);
+    // Scripts and EXEC call this under their latches, where it must not throw. Unknown keys count as the rule's own.
+    if (!this.reserveFor(args)) return this.limits.find(isFull) ?? null;
     const { positions } = this;
     const { spec } = command;
     if (spec.findKeys !== undefined) {
@@ -110,10 +111,18 @@ export class RuleLimits {
     return this.rules === null ? undefined : this.limits[this.rules.ruleOf(db, buf, start, end)];
   }
 
+  private reserveFor({ count }: Args): boolean {
+    return count <= this.positions.length || tryAllocate(() => (this.positions = newArray(Int32Array, 2 * count)));
+  }
+
   private fullLimitOf(args: Args, arg: number, db: number): RuleLimit | null {
     const limit = this.limitOf(db, args.buf, args.starts[arg], args.ends[arg]);
-    return limit === undefined || limit.canEvict || !limit.isExceeded() ? null : limit;
+    return limit !== undefined && isFull(limit) ? limit : null;
   }
+}
+
+function isFull(limit: RuleLimit): boolean {
+  return !limit.canEvict && limit.isExceeded();
 }
 
 /** Returns true if a command can add data to these keys. */
