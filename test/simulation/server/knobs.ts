@@ -57,6 +57,8 @@ export const KNOB_PLANTS: readonly Plant[] = [
     'if (!(shares ? latch.tryShare()',
     'if (knobs.losesLatch()) return this.giveUp()',
   ),
+  // A sleeping save stays on the stack, so it could not pass its latch priority to a worker that blocks above it.
+  plant('src/server/persistence/background-pace.ts', 'NAPS_BEFORE_PRIORITY = 32', 'NAPS_BEFORE_PRIORITY = Infinity'),
   before('src/resp/reply-writer.ts', 'const maxSize = this.max +', 'knobs.grownForBytes = bytes'),
   plant('native-free-shm/memory/pool-segments.ts', '[OPEN] = 1;', '[OPEN] = knobs.firstSegment;'),
   plant(
