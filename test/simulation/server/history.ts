@@ -183,8 +183,22 @@ export function outcomeOf({ replies, unit }: Request): Outcome {
   if (last === undefined) return 'unknown';
   const text = last.toString('latin1');
   if (UNCERTAIN.test(text)) return 'unknown';
-  if (!text.startsWith('-')) return 'acknowledged';
+  if (!text.startsWith('-')) return hasOnlyRefusedCalls(text) ? 'refused' : 'acknowledged';
   return REFUSAL.test(text) || text.startsWith('-EXECABORT') ? 'refused' : 'acknowledged';
+}
+
+/**
+ * Returns true for the reply of a script or transaction in which every call was refused. No handler need have run for
+ * such a reply, so the recorded executions may all be earlier attempts.
+ */
+function hasOnlyRefusedCalls(reply: string): boolean {
+  return (
+    /^\*\d+\r\n-/.test(reply) &&
+    reply
+      .split('\r\n')
+      .slice(1, -1)
+      .every((line) => REFUSAL.test(line))
+  );
 }
 
 /**
