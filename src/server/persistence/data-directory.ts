@@ -20,6 +20,7 @@ import {
   readDataSet,
   sweepReplaced,
   sweepShard,
+  sweepUnmoved,
 } from '../../storage/files/data-set.ts';
 import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
 import { completeShards, cutShards, type RecoveredShard, scanRequests, startOf } from '../../storage/files/recovery.ts';
@@ -261,6 +262,7 @@ export class DataDirectory {
     if (memory.hasDurabilityProvider) return;
     for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.location, shard);
     sweepReplaced(this.location);
+    sweepUnmoved(this.location);
     const policies = wantedPolicies(this.settings, memory.shards);
     for (const shard of this.recovered) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
     this.streamPosition = takeSavedPosition(this.location, memory, this.settings.number('databases'));

@@ -15,7 +15,7 @@
  * Invariant 2: a data set appears atomically. It is created in a temporary directory and synced. That directory is then
  *              renamed or, if the target contains other files, its entries are moved one by one, skein.manifest last.
  *              Startup completes an interrupted move. Leftovers of an interrupted creation are removed by the next
- *              creation.
+ *              creation or startup.
  */
 import { crc32 } from 'node:zlib';
 import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
@@ -176,6 +176,17 @@ export function isHalfMoved({ files, directory }: DataSetLocation): boolean {
 export function sweepReplaced({ files, directory }: DataSetLocation): void {
   for (const name of files.list(directory))
     if (name.startsWith(DISCARDED_PREFIX)) removeDirectoryQuietly(files, `${directory}/${name}`);
+}
+
+/**
+ * Removes a data set whose creation was interrupted before its move began. Call it only when a complete data set is in
+ * place. The stale copy would otherwise occupy the disk, and be loaded once the operator removes the data set.
+ */
+export function sweepUnmoved({ files, directory }: DataSetLocation): void {
+  if (!files.exists(`${directory}.making`)) return;
+  // An earlier process may have been killed just after a move, which a power loss must no longer undo.
+  files.syncDirectory(directory);
+  removeDirectoryQuietly(files, `${directory}.making`);
 }
 
 /** Removes the temporary directory of an incomplete data set, because a full disk may need the space. */

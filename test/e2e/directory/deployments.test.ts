@@ -7,6 +7,8 @@ import { once } from 'node:events';
 import {
   chmodSync,
   chownSync,
+  cpSync,
+  existsSync,
   lchownSync,
   mkdirSync,
   readdirSync,
@@ -333,4 +335,15 @@ test('each directory that Skein creates has a .gitignore, and no other gets one'
   const expected = ['appendonlydir', 'var/data', 'var/data/appendonlydir'].map((one) => join(one, '.gitignore'));
   expect(paths.sort()).toEqual(expected);
   for (const path of paths) expect(readFileSync(join(project, path), 'utf8')).toBe('*\n');
+});
+
+test('a start removes a data set that a crash has left before its move began', async () => {
+  const dir = newDirectory();
+  const journal = join(dir, 'appendonlydir');
+  const first = await open({ dir });
+  cpSync(journal, `${journal}.making`, { recursive: true });
+  await first.db.async.set('key', 'newer');
+  await first.close();
+  expect(await (await open({ dir })).db.async.get('key')).toBe('newer');
+  expect(existsSync(`${journal}.making`)).toBe(false);
 });
