@@ -531,6 +531,7 @@ describe('a batch keeps program order, and INFO counts why', () => {
     add() {},
     addLateExec() {},
     addPushes() {},
+    takeBack() {},
     copyOffsets: () => [],
     endBatch() {},
   };
