@@ -101,13 +101,14 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
       (run.atMs < sawDepartureMs + LATCH_WAIT_MS || history.isDelayed(sawDepartureMs, run.atMs));
     if (isExcused) progressMs.set(socket, run.atMs);
     const absence = blocked === undefined ? null : findAbsence(request, run.atMs, history, servers);
+    // A member that becomes the leader relays its pending requests to itself, on a new connection.
+    const isRelayed = entry !== run.life.server || (run.term > 0 && run.connectedMs > sawDepartureMs);
     let problem = '';
     // As in Redis, the requests that arrive together with the end of the input still run.
-    if (isBlocking(request) && entry === run.life.server && socket.sawDepartureTask < run.task && !hasWaitedForLatch)
+    if (isBlocking(request) && !isRelayed && socket.sawDepartureTask < run.task && !hasWaitedForLatch)
       problem = 'was served after its client had left';
     else if (absence !== null) problem = `was served long after ${absence}`;
-    else if (!isExcused && run.life.server !== entry)
-      problem = 'was sent to a new leader long after its client had left';
+    else if (!isExcused && isRelayed) problem = 'was sent to a new leader long after its client had left';
     if (problem !== '' && hasChanged(run, twin, run.horizonMs))
       history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
   }
