@@ -87,6 +87,12 @@ const BEFORE_MERGE = [
   'test/unit/{**/*stock*,embedded/embedded-server}.test.ts',
 ];
 
+/** Every commit has passed BEFORE_MERGE, so a nightly run repeats only one half of it: BEFORE_MERGE_HALF, 0 or 1. */
+function isInRun(_files: string, line: number): boolean {
+  const half = process.env['BEFORE_MERGE_HALF'];
+  return half === undefined || line % 2 === Number(half);
+}
+
 /** These tests need packages that `npm install` does not install (see test/support/own-packages.ts). */
 const FRAMEWORKS = 'test/e2e/frameworks/*.test.ts';
 const TOOLCHAINS = 'test/e2e/toolchains/*.test.ts';
@@ -182,7 +188,7 @@ export default defineConfig({
         },
       },
       { test: { ...withServers, name: 'quick', include: QUICK } },
-      { test: { ...withServers, name: 'before-merge', include: BEFORE_MERGE } },
+      { test: { ...withServers, name: 'before-merge', include: BEFORE_MERGE.filter(isInRun) } },
       { test: { ...withServers, name: 'fixed-seeds', include: [FIXED_SEEDS] } },
       { test: { ...withServers, name: 'large-data', include: [LARGE_DATA] } },
       { test: { ...withOwnPackages('built-library'), name: 'frameworks', include: [FRAMEWORKS] } },
