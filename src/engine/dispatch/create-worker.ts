@@ -263,7 +263,7 @@ export function createWorker(deps: WorkerDeps): Engine {
       ctx.placement = serving.placement = server.placement = dispatcher.placement = placement;
     },
     useLedger(ledger) {
-      executor.batch.replies = ledger;
+      executor.batch.ledger = ledger;
       ctx.keyChanges.isOn = true;
       dispatcher.transactions.atomicBatch.messages = pushes.transactionMessages;
       pushes.defersMessages = true;

@@ -164,7 +164,7 @@ export class Dispatcher {
     transactions.scripts = scripts;
     const { cleanup, uptimeMs } = server;
     const strategies = (this.strategies = new CommandStrategies({ ...deps, transactions, scripts, cleanup, uptimeMs }));
-    const replies = (this.replies = new CommandReplies({ server, reply, calls, batch: executor.batch }));
+    const replies = (this.replies = new CommandReplies(deps));
     const runAgain = (session: Session, command: Command, args: Args): void =>
       this.waiting.addOwned(session, command, args, session.tracks);
     this.blocked.attach({ ...deps, replies, runAgain });

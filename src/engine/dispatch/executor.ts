@@ -180,7 +180,7 @@ export class Executor {
     if (isShared) return this.sharedReads.run(command, args, reply, prepared);
     const start = reply.pos;
     this.runCommand(command, args, reply, prepared);
-    if (this.publishRequest(reply, start)) this.batch.markWrite(command, start);
+    if (this.publishRequest(command, reply, start)) this.batch.markWrite(command, start);
     return true;
   }
 
@@ -271,9 +271,9 @@ export class Executor {
   }
 
   /** Works like `publish` for a client's request. See `ReplyLedger.beforePublish` for the parameters. */
-  publishRequest(reply: ReplyWriter, start: number, replyTag = ''): boolean {
+  publishRequest(command: Command, reply: ReplyWriter, start: number, firstAt = start, replyTag = ''): boolean {
     try {
-      this.batch.replies?.beforePublish(this.ctx, reply, start, replyTag);
+      this.batch.ledger?.beforePublish(this.ctx, command, reply, firstAt, start, replyTag);
     } catch (error) {
       this.poison(error);
     }

@@ -35,7 +35,6 @@ import type { CallStatistics } from './call-statistics.ts';
 import type { Executor } from './executor.ts';
 import { HAS_JOURNAL_SPACE } from './memory/write-reservation.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
-import type { ReplyLedger } from './replies/reply-ledger.ts';
 
 const WAITERS = INTEREST.waiters;
 const NO_OPEN_CALL = -1;
@@ -57,6 +56,8 @@ export class PipelineBatchRunner {
   needsExclusive = false;
   /** The offset of the last command's reply in the reply buffer. */
   lastReplyAt = 0;
+  private firstReplyAt = 0;
+  private lastCommand!: Command;
   private readonly executor: Executor;
   private readonly ctx: OperationContext;
   private readonly reply: ReplyWriter;
@@ -124,7 +125,7 @@ export class PipelineBatchRunner {
     const { plan } = this;
     const { spinLimits } = this.executor.latching;
     const isShared = mode === SHARED;
-    const isObserved = this.hasObservers || this.executor.batch.replies !== null;
+    const isObserved = this.hasObservers || this.executor.batch.ledger !== null;
     // Records in several journals are published as one transaction, which only cross-shard commands are worth.
     this.publishesOnce = !isShared && !isObserved && (mode === SORTED || plan.isCrossShard || plan.shards.count === 1);
     this.isShared = isShared;
@@ -140,11 +141,11 @@ export class PipelineBatchRunner {
     return ctx.listening !== 0 || ctx.records.isStreaming || ctx.rules !== null;
   }
 
-  /** Returns true if the plan has only writes, and the ledger lets them publish their records together. */
-  private joinsWrites(ledger: ReplyLedger, session: Session, commands: PipelineReader['commands']): boolean {
+  /** Returns true if the plan has only writes, and the placement lets them publish their records together. */
+  private joinsWrites(session: Session, commands: PipelineReader['commands']): boolean {
     const { from, end } = this.plan;
     for (let i = from; i < end; i++) if (!commands[i]!.isWrite) return false;
-    return !this.hasObservers && ledger.joinWrites(session, this.reply.pos);
+    return !this.hasObservers && this.ctx.placement?.joinsWrites(session) === true;
   }
 
   /** Must be called once the latches for the next commands are in the LatchSet. */
@@ -165,8 +166,9 @@ export class PipelineBatchRunner {
   run(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
     const { executor, ctx, reply, batchedCalls } = this;
     const { end } = this.plan;
-    const { replies } = executor.batch;
-    if (replies !== null) this.publishesOnce = this.joinsWrites(replies, session, commands);
+    const { ledger } = executor.batch;
+    if (ledger !== null) this.publishesOnce = this.joinsWrites(session, commands);
+    this.firstReplyAt = reply.pos;
     let i = this.plan.from;
     for (let continues = true; continues && i < end; i++) {
       const command = commands[i]!;
@@ -181,13 +183,12 @@ export class PipelineBatchRunner {
         break;
       }
       this.lastReplyAt = start;
-      replies?.recordRequest(session, args, 0);
       if (ctx.large.active || !batchedCalls.endCall(command, args, reply, start, began)) {
         this.openCallBegan = began;
         return i + 1;
       }
-      replies?.add(session, start, reply.pos);
       const shard = ctx.commandShards.ids[0];
+      ledger?.add(session, start, reply.pos, shard, args, null);
       continues =
         !this.latches[shard].isContended() &&
         ((ctx.listening & WAITERS) === 0 || this.isShared || this.isShardUnchanged(shard)) &&
@@ -222,7 +223,8 @@ export class PipelineBatchRunner {
     const { executor, ctx, reply } = this;
     const start = reply.pos;
     executor.runCommand(command, args, reply, NOTHING_PREPARED, admittedBit | this.journalBit);
-    if (!this.publishesOnce) return executor.publishRequest(reply, start);
+    this.lastCommand = command;
+    if (!this.publishesOnce) return executor.publishRequest(command, reply, start);
     if (ctx.dirty === 0 && !ctx.hasExplicitEffects) return false;
     const { ids, count } = ctx.commandShards;
     for (let i = 0; i < count; i++) if (ctx.records.isWanted(ids[i])) return true;
@@ -240,7 +242,8 @@ export class PipelineBatchRunner {
 
   /** Publishes the staged records. It must be called before the latches are released. */
   endHold(): void {
-    if (this.publishesOnce) this.executor.publishRequest(this.reply, this.lastReplyAt);
+    if (this.publishesOnce)
+      this.executor.publishRequest(this.lastCommand, this.reply, this.lastReplyAt, this.firstReplyAt);
     this.batchedCalls.endHold();
   }
 
@@ -266,7 +269,7 @@ export class PipelineBatchRunner {
     const { executor, reply, lastReplyAt, openCallBegan } = this;
     this.openCallBegan = NO_OPEN_CALL;
     if (executor.large.active) executor.finishLarge(reply, lastReplyAt, command);
-    executor.batch.replies?.add(session, lastReplyAt, reply.pos);
+    executor.batch.ledger?.add(session, lastReplyAt, reply.pos, this.ctx.commandShards.ids[0], args, null);
     this.batchedCalls.endAnyCall(command, args, reply, lastReplyAt, reply.pos - lastReplyAt, openCallBegan);
   }
 }

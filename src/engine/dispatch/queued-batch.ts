@@ -99,7 +99,7 @@ export class QueuedBatch {
 
   /** Returns the counter of sorted batches if the batch may be sorted, or else the counter of the reason why not. */
   private orderCounter(session: Session, pipeline: PipelineReader): number {
-    if (this.executor.batch.replies !== null) return COUNTER.orderedForConsensus;
+    if (this.executor.batch.ledger !== null) return COUNTER.orderedForConsensus;
     if (this.ctx.records.isStreaming) return COUNTER.orderedForStream;
     if (this.changes.eventBits !== 0) return COUNTER.orderedForEvents;
     if (this.changes.anyTracking) return COUNTER.orderedForTracking;

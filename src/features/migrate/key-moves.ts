@@ -1,8 +1,10 @@
 /** Manages the MIGRATE commands of one worker's clients: locks their keys and sends their replies. */
+
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
+import { LATE_WRITE } from '../../engine/dispatch/replies/reply-ledger.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
@@ -120,10 +122,11 @@ export class KeyMoves {
     // Delay the reply until the deletions are durable (rule "durable before visible").
     for (const shard of transfer.changedShards) executor.batch.touch(shard);
     const start = reply.mark();
-    if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.markWrite(command, start);
+    const wrote = transfer.changedShards.size > 0;
+    if (wrote && !move.isInExec) executor.batch.markWrite(command, start);
     if (error === null) reply.ok();
     else reply.error(error);
-    if (!move.isInExec) dispatcher.replies.countAndFinish(session, command, start);
+    if (!move.isInExec) dispatcher.replies.countAndFinish(session, command, start, wrote ? LATE_WRITE : null);
     session.spliced?.expectDeferred();
     dispatcher.replies.complete(session, start);
     dispatcher.publish();

@@ -245,7 +245,7 @@ export class Connection implements Peer, OutputOwner {
     // running input.
     if (thread.clientRecords.killWanted(session.record)) return this.close();
     const start = thread.reply.pos;
-    thread.executor.batch.replies?.beginBatch(session, start);
+    thread.executor.batch.ledger?.beginBatch(session, start);
     this.hasBacklog = false;
     this.timer.begin();
     const pipeline = thread.pipeline.take();
@@ -373,7 +373,7 @@ export class Connection implements Peer, OutputOwner {
       pos = this.runInScript(buf, end, args);
     });
     if (answer === null) return this.closeOverOutput();
-    thread.executor.batch.replies?.recordOutput(session, answer, 0, answer.length);
+    thread.executor.batch.ledger?.endBatch(session, answer, 0, answer.length, false);
     if (answer.length > 0) output.send(answer, 0, answer.length);
     if (this.ending) return this.endIfDone();
     if (pos === end || this.closed) return;
@@ -411,7 +411,6 @@ export class Connection implements Peer, OutputOwner {
       reply.rewind(start);
       this.closeOverOutput();
     }
-    this.thread.executor.batch.replies?.recordOutput(this.session, reply.buf, start, reply.pos);
     // Other clients may cache the same keys, so send their invalidation messages before this reply.
     const pushesFirst = this.session.tracking !== null && pushes.isGathered;
     outbox.endBatch(this.output, start, isLate, pushesFirst ? pushes : null);
@@ -463,8 +462,8 @@ export class Connection implements Peer, OutputOwner {
     const { reply, batchClock } = this.thread;
     batchClock.expire();
     const start = reply.pos;
-    spliced?.show(start);
     reply.rawOrTruncate(replyBytes);
+    spliced?.show(session, start, reply.pos);
     session.parked = false;
     this.parkedBytes = 0;
     if (session.closeAfterReply) this.ending = true;
@@ -530,7 +529,7 @@ export class Connection implements Peer, OutputOwner {
   }
 
   private takePushes(): void {
-    this.output.pushes.moveTo(this.thread.reply, this.thread.executor.batch);
+    this.output.pushes.moveTo(this.session, this.thread.reply, this.thread.executor.batch);
   }
 
   /**

@@ -209,9 +209,9 @@ export class Outbox {
     const wrote = batch.wrote;
     const writtenFrom = batch.written.endBatch();
     const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
-    const isRecorded = batch.replies !== null && (positions !== NO_POSITIONS || sink.owedBytes > 0);
-    const ledgerEntries = isRecorded ? batch.replies!.copyOffsets() : NO_LEDGER_ENTRIES;
-    batch.replies?.endBatch();
+    const mayWait = positions !== NO_POSITIONS || sink.owedBytes > 0;
+    const ledgerEntries =
+      batch.ledger?.endBatch(sink.session!, reply.buf, start, reply.pos, mayWait) ?? NO_LEDGER_ENTRIES;
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
     const free = mayLeave && this.drainsNeeded === 0 && positions === NO_POSITIONS && sink.heldOutputs.length === 0;

@@ -4,7 +4,9 @@
  */
 
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
+import type { Session } from '../../engine/api/session/session.ts';
 import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
+import { PUSHES } from '../../engine/dispatch/replies/reply-ledger.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
@@ -67,10 +69,10 @@ export class PendingPushes {
   }
 
   /** Appends the pushes to the reply buffer, and marks their shards as touched by the current batch. */
-  moveTo(reply: ReplyWriter, batch: BatchEffects): void {
+  moveTo(session: Session, reply: ReplyWriter, batch: BatchEffects): void {
     const { shared, sharedStart, own, bytes, shards } = this;
     if (bytes === 0) return;
-    if (shards.size > 0) batch.replies?.addPushes(reply.pos, reply.pos + bytes);
+    if (shards.size > 0) batch.ledger?.add(session, reply.pos, reply.pos + bytes, PUSHES, null, null);
     if (this.hasGap) reply.truncate(bytes);
     else if (shared !== null) reply.rawOrTruncate(shared.buf, sharedStart, sharedStart + bytes);
     else reply.rawOrTruncate(own!, 0, bytes);

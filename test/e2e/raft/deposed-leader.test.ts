@@ -32,8 +32,8 @@ const FAULTS: [name: string, finding: string, Plant][] = [
     'replies of served',
     {
       file: 'src/features/raft/data/data-replies.ts',
-      text: 'shard < 0 ? READ : shard',
-      replacement: 'READ',
+      text: 'late.recordShard !== NO_RECORDS',
+      replacement: 'false',
     },
   ],
   [

@@ -8,6 +8,7 @@
  */
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import type { Session } from './session.ts';
@@ -79,6 +80,16 @@ export abstract class Placement {
    */
   admitsBatch(_session: Session, _command: CommandInfo, _slot: number): boolean {
     return true;
+  }
+
+  /** Returns true if consecutive writes of this client may publish their records together, in spite of a ReplyLedger. */
+  joinsWrites(_session: Session): boolean {
+    return false;
+  }
+
+  /** Returns the tag for `ReplyLedger.beforePublish` of a client that is about to block. The tag is latin1. */
+  replyTagOf(_session: Session, _reply: ReplyWriter): string {
+    return '';
   }
 
   /**

@@ -128,5 +128,7 @@ export interface SplicedReply {
    * Registers the writes that the completed reply reveals, so that the reply is held until they are durable
    * (rule "durable before visible"). `start` is the reply's offset in the reply buffer.
    */
-  show(start: number): void;
+  show(session: Session, start: number, end: number): void;
+  /** Makes `error` the whole reply if the transaction has used a shard, because its commit may have failed. */
+  fail(error: Buffer): void;
 }

@@ -253,9 +253,8 @@ export class AtomicBatch {
     const { executor } = this;
     // The shards of the EXEC or script itself are those of all its commands.
     this.ctx.commandShards.copy(this.latched.shards);
-    const journalled = executor.publishRequest(reply, mark);
+    const journalled = executor.publishRequest(command, reply, mark);
     if (journalled) executor.batch.wrote = true;
-    if (journalled) executor.batch.replies?.markWrite(command);
     this.messages?.release();
     this.releaseLatches();
     if (executor.large.active)

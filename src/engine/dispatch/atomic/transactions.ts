@@ -30,6 +30,7 @@ import type { Executor } from '../executor.ts';
 import type { GateFacts } from '../gate.ts';
 import type { ClientViews } from '../modes/client-views.ts';
 import { SessionModes } from '../modes/session-modes.ts';
+import { LATE_WRITE } from '../replies/reply-ledger.ts';
 import { refuseInExec } from '../rights.ts';
 import { AtomicBatch } from './atomic-batch.ts';
 import { captureAdmission, type ExecAdmission } from './exec-admission.ts';
@@ -67,7 +68,7 @@ class ReplyWithGaps implements SplicedReply {
   private readonly gaps: Gap[];
   private readonly shards: readonly number[];
   private readonly changed: readonly number[];
-  private readonly failures: number | undefined;
+  private failure: Buffer | null = null;
   private expectsDeferred = false;
 
   /**
@@ -86,18 +87,19 @@ class ReplyWithGaps implements SplicedReply {
     this.gaps = gaps;
     this.shards = shards;
     this.changed = changed;
-    this.failures = executor.batch.replies?.failures;
   }
 
-  show(start: number): void {
+  show(session: Session, start: number, end: number): void {
     const { executor } = this;
     for (const shard of this.shards) executor.batch.touch(shard);
     if (this.changed.length > 0) executor.batch.wrote = true;
     executor.batch.written.addElements(start, this.changed);
-    const { replies } = executor.batch;
-    if (replies === null) return;
-    for (const shard of this.shards) replies.recordUse(shard);
-    replies.addLateExec(start);
+    for (const shard of this.shards) executor.batch.ledger?.use(shard);
+    executor.batch.ledger?.add(session, start, end, 0, null, LATE_WRITE);
+  }
+
+  fail(error: Buffer): void {
+    if (this.shards.length > 0) this.failure = error;
   }
 
   expectDeferred(): void {
@@ -110,10 +112,7 @@ class ReplyWithGaps implements SplicedReply {
     gap.answer = Buffer.from(answer);
     this.expectsDeferred = false;
     if (gaps.some((one) => one.answer === null)) return null;
-    const isLost = this.shards.length > 0 && this.failures !== this.executor.batch.replies?.failures;
-    return isLost
-      ? this.executor.batch.replies!.unknownOutcome
-      : Buffer.concat(this.fragments.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
+    return this.failure ?? Buffer.concat(this.fragments.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
   }
 }
 

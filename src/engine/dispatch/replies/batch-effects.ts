@@ -28,7 +28,7 @@ export class BatchEffects {
   /** The replies that acknowledge changes. */
   readonly written = new WrittenReplies();
   /** The ledger of replies, or null if the local journal alone decides when a change is committed. */
-  replies: ReplyLedger | null = null;
+  ledger: ReplyLedger | null = null;
   private readonly marks: Uint8Array;
 
   constructor(shards: number) {
@@ -62,7 +62,6 @@ export class BatchEffects {
     // A read publishes records only when it deletes an expired key, which does not count as a write by the client.
     if (!command.isWrite) return;
     this.wrote = true;
-    this.replies?.markWrite(command);
     if (!command.handsOut) this.written.add(start);
   }
 

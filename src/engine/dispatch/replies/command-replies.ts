@@ -3,6 +3,7 @@
  * run, the reply is also recorded in the `ReplyLedger`, so that it can be replaced with an error.
  */
 
+import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REPLY_MODE } from '../../api/session/reply-mode.ts';
@@ -12,12 +13,14 @@ import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { hidesUserData, withoutArguments } from '../../stats/user-data.ts';
 import { execRefused } from '../atomic/transactions.ts';
 import type { CallStatistics } from '../call-statistics.ts';
+import type { Executor } from '../executor.ts';
 import type { BatchEffects } from './batch-effects.ts';
+import type { LateReply } from './reply-ledger.ts';
 
 export interface CommandRepliesDeps {
   server: ServerContext;
   reply: ReplyWriter;
-  batch: BatchEffects;
+  executor: Executor;
   calls: CallStatistics;
 }
 
@@ -27,26 +30,41 @@ export class CommandReplies {
   private readonly reply: ReplyWriter;
   private readonly batch: BatchEffects;
   private readonly calls: CallStatistics;
+  private readonly ctx: Executor['ctx'];
 
   constructor(deps: CommandRepliesDeps) {
     this.server = deps.server;
     this.reply = deps.reply;
-    this.batch = deps.batch;
+    this.batch = deps.executor.batch;
+    this.ctx = deps.executor.ctx;
     this.calls = deps.calls;
   }
 
   /** Like `finish`, but first counts the call. For a command whose duration was not measured on this thread. */
-  countAndFinish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
+  countAndFinish(
+    session: Session,
+    command: CommandInfo,
+    start: number,
+    late: LateReply | null = null,
+  ): typeof ANSWERED {
     this.calls.countReply(command, this.reply, start);
-    return this.finish(session, command, start);
+    return this.finish(session, command, start, null, late);
   }
 
-  /** Applies CLIENT REPLY to the reply of a command that has run and is counted. */
-  finish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
+  /** Applies CLIENT REPLY to the reply of a command that has run and is counted. See `ReplyLedger.add` for the rest. */
+  finish(
+    session: Session,
+    command: CommandInfo,
+    start: number,
+    request: Args | null = null,
+    late: LateReply | null = null,
+    shard = this.ctx.commandShards.ids[0],
+  ): typeof ANSWERED {
     if (session.onceNumber !== 0) session.consumeOnce(command);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
-    const { replies } = this.batch;
-    if (replies !== null && (command.usesData || command.spec.showsStream)) replies.add(session, start, this.reply.pos);
+    const { ledger } = this.batch;
+    if (ledger !== null && (command.usesData || command.spec.showsStream))
+      ledger.add(session, start, this.reply.pos, shard, request, late);
     return ANSWERED;
   }
 
@@ -108,7 +126,6 @@ export class CommandReplies {
     if (bytes !== null) return peer!.complete(bytes);
     // No batch ends here, so the next connection's batch would inherit the entries of this reply.
     batch.written.takeBack(reply, start);
-    batch.replies?.takeBack(start);
     peer?.closeOverOutput();
   }
 }

@@ -1,7 +1,11 @@
 /**
- * Tracks which replies of the current batch return data and which acknowledge a write. A ledger exists only if a commit
- * can fail after the command has run. Its entries are passed with the delayed output to CommitWait
+ * Tracks which replies of a connection's batch return data and which acknowledge a write. A ledger exists only if a
+ * commit can fail after the command has run. Its entries are passed with the delayed output to CommitWait
  * (src/server/net/commit-wait.ts). A ledger may also keep requests and journal replies, to recover from such a failure.
+ *
+ *   beginBatch ──► for each request: use … ──► beforePublish ──► add ──► endBatch
+ *
+ * A request that has waited has no `beginBatch`, and no `endBatch` if its client has left.
  */
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -9,47 +13,50 @@ import type { OperationContext } from '../../api/operation-context.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 
+/** The values of `LateReply.recordShard` that are not a shard. */
+export const NO_RECORDS = -1;
+export const UNKNOWN_RECORDS = -2;
+/** The `shard` of `ReplyLedger.add` for push messages that reveal changes. */
+export const PUSHES = -3;
+
+/** Describes the reply of a request that has published its records in an earlier batch, or on another thread. */
+export interface LateReply {
+  /** The records end at position `recordEnd` of this shard's journal. */
+  readonly recordShard: number;
+  readonly recordEnd: number;
+  /** The time for which the command was blocked. */
+  readonly waitedMs: number;
+}
+
+/** A late reply whose records no single journal position describes. */
+export const LATE_WRITE: LateReply = { recordShard: UNKNOWN_RECORDS, recordEnd: 0, waitedMs: 0 };
+
+/** In all hooks, `start` and `end` are offsets in the reply buffer. */
 export interface ReplyLedger {
-  /** The number of commit failures on this worker so far. */
-  readonly failures: number;
-  /** The error reply for a write that may or may not have been committed. */
-  readonly unknownOutcome: Buffer;
-  /** Begins a batch of commands, whose replies begin at offset `start` of the reply buffer. */
   beginBatch(session: Session, start: number): void;
-  /**
-   * Records the request of the next `add`, unless the request has just passed `Placement.arrive`. `waitedMs` is the
-   * time for which the command was blocked.
-   */
-  recordRequest(session: Session, args: Args, waitedMs: number): void;
-  /**
-   * Returns true if the consecutive writes whose replies will begin at `start` may publish their records together. The
-   * next `beforePublish` is then for all of them, and gets the start of the last reply.
-   */
-  joinWrites(session: Session, start: number): boolean;
   /** Records that the running command uses `shard`. Called under the shard's latch. */
-  recordUse(shard: number): void;
-  /** Returns the `replyTag` for a client that is about to block. The tag is latin1, and valid on any thread. */
-  replyTagOf(session: Session, reply: ReplyWriter): string;
+  use(shard: number): void;
   /**
-   * Called under the latches, before a request publishes its records. Its reply begins at `start`. `replyTag` is empty,
-   * except for a blocked client that is being served.
+   * Called under the latches, before a request publishes its records. `firstAt` is less than `start` if earlier writes
+   * publish together with the request (`Placement.joinsWrites`), and is then the start of their first reply.
+   * `replyTag` is empty, except for a blocked client that is being served (`Placement.replyTagOf`).
    */
-  beforePublish(ctx: OperationContext, reply: ReplyWriter, start: number, replyTag: string): void;
-  /** Records that the running command has just published records. */
-  markWrite(command: CommandInfo): void;
-  /** Records that a served client's records end at `position` of a shard's journal. `shard` is -1 without records. */
-  recordServed(shard: number, position: number): void;
-  /** Records a completed data command, whose reply occupies [start, end) of the reply buffer. */
-  add(session: Session, start: number, end: number): void;
-  /** Records that the reply at `start` belongs to an EXEC that ran in an earlier batch. */
-  addLateExec(start: number): void;
-  /** Records that [start, end) of the reply buffer contains push messages that reveal changes. */
-  addPushes(start: number, end: number): void;
-  /** Called with all replies of a connection, in order, before they are sent or held. */
-  recordOutput(session: Session, buf: Buffer, start: number, end: number): void;
-  /** Removes the entries of the replies from offset `start` on, which will not be sent. */
-  takeBack(start: number): void;
-  /** Returns a copy of the entries of the current batch. */
-  copyOffsets(): number[];
-  endBatch(): void;
+  beforePublish(
+    ctx: OperationContext,
+    command: CommandInfo,
+    reply: ReplyWriter,
+    firstAt: number,
+    start: number,
+    replyTag: string,
+  ): void;
+  /**
+   * Records the complete reply of a data command that has used `shard`. `request` is null if the request has just
+   * passed `Placement.arrive`.
+   */
+  add(session: Session, start: number, end: number, shard: number, request: Args | null, late: LateReply | null): void;
+  /**
+   * Called with all output of a connection, in order, before it is sent or held. Returns the entries of the batch if
+   * the output `mayWait`, otherwise null.
+   */
+  endBatch(session: Session, buf: Buffer, start: number, end: number, mayWait: boolean): number[] | null;
 }

@@ -63,7 +63,7 @@ export class ShownKeys {
   private atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
     if (!this.ctx.mayUse(shard)) return 0;
-    this.batch.replies?.recordUse(shard);
+    this.batch.ledger?.use(shard);
     const journal = this.journals[shard];
     return journal.changes.lastChangeOfAll(journal.latchedHead());
   }

@@ -71,7 +71,7 @@ export interface Served {
   /** The shard from whose waiter queues the sender has already removed the client's request completely, or -1. */
   droppedShard: number;
   wrote: boolean;
-  /** The arguments of `ReplyLedger.recordServed`. They are valid only if there is a ledger. */
+  /** See LateReply. They are valid only if there is a ledger. */
   recordShard: number;
   recordEnd: number;
   /** Running time of the command. */

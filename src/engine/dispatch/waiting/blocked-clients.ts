@@ -37,6 +37,7 @@ import type { CallStatistics } from '../call-statistics.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
+import { NO_RECORDS } from '../replies/reply-ledger.ts';
 import { refuseByRights } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
 import { DeadlineQueue } from './deadline-queue.ts';
@@ -64,7 +65,7 @@ export interface BlockedAnswers {
 type CommandOutcome = Pick<Served, 'shards' | 'wrote' | 'recordShard' | 'recordEnd' | 'ranMs'>;
 
 /** The result for a client that was unblocked without running its command, for example by a timeout. */
-const NO_COMMAND: CommandOutcome = { shards: [], wrote: false, recordShard: -1, recordEnd: 0, ranMs: 0 };
+const NO_COMMAND: CommandOutcome = { shards: [], wrote: false, recordShard: NO_RECORDS, recordEnd: 0, ranMs: 0 };
 
 const nothing = (reply: ReplyWriter): void => reply.nullArray();
 
@@ -182,7 +183,7 @@ export class BlockedClients implements WaitingClients {
       options,
       record,
       sessionId: id,
-      replyTag: executor.batch.replies?.replyTagOf(session, reply) ?? '',
+      replyTag: executor.ctx.placement?.replyTagOf(session, reply) ?? '',
     };
   }
 
@@ -477,12 +478,10 @@ export class BlockedClients implements WaitingClients {
     // Even a timeout reveals that the keys were empty, so the reply must wait for their shards.
     for (const { shard } of blocked.requests) {
       executor.batch.touch(shard);
-      executor.batch.replies?.recordUse(shard);
+      executor.batch.ledger?.use(shard);
     }
     const start = reply.mark();
     if (wrote) executor.batch.markWrite(command, start);
-    if (wrote) executor.batch.replies?.recordServed(recordShard, recordEnd);
-    executor.batch.replies?.recordRequest(session, args, this.nowMs() - blocked.sinceMs);
     const kept = reply.resp;
     reply.resp = session.resp;
     try {
@@ -492,7 +491,8 @@ export class BlockedClients implements WaitingClients {
       reply.truncate(1);
     }
     calls.endParkedCall(session, command, args, reply, start, ranMs, CALLER.unblocked);
-    replies.finish(session, command, start);
+    const late = { recordShard, recordEnd, waitedMs: this.nowMs() - blocked.sinceMs };
+    replies.finish(session, command, start, args, late, shards[0] ?? blocked.requests[0]?.shard ?? 0);
     reply.resp = kept;
     replies.complete(session, start);
   }

@@ -42,6 +42,7 @@ import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
 import { ATTEMPTS_BEFORE_PRIORITY } from '../attempt.ts';
 import type { Executor } from '../executor.ts';
+import { NO_RECORDS } from '../replies/reply-ledger.ts';
 import { refuseRemotely } from '../rights.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
 import { ROLE_CHANGED, WAITERS_PER_STEP } from './blocked-clients.ts';
@@ -285,7 +286,7 @@ export class ReadyKeys {
       kind: mustWait && refusal === null ? SERVED_KIND.again : SERVED_KIND.reply,
       droppedShard: isGone ? shard : -1,
       wrote: command.isWrite && refusal === null,
-      recordShard: isRecorded ? ctx.keyChanges.lastShard : -1,
+      recordShard: isRecorded && command.isWrite ? ctx.keyChanges.lastShard : NO_RECORDS,
       recordEnd: ctx.keyChanges.lastEnd,
       ranMs,
       shards: own,
@@ -345,7 +346,7 @@ export class ReadyKeys {
   private run(command: Command): boolean {
     const { executor, args, reply } = this;
     executor.runCommand(command, args, reply, NOTHING_PREPARED);
-    const isRecorded = executor.publishRequest(reply, 0, this.who.replyTag);
+    const isRecorded = executor.publishRequest(command, reply, 0, 0, this.who.replyTag);
     if (isRecorded) executor.batch.wrote = true;
     if (executor.large.active) executor.finishLarge(reply, 0, command);
     return isRecorded;

@@ -14,7 +14,13 @@ import type { OperationContext } from '../../../engine/api/operation-context.ts'
 import type { ServerContext, Session } from '../../../engine/api/session/session.ts';
 import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
-import type { ReplyLedger } from '../../../engine/dispatch/replies/reply-ledger.ts';
+import {
+  type LateReply,
+  NO_RECORDS,
+  PUSHES,
+  type ReplyLedger,
+  UNKNOWN_RECORDS,
+} from '../../../engine/dispatch/replies/reply-ledger.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { Deposals } from '../failover/deposals.ts';
@@ -34,26 +40,19 @@ export const MARK_WORDS = 4;
  */
 export const READ = -1;
 export const WIDE_WRITE = -2;
-export const PUSHES = -3;
 
 export const UNKNOWN_OUTCOME = Buffer.from(
   '-UNKNOWN The leader changed before the write was committed. It may or may not take effect\r\n',
 );
 
-/**
- * The reply ledger of one worker, reused for each batch. `endBatch` clears the marks, so `copyOffsets` must be called
- * before it.
- */
+/** The reply ledger of one worker, reused for each batch. */
 export class DataReplies implements ReplyLedger {
-  readonly unknownOutcome = UNKNOWN_OUTCOME;
   /** The setting raft-reads, as a READ_MODE number. */
   standardMode: number = READ_MODE.index;
   /**
    * The strictest read mode used in the batch. A leader treats the follower read modes (`stale`, `after`) as `lease`.
    */
   readMode: number = READ_MODE.lease;
-  /** How many times this worker has failed the pending replies of a region. */
-  failures = 0;
   /** The sequence number of the current batch. */
   batch = 1;
   /**
@@ -70,14 +69,8 @@ export class DataReplies implements ReplyLedger {
   private readonly runningTag: Float64Array;
   private readonly marks: number[] = [];
   private count = 0;
-  /** The shard and position of the running command's write, or READ. */
-  private shard = READ;
-  private position = 0;
-  /** The same for the records that the last request had staged. */
-  private stagedShard = READ;
-  private stagedPosition = 0;
-  /** From `joinWrites` until `beforePublish`: the start of the first reply. Otherwise -1. */
-  private joinedAt = -1;
+  /** The client that the marks belong to, or null between batches. */
+  private session: Session | null = null;
 
   constructor(raft: SharedRaftState, { ctx, server }: Pick<Engine, 'ctx' | 'server'>) {
     this.server = server;
@@ -93,7 +86,7 @@ export class DataReplies implements ReplyLedger {
    * Records that the batch accesses a shard. Must run under the shard's latch, because the node's role may change
    * before the batch ends.
    */
-  recordUse(shard: number): void {
+  use(shard: number): void {
     if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
   }
 
@@ -107,36 +100,32 @@ export class DataReplies implements ReplyLedger {
     session.states.raft?.receipts?.beginBatch(start);
   }
 
-  recordOutput({ states }: Session, buf: Buffer, start: number, end: number): void {
-    states.raft?.receipts?.endOutput(buf, start, end);
-  }
-
-  /** Works like `recordRequest` for any command that has arrived. Only a data command that runs now is kept. */
+  /** Works like `keepRequest` for any command that has arrived. Only a data command that runs now is kept. */
   recordArrival(session: Session, command: CommandInfo, args: Args): void {
-    if (command.usesData && command.runsTransaction === (session.multi !== null)) this.recordRequest(session, args, 0);
+    if (command.usesData && command.runsTransaction === (session.multi !== null)) this.keepRequest(session, args, 0);
     else raftClient(session).requestAt = NOT_KEPT;
   }
 
   /** Keeps the request of a leader's own client. The member at the other end of a relay link keeps its own copy. */
-  recordRequest(session: Session, args: Args, waitedMs: number): void {
+  private keepRequest(session: Session, args: Args, waitedMs: number): void {
     const { raft } = this;
     const client = raftClient(session);
     const isKept = client.linkState === LINK_STATE.none && (raft.count > 1 || raft.regions[0].mode >= MODE.deposed);
     client.requestAt = isKept ? this.requests.add(session, args, this.ctx.monotonicMs - waitedMs) : NOT_KEPT;
   }
 
-  /** Joins the writes of a relay link, so that they share one receipt. A receipt is as large as a short write. */
-  joinWrites({ states }: Session, start: number): boolean {
-    this.joinedAt = this.raft.count === 1 && states.raft?.receipts ? start : -1;
-    return this.joinedAt >= 0;
-  }
-
-  replyTagOf({ states }: Session, reply: ReplyWriter): string {
-    return states.raft?.receipts?.tagOfNext(reply) ?? '';
-  }
-
-  /** Notes where the request's records are, and adds a receipt to the records of a relay link. */
-  beforePublish(ctx: OperationContext, reply: ReplyWriter, start: number, replyTag: string): void {
+  /**
+   * Marks the request as a write, and adds a receipt to the records of a relay link. The position must be read before
+   * publishing: the blocked clients that a request serves may end up in the next log entry.
+   */
+  beforePublish(
+    ctx: OperationContext,
+    command: CommandInfo,
+    reply: ReplyWriter,
+    firstAt: number,
+    start: number,
+    replyTag: string,
+  ): void {
     const { session } = ctx;
     let shard = ctx.records.stagedShard;
     if (ctx.servesWaiter) {
@@ -151,16 +140,14 @@ export class DataReplies implements ReplyLedger {
       shard = [...ctx.commandShards].find((one) => ctx.mayUse(one) && ctx.leads(one)) ?? -1;
       if (shard >= 0 && receipts === null) writeEmptyReceipt(ctx, shard);
     }
-    const firstAt = this.joinedAt < 0 ? start : this.joinedAt;
-    this.joinedAt = -1;
-    if (shard >= 0) receipts?.write(ctx, shard, this.raft.regionOfShard[shard], reply, firstAt, start);
-    this.noteStaged(isBlocked ? -1 : shard);
-  }
-
-  /** Must run before publishing: the blocked clients that a request serves may end up in the next log entry. */
-  private noteStaged(shard: number): void {
-    this.stagedShard = shard >= 0 ? shard : READ;
-    if (shard >= 0) this.stagedPosition = this.server.journals[shard].latchedHead() + 1;
+    if (shard < 0 || session === null) return;
+    receipts?.write(ctx, shard, this.raft.regionOfShard[shard], reply, firstAt, start);
+    // A read publishes records only when it deletes an expired key, which does not count as a write by the client.
+    if (isBlocked || !(command.isWrite || command.isScript || command.runsTransaction)) return;
+    // Tracking one shard of the records is enough, because a transaction is never split across log entries.
+    const isWide = this.raft.count > 1 && command.reach === REACH.all;
+    this.openMark(session, start, shard);
+    this.markWrites(session, firstAt, isWide ? WIDE_WRITE : shard, this.server.journals[shard].latchedHead() + 1);
   }
 
   /** True if the running transaction or script has published messages, and the log may contain receipts. */
@@ -168,32 +155,62 @@ export class DataReplies implements ReplyLedger {
     return this.server.pushes.transactionMessages.bytes > 0 && groupVersion(this.raft) >= VERSION_WITH_RECEIPTS;
   }
 
-  /**
-   * Records that the running command has just published records. Tracking one of their shards is enough, because a
-   * transaction is never split across log entries.
-   */
-  markWrite(command: CommandInfo): void {
-    if (this.joinedAt >= 0) this.noteStaged(this.ctx.records.stagedShard);
-    this.shard = this.raft.count > 1 && command.reach === REACH.all ? WIDE_WRITE : this.stagedShard;
-    this.position = this.stagedPosition;
-  }
-
-  recordServed(shard: number, position: number): void {
-    this.shard = shard < 0 ? READ : shard;
-    this.position = position;
-  }
-
-  /** Records a finished data command. Its reply occupies [start, end) of the reply buffer. */
-  add(session: Session, start: number, end: number): void {
-    const { shard, position } = this;
-    this.shard = READ;
-    this.readMode = Math.min(this.readMode, session.states.raft?.readMode || this.standardMode);
+  add(session: Session, start: number, end: number, shard: number, request: Args | null, late: LateReply | null): void {
+    // The clients that a slow script serves get no data, and the marks belong to the script's client.
+    if (this.ctx.inScript) return;
+    const { marks } = this;
+    const at = this.openMark(session, start, shard);
+    if (shard === PUSHES) {
+      marks[at + 1] = PUSHES;
+      marks[at + 2] = end;
+      return;
+    }
     const client = raftClient(session);
-    if (end > start)
-      this.addMark(start, shard, shard === READ ? this.ctx.commandShards.ids[0] : position, client.requestAt);
+    if (request !== null) this.keepRequest(session, request, late?.waitedMs ?? 0);
+    marks[at + 3] = client.requestAt;
     client.requestAt = NOT_KEPT;
-    if (shard < 0) return;
-    if (end === start) (client.silentWrites ??= [])[shard] = position;
+    this.readMode = Math.min(this.readMode, client.readMode || this.standardMode);
+    if (late?.recordShard === UNKNOWN_RECORDS) {
+      this.readMode = READ_MODE.index;
+      this.markWrites(session, start, WIDE_WRITE, 0);
+    } else if (late !== null && late.recordShard !== NO_RECORDS)
+      this.markWrites(session, start, late.recordShard, late.recordEnd);
+    if (end > start) return;
+    this.count = at;
+    if (marks[at + 1] >= 0) (client.silentWrites ??= [])[marks[at + 1]] = marks[at + 2];
+  }
+
+  /** Returns the index of the mark of the last reply. Adds it as a read of `shard`, unless `beforePublish` has added it. */
+  private openMark(session: Session, start: number, shard: number): number {
+    this.switchTo(session);
+    const { marks, count } = this;
+    if (count > 0 && marks[count - MARK_WORDS] === start) return count - MARK_WORDS;
+    marks[count] = start;
+    marks[count + 1] = READ;
+    marks[count + 2] = shard;
+    marks[count + 3] = NOT_KEPT;
+    this.count = count + MARK_WORDS;
+    return count;
+  }
+
+  /** Discards what is left of a request that has not ended its batch, because it has no reply yet or its client left. */
+  private switchTo(session: Session): void {
+    if (this.session !== null && this.session !== session) {
+      this.count = 0;
+      this.provedIn.fill(0);
+    }
+    this.session = session;
+  }
+
+  /** Turns the marks of the replies from offset `firstAt` on into writes, which are committed with `position`. */
+  private markWrites(session: Session, firstAt: number, shard: number, position: number): void {
+    const { marks } = this;
+    for (let at = this.count - MARK_WORDS; at >= 0 && marks[at] >= firstAt; at -= MARK_WORDS) {
+      marks[at + 1] = shard;
+      marks[at + 2] = position;
+    }
+    if (shard === WIDE_WRITE) return;
+    const client = raftClient(session);
     client.lastWriteShard = shard;
     client.lastWritePosition = position;
     // The commit of this write proves that the node was still leader after the batch arrived. This does not apply with
@@ -201,36 +218,18 @@ export class DataReplies implements ReplyLedger {
     if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.batch;
   }
 
-  addLateExec(start: number): void {
-    this.readMode = READ_MODE.index;
-    this.addMark(start, WIDE_WRITE, 0);
-  }
-
-  addPushes(start: number, end: number): void {
-    this.addMark(start, PUSHES, end);
-  }
-
-  private addMark(start: number, shard: number, position: number, request = NOT_KEPT): void {
-    const { marks, count } = this;
-    marks[count] = start;
-    marks[count + 1] = shard;
-    marks[count + 2] = position;
-    marks[count + 3] = request;
-    this.count = count + MARK_WORDS;
-  }
-
-  takeBack(start: number): void {
-    while (this.count > 0 && this.marks[this.count - MARK_WORDS] >= start) this.count -= MARK_WORDS;
-  }
-
-  copyOffsets(): number[] {
-    return this.marks.slice(0, this.count);
-  }
-
-  endBatch(): void {
+  endBatch(session: Session, buf: Buffer, start: number, end: number, mayWait: boolean): number[] | null {
+    session.states.raft?.receipts?.endOutput(buf, start, end);
+    if (this.ctx.inScript) return null;
+    this.switchTo(session);
+    // A command that has published records and then parked its client has no reply yet.
+    while (this.count > 0 && this.marks[this.count - MARK_WORDS] >= end) this.count -= MARK_WORDS;
+    const entries = mayWait ? this.marks.slice(0, this.count) : null;
     this.showRunning(null);
+    this.session = null;
     this.batch++;
     this.count = 0;
     this.readMode = READ_MODE.lease;
+    return entries;
   }
 }

@@ -7,12 +7,13 @@
  * kind; in place of the position, the ticket.
  */
 import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
+import { PUSHES } from '../../../engine/dispatch/replies/reply-ledger.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { CommitWait } from '../../../server/net/commit-wait.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS, TICKET } from '../raft-memory.ts';
-import { type DataReplies, MARK_WORDS, PUSHES, READ, UNKNOWN_OUTCOME } from './data-replies.ts';
+import { type DataReplies, MARK_WORDS, READ, UNKNOWN_OUTCOME } from './data-replies.ts';
 
 export const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader changed. The command had no effect\r\n');
 const UNBLOCKED = '-UNBLOCKED ';
@@ -43,7 +44,7 @@ export class QuorumWaits implements CommitWait {
 
   constructor(deps: QuorumWaitsDeps) {
     this.deps = deps;
-    this.replies = deps.batch.replies as DataReplies;
+    this.replies = deps.batch.ledger as DataReplies;
   }
 
   /** Returns `positions`, or a copy extended by the read tickets that the batch needs. Called at the end of a batch. */

@@ -11,6 +11,7 @@ import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
 import { isWellFormed } from '../../../engine/dispatch/gate.ts';
 import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
 import { VERSION_WITH_PARTS } from '../group-version.ts';
 import { groupVersion } from '../group-view.ts';
@@ -106,6 +107,15 @@ export class RaftPlacement extends Placement {
 
   override checkScriptCall(_session: Session, command: CommandInfo, args: Args): string | null {
     return takesNewerWrites(this.raft) ? null : refuseNewerWrite(this.raft, command, args);
+  }
+
+  /** Joins the writes of a relay link, so that they share one receipt. A receipt is as large as a short write. */
+  override joinsWrites({ states }: Session): boolean {
+    return this.raft.count === 1 && Boolean(states.raft?.receipts);
+  }
+
+  override replyTagOf({ states }: Session, reply: ReplyWriter): string {
+    return states.raft?.receipts?.tagOfNext(reply) ?? '';
   }
 
   override refuseGrowth(): string | null {

@@ -9,7 +9,7 @@ import { OPEN_PARTS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import { waitsAcrossLeaders } from '../commands/quorum-wait.ts';
 import { raftClient } from '../raft-client.ts';
 import type { RegionStep } from '../region-messages.ts';
-import type { DataReplies } from './data-replies.ts';
+import { type DataReplies, UNKNOWN_OUTCOME } from './data-replies.ts';
 
 const POLL_MS = 1;
 
@@ -28,8 +28,7 @@ export const REGION_STEPS: Record<RegionStep, Step> = {
 async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
   const isInside = (shard: number): boolean => shard >= first && shard < end;
-  const ledger = executor.batch.replies as DataReplies;
-  ledger.deposals.record({ first, end });
+  (executor.batch.ledger as DataReplies).deposals.record({ first, end });
   worker.readClock();
   clients.breakWatches(isInside);
   // A write without a reply is not resent, so later replies, and above all WAIT, must not suggest that it took effect.
@@ -52,7 +51,7 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
   dispatcher.poll();
   pushes.catchUp();
   if (durability.journals.some(({ shard }) => isUncommitted(shard))) clients.dropPushesOf(isInside);
-  ledger.failures++;
+  for (const { spliced } of clients.sessions()) spliced?.fail(UNKNOWN_OUTCOME);
   outbox.flushNow();
   outbox.release();
 }

@@ -516,27 +516,9 @@ describe('a sorted batch that stops early has run a prefix of the pipeline', () 
 });
 
 describe('a batch keeps program order, and INFO counts why', () => {
-  const ledger: ReplyLedger = {
-    failures: 0,
-    unknownOutcome: Buffer.alloc(0),
-    beginBatch() {},
-    recordRequest() {},
-    replyTagOf: () => '',
-    beforePublish() {},
-    recordOutput() {},
-    joinWrites: () => false,
-    recordUse() {},
-    markWrite() {},
-    recordServed() {},
-    add() {},
-    addLateExec() {},
-    addPushes() {},
-    takeBack() {},
-    copyOffsets: () => [],
-    endBatch() {},
-  };
+  const ledger: ReplyLedger = { beginBatch() {}, use() {}, beforePublish() {}, add() {}, endBatch: () => null };
   const OBSERVERS: [string, string, (pipelines: Pipelines) => unknown][] = [
-    ['under Raft', 'consensus', ({ server }) => (server.parts().executor.batch.replies = ledger)],
+    ['under Raft', 'consensus', ({ server }) => (server.parts().executor.batch.ledger = ledger)],
     ['with a replica', 'replication', ({ server }) => (server.access.process[PROCESS.notify] |= NOTIFY.stream)],
     [
       'with keyspace events',

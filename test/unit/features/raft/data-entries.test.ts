@@ -288,7 +288,7 @@ describe('the replies of a batch', () => {
       wrote: true,
       written: new Int32Array(),
       positions: [0, node.journals[0].head()],
-      ledgerEntries: executor.batch.replies!.copyOffsets(),
+      ledgerEntries: executor.batch.ledger!.endBatch(node.client.session, reply.buf, 0, reply.pos, true)!,
     });
     expect(String(bytes).match(/^\S+/gm)).toEqual([':1', '-UNKNOWN', '+PONG', '-TRYAGAIN', '-TRYAGAIN']);
   });
