@@ -42,7 +42,7 @@ export function pipelineRunner({ dispatcher, executor, reply, session }: ServerD
       pipeline.read(reader, buf, pos, buf.length, 0);
       for (let i = 0; i < pipeline.count; ) {
         const ran =
-          i + 1 < pipeline.count ? dispatcher.pipelineBatch.run(session, pipeline, i, Number.POSITIVE_INFINITY) : 0;
+          i + 1 < pipeline.count ? dispatcher.dispatchBatch(session, pipeline, i, Number.POSITIVE_INFINITY) : 0;
         if (ran === 0) dispatcher.dispatchCommand(session, pipeline.commands[i], pipeline.args[i]);
         i += Math.max(ran, 1);
       }

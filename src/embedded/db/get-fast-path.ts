@@ -9,7 +9,7 @@ import type { Session } from '../../engine/api/session/session.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
 import type { Executor } from '../../engine/dispatch/executor.ts';
 import type { ThreadFacts } from '../../engine/dispatch/gate.ts';
-import { admitsToBatch } from '../../engine/dispatch/gate.ts';
+import { passesGate } from '../../engine/dispatch/gate.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { COMMANDS } from '../../features/list.ts';
 import type { Args } from '../../resp/args.ts';
@@ -76,11 +76,10 @@ export class GetFastPath {
       // `ctx` still describes the previous operation. If that operation had listeners, this GET probably has listeners
       // as well.
       this.executor.ctx.listening === 0 &&
-      command.arityFits(args.count) &&
       args.frameEnd <= MAX_BYTES &&
       (bits & GENERATION) === dispatcher.generation &&
       dispatcher.placement === null &&
-      admitsToBatch(session, command, args, bits, null)
+      passesGate(session, command, args, bits)
     );
   }
 

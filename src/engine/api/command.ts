@@ -39,7 +39,7 @@ export class Command extends CommandInfo {
   readonly copiesValue: boolean;
   /**
    * True if the command only reads its key arguments, so it may run under a shared latch
-   * (src/engine/dispatch/shared-reads.ts).
+   * (src/engine/dispatch/executor.ts).
    */
   readonly readsOnlyKeys: boolean;
 

@@ -25,7 +25,7 @@ import { slotOf } from '../../storage/keyspace/slot.ts';
 import type { LatchSet } from '../../storage/shard/latch-set.ts';
 import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../../storage/shard/rules-text.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { ShardList } from '../../storage/shard/shard-list.ts';
+import { type ReadonlyShardList, ShardList } from '../../storage/shard/shard-list.ts';
 import { INTEREST, NOTIFY, PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
@@ -193,7 +193,7 @@ export class OperationContext implements RecordingOperation {
    * modified keys are not collected.
    */
   listening = 0;
-  /** Set when a lookup encounters an expired key or hash field (see src/engine/dispatch/shared-reads.ts). */
+  /** Set when a lookup encounters an expired key or hash field (see `Executor.runShared`). */
   hasMetExpiry = false;
   /** The table of keys read by clients with CLIENT TRACKING, or null if tracking is not possible (replay, tests). */
   readonly reads: ReadTracking | null;
@@ -227,8 +227,11 @@ export class OperationContext implements RecordingOperation {
   /** The hash and the shard of each key, by argument index. The router fills both before the command runs. */
   hashes = new Int32Array(64);
   shardOfArg = new Int32Array(64);
-  /** The shards that the running command uses. The router selects them, and they are latched while the command runs. */
-  readonly commandShards: ShardList;
+  /**
+   * The route of the running command or background step: the shards that it uses. Only ShardRouter changes the route.
+   * An operation of several commands may have latched more shards, which its LatchSet lists.
+   */
+  readonly commandShards: ReadonlyShardList;
 
   /** True if the running command has emitted explicit effects, in which case the command itself is not recorded. */
   hasExplicitEffects = false;
@@ -377,14 +380,21 @@ export class OperationContext implements RecordingOperation {
   // ---- an operation and its commands
 
   /**
-   * Starts an operation. The caller must have filled `commandShards`, `hashes` and `shardOfArg`, and must hold the
-   * latches.
+   * Starts an operation on `shards`, whose latches the caller holds or has tickets for. Each command must be routed
+   * before it runs.
    */
-  begin(args: Args, reply: ReplyWriter, db: number, nowMs: number, noTouch: boolean): void {
+  begin(
+    args: Args,
+    reply: ReplyWriter,
+    db: number,
+    nowMs: number,
+    noTouch: boolean,
+    shards = this.commandShards,
+  ): void {
     this.beginNextOfBatch(args, db, noTouch);
     this.reply = reply;
     this.nowMs = nowMs;
-    this.listening = this.listeners === null ? 0 : this.interest();
+    this.listening = this.listeners === null ? 0 : this.interest(shards);
     this.changes = this.keyChanges.isOn ? this.keyChanges : null;
     this.refreshRules();
   }
@@ -485,8 +495,7 @@ export class OperationContext implements RecordingOperation {
    * Computes the bits for `listening`. They must be read under the latches, because clients register their interest
    * under the same latches (rule "watches live in the shard").
    */
-  private interest(): number {
-    const { ids, count } = this.commandShards;
+  private interest({ ids, count }: ReadonlyShardList): number {
     let bits = this.process[PROCESS.notify];
     this.records.follow((bits & NOTIFY.stream) !== 0);
     bits &= ~NOTIFY.stream;

@@ -5,8 +5,8 @@
  *   beginCall ──► total_commands_processed, CLIENT LIST, MONITOR
  *   endCall   ──► INFO commandstats and errorstats; through CommandTiming: SLOWLOG, COMMANDLOG, LATENCY, HOTKEYS
  *
- * A command that is parked after `beginCall` ends with `endParkedCall`. Pipeline batches use BatchedCalls, and the
- * commands of scripts use ScriptCalls.
+ * A command that is parked after `beginCall` ends with `endParkedCall`. A pipeline batch replaces `beginCall` with one
+ * `countProcessed` for all its commands, and the commands of scripts use ScriptCalls.
  */
 
 import type { Args } from '../../resp/args.ts';
@@ -22,15 +22,13 @@ import { COMMAND_CAPACITY, type CommandStats } from '../stats/command-stats.ts';
 import { errorCodeOf } from '../stats/error-stats.ts';
 import { COUNTER } from '../stats/server-counters.ts';
 import type { DeferredReports } from './atomic/deferred-reports.ts';
-import { CALLER, type Caller, type CommandTiming, LARGE_CALL_BYTES } from './command-timing.ts';
+import { CALLER, type Caller, type CommandTiming, UNTIMED } from './command-timing.ts';
 
 // V8 compiles a module-local constant to an immediate operand, but not a field of an imported object.
 const COMMANDS_PROCESSED = COUNTER.commandsProcessed;
 const CLIENT = CALLER.client;
 const SCRIPT = CALLER.script;
 const HIDDEN_FROM_MONITOR = FLAG.skip_monitor | FLAG.admin;
-/** Returned by `beginCall` instead of a start time when the call is not timed. */
-export const UNTIMED = 0;
 
 /** Records one worker's command statistics. In all methods, `start` is the offset of the command's reply in `reply`. */
 export class CallStatistics {
@@ -40,7 +38,6 @@ export class CallStatistics {
   private readonly commandStats: CommandStats;
   private readonly counters: Float64Array;
   private readonly eventLog: EventLog;
-  private readonly countdown: Int32Array;
 
   /** `counters` are this thread's counters. */
   constructor(server: ServerContext, timing: CommandTiming, counters: Float64Array, reports: DeferredReports) {
@@ -50,7 +47,6 @@ export class CallStatistics {
     this.commandStats = server.commandStats;
     this.counters = counters;
     this.eventLog = server.pushes.log;
-    this.countdown = timing.countdown;
   }
 
   /**
@@ -79,13 +75,13 @@ export class CallStatistics {
     if (caller === CLIENT) session.lastCommand = command.id;
     // As in Redis, MONITOR shows EXEC after its commands.
     if (this.eventLog.anyMonitor && !command.runsTransaction) this.feedMonitors(session, command, args, caller);
-    return --this.countdown[command.id] < 0 ? this.timing.begin(command.id) : UNTIMED;
+    return this.timing.begin(command.id);
   }
 
   /** Like `beginCall` for a command of a script, but leaves the counting to ScriptCalls. */
   beginScriptCall(session: Session, command: CommandInfo, args: Args): number {
     if (this.eventLog.anyMonitor) this.feedMonitors(session, command, args, SCRIPT);
-    return --this.countdown[command.id] < 0 ? this.timing.begin(command.id) : UNTIMED;
+    return this.timing.begin(command.id);
   }
 
   /** Stops timing a call whose attempt did not complete. Returns the duration so far in ms, or NaN if it is untimed. */
@@ -104,6 +100,7 @@ export class CallStatistics {
   /**
    * Records the duration and outcome of a command that has written its reply. `isErrorCounted` is true if the reply is
    * an error that a script passed on from one of its commands, and that INFO errorstats has therefore already counted.
+   * Returns the result of `CommandTiming.end`.
    */
   endCall(
     session: Session,
@@ -114,13 +111,11 @@ export class CallStatistics {
     began: number,
     caller: Caller = CLIENT,
     isErrorCounted = false,
-  ): void {
-    const replyBytes = reply.pos - start;
-    if (began !== UNTIMED) this.timing.end(command, args, began, session, replyBytes, caller);
-    else if (replyBytes + args.ends[args.count - 1] - args.starts[0] >= LARGE_CALL_BYTES)
-      this.timing.endLarge(command, args, session, replyBytes, caller);
+  ): number {
+    const ms = this.timing.end(command, args, began, session, reply.pos - start, caller);
     if (command.runsTransaction && this.eventLog.anyMonitor) this.feedMonitors(session, command, args, caller);
     this.countReply(command, reply, start, isErrorCounted);
+    return ms;
   }
 
   /** Like `endCall`, for a command that waited or was blocked. `ms` is its execution time, excluding the wait. */
@@ -167,12 +162,12 @@ export class CallStatistics {
 
   /** Returns true if the command's next call is neither timed nor monitored, so that `countUnobservedCall` suffices. */
   isUnobserved(command: CommandInfo): boolean {
-    return this.countdown[command.id] > 0 && !this.eventLog.anyMonitor;
+    return this.timing.countdown[command.id] > 0 && !this.eventLog.anyMonitor;
   }
 
   /** Counts a small, successful call that wrote no RESP reply. Only valid after `isUnobserved` has returned true. */
   countUnobservedCall(session: Session, command: CommandInfo): void {
-    this.countdown[command.id]--;
+    this.timing.countdown[command.id]--;
     this.countProcessed(session, 1, command);
     this.commandStats.called(command.id, false);
   }

@@ -52,9 +52,8 @@ export class CommandLatches {
   /** The uptime in ms at which this thread last acquired a latch after spinning for it. */
   spinEndedMs = Number.NEGATIVE_INFINITY;
   private readonly ctx: OperationContext;
-  private readonly doorbell: Doorbell;
+  private readonly deps: CommandLatchDeps;
   private readonly queued: Latch[];
-  private readonly uptimeMs: () => number;
   /** True if the last attempt found a latch busy, and neither `beginWait` nor `endWait` has been called since. */
   private wasBusy = false;
 
@@ -66,8 +65,7 @@ export class CommandLatches {
     this.queue = deps.latchQueue;
     this.spinLimits = deps.spinLimits;
     this.awaitJournal = deps.awaitJournal;
-    this.doorbell = deps.doorbell;
-    this.uptimeMs = deps.uptimeMs;
+    this.deps = deps;
     this.queued = this.latches.slice();
   }
 
@@ -93,7 +91,8 @@ export class CommandLatches {
     if (this.hasReadEffects) return NEEDS_LATCHES;
     if (!attempt.waits) return this.acquireSpinning(wanted, true) ? this.checkState(gateBits, attempt) : BUSY;
     // `confirm` writes the time to the shards, so it needs exclusive latches.
-    if (attempt.confirm !== null || attempt.read?.needsExclusive || !this.shareIfFree(wanted)) return NEEDS_LATCHES;
+    if (attempt.confirm !== null || attempt.read?.needsExclusive) return NEEDS_LATCHES;
+    if (!this.acquireSpinning(wanted, true, true)) return NEEDS_LATCHES;
     // A read with priority shares too. As a holder it would make the reads of other workers wait and request priority.
     if (attempt.priority) this.leavePriority();
     return this.checkState(gateBits, attempt);
@@ -106,30 +105,18 @@ export class CommandLatches {
   }
 
   /**
-   * Acquires the latches exclusively, or in shared mode if `shares` is true. Spins briefly on each busy latch. Returns
-   * false, holding no latch, if a latch stayed busy.
+   * Acquires the latches exclusively, or in shared mode if `shares` is true. Spins briefly on each busy latch, unless
+   * the command has already waited. Returns false, holding no latch, if a latch stayed busy.
    */
-  acquireSpinning(wanted: ReadonlyShardList, shares = false): boolean {
+  acquireSpinning(wanted: ReadonlyShardList, shares = false, hasWaited = false): boolean {
     const { latched, latches } = this;
     const { ids, count } = wanted;
     if (ASSERTS_LATCHES) latched.assertMayAcquire(wanted);
     for (let i = 0; i < count; i++) {
       const latch = latches[ids[i]];
-      if (!(shares ? latch.tryShare() : latch.tryAcquire(false)) && !this.spin(latch, shares)) return this.giveUp();
+      const isFree = shares ? latch.tryShare() : latch.tryAcquire(false);
+      if (!isFree && (hasWaited || !this.spin(latch, shares))) return this.giveUp();
       latched.add(ids[i]);
-    }
-    return this.countAcquisition();
-  }
-
-  /**
-   * Acquires the latches in shared mode for a command that has already waited. Unlike `acquireSpinning`, it does not
-   * spin and does not count another wait. Returns false, holding no latch, if a latch is busy.
-   */
-  private shareIfFree(wanted: ReadonlyShardList): boolean {
-    if (ASSERTS_LATCHES) this.latched.assertMayAcquire(wanted);
-    for (let i = 0; i < wanted.count; i++) {
-      if (!this.latches[wanted.ids[i]].tryShare()) return this.giveUp();
-      this.latched.add(wanted.ids[i]);
     }
     return this.countAcquisition();
   }
@@ -143,7 +130,7 @@ export class CommandLatches {
     const { counters } = this.ctx;
     counters[COUNTER.latchCollisions]++;
     if (shares ? latch.shareSpin() : latch.acquireSpin(false)) {
-      this.spinEndedMs = this.uptimeMs();
+      this.spinEndedMs = this.deps.uptimeMs();
       return true;
     }
     this.wasBusy = true;
@@ -166,7 +153,7 @@ export class CommandLatches {
       this.latchPriority.want(queued, count);
       this.ctx.counters[COUNTER.latchTurns]++;
     }
-    this.wasBusy = !enqueueAll(queued, count, this.doorbell);
+    this.wasBusy = !enqueueAll(queued, count, this.deps.doorbell);
     if (this.wasBusy) return false;
     for (let i = 0; i < count; i++) this.latched.add(ids[i]);
     if (priority) this.leavePriority();
@@ -195,17 +182,6 @@ export class CommandLatches {
     return true;
   }
 
-  /**
-   * Latches one shard for background work, and makes it the shard of the context. Returns false if the latch is busy,
-   * even after spinning if `spins` is set. It is not counted as a command's acquisition.
-   */
-  tryShard(shard: number, spins = false): boolean {
-    if (ASSERTS_LATCHES) this.latched.assertNone('when background work begins');
-    if (!this.latched.tryAcquire(shard, spins)) return false;
-    this.ctx.commandShards.setOne(shard);
-    return true;
-  }
-
   private countAcquisition(): true {
     this.wasBusy = false;
     // A script without keys and a transaction without data commands take no latch.
@@ -220,7 +196,7 @@ export class CommandLatches {
   beginWait(): number {
     const { wasBusy } = this;
     this.wasBusy = false;
-    return wasBusy ? this.uptimeMs() : NO_LATCH_WAIT;
+    return wasBusy ? this.deps.uptimeMs() : NO_LATCH_WAIT;
   }
 
   /**
@@ -231,7 +207,7 @@ export class CommandLatches {
     this.wasBusy = false;
     if (beganMs === NO_LATCH_WAIT) return;
     const { counters } = this.ctx;
-    const ms = this.uptimeMs() - beganMs;
+    const ms = this.deps.uptimeMs() - beganMs;
     counters[COUNTER.latchWaitMs] += ms;
     if (ms < STALL_MS) return;
     counters[COUNTER.longLatchWaits]++;

@@ -16,7 +16,7 @@ import type { Scripts } from './atomic/scripts.ts';
 import type { Transactions } from './atomic/transactions.ts';
 import type { Attempt, RoutedCall } from './attempt.ts';
 import type { Executor } from './executor.ts';
-import { usesKeys } from './modes/session-modes.ts';
+import { type SessionModes, usesKeys } from './modes/session-modes.ts';
 import { routeError, SEVERAL_SHARDS } from './shard-router.ts';
 import { beginBuild, continueBuild, endBuild, hasLongPayload } from './waiting/long-payloads.ts';
 import { StepRun } from './waiting/stepped-commands.ts';
@@ -63,6 +63,7 @@ export class Progress {
 export interface CommandStrategiesDeps {
   executor: Executor;
   transactions: Transactions;
+  modes: SessionModes;
   scripts: Scripts;
   copies: SteppedCopies;
   reply: ReplyWriter;
@@ -113,10 +114,10 @@ export class CommandStrategies {
     const { reply } = this;
     const { db, noTouch } = session;
     if (strategy === PLAIN) return this.executor.execute(command, args, reply, db, noTouch, gateBits, attempt);
-    const { transactions, scripts, copies } = this.deps;
+    const { transactions, scripts, modes, copies } = this.deps;
     if (strategy === TRANSACTION) return transactions.run(session, command, gateBits, attempt);
     if (strategy === SCRIPT) return scripts.run(session, command, args, reply, gateBits, attempt);
-    if (strategy === MODE) return transactions.modes.run(session, command, args, reply, gateBits, attempt);
+    if (strategy === MODE) return modes.run(session, command, args, reply, gateBits, attempt);
     const call = { command, args, db, noTouch };
     if (strategy === COPY) return copies.execute(session, call, gateBits, attempt, progress);
     if (progress === null) return this.runWithoutSteps(call, gateBits, attempt);
@@ -132,7 +133,7 @@ export class CommandStrategies {
     const { needsSteps } = command.spec;
     if (needsSteps === undefined) return GATE;
     if (executor.latching.acquireShared(executor.ctx.commandShards, gateBits, attempt) !== DONE) return GATE;
-    if (executor.sharedReads.begin(args, reply, db, noTouch) && !needsSteps(executor.ctx))
+    if (executor.beginCommand(command, args, reply, db, noTouch, true) === DONE && !needsSteps(executor.ctx))
       return executor.runLatched(command, args, reply, db, noTouch, attempt, true) === DONE ? DONE : GATE;
     executor.latched.release();
     return GATE;

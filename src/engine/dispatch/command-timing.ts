@@ -42,7 +42,6 @@ import { COUNTER } from '../stats/server-counters.ts';
 import type { ShardLoads } from '../stats/shard-loads.ts';
 import { type SlowLog, type SlowLogClient, slowLogLimits } from '../stats/slow-log.ts';
 import type { DeferredReports } from './atomic/deferred-reports.ts';
-import type { CommandLatches } from './command-latches.ts';
 import { LoadSamples, type LoadSamplesDeps } from './load-samples.ts';
 
 /** The first calls of each command are all timed, so that every command that was called shows a duration. */
@@ -59,11 +58,13 @@ export const CALLS_AFTER_SLOW = 64;
 export const LARGE_CALL_BYTES = 1 << 14;
 
 /**
- * The origin of a call. `exec` and `script` are nested calls, whose duration also counts toward the outer command.
+ * The origin of a call. A `batched` call is a client's call in a pipeline batch, which measures its latches itself. `exec` and `script` are nested calls, whose duration also counts toward the outer command.
  * `unblocked` and `attached` calls are reported after they ran, possibly on another thread.
  */
-export const CALLER = { client: 0, exec: 1, script: 2, unblocked: 3, attached: 4 } as const;
+export const CALLER = { client: 0, batched: 1, exec: 2, script: 3, unblocked: 4, attached: 5 } as const;
 export type Caller = (typeof CALLER)[keyof typeof CALLER];
+/** Returned instead of a start time when a call is not timed. */
+export const UNTIMED = 0;
 
 /** Returns true if a threshold of SLOWLOG or COMMANDLOG is so low that a small call of a quick command can reach it. */
 export function needsEveryCall(settings: SettingsStore): boolean {
@@ -122,7 +123,7 @@ export class CommandTiming {
   private readonly commands: readonly CommandInfo[];
   private readonly deps: TimingDeps;
   private readonly spinLimits: SpinLimits;
-  private readonly latching: Pick<CommandLatches, 'spinEndedMs'>;
+  private readonly latching: { readonly spinEndedMs: number };
   private readonly uptimeMs: () => number;
   private readonly cpuMs: () => number;
   /** The shards of the most recent command, to which its duration is attributed. */
@@ -159,7 +160,7 @@ export class CommandTiming {
     { uptimeMs, cpuMs }: { uptimeMs: () => number; cpuMs: () => number },
     commandShards: ReadonlyShardList,
     reports: DeferredReports,
-    latching: Pick<CommandLatches, 'spinLimits' | 'spinEndedMs'>,
+    latching: { readonly spinLimits: SpinLimits; readonly spinEndedMs: number },
     running: Int32Array = new Int32Array(1),
   ) {
     this.commandShards = commandShards;
@@ -215,10 +216,14 @@ export class CommandTiming {
   }
 
   /**
-   * Starts timing a call whose command's countdown has dropped below 0. Returns the start time (uptime in ms) for `end`
-   * or `stop`. If `followsReading` is true, the last clock reading is reused as the start time.
+   * Starts timing a call if that is due. Returns the start time (uptime in ms) for `end` or `stop`, or UNTIMED. If
+   * `followsReading` is true, the last clock reading is reused as the start time.
    */
   begin(id: number, followsReading = false): number {
+    return --this.countdown[id] < 0 ? this.beginTimed(id, followsReading) : UNTIMED;
+  }
+
+  private beginTimed(id: number, followsReading: boolean): number {
     this.running[0] = id + 1;
     if (this.warm[id] > 0) {
       this.warm[id]--;
@@ -253,7 +258,7 @@ export class CommandTiming {
     return this.countdown[id] === 0;
   }
 
-  /** Ends and records a timed call. `began` is what `begin` returned. */
+  /** Ends a call, and records it if it is timed or large. Returns the duration of a timed call in ms, otherwise 0. */
   end(
     command: CommandInfo,
     args: Args,
@@ -261,13 +266,19 @@ export class CommandTiming {
     client: SlowLogClient,
     replyBytes: number,
     caller: Caller,
-  ): void {
-    const ms = caller === CALLER.client ? this.stop(began) : this.now() - began;
+  ): number {
+    if (began === UNTIMED) {
+      const isLarge = replyBytes + args.ends[args.count - 1] - args.starts[0] >= LARGE_CALL_BYTES;
+      if (isLarge) this.endLarge(command, args, client, replyBytes, caller);
+      return 0;
+    }
+    const ms = caller <= CALLER.batched ? this.stop(began) : this.now() - began;
     this.record(command, args, ms, this.isExact(command.id), client, replyBytes, caller);
+    return ms;
   }
 
   /** Records an untimed call that turned out to be large. Its duration is only an estimate, so averages exclude it. */
-  endLarge(command: CommandInfo, args: Args, client: SlowLogClient, replyBytes: number, caller: Caller): void {
+  private endLarge(command: CommandInfo, args: Args, client: SlowLogClient, replyBytes: number, caller: Caller): void {
     const began = this.lastReadingMs;
     const ms = this.now() - began;
     // The estimate is not added to the segment's timed total, because an earlier command may have been the slow one.
@@ -276,11 +287,7 @@ export class CommandTiming {
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
 
-  /**
-   * Records a call that took `ms`. Unless it is `exact`, it represents SAMPLE_EVERY calls. `shard` is the call's only
-   * shard, and must be given if other commands have run since. A call that `isBatched` does not count towards the
-   * utilization of latches, because its pipeline batch does.
-   */
+  /** Records a call that has just taken `ms`. Unless it is `exact`, it represents SAMPLE_EVERY calls. */
   record(
     command: CommandInfo,
     args: Args,
@@ -289,10 +296,9 @@ export class CommandTiming {
     client: SlowLogClient,
     replyBytes: number,
     caller: Caller,
-    shard = -1,
-    isBatched = false,
   ): void {
     const { deps } = this;
+    const isBatched = caller === CALLER.batched;
     const micros = ms * 1000;
     deps.commandStats.timed(command.id, micros, exact);
     // The time before the end of a spin belongs to the previous holder of the latch.
@@ -301,9 +307,10 @@ export class CommandTiming {
     // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
     const busyMicros = exact ? micros : extrapolate(micros);
-    // Skip session-only commands: they are not routed, so `commandShards` still lists the shards of an earlier command.
-    if (shard >= 0) deps.shardLoads.add(shard, busyMicros);
-    else if (caller === CALLER.client && (!command.hasSessionHandler || command.isScript || command.runsTransaction)) {
+    // A run from another worker has a context of its own. Session-only commands are not routed, so `commandShards`
+    // still lists the shards of an earlier command.
+    if (isBatched && args.keyShard >= 0) deps.shardLoads.add(args.keyShard, busyMicros);
+    else if (caller <= CALLER.batched && (!command.hasSessionHandler || command.isScript || command.runsTransaction)) {
       for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.add(this.commandShards.ids[i], busyMicros);
       if (!isBatched) this.recordHold(command, ownMs, exact);
     }
@@ -366,7 +373,7 @@ export class CommandTiming {
     const { deps } = this;
     const micros = ms * 1000;
     // The addition is unconditional, so that the first slow call does not deoptimize this function.
-    deps.ownCounters[COUNTER.slowCallMs] += caller === CALLER.client && micros >= SLOW_FROM_MICROS ? ms : 0;
+    deps.ownCounters[COUNTER.slowCallMs] += caller <= CALLER.batched && micros >= SLOW_FROM_MICROS ? ms : 0;
     const isSlow = this.slowerThanMicros >= 0 && Math.floor(micros) >= this.slowerThanMicros;
     // EXEC has the flag skip_slowlog, but is logged if its reply is large: it copies large values into the reply after
     // its commands have been timed.

@@ -265,7 +265,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     useLedger(ledger) {
       executor.batch.ledger = ledger;
       ctx.keyChanges.isOn = true;
-      dispatcher.transactions.atomicBatch.messages = pushes.transactionMessages;
+      dispatcher.atomicBatch.messages = pushes.transactionMessages;
       pushes.defersMessages = true;
     },
   };

@@ -1,10 +1,13 @@
 /**
- * Checks each command from this worker's clients at the gate, routes it to its shards, and executes it.
+ * The way of a client's command. Each stage is written once, and a single command is a batch of one:
  *
- *   dispatch ──► gate (gate.ts) ──► choose a strategy, route ──► run one attempt (command-strategies.ts) ──► reply
- *                  │                                               │ latches busy
- *                  ▼ paused                                        ▼
- *             PausedCommands                         WaitingCommands
+ *                     admit           acquire               run            publish                 account
+ *                     gate.ts         command-latches.ts    executor.ts    executor.ts             call-statistics.ts
+ *   dispatchCommand   all checks      latches               the handler    after the command       the command
+ *   dispatchBatch     the fast path   latches or tickets    each handler   as batch-plan.ts says   each command
+ *
+ * A command that is paused or finds its latches busy is parked, and passes the stages again later. EXEC and scripts run
+ * their commands in the third stage, and publish them as one transaction (command-strategies.ts).
  *
  * Invariant 1: a parked session runs no further command until its reply has arrived, so each client's commands run in
  *              order. Exactly one component is responsible for a parked session: PausedCommands, WaitingCommands,
@@ -18,12 +21,12 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { StreamLog } from '../../storage/backlog/stream-log.ts';
 import type { ShardOwners } from '../../storage/shard/shard-owners.ts';
-import { GATE_BITS, GENERATION_BITS, STATE } from '../../storage/shard/shared-memory.ts';
-import type { Command, CommandTable } from '../api/command.ts';
+import { GATE_BITS, GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
 import type { Placement } from '../api/session/placement.ts';
 import { REPLY_MODE } from '../api/session/reply-mode.ts';
 import type { ServerContext, Session } from '../api/session/session.ts';
-import { QUEUED_HEAP_BYTES, type Transaction } from '../api/session/transaction.ts';
+import { QUEUED_HEAP_BYTES } from '../api/session/transaction.ts';
 import {
   ANSWERED,
   BUSY,
@@ -38,9 +41,8 @@ import {
 } from '../api/session/verdict.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { FLAG } from '../api/spec/spec.ts';
-import type { PushHub } from '../pubsub/push-hub.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { flagsWithScript } from './atomic/script-flags.ts';
+import { AtomicBatch } from './atomic/atomic-batch.ts';
 import { Scripts } from './atomic/scripts.ts';
 import { Transactions } from './atomic/transactions.ts';
 import type { Watches } from './atomic/watches.ts';
@@ -51,25 +53,27 @@ import { CommandStrategies, isAtomicBatch, SESSION, TRANSACTION } from './comman
 import { CALLER } from './command-timing.ts';
 import type { Executor } from './executor.ts';
 import {
+  checkState,
   type GateFacts,
-  isPaused,
-  refuseByFlags,
-  refuseByState,
+  gateFlags,
+  isPlainSession,
+  isQueued,
+  passesGate,
   refuseToStreamReader,
   refuseToSubscriber,
-  skipsValidation,
   validateRequest,
   withoutRoleBits,
 } from './gate.ts';
 import type { Evictor } from './memory/evictor.ts';
-import type { MemoryBudget } from './memory/memory-budget.ts';
 import type { ClientViews } from './modes/client-views.ts';
-import { refuseByMode } from './modes/session-modes.ts';
+import { refuseByMode, SessionModes } from './modes/session-modes.ts';
 import { PipelineBatch } from './pipeline-batch.ts';
+import type { PipelineReader } from './pipeline-reader.ts';
 import { CommandReplies } from './replies/command-replies.ts';
 import { RingInbox } from './rings/ring-inbox.ts';
 import { encodeServed, MESSAGE } from './rings/ring-messages.ts';
 import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
+import { RunSender } from './rings/run-sender.ts';
 import type { BlockedClients } from './waiting/blocked-clients.ts';
 import { PausedCommands } from './waiting/paused-commands.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
@@ -83,6 +87,10 @@ const SINGLE_SHARD_COMMANDS = COUNTER.singleShardCommands;
 const OWNER_COMMANDS = COUNTER.ownerCommands;
 /** With maxmemory, a pipeline batch starts only if this many bytes are available beyond the size of its input. */
 const BATCH_HEADROOM_BYTES = 64 * 1024;
+/** After a batch has failed to start, this many commands run individually. */
+const COMMANDS_AFTER_FAILURE = 32;
+/** Once the timed commands have taken this long, `dispatchBatch` returns, so that the connection reads the clock. */
+const MAX_TIMED_MS = 0.5;
 
 export interface DispatcherDeps {
   server: ServerContext;
@@ -112,90 +120,75 @@ export interface DispatcherDeps {
 export class Dispatcher {
   /** Decides which commands this node may serve. Null on a server that serves all of its data by itself. */
   placement: Placement | null = null;
+  readonly atomicBatch: AtomicBatch;
   readonly scripts: Scripts;
   readonly copies: SteppedCopies;
   readonly strategies: CommandStrategies;
-  readonly pipelineBatch: PipelineBatch;
-  private readonly server: ServerContext;
-  private readonly commands: CommandTable;
-  private readonly executor: Executor;
-  private readonly facts: GateFacts;
-  private readonly memory: MemoryBudget;
-  private readonly evictor: Evictor;
-  private readonly reply: ReplyWriter;
-  private readonly pushes: PushHub;
-  private readonly counters: Float64Array;
+  readonly batch: PipelineBatch;
   readonly calls: CallStatistics;
   readonly transactions: Transactions;
-  private readonly blocked: BlockedClients;
-  private readonly readyKeys: ReadyKeys;
-  private readonly stream: DispatcherDeps['stream'];
   readonly replies: CommandReplies;
   readonly transport: RingTransport;
-  private readonly paused: PausedCommands;
-  private readonly inbox: RingInbox;
-  private readonly waiting: WaitingCommands;
-  /** The worker that owns each shard. */
-  private readonly ownerOf: Int32Array;
-  private isNotifying = false;
   /** The generation bits of PROCESS.state at the time this thread last loaded the ACL users. */
   generation = 0;
+  private readonly deps: DispatcherDeps;
+  private readonly executor: Executor;
+  private readonly reply: ReplyWriter;
+  private readonly paused: PausedCommands;
+  private readonly inbox: RingInbox;
+  private readonly sender: RunSender;
+  private readonly waiting: WaitingCommands;
+  /** The number of commands of a batch that use each shard. All are 0 between calls. */
+  private readonly uses: Int32Array;
+  private isNotifying = false;
 
   constructor(deps: DispatcherDeps) {
-    const { server, executor, reply, counters, calls } = deps;
-    this.server = server;
-    this.commands = executor.commands;
+    const { server, executor } = deps;
+    const { cleanup, uptimeMs } = server;
+    this.deps = deps;
     this.executor = executor;
     this.copies = deps.copies;
-    this.facts = deps.facts;
-    this.memory = executor.memory;
-    this.evictor = deps.evictor;
-    this.reply = reply;
-    this.pushes = server.pushes;
-    this.counters = counters;
-    this.calls = calls;
-    this.blocked = deps.blocked;
-    this.readyKeys = deps.readyKeys;
-    this.stream = deps.stream;
-    this.ownerOf = deps.owners.ofShard;
-    const transactions = (this.transactions = new Transactions(deps));
-    const { atomicBatch, modes } = transactions;
+    this.reply = deps.reply;
+    this.calls = deps.calls;
+    this.uses = new Int32Array(executor.ctx.shards);
+    const atomicBatch = (this.atomicBatch = new AtomicBatch(executor));
+    const modes = new SessionModes({ ...deps, atomicBatch });
     const scripts = (this.scripts = new Scripts({ ...deps, atomicBatch, modes, runtime: server.scripting }));
-    transactions.scripts = scripts;
-    const { cleanup, uptimeMs } = server;
-    const strategies = (this.strategies = new CommandStrategies({ ...deps, transactions, scripts, cleanup, uptimeMs }));
+    const transactions = (this.transactions = new Transactions({ ...deps, atomicBatch, modes, scripts }));
     const replies = (this.replies = new CommandReplies(deps));
-    const runAgain = (session: Session, command: Command, args: Args): void =>
-      this.waiting.addOwned(session, command, args, session.tracks);
-    this.blocked.attach({ ...deps, replies, runAgain });
     const transport = (this.transport = new RingTransport(deps.rings));
-    const onResult = (ring: Buffer, start: number): void => this.pipelineBatch.queued.sender.onResult(ring, start);
-    this.inbox = new RingInbox({ ...deps, transport, onResult });
-    const { ownerOf } = this;
-    const batchDeps = { transport, ownerOf, receiveRuns: this.inbox.receive, changes: server.pushes.changes };
-    this.pipelineBatch = new PipelineBatch({ ...deps, ...batchDeps, host: this });
-    this.paused = new PausedCommands(counters);
-    const { dispatchAgain } = this;
-    this.waiting = new WaitingCommands({ ...deps, transport, replies, strategies, dispatchAgain });
+    const parts = { ...deps, modes, scripts, transactions, replies, transport, cleanup, uptimeMs };
+    const strategies = (this.strategies = new CommandStrategies(parts));
+    const batch = (this.batch = new PipelineBatch(parts));
+    this.inbox = new RingInbox({ ...parts, onResult: (ring, start) => this.sender.onResult(ring, start) });
+    this.sender = new RunSender({ ...parts, batch, ownerOf: deps.owners.ofShard, receiveRuns: this.inbox.receive });
+    this.paused = new PausedCommands(deps.counters);
+    this.waiting = new WaitingCommands({ ...parts, strategies, dispatchAgain: this.dispatchAgain });
+    deps.blocked.attach({
+      ...parts,
+      runAgain: (session, command, args) => this.waiting.addOwned(session, command, args, session.tracks),
+    });
   }
+
+  // ---- a single command
 
   /** Runs a command. Returns ANSWERED if its reply is in the reply buffer, or PARKED if the reply follows later. */
   dispatch(session: Session, args: Args): DispatchResult {
-    return this.dispatchCommand(session, this.commands.lookup(args), args);
+    return this.dispatchCommand(session, this.executor.commands.lookup(args), args);
   }
 
   /** Works like `dispatch` for a command that has been looked up. `command` is null if it is unknown. */
   dispatchCommand(session: Session, command: Command | null, args: Args): DispatchResult {
     const start = this.reply.pos;
-    const changes = this.counters[CHANGES];
+    const changes = this.deps.counters[CHANGES];
     try {
-      const result = this.checkAndRun(session, command, args);
+      const result = this.admitAndRun(session, command, args);
       if (ASSERTS_LATCHES) this.executor.assertIdle('after a command');
       return result;
     } catch (error) {
       // Rethrow if data changed or a latch is held: an error reply would wrongly claim that nothing changed
       // (rule "half a change ends the process").
-      if (this.counters[CHANGES] !== changes || heldByMe(this.executor.latched.latches) >= 0) throw error;
+      if (this.deps.counters[CHANGES] !== changes || heldByMe(this.executor.latched.latches) >= 0) throw error;
       this.executor.ctx.exit();
       return this.answerFailure(session, command, error, start);
     }
@@ -211,47 +204,66 @@ export class Dispatcher {
     return PARKED;
   }
 
-  private checkAndRun(session: Session, command: Command | null, args: Args): DispatchResult {
-    const start = this.reply.pos;
-    const bits = this.facts.stateBits();
-    if ((bits & GENERATION_BITS) !== this.generation) this.renew(bits);
-    let waitsForPlacement = false;
-    if (this.placement !== null) {
-      const verdict = this.placement.arrive(session, command, args, bits);
-      if (typeof verdict === 'string') return this.redirect(session, command!, args, verdict);
-      if (verdict === BUSY || verdict === CONFIRM) waitsForPlacement = true;
-      else if (verdict !== RUN) return verdict;
-    }
-    if (command === null || !skipsValidation(session, command, args)) {
-      const refusal = validateRequest(session, command, args);
-      if (refusal !== null || command === null) return this.replies.refuse(session, command, refusal!, start);
-      if (session.multi !== null) {
-        const outcome = this.inMulti(session, command, args, bits, waitsForPlacement);
-        if (outcome !== RUN) return outcome;
-      }
-    }
+  private admitAndRun(session: Session, command: Command | null, args: Args): DispatchResult {
+    const bits = this.stateBits();
+    const placed = this.placement === null ? RUN : this.placement.arrive(session, command, args, bits);
+    if (typeof placed === 'string') return this.redirect(session, command!, args, placed);
+    const waitsForPlacement = placed === BUSY || placed === CONFIRM;
+    if (!waitsForPlacement && placed !== RUN) return placed;
+    const isPlain = command?.fitsPipelineBatch === true && !this.executor.memory.isLimited && isPlainSession(session);
+    if (isPlain && passesGate(session, command, args, bits))
+      return this.run(session, command, args, bits, waitsForPlacement);
+    const verdict =
+      validateRequest(session, command, args) ?? this.admit(session, command!, args, bits, waitsForPlacement);
+    if (typeof verdict === 'string') return this.refuse(session, command, verdict);
+    if (verdict !== RUN) return verdict;
+    if (isQueued(session, command!)) return this.queue(session, command!, args);
+    return this.run(session, command!, args, bits, waitsForPlacement);
+  }
+
+  /** Returns the server's state. Reloads the ACL users if they have changed, which must precede the next command. */
+  private stateBits(): number {
+    const bits = this.deps.facts.stateBits();
+    if ((bits & GENERATION_BITS) !== this.generation) this.deps.server.users.sync();
+    this.generation = bits & GENERATION_BITS;
+    return bits;
+  }
+
+  /** Checks a well-formed command against the state of the server and of its client. Returns RUN, an error, or the result. */
+  private admit(
+    session: Session,
+    command: Command,
+    args: Args,
+    bits: number,
+    waitsForPlacement: boolean,
+  ): typeof RUN | string | DispatchResult {
+    const queues = isQueued(session, command);
     if (session.readsStream) {
       // Acknowledgements from a reader of the change stream are accepted in every state, including CLIENT PAUSE.
       session.lastCommand = command.id;
       const refusal = refuseToStreamReader(command);
-      if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
-    } else if ((bits & GATE_BITS) !== 0 || this.memory.isLimited) {
-      const verdict = this.placement?.admit(session, command, args, bits) ?? RUN;
-      if (verdict !== RUN) return verdict;
-      this.evictor.ensureCapacityFor(command, args, session.db);
-      const refusal = refuseByState(command, this.facts, waitsForPlacement ? withoutRoleBits(bits) : bits);
-      if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
-      if (isPaused(command.flagBits, bits) && isPaused(this.flagsOf(command, args), bits)) {
-        this.paused.add(session, args, this.flagsOf(command, args), bits);
+      if (refusal !== null) return refusal;
+    } else if ((bits & GATE_BITS) !== 0 || this.executor.memory.isLimited) {
+      const placed = queues ? RUN : (this.placement?.admit(session, command, args, bits) ?? RUN);
+      if (placed !== RUN) return placed;
+      this.deps.evictor.ensureCapacityFor(command, args, session.db);
+      const verdict = checkState(
+        session,
+        command,
+        args,
+        this.deps.facts,
+        waitsForPlacement ? withoutRoleBits(bits) : bits,
+      );
+      if (typeof verdict === 'string') return verdict;
+      if (verdict === BUSY) {
+        this.paused.add(session, args, gateFlags(session, command, args), bits);
         return PARKED;
       }
     }
-    if (session.isSubscriber || session.hasMode) {
-      const refusal =
-        (session.isSubscriber ? refuseToSubscriber(session, command) : null) ?? refuseByMode(session, command);
-      if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
-    }
-    return this.run(session, command, args, bits, waitsForPlacement);
+    if (queues || !(session.isSubscriber || session.hasMode)) return RUN;
+    return (
+      (session.isSubscriber ? refuseToSubscriber(session, command) : null) ?? refuseByMode(session, command) ?? RUN
+    );
   }
 
   /** Runs the first attempt of a command that has passed the gate, and parks the session if the command must wait. */
@@ -315,7 +327,7 @@ export class Dispatcher {
   }
 
   /** Rejects a command that has not started, with `error` as its reply. */
-  refuse(session: Session, command: CommandInfo, error: string): DispatchResult {
+  refuse(session: Session, command: CommandInfo | null, error: string): DispatchResult {
     return this.replies.refuse(session, command, error, this.reply.pos);
   }
 
@@ -324,69 +336,33 @@ export class Dispatcher {
    * cannot learn the addresses of the nodes.
    */
   private redirect(session: Session, command: Command, args: Args, redirect: Redirect): DispatchResult {
-    const start = this.reply.pos;
     const refusal = validateRequest(session, command, args);
-    if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
+    if (refusal !== null) return this.refuse(session, command, refusal);
     session.lastCommand = command.id;
-    return this.replies.redirect(session, command, redirect, start);
+    return this.replies.redirect(session, command, redirect, this.reply.pos);
   }
 
-  /** Reloads the ACL users after they have changed. Must run before this thread's next command. */
-  renew(bits: number): void {
-    this.server.users.sync();
-    this.generation = bits & GENERATION_BITS;
-  }
-
-  /** See PipelineHost. */
-  admitsPipelineBatch(bytes: number): boolean {
-    if (this.calls.allowsBatches && this.evictor.hasCapacity(BATCH_HEADROOM_BYTES + bytes)) return true;
-    this.counters[COUNTER.declinedBatches]++;
-    return false;
-  }
-
-  /** Counts `commands` single-shard commands on `shard`, for INFO and for assigning connections to workers. */
-  countUse(session: Session, shard: number, commands: number): void {
-    const owner = this.ownerOf[shard];
-    this.counters[SINGLE_SHARD_COMMANDS] += commands;
-    this.counters[OWNER_COMMANDS] += commands * +(owner === this.transport.worker);
-    session.traffic.record(shard, commands);
-  }
-
-  /** Counts the command that was routed or has run last, if it uses a single shard. */
-  private countSingleShard(session: Session): void {
-    const { ids, count } = this.executor.ctx.commandShards;
-    if (count === 1) this.countUse(session, ids[0], 1);
-  }
-
-  /** Applies the setting `cross-shard`: with `ring`, the owner of a shard executes its runs of pipeline batches. */
-  useRings(isOn: boolean): void {
-    const { sender } = this.pipelineBatch.queued;
-    sender.isOn = isOn;
-    this.executor.runSender = isOn ? sender : null;
-    this.executor.latching.queue.whileSpinning = isOn ? this.inbox.receive : null;
-  }
-
-  /**
-   * Dispatches a command while a slow script is running on this thread. Only a few commands may run. The others get a
-   * BUSY error, or the result LATER, which defers them until the script has finished.
-   */
-  dispatchInScript(session: Session, args: Args): DispatchResult {
-    const command = this.commands.lookup(args);
-    const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
-    // EXEC and DISCARD need latches to remove the client's watches, so they must wait for the script.
-    if (mayRun && (command.spec.duringScript !== true || session.watched.length > 0)) return LATER;
-    const start = this.reply.pos;
-    try {
-      return this.checkAndRun(session, command, args);
-    } catch (error) {
-      // Any latches that this thread holds belong to the script, and no command that is allowed here changes data.
-      return this.answerFailure(session, command, error, start);
+  /** Handles a command between MULTI and EXEC. */
+  private queue(session: Session, command: Command, args: Args): DispatchResult {
+    const { reply } = this;
+    const start = reply.pos;
+    session.lastCommand = command.id;
+    if (command.spec.duringMulti === 'refused') {
+      const began = this.calls.beginCall(session, command, args);
+      reply.error(`ERR ${command.fullName.toUpperCase()} inside MULTI is not allowed`);
+      this.calls.endCall(session, command, args, reply, start, began);
+      return this.replies.finish(session, command, start);
     }
+    if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.refuse(session, command, QUEUE_FULL);
+    session.multi!.reservedBytes += QUEUED_HEAP_BYTES;
+    this.transactions.queue(session, session.multi!, command, args, gateFlags(session, command, args));
+    if (session.replyMode !== REPLY_MODE.on) this.replies.applyReplyMode(session, start);
+    return ANSWERED;
   }
 
-  /** Returns a command's flags. For a script, they depend on its shebang line. */
-  private flagsOf(command: Command, args: Args): number {
-    return flagsWithScript(this.server.scripting, command, args);
+  private wait(session: Session, command: Command, args: Args, tracks: boolean): typeof PARKED {
+    this.waiting.add(session, command, args, tracks);
+    return PARKED;
   }
 
   /** Returns true if the keys that the command reads must be tracked, and resets the client's CLIENT CACHING choice. */
@@ -397,64 +373,95 @@ export class Dispatcher {
     return tracks;
   }
 
-  /** Handles a command received after MULTI, including EXEC. Returns RUN if the command is not queued but runs now. */
-  private inMulti(
-    session: Session,
-    command: Command,
-    args: Args,
-    bits: number,
-    waitsForPlacement: boolean,
-  ): DispatchResult | typeof RUN {
-    const transaction = session.multi!;
+  /**
+   * Dispatches a command while a slow script is running on this thread. Only a few commands may run. The others get a
+   * BUSY error, or the result LATER, which defers them until the script has finished.
+   */
+  dispatchInScript(session: Session, args: Args): DispatchResult {
+    const command = this.executor.commands.lookup(args);
+    const mayRun = command !== null && (command.runsTransaction || (command.flagBits & FLAG.allow_busy) !== 0);
+    // EXEC and DISCARD need latches to remove the client's watches, so they must wait for the script.
+    if (mayRun && (command.spec.duringScript !== true || session.watched.length > 0)) return LATER;
     const start = this.reply.pos;
-    if ((bits & GATE_BITS) === 0 && !this.memory.isLimited && command.isPlain && command.run !== null) {
-      return this.queue(session, transaction, command, args, command.flagBits, start);
+    try {
+      return this.admitAndRun(session, command, args);
+    } catch (error) {
+      // Any latches that this thread holds belong to the script, and no command that is allowed here changes data.
+      return this.answerFailure(session, command, error, start);
     }
-    const verdict = command.runsTransaction ? (this.placement?.admit(session, command, args, bits) ?? RUN) : RUN;
-    if (verdict !== RUN) return verdict;
-    this.evictor.ensureCapacityFor(command, args, session.db);
-    const { duringMulti } = command.spec;
-    const flags = command.runsTransaction ? transaction.gateFlags(command) : this.flagsOf(command, args);
-    // During a shutdown, only EXEC waits and queuing continues, because another node may still run the transaction.
-    let state = command.runsTransaction ? bits : bits & ~STATE.shuttingDown;
-    if (waitsForPlacement) state = withoutRoleBits(state);
-    const refusal = refuseByFlags(flags, this.facts, state);
-    if (refusal !== null) return this.replies.refuse(session, command, refusal, start);
-    if (isPaused(flags, state)) {
-      this.paused.add(session, args, flags, bits);
-      return PARKED;
-    }
-    if (command.runsTransaction) return this.run(session, command, args, bits, waitsForPlacement);
-    if (duringMulti === 'runs' || duringMulti === 'ends') return RUN;
-    session.lastCommand = command.id;
-    if (duringMulti === 'refused') {
-      const began = this.calls.beginCall(session, command, args);
-      this.reply.error(`ERR ${command.fullName.toUpperCase()} inside MULTI is not allowed`);
-      this.calls.endCall(session, command, args, this.reply, start, began);
-      return this.replies.finish(session, command, start);
-    }
-    return this.queue(session, transaction, command, args, flags, start);
   }
 
-  private queue(
-    session: Session,
-    multi: Transaction,
-    command: Command,
-    args: Args,
-    flags: number,
-    start: number,
-  ): DispatchResult {
-    if (!session.heap.reserve(QUEUED_HEAP_BYTES)) return this.replies.refuse(session, command, QUEUE_FULL, start);
-    multi.reservedBytes += QUEUED_HEAP_BYTES;
-    session.lastCommand = command.id;
-    this.transactions.queue(session, multi, command, args, flags);
-    if (session.replyMode !== REPLY_MODE.on) this.replies.applyReplyMode(session, start);
-    return ANSWERED;
+  // ---- a pipeline batch
+
+  /**
+   * Runs the command at index `from` and as many following commands as possible in pipeline batches, until the reply
+   * buffer position exceeds `stopAt`. Returns the number of commands executed. If that is 0, the caller must pass the
+   * command to `dispatchCommand`.
+   */
+  dispatchBatch(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
+    const { batch } = this;
+    const { plan } = batch;
+    const { ctx } = this.executor;
+    if (from < pipeline.nextBatchAt || !plan.isWorthBatch(pipeline, from) || !isPlainSession(session)) return 0;
+    const bits = this.stateBits();
+    const end =
+      this.placement?.beginBatch(session, bits) === false ? from : plan.qualify(session, pipeline, from, bits);
+    if (end === from) return 0;
+    let mayShare = !ctx.settings.signalsMisses && batch.sender === null;
+    let next = from;
+    ctx.enter(session);
+    for (let timedMs = 0; next < end && timedMs < MAX_TIMED_MS; timedMs += batch.timedMs) {
+      if (!plan.select(pipeline, next, end, mayShare) || !this.admitsBatch(plan.writes ? plan.bytes : 0)) break;
+      next = batch.run(session, pipeline, stopAt, bits);
+      if (batch.needsExclusive) mayShare = false;
+      else if (next === plan.from || plan.hasTransactions || this.reply.pos > stopAt) break;
+    }
+    ctx.exit();
+    if (next === from) pipeline.nextBatchAt = from + COMMANDS_AFTER_FAILURE;
+    this.countUses(session, pipeline, from, next);
+    return next - from;
   }
 
-  private wait(session: Session, command: Command, args: Args, tracks: boolean): typeof PARKED {
-    this.waiting.add(session, command, args, tracks);
-    return PARKED;
+  /** Returns true if a batch that writes `bytes` may start: no client uses MONITOR, and no memory limit is near. May evict. */
+  private admitsBatch(bytes: number): boolean {
+    if (this.calls.allowsBatches && this.deps.evictor.hasCapacity(BATCH_HEADROOM_BYTES + bytes)) return true;
+    this.deps.counters[COUNTER.declinedBatches]++;
+    return false;
+  }
+
+  /** Applies the setting `cross-shard`: with `ring`, the owner of a shard executes its runs of pipeline batches. */
+  useRings(isOn: boolean): void {
+    this.batch.sender = this.executor.runSender = isOn ? this.sender : null;
+    this.executor.latching.queue.whileSpinning = isOn ? this.inbox.receive : null;
+  }
+
+  // ---- the traffic of each shard, for INFO and for assigning connections to workers
+
+  /** Counts the command that was routed or has run last, if it uses a single shard. */
+  private countSingleShard(session: Session): void {
+    const { ids, count } = this.executor.ctx.commandShards;
+    if (count === 1) this.countUse(session, ids[0], 1);
+  }
+
+  /** Counts the single-shard commands from index `from` to `end` - 1. */
+  private countUses(session: Session, { args }: PipelineReader, from: number, end: number): void {
+    const { uses } = this;
+    let left = 0;
+    for (let i = from; i < end; i++) if (args[i].keyShard >= 0 && uses[args[i].keyShard]++ === 0) left++;
+    for (let i = from; left > 0; i++) {
+      const shard = args[i].keyShard;
+      if (shard < 0 || uses[shard] === 0) continue;
+      this.countUse(session, shard, uses[shard]);
+      uses[shard] = 0;
+      left--;
+    }
+  }
+
+  private countUse(session: Session, shard: number, commands: number): void {
+    const { counters, owners } = this.deps;
+    counters[SINGLE_SHARD_COMMANDS] += commands;
+    counters[OWNER_COMMANDS] += commands * +(owners.ofShard[shard] === this.transport.worker);
+    session.traffic.record(shard, commands);
   }
 
   /** See WaitingCommands.slices. */
@@ -468,7 +475,8 @@ export class Dispatcher {
    * True if this worker has no waiting or blocked commands and no pending messages from or to other workers.
    */
   get isIdle(): boolean {
-    const { waiting, inbox, blocked, readyKeys, transport } = this;
+    const { waiting, inbox, transport } = this;
+    const { blocked, readyKeys } = this.deps;
     if (inbox.served.length > 0) return false;
     return waiting.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
   }
@@ -476,10 +484,10 @@ export class Dispatcher {
   /** Sends messages and wakes other threads. Call it at the end of a batch. */
   publish(): void {
     this.notifyServed();
-    if (this.readyKeys.isUnsettled) this.transport.pollAgain();
-    this.pushes.log.wakeListeners();
-    this.pushes.remoteLog?.wakeListeners();
-    this.stream.wakeFeeders();
+    if (this.deps.readyKeys.isUnsettled) this.transport.pollAgain();
+    this.deps.server.pushes.log.wakeListeners();
+    this.deps.server.pushes.remoteLog?.wakeListeners();
+    this.deps.stream.wakeFeeders();
     this.transport.publish();
   }
 
@@ -488,12 +496,12 @@ export class Dispatcher {
    * immediately, which can serve further blocked clients.
    */
   private notifyServed(): void {
-    const { outgoing } = this.blocked;
+    const { outgoing } = this.deps.blocked;
     if (outgoing.length === 0 || this.isNotifying) return;
     this.isNotifying = true;
     for (let i = 0; i < outgoing.length; i++) {
       const served = outgoing[i];
-      if (served.worker === this.transport.worker) this.blocked.deliver(served);
+      if (served.worker === this.transport.worker) this.deps.blocked.deliver(served);
       else this.transport.send(served.worker, MESSAGE.served, encodeServed(served));
     }
     outgoing.length = 0;
@@ -509,7 +517,7 @@ export class Dispatcher {
     if (this.inbox.served.length > 0) this.deliverServed();
     if (!this.executor.ctx.inScript) this.placement?.poll();
     this.waiting.retry();
-    this.paused.resume(this.facts.stateBits(), this.dispatchAgain);
+    this.paused.resume(this.deps.facts.stateBits(), this.dispatchAgain);
     this.publish();
     // A client that has resumed meanwhile may have read further SERVED messages during a batch.
     return this.transport.hasMore() || this.inbox.served.length > 0;
@@ -518,22 +526,22 @@ export class Dispatcher {
   /** Unblocks the clients that other workers have served. */
   private deliverServed(): void {
     // The sender may have changed settings or ACL users since this thread woke up. The clients must see those changes.
-    this.server.settings.refresh();
-    this.server.users.sync();
-    for (const served of this.inbox.served.splice(0)) this.blocked.deliver(served);
+    this.deps.server.settings.refresh();
+    this.deps.server.users.sync();
+    for (const served of this.inbox.served.splice(0)) this.deps.blocked.deliver(served);
   }
 
   /** Runs a command that has waited, as if it had just arrived. The caller has cleared `session.parked`. */
   readonly dispatchAgain = (session: Session, args: Args): void => {
     const { reply } = this;
-    this.executor.time.batchClockMs = this.server.nowMs();
-    session.nowMs = this.server.monotonicMs();
+    this.executor.time.batchClockMs = this.deps.server.nowMs();
+    session.nowMs = this.deps.server.monotonicMs();
     const start = reply.mark();
     const { resp, max } = reply;
     reply.resp = session.resp;
     reply.max = start + (session.peer?.outputCapacity ?? 0);
     this.placement?.repeat(session);
-    this.calls.timing.tick(this.server.uptimeMs());
+    this.calls.timing.tick(this.deps.server.uptimeMs());
     const outcome = this.dispatch(session, args);
     reply.resp = resp;
     reply.max = max;

@@ -3,8 +3,8 @@
  * authentication, memory, server state. Handlers do not repeat them. A waiting command passes the server state checks
  * again before each attempt.
  *
- * The last section decides which execution paths a command is eligible for. Those functions never reject a command: an
- * ineligible command runs as a single command, and any error is reported there.
+ * The last section is the fast path, which recognizes the commands that no check can reject or delay. Only such commands
+ * join a pipeline batch. Any other command goes through all checks, which report its error.
  */
 
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
@@ -15,13 +15,14 @@ import { busyError, ERR } from '../api/errors.ts';
 import { closeAsAttack, isHttpRequest } from '../api/session/http-request.ts';
 import { protectedRefusal } from '../api/session/local-client.ts';
 import { mayRun } from '../api/session/permission.ts';
-import type { Placement } from '../api/session/placement.ts';
 import { REPLY_MODE } from '../api/session/reply-mode.ts';
 import type { Session } from '../api/session/session.ts';
+import { BUSY, RUN } from '../api/session/verdict.ts';
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import { arityError, unknownCommandError, unknownSubcommandError } from '../api/spec/unknown-commands.ts';
 import { RUNS } from '../scripting/script-store.ts';
+import { flagsWithScript } from './atomic/script-flags.ts';
 import { refuseByRights } from './rights.ts';
 
 const NOAUTH = 'NOAUTH Authentication required.';
@@ -62,18 +63,6 @@ export interface GateFacts extends ThreadFacts {
   overMemory(): boolean;
   /** Returns what `Placement.refuseGrowth` returns. */
   refuseGrowth(): string | null;
-}
-
-/** The fast path of `validateRequest`: returns true if none of its checks can fail and the client is not in MULTI. */
-export function skipsValidation(session: Session, command: Command, args: Args): boolean {
-  return (
-    command.isPlain &&
-    session.authenticated &&
-    session.user.isUnrestricted &&
-    session.multi === null &&
-    args.count <= FEW_ARGUMENTS &&
-    command.arityFits(args.count)
-  );
 }
 
 /**
@@ -148,10 +137,42 @@ export function withoutRoleBits(bits: number): number {
   return bits & ~(STATE.readOnly | STATE.stale);
 }
 
+/** Returns true if the command is added to the client's transaction instead of running now. */
+export function isQueued({ multi }: Session, { spec }: CommandInfo): boolean {
+  return multi !== null && spec.duringMulti !== 'runs' && spec.duringMulti !== 'ends';
+}
+
+/** Returns the flags that the gate checks. Those of a script or an EXEC depend on its contents. */
+export function gateFlags({ multi, server }: Session, command: CommandInfo, args: Args): number {
+  if (command.runsTransaction && multi !== null) return multi.gateFlags(command);
+  return flagsWithScript(server.scripting, command, args);
+}
+
 /**
- * Runs the checks that depend on the state of the server (rule "decide under the latch"). Returns the error or null.
+ * Runs the checks that depend on the state of the server (rule "decide under the latch"), for a command that has
+ * arrived, is being queued, or has waited. Returns RUN, BUSY if the command is paused, or the error.
  */
-export function refuseByState(command: CommandInfo, facts: GateFacts, bits: number): string | null {
+export function checkState(
+  session: Session,
+  command: CommandInfo,
+  args: Args,
+  facts: GateFacts,
+  state: number,
+  ignoredFlags = 0,
+): typeof RUN | typeof BUSY | string {
+  const queues = isQueued(session, command);
+  // During a shutdown, only EXEC waits and queuing continues, because another node may still run the transaction.
+  const bits = queues ? state & ~STATE.shuttingDown : state;
+  const refusal =
+    queues || (command.runsTransaction && session.multi !== null)
+      ? refuseByFlags(gateFlags(session, command, args), facts, bits)
+      : refuseByState(command, facts, bits, ignoredFlags);
+  if (refusal !== null) return refusal;
+  return (bits & WAIT_BITS) !== 0 && isPaused(gateFlags(session, command, args), bits) ? BUSY : RUN;
+}
+
+/** Returns the error if the state of the server rejects a command that runs now, or null. */
+export function refuseByState(command: CommandInfo, facts: GateFacts, bits: number, ignoredFlags = 0): string | null {
   // Reject even data commands with the flag `loading` (WATCH): they would advance the time of a shard whose records are
   // being replayed.
   if (rejectsDuringLoad(STATE.loading, bits) && command.hasDataHandler) return LOADING;
@@ -159,7 +180,7 @@ export function refuseByState(command: CommandInfo, facts: GateFacts, bits: numb
     const refusal = diskRefusal(facts, bits);
     if (refusal !== null) return refusal;
   }
-  return refuseByFlags(command.flagBits, facts, bits);
+  return refuseByFlags(command.flagBits & ~ignoredFlags, facts, bits);
 }
 
 /**
@@ -248,34 +269,12 @@ export function isPostponed(flagBits: number, bits: number): boolean {
   return isPaused(flagBits, bits & PAUSE_BITS) || isBlockingPop(flagBits);
 }
 
-// ---- eligibility for the other execution paths
+// ---- the fast path
 
 const ATTACHED_GATE_BITS = READ_GATE_BITS | STATE.asyncLoading | STATE.shuttingDown;
 
-/**
- * Returns true if a command is eligible for a pipeline batch: it has one key whose shard is already computed, the right
- * arity, and at most `maxBytes` of arguments. Larger commands would hold the latches for too long.
- */
-export function fitsBatch(command: Command | null, args: Args, maxBytes: number): boolean {
-  return (
-    command?.fitsPipelineBatch === true &&
-    args.located !== 0 &&
-    args.ends[args.count - 1] - args.starts[0] <= maxBytes &&
-    command.arityFits(args.count)
-  );
-}
-
-/** Works like `fitsBatch` for a command with any number of keys, whose shards are not computed yet. */
-export function fitsBatchWithKeys(command: Command | null, args: Args, maxBytes: number): boolean {
-  return (
-    command?.joinsPipelineBatch === true &&
-    args.ends[args.count - 1] - args.starts[0] <= maxBytes &&
-    command.arityFits(args.count)
-  );
-}
-
-/** Returns true if the client's commands may run in pipeline batches. No command of a batch can change the result. */
-export function sessionAllowsBatch(session: Session): boolean {
+/** Returns true if the client's commands may take the fast path. No command that takes it can change the result. */
+export function isPlainSession(session: Session): boolean {
   return (
     session.authenticated &&
     session.multi === null &&
@@ -286,17 +285,14 @@ export function sessionAllowsBatch(session: Session): boolean {
   );
 }
 
-/** Returns true if the state `bits`, the placement and the user's rights admit a command that `fitsBatch`. */
-export function admitsToBatch(
-  session: Session,
-  command: Command,
-  args: Args,
-  bits: number,
-  placement: Placement | null,
-): boolean {
+/**
+ * Returns true if a plain session may run this data command in the state `bits`, provided that no memory limit is
+ * reached.
+ */
+export function passesGate(session: Session, command: Command, args: Args, bits: number): boolean {
   return (
     (bits & command.gateBits) === 0 &&
-    (placement === null || placement.admitsBatch(session, command, args.keySlot)) &&
+    command.arityFits(args.count) &&
     (session.user.isUnrestricted || mayRun(session.user, command, args, session.db))
   );
 }

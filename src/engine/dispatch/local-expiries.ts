@@ -81,7 +81,7 @@ export class LocalExpiries {
     const db = Number.parseInt(name, 10);
     const key = Buffer.from(name.slice(name.indexOf(' ') + 1), 'latin1');
     const ks = ctx.spaces[ctx.shardOfKey(key, 0, key.length)];
-    ctx.commandShards.setOne(ks.shard);
+    executor.router.selectShard(ks.shard);
     if (executor.latching.journalLags(ctx.commandShards) || !executor.latching.acquireSpinning(ctx.commandShards))
       return false;
     const mayRemove = this.mayRemove(ks) && expiry <= executor.time.enter();

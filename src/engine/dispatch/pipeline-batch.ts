@@ -1,270 +1,382 @@
 /**
- * Runs consecutive commands of a pipeline as pipeline batches, each under one acquisition of its latches. When a latch
- * moves to another core, the shard's cache lines move as well, so a batch should contain many commands without keeping
- * other workers waiting.
+ * Runs a *pipeline batch*: consecutive commands of one client, under one acquisition of the latches of all their
+ * shards. When a latch moves to another core, the shard's cache lines move as well, so a batch should contain many
+ * commands without keeping other workers waiting. batch-plan.ts decides everything; this file follows the plan.
  *
- *   qualify ──► BatchPlan.select ──┬─► PipelineBatchRunner   shared or exclusive latches, in program order
- *                                  └─► QueuedBatch           tickets, and sorted by shard if nobody can tell
+ *   acquire ──► for each command: run and publish (executor.ts), account ──► release
  *
- * Only commands that will neither wait nor be rejected qualify: plain commands with short arguments, from a client
- * without a transaction, subscriptions or tracking. Whole transactions of such commands qualify as well. Their gate
- * checks run once, against one server state. All other commands go through `Dispatcher.dispatchCommand` individually.
+ * With tickets (rule "tickets keep the order"), the batch is one atomic unit from the moment that it takes them. A
+ * *sorted batch* then runs shard by shard, so the batches of several workers overlap:
  *
- * Invariant: no client can observe a command of a pipeline without the commands before it.
+ *   pipeline   SET →1  SET →0  GET →1  SET →0        worker A   │ shard 0 │ shard 1 │
+ *   runs       shard 0: 2nd, 4th   shard 1: 1st, 3rd  worker B             │ shard 0 │ shard 1 │
+ *
+ * Invariant 1: no client can observe a command of a pipeline without the commands before it.
+ * Invariant 2: what could make a command wait is checked once, while the latches or the tickets are taken, and cannot
+ *              change afterwards (rule "decide under the latch"). The state word is the exception, since a command can
+ *              exhaust the snapshot memory, so it is checked after each command.
+ * Invariant 3: all commands see the same time, which is set while the tickets are taken, so times rise with tickets.
+ * Invariant 4: each command reserves memory in the arena and writes records as if it ran alone. The records are
+ *              published before a latch is released.
  */
 
-import type { Latch } from '../../../native-free-shm/sync/latch.ts';
-import { GENERATION_BITS } from '../../storage/shard/shared-memory.ts';
+import { NO_LATCH } from '../../../native-free-shm/sync/latch-queue.ts';
+import { ASSERTS_LATCHES } from '../../env/runtime.ts';
+import type { Args } from '../../resp/args.ts';
+import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { INTEREST, SHARD, SHARD_F64 } from '../../storage/shard/shared-memory.ts';
+import type { Command } from '../api/command.ts';
+import { NOTHING_PREPARED } from '../api/command-steps.ts';
 import type { OperationContext } from '../api/operation-context.ts';
-import type { Placement } from '../api/session/placement.ts';
 import type { Session } from '../api/session/session.ts';
+import { DONE, NEEDS_LATCHES, WROTE } from '../api/session/verdict.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { EXCLUSIVE, type LatchMode, QUEUED } from './batch-plan.ts';
-import { admitsToBatch, fitsBatch, fitsBatchWithKeys, type GateFacts, sessionAllowsBatch } from './gate.ts';
-import { PipelineBatchRunner, type PipelineBatchRunnerDeps } from './pipeline-batch-runner.ts';
-import type { PipelineReader } from './pipeline-reader.ts';
-import { QueuedBatch, type QueuedBatchDeps } from './queued-batch.ts';
-import { SEVERAL_SHARDS, type ShardRouter } from './shard-router.ts';
+import type { SlowLogClient } from '../stats/slow-log.ts';
+import type { Transactions } from './atomic/transactions.ts';
+import { FIRST_ATTEMPT } from './attempt.ts';
+import { BatchPlan, type Order } from './batch-plan.ts';
+import { type CallStatistics, isErrorReply } from './call-statistics.ts';
+import { CALLER, LARGE_CALL_BYTES, UNTIMED } from './command-timing.ts';
+import type { Executor } from './executor.ts';
+import { HAS_JOURNAL_SPACE, IS_ADMITTED } from './memory/write-reservation.ts';
+import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import { SortedRuns } from './sorted-runs.ts';
 
-/** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
-const MAX_BYTES = 1024;
-/** After a batch has failed to start, this many commands run individually. */
-const COMMANDS_AFTER_FAILURE = 32;
-/** Once the timed commands have taken this long, `run` returns, so that the connection reads the clock. */
-const MAX_TIMED_MS = 0.5;
+const WAITERS = INTEREST.waiters;
+const NEEDS_HOLDER = INTEREST.waiters | INTEREST.settling | INTEREST.locks;
+const BATCHED = CALLER.batched;
+const NO_OPEN_CALL = -1;
+/** A sorted batch stops as soon as it can once its replies exceed this size. */
+const MAX_SORTED_REPLY_BYTES = 1 << 20;
+/**
+ * With a memory limit, a sorted batch stays admitted until it has allocated this much. Only commands such as SETBIT get
+ * there, which could otherwise exceed the limit many times over.
+ */
+const MAX_ADMITTED_BYTES = 4 << 20;
+/** One in this many batches measures how long it holds its latches. A prime does not resonate with pipeline lengths. */
+const BATCHES_PER_SAMPLE = 7;
 
-/** The state and methods of the Dispatcher that pipeline batches need. */
-export interface PipelineHost {
-  /** See Dispatcher. */
-  readonly generation: number;
-  readonly placement: Placement | null;
-  renew(stateBits: number): void;
-  countUse(session: Session, shard: number, commands: number): void;
-  /**
-   * Returns true if a pipeline batch with this many bytes of input may start: no client uses MONITOR and no memory
-   * limit is near. May evict keys.
-   */
-  admitsPipelineBatch(bytes: number): boolean;
+/** The counters of INFO for the orders. */
+const COUNTER_OF_ORDER: Record<Exclude<Order, 'unsorted'>, number> = {
+  sorted: COUNTER.sortedBatches,
+  consensus: COUNTER.orderedForConsensus,
+  stream: COUNTER.orderedForStream,
+  events: COUNTER.orderedForEvents,
+  tracking: COUNTER.orderedForTracking,
+  crossShard: COUNTER.orderedForCrossShard,
+  longCommands: COUNTER.orderedForLongCommands,
+  waiters: COUNTER.orderedForWaiters,
+};
+
+export interface PipelineBatchDeps {
+  executor: Executor;
+  reply: ReplyWriter;
+  calls: CallStatistics;
+  transactions: Transactions;
 }
 
-export interface PipelineBatchDeps extends PipelineBatchRunnerDeps, QueuedBatchDeps {
-  facts: GateFacts;
-  host: PipelineHost;
-}
-
-/** Splits the pipelines of one worker into batches and runs them. `run` acquires and releases the latches itself. */
+/** Runs the pipeline batches of one executor, one at a time. */
 export class PipelineBatch {
-  readonly runner: PipelineBatchRunner;
-  readonly queued: QueuedBatch;
-  private readonly deps: PipelineBatchDeps;
+  readonly plan: BatchPlan;
+  readonly runs: SortedRuns;
+  /** With `cross-shard ring`, executes the runs of a sorted batch together with the owners of their shards. */
+  sender: { runAll(session: Session, pipeline: PipelineReader): void } | null = null;
+  /** True if the last batch held shared latches and stopped at a read that needs an exclusive latch. */
+  needsExclusive = false;
+  /** The offset of the last command's reply in the reply buffer. */
+  lastReplyAt = 0;
+  /** The total duration of the timed calls of the current or last batch. */
+  timedMs = 0;
+  private readonly executor: Executor;
   private readonly ctx: OperationContext;
-  private readonly router: ShardRouter;
-  private readonly latches: readonly Latch[];
-  private readonly host: PipelineHost;
-  /** The number of commands that use each shard. All are 0 between calls. */
-  private readonly uses: Int32Array;
+  private readonly reply: ReplyWriter;
+  private readonly calls: CallStatistics;
+  private readonly transactions: Transactions;
+  private gateBits = 0;
+  /** The time that the batch got with its tickets. */
+  private queuedMs = 0;
+  private firstReplyAt = 0;
+  /** HAS_JOURNAL_SPACE if the journals of the held latches have space for the batch, otherwise 0. */
+  private journalBit = 0;
+  /** The time that timed commands may take before the batch stops, which is as long as other threads spin, in ms. */
+  private maxTimedMs = 0;
+  /** The start time of the last command if it has yet to copy large values, otherwise NO_OPEN_CALL. */
+  private openCallBegan = NO_OPEN_CALL;
+  /** True if the last call was timed, so that the next call can reuse the clock reading as its start time. */
+  private followsTimed = false;
+  /** The batch measures its holds if this is 0. */
+  private untilSample = 1;
+  private holdBeganMs = 0;
+  /** The total duration of the exactly timed calls since `beginHold`. */
+  private exactMs = 0;
 
-  constructor(deps: PipelineBatchDeps) {
-    this.runner = new PipelineBatchRunner(deps);
-    this.queued = new QueuedBatch(deps, this.runner);
-    this.deps = deps;
-    this.ctx = deps.executor.ctx;
-    this.router = deps.executor.router;
-    this.latches = deps.executor.latched.latches;
-    this.host = deps.host;
-    this.uses = new Int32Array(this.ctx.shards);
+  constructor({ executor, reply, calls, transactions }: PipelineBatchDeps) {
+    this.executor = executor;
+    this.ctx = executor.ctx;
+    this.reply = reply;
+    this.calls = calls;
+    this.transactions = transactions;
+    this.plan = new BatchPlan(executor, calls.timing.slowCalls, calls.server.pushes.changes);
+    this.runs = new SortedRuns(reply, executor.large, executor.batch);
   }
 
   /**
-   * Runs the command at index `from` and as many following commands as possible, until the reply buffer position
-   * exceeds `stopAt`. Returns the number of commands executed. If that is 0, the caller must dispatch the command
-   * itself.
+   * Runs the plan, whose commands were admitted in the state `gateBits`. May stop early, for example once the reply
+   * buffer position exceeds `stopAt`. Returns the index of the first command that did not run.
    */
-  run(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
-    if (from < pipeline.nextBatchAt || !this.isWorthBatch(pipeline, from)) return 0;
-    const bits = this.deps.facts.stateBits();
-    if (!this.admits(session, bits)) return 0;
-    const areTransactions = pipeline.commands[from]!.opensTransaction;
-    this.runner.keys.clear();
-    const end = areTransactions
-      ? this.endOfTransactions(session, pipeline, from, bits)
-      : this.qualifiedEnd(session, pipeline, from, bits);
-    this.router.prefetch();
-    if (end === from) return 0;
-    this.ctx.enter(session);
-    const next = areTransactions
-      ? this.runTransactions(session, pipeline, from, end, stopAt, bits)
-      : this.runBatches(session, pipeline, from, end, stopAt, bits);
-    this.ctx.exit();
-    if (next === from) pipeline.nextBatchAt = from + COMMANDS_AFTER_FAILURE;
-    this.countUses(session, pipeline, from, next);
-    return next - from;
+  run(session: Session, pipeline: PipelineReader, stopAt: number, gateBits: number): number {
+    const { plan, reply } = this;
+    if (!this.acquire(session, pipeline, gateBits)) return plan.from;
+    const { order, mode } = plan;
+    if (order !== 'unsorted' && (mode === 'exclusive' || plan.shards.count > 1))
+      this.ctx.counters[COUNTER_OF_ORDER[order]]++;
+    const next = order === 'sorted' ? this.runSorted(session, pipeline) : this.runInOrder(session, pipeline, stopAt);
+    this.finish(session, pipeline, next);
+    // In program order the batch may have stopped early, so extrapolate to a full batch.
+    if (mode === 'queued')
+      session.hasLongReplies =
+        (reply.pos - this.firstReplyAt) / (next - plan.from) > MAX_SORTED_REPLY_BYTES / MAX_PIPELINE_COMMANDS;
+    return next;
   }
+
+  // ---- acquire
 
   /**
-   * Returns true if the next command may join a batch as well. A single command is worth a batch only if its latch has
-   * a queue: as an ordinary holder it would stop all batches on that shard until the queue is empty.
+   * Acquires the latches of the plan, or for a sorted batch its first latch. Returns false, with no latch held, if the
+   * commands may have to wait or the state has changed. Otherwise the caller must call `finish`.
    */
-  private isWorthBatch({ commands, args, count }: PipelineReader, from: number): boolean {
-    const command = commands[from];
-    if (command === null) return false;
-    if (!(command.fitsPipelineBatch || command.joinsPipelineBatch)) return command.opensTransaction && from + 2 < count;
-    const next = from + 1 < count ? commands[from + 1] : null;
-    if (next !== null && (next.fitsPipelineBatch || next.joinsPipelineBatch)) return true;
-    if (!command.oneKey) return this.latches.some(isQueued);
-    const shard =
-      args[from].located === 0 ? this.router.locateAhead(args[from], command.firstKey) : args[from].keyShard;
-    return shard >= 0 && this.latches[shard].isQueued;
+  acquire(session: Session, pipeline: PipelineReader, gateBits: number): boolean {
+    const { executor, plan } = this;
+    const { latching } = executor;
+    const args = pipeline.args[plan.from];
+    this.gateBits = gateBits;
+    this.needsExclusive = false;
+    if (plan.mode === 'queued') {
+      if (!latching.takeTickets(plan.shards, plan.writes, this.admitsTickets)) return false;
+      this.ctx.begin(args, this.reply, session.db, this.queuedMs, session.noTouch, plan.shards);
+    } else if (!this.acquireAsHolder(session, args)) return false;
+    plan.decide(session, pipeline);
+    if (plan.mode === 'queued' && !latching.awaitTickets(plan.shards, plan.order !== 'sorted')) return false;
+    this.begin();
+    if (plan.order !== 'sorted') this.beginHold();
+    return true;
   }
 
-  /** Returns true if this client's commands may run in pipeline batches in the server state `bits`. */
-  private admits(session: Session, bits: number): boolean {
-    const { host } = this;
-    if (!sessionAllowsBatch(session)) return false;
-    if ((bits & GENERATION_BITS) !== host.generation) host.renew(bits);
-    return host.placement?.beginBatch(session, bits) !== false;
+  /** Checks the conditions of invariant 2 while the tickets are taken, and sets the time of the batch. */
+  private readonly admitsTickets = (): boolean => {
+    const { executor, ctx } = this;
+    const { ids, count } = this.plan.shards;
+    if (!executor.latching.isStateUnchanged(this.gateBits)) return false;
+    for (let i = 0; i < count; i++) if ((ctx.headerWords[ids[i]][SHARD.interest] & NEEDS_HOLDER) !== 0) return false;
+    this.queuedMs = executor.time.enterQueued(this.plan.shards);
+    return !executor.time.isOperationAhead;
+  };
+
+  private acquireAsHolder({ db, noTouch }: Session, args: Args): boolean {
+    const { executor, ctx, gateBits } = this;
+    const { shards, writes, mode } = this.plan;
+    const isShared = mode === 'shared';
+    const result = isShared
+      ? executor.latching.acquireShared(shards, gateBits, FIRST_ATTEMPT)
+      : executor.latching.acquire(shards, writes, gateBits, FIRST_ATTEMPT);
+    if (result !== DONE) return false;
+    const mayRun =
+      executor.begin(shards, isShared, writes, args, this.reply, db, noTouch) === DONE &&
+      !executor.time.isOperationAhead &&
+      !ctx.hasSettlingOrKeyLocks &&
+      (isShared || shards.count === 1 || (ctx.listening & WAITERS) === 0);
+    if (!mayRun) executor.latched.release();
+    return mayRun;
   }
 
-  /**
-   * Returns the index of the first command at or after `from` that does not qualify. A command that is forbidden by the
-   * state `bits`, the placement or ACL permissions is left to the dispatcher, which rejects it.
-   */
-  private qualifiedEnd(
-    session: Session,
-    { commands, args: all, count }: PipelineReader,
-    from: number,
-    bits: number,
-  ): number {
-    const { placement } = this.host;
-    const { keys } = this.runner;
-    for (let i = from; i < count; i++) {
-      const command = commands[i];
+  private begin(): void {
+    const { mode } = this.plan;
+    const { spinLimits } = this.executor.latching;
+    this.maxTimedMs = mode === 'shared' || mode === 'exclusive' ? spinLimits.holderMs : spinLimits.ticketWorkMs;
+    this.timedMs = 0;
+    this.firstReplyAt = this.reply.pos;
+    if (mode !== 'shared') this.untilSample = (this.untilSample || BATCHES_PER_SAMPLE) - 1;
+  }
+
+  /** Must be called once the latches for the next commands are in the LatchSet. */
+  private beginHold(): void {
+    const { executor, plan } = this;
+    const { shards } = executor.latched;
+    if (this.ctx.rules === null || plan.hasTransactions)
+      for (let i = 0; i < shards.count; i++) executor.shown.touch(shards.ids[i]);
+    const reserves = plan.writes && !plan.hasTransactions;
+    this.journalBit = reserves && executor.reservation.reserveJournals(shards, plan.bytes) ? HAS_JOURNAL_SPACE : 0;
+    this.followsTimed = false;
+    this.exactMs = 0;
+    if (this.untilSample === 0 && plan.mode !== 'shared') this.holdBeganMs = this.calls.timing.now();
+  }
+
+  // ---- run
+
+  /** Runs the command at `index` of the pipeline. `admittedBit` is IS_ADMITTED or 0. See `Executor.runAndPublish`. */
+  private runCommand(command: Command, args: Args, index: number, admittedBit: number): number {
+    const { executor, ctx, plan } = this;
+    executor.router.restore(command, args, plan.routes[index]);
+    ctx.beginNext(args);
+    if (ctx.rules !== null) executor.shown.touchByDurabilityRule(command, args);
+    const batchBits = admittedBit | this.journalBit;
+    return executor.runAndPublish(command, args, this.reply, NOTHING_PREPARED, plan.publication, batchBits);
+  }
+
+  /** Runs the commands, or the transactions, in program order. Returns the index of the first that did not run. */
+  runInOrder(session: Session, pipeline: PipelineReader, stopAt: number): number {
+    const { executor, reply, calls } = this;
+    const { commands, args: all } = pipeline;
+    const { from, end, hasTransactions } = this.plan;
+    for (let i = from; ; ) {
+      const multi = i;
+      if (hasTransactions) i = this.transactions.skipQueue(session, pipeline, multi);
+      const command = commands[i]!;
       const args = all[i];
-      // A placement decides about several keys together, so such commands go through the dispatcher.
-      const fits =
-        fitsBatch(command, args, MAX_BYTES) ||
-        (placement === null && fitsBatchWithKeys(command, args, MAX_BYTES) && keys.add(i, command!, args, session.db));
-      if (!fits || !admitsToBatch(session, command!, args, bits, placement)) return i;
+      const start = (this.lastReplyAt = reply.pos);
+      let began: number;
+      if (hasTransactions) {
+        began = calls.beginCall(session, command, args);
+        this.transactions.runParsed(session, pipeline, multi, i);
+      } else {
+        began = calls.timing.begin(command.id, this.followsTimed);
+        const result = this.runCommand(command, args, i, 0);
+        if (result === WROTE) executor.batch.markWrite(command, start);
+        this.needsExclusive = result === NEEDS_LATCHES;
+        if (this.needsExclusive) return i;
+      }
+      i++;
+      if (executor.large.active) {
+        this.openCallBegan = began;
+        return i;
+      }
+      this.endCall(session, command, args, began);
+      if (i === end || reply.pos > stopAt || this.mustYield(start)) return i;
     }
-    return count;
   }
 
   /**
-   * Returns the index after the last of the consecutive transactions at `from` that qualify, or `from`. Transactions
-   * that each use one shard do not share an acquisition across shards, because they can run beside each other.
+   * Returns true if a batch in program order must stop after the command whose reply begins at `start`: the reply is an
+   * error or large, another thread is waiting for the latch, or the next command may not be admitted any more.
    */
-  private endOfTransactions(session: Session, pipeline: PipelineReader, from: number, bits: number): number {
-    if (this.host.placement !== null || session.watched.length > 0) return from;
-    let end = from;
-    let batchShard = SEVERAL_SHARDS;
-    while (pipeline.commands[end]?.opensTransaction === true && this.admitsKeyless(session, pipeline, end, bits)) {
-      const exec = this.qualifiedEnd(session, pipeline, end + 1, bits);
-      const isExec = exec > end + 1 && pipeline.commands[exec]?.runsTransaction === true;
-      if (!isExec || !this.admitsKeyless(session, pipeline, exec, bits)) break;
-      const shard = onlyShardOf(pipeline, end + 1, exec);
-      if (shard >= 0 && batchShard >= 0 && shard !== batchShard) break;
-      if (end === from || shard < 0) batchShard = shard;
-      end = exec + 1;
+  private mustYield(start: number): boolean {
+    const { executor, ctx, reply, plan } = this;
+    if (this.mustStop) return true;
+    const { memory } = executor;
+    // Each transaction is admitted as a whole, so the next one must not start beyond a memory limit.
+    if (plan.hasTransactions) return memory.isLimited && (memory.isExceeded() || memory.rules.hasFullLimit());
+    const shard = ctx.commandShards.ids[0];
+    if (reply.pos - start >= LARGE_CALL_BYTES || isErrorReply(reply, start)) return true;
+    if (executor.latched.latches[shard].isContended()) return true;
+    if ((ctx.listening & WAITERS) === 0 || plan.mode === 'shared') return false;
+    // Serving blocked clients can advance the time of the shard, and add interest flags.
+    const hasNewInterest = (ctx.headerWords[shard][SHARD.interest] & ~ctx.listening) !== 0;
+    return hasNewInterest || ctx.headerTimes[shard][SHARD_F64.newestMs] !== ctx.nowMs;
+  }
+
+  /** True once the server state has changed, or the timed commands, which include all slow ones, have had their time. */
+  private get mustStop(): boolean {
+    return this.timedMs > this.maxTimedMs || !this.executor.latching.isStateUnchanged(this.gateBits);
+  }
+
+  /** Runs the commands of each shard when the shard's ticket is served. Returns the index after the last command. */
+  private runSorted(session: Session, pipeline: PipelineReader): number {
+    const { queue } = this.executor.latching;
+    this.runs.begin(this.plan, pipeline);
+    if (this.sender !== null) this.sender.runAll(session, pipeline);
+    else
+      for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next())
+        this.runAndRelease(session, pipeline, shard);
+    return this.runs.end;
+  }
+
+  /** Executes the run of a shard whose ticket is served, and releases the latch. */
+  runAndRelease(session: Session, pipeline: PipelineReader, shard: number): void {
+    this.executor.latched.add(shard);
+    this.runShard(session, pipeline, shard);
+    this.executor.latched.release();
+  }
+
+  /** Executes the plan as the run of a shard whose latch is borrowed from another worker, after `ctx.begin`. */
+  runBorrowed(client: SlowLogClient, pipeline: PipelineReader, shard: number, gateBits: number): void {
+    this.gateBits = gateBits;
+    this.plan.decide(null, pipeline);
+    this.begin();
+    this.runs.begin(this.plan, pipeline);
+    this.runShard(client, pipeline, shard);
+  }
+
+  private runShard(client: SlowLogClient, { commands, args: all }: PipelineReader, shard: number): void {
+    const { reply, runs, calls } = this;
+    const { memory } = this.executor;
+    const { arena } = this.ctx.spaces[shard];
+    this.beginHold();
+    const liveBefore = memory.isLimited ? arena.liveBytes() - runs.grownBytes : 0;
+    for (let i = runs.firsts[shard]; i < runs.end; i = runs.successors[i]) {
+      const command = commands[i]!;
+      const args = all[i];
+      const start = reply.pos;
+      const began = calls.timing.begin(command.id, this.followsTimed);
+      const admittedBit = runs.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED;
+      const replyBytes = runs.addLast(i, this.runCommand(command, args, i, admittedBit) === WROTE);
+      if (memory.isLimited) runs.grownBytes = arena.liveBytes() - liveBefore;
+      calls.countReply(command, reply, start);
+      this.addDuration(command, began, calls.timing.end(command, args, began, client, replyBytes, BATCHED));
+      if (i > runs.latest) runs.latest = i;
+      if (runs.bytes > MAX_SORTED_REPLY_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
+        runs.end = runs.latest + 1;
     }
-    return end;
+    if (this.plan.publication === 'beforeRelease') this.executor.publish();
+    this.countHold();
   }
 
-  /** Returns true if the MULTI or EXEC at `index` has been parsed, and qualifies. */
-  private admitsKeyless(
-    session: Session,
-    { commands, args, count }: PipelineReader,
-    index: number,
-    bits: number,
-  ): boolean {
-    if (index >= count || args[index].count !== 1) return false;
-    return (
-      admitsToBatch(session, commands[index]!, args[index], bits, null) &&
-      this.runner.keys.addKeyless(index, args[index])
-    );
+  // ---- release and account
+
+  /** Publishes what is staged, releases the latches, and completes the commands before index `next`. */
+  finish(session: Session, { commands, args }: PipelineReader, next: number): void {
+    const { executor, plan, reply, openCallBegan } = this;
+    const last = commands[Math.max(next - 1, plan.from)]!;
+    if (plan.order !== 'sorted') {
+      if (plan.publication === 'beforeRelease')
+        executor.publishRequest(last, reply, this.lastReplyAt, this.firstReplyAt);
+      if (plan.mode !== 'shared') this.countHold();
+      executor.latched.release();
+    }
+    if (plan.mode === 'queued') executor.latching.queue.end();
+    if (ASSERTS_LATCHES) executor.latched.assertNone('after a pipeline batch');
+    if (plan.order === 'sorted') this.runs.restoreOrder(commands, plan.from);
+    if (openCallBegan !== NO_OPEN_CALL) {
+      // The duration of the last command includes copying its large values.
+      this.openCallBegan = NO_OPEN_CALL;
+      if (executor.large.active)
+        executor.finishLarge(reply, this.lastReplyAt, last, plan.hasTransactions ? plan.writes : last.isWrite);
+      this.endCall(session, last, args[next - 1], openCallBegan);
+    }
+    if (next > plan.from && !plan.hasTransactions) this.calls.countProcessed(session, next - plan.from, last);
   }
 
-  /** Works like `runBatches` for whole transactions, which run as one batch. */
-  private runTransactions(
-    session: Session,
-    pipeline: PipelineReader,
-    from: number,
-    end: number,
-    stopAt: number,
-    bits: number,
-  ): number {
-    const { plan } = this.runner;
-    if (!plan.selectTransactions(pipeline, from, end) || !this.host.admitsPipelineBatch(plan.bytes)) return from;
-    return this.queued.run(session, pipeline, stopAt, bits);
+  /** Accounts for the last command of a batch in program order. */
+  private endCall(session: Session, command: Command, args: Args, began: number): void {
+    const { reply, lastReplyAt } = this;
+    this.executor.batch.ledger?.add(session, lastReplyAt, reply.pos, args.keyShard, args, null);
+    this.addDuration(command, began, this.calls.endCall(session, command, args, reply, lastReplyAt, began, BATCHED));
+  }
+
+  private addDuration({ id }: Command, began: number, ms: number): void {
+    this.followsTimed = began !== UNTIMED;
+    if (!this.followsTimed) return;
+    this.timedMs += ms;
+    if (this.calls.timing.isExact(id)) this.exactMs += ms;
   }
 
   /**
-   * Runs the commands in the range [from, qualified), which qualify in the server state `bits`, as one or more batches.
-   * Returns the index of the first command that did not run.
+   * Adds the time since `beginHold` to the utilization of the latches. Exactly timed calls count in every batch, so
+   * that a rare slow command is neither missed nor multiplied.
    */
-  private runBatches(
-    session: Session,
-    pipeline: PipelineReader,
-    from: number,
-    qualified: number,
-    stopAt: number,
-    bits: number,
-  ): number {
-    const { runner, host } = this;
-    const { plan } = runner;
-    let mayShare = !this.ctx.settings.signalsMisses && !this.queued.sender.isOn;
-    let next = from;
-    for (let timedMs = 0; next < qualified && timedMs < MAX_TIMED_MS; timedMs += runner.batchedCalls.timedMs) {
-      const first = next;
-      const mode = plan.select(pipeline, first, qualified, mayShare);
-      if (!host.admitsPipelineBatch(plan.writes ? plan.bytes : 0)) break;
-      runner.needsExclusive = false;
-      next =
-        mode === QUEUED
-          ? this.queued.run(session, pipeline, stopAt, bits)
-          : this.runLatched(session, pipeline, mode, stopAt, bits);
-      if (runner.needsExclusive) mayShare = false;
-      else if (next === first || this.deps.reply.pos > stopAt) break;
-    }
-    return next;
-  }
-
-  /** Runs the plan without tickets. Returns the index of the first command that did not run. */
-  private runLatched(
-    session: Session,
-    pipeline: PipelineReader,
-    mode: LatchMode,
-    stopAt: number,
-    bits: number,
-  ): number {
-    const { runner } = this;
-    const { from, isSlow } = runner.plan;
-    if (!runner.begin(session, pipeline.args[from], mode, bits)) return from;
-    if (mode === EXCLUSIVE) this.ctx.counters[isSlow ? COUNTER.orderedForLongCommands : COUNTER.orderedForWaiters]++;
-    const next = runner.run(session, pipeline, stopAt);
-    runner.release();
-    runner.end(session, pipeline, next);
-    return next;
-  }
-
-  /** Counts the single-shard commands from index `from` to `end` - 1 by shard. */
-  private countUses(session: Session, { args }: PipelineReader, from: number, end: number): void {
-    const { uses } = this;
-    let left = 0;
-    for (let i = from; i < end; i++) if (args[i].keyShard >= 0 && uses[args[i].keyShard]++ === 0) left++;
-    for (let i = from; left > 0; i++) {
-      const shard = args[i].keyShard;
-      if (shard < 0 || uses[shard] === 0) continue;
-      this.host.countUse(session, shard, uses[shard]);
-      uses[shard] = 0;
-      left--;
-    }
+  private countHold(): void {
+    const { ids, count } = this.executor.latched.shards;
+    let ms = this.exactMs;
+    if (this.untilSample === 0) ms += BATCHES_PER_SAMPLE * (this.calls.timing.now() - this.holdBeganMs - ms);
+    for (let i = 0; ms > 0 && i < count; i++) this.calls.server.shardLoads.addHeld(ids[i], ms * 1000);
   }
 }
-
-/** Returns the shard of the qualified commands [from, end), or SEVERAL_SHARDS. */
-function onlyShardOf({ args }: PipelineReader, from: number, end: number): number {
-  for (let i = from + 1; i < end; i++) if (args[i].keyShard !== args[from].keyShard) return SEVERAL_SHARDS;
-  return args[from].keyShard;
-}
-
-const isQueued = (latch: Latch): boolean => latch.isQueued;

@@ -84,7 +84,7 @@ export class RecordApplier {
   beginHeld(reply: ReplyWriter, usedMs: number): void {
     const { ctx } = this.executor;
     ctx.loadedMs = usedMs;
-    ctx.begin(ctx.args, reply, 0, 0, false);
+    ctx.begin(ctx.args, reply, 0, 0, false, this.executor.latched.shards);
   }
 
   /**

@@ -114,7 +114,7 @@ export class ShardMaintenance {
     // Keys must not expire before all records are replayed: a later record can remove the expiry time.
     if ((this.deps.process[PROCESS.state] & STATE.loading) !== 0) return false;
     const isUnfinished = this.unfinished.has(shard);
-    if (!this.executor.latching.tryShard(shard, isUnfinished)) {
+    if (!this.executor.tryShard(shard, isUnfinished)) {
       this.wasInterrupted ||= isUnfinished;
       return false;
     }
@@ -168,7 +168,7 @@ export class ShardMaintenance {
     const { ctx } = this.executor;
     ctx.beginBackground(0, now, false);
     writeAbort((argc) => ctx.records.journals.start(ctx, ctx.spaces[shard], 0, argc));
-    ctx.publish();
+    this.executor.publish();
     ctx.headerWords[shard][SHARD.openParts] = OPEN_PARTS.none;
   }
 

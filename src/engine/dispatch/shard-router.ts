@@ -1,4 +1,12 @@
-/** Finds the shards of a command's keys: fills `ctx.commandShards`, and hash and shard of each key argument. */
+/**
+ * Finds the *route* of a command: its shards (`ctx.commandShards`), and the hash and shard of each key argument. No
+ * other code changes a route.
+ *
+ * A pipeline batch routes its commands before it acquires its latches, so that no key is hashed under them. A
+ * single-key command keeps its route in its Args, and the routes of multi-key commands are saved here:
+ *
+ *   saved, for each command:   number of shards │ shards │ hash and shard of argument 1, 2, …
+ */
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
@@ -6,7 +14,7 @@ import type { Args } from '../../resp/args.ts';
 import { MAX_KEY_BYTES } from '../../storage/keyspace/entry.ts';
 import { Prefetcher } from '../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
-import type { ShardList } from '../../storage/shard/shard-list.ts';
+import type { ReadonlyShardList, ShardList } from '../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../storage/shard/shard-set.ts';
 import { ERR } from '../api/errors.ts';
 import type { OperationContext } from '../api/operation-context.ts';
@@ -21,6 +29,9 @@ const CROSS_REGION = -3;
 
 /** The number of keys of a multi-key command that are prefetched together. */
 const KEYS_AHEAD = 32;
+/** Limits the arguments of all multi-key commands of a batch, and thus the time for which it holds its latches. */
+const MAX_SAVED_ARGUMENTS = 384;
+const WORDS_PER_ARGUMENT = 3;
 
 /** Returns the error for an outcome of `route` below SEVERAL_SHARDS. */
 export function routeError(outcome: number): string {
@@ -41,10 +52,12 @@ export class ShardRouter {
   private readonly selected: ShardList;
   private readonly needed = new ShardSet();
   private readonly prefetcher = new Prefetcher(KEYS_AHEAD);
+  private readonly saved = new Int32Array(MAX_SAVED_ARGUMENTS * WORDS_PER_ARGUMENT);
+  private savedWords = 0;
 
   constructor(ctx: OperationContext, hasher: HalfSipHash) {
     this.ctx = ctx;
-    this.selected = ctx.commandShards;
+    this.selected = ctx.commandShards as ShardList;
     this.hasher = hasher;
     this.shards = ctx.spaces.length;
     this.needsSlots = this.shards > 1 || ctx.spaces[0].slots !== null;
@@ -100,9 +113,15 @@ export class ShardRouter {
     return this.selectShard(own);
   }
 
-  private selectShard(shard: number): number {
+  /** Routes a step, or background work, to one shard. Returns that shard. */
+  selectShard(shard: number): number {
     this.selected.setOne(shard);
     return shard;
+  }
+
+  /** Routes EXEC or a script to the shards of all its commands, or background work to several shards. */
+  selectShards(shards: ReadonlyShardList): void {
+    this.selected.copy(shards);
   }
 
   private routeMany(command: CommandInfo, args: Args, db: number): number {
@@ -131,7 +150,7 @@ export class ShardRouter {
    * Works like `route` for a command that reaches only its keys. The caller must call `prefetch` afterwards, and may
    * route more commands before that, so that their cache misses overlap.
    */
-  routeAhead(command: CommandInfo, args: Args, db: number): number {
+  private routeAhead(command: CommandInfo, args: Args, db: number): number {
     const { ctx, needed, selected } = this;
     const keys = this.keysOf(command, args);
     // The arguments are invalid. Any shard will do, because the handler replies with an error before it looks up a key.
@@ -147,6 +166,53 @@ export class ShardRouter {
     selected.copySet(needed);
     if (selected.count === 0) return this.selectShard(0);
     return selected.count === 1 ? selected.ids[0] : SEVERAL_SHARDS;
+  }
+
+  /**
+   * Routes a multi-key command of a pipeline batch, and sets `args.keyShard` to its only shard or to SEVERAL_SHARDS.
+   * Returns the position of the saved route, or -1 if there is no room or the command cannot be routed. Call
+   * `forgetSaved` before the first command of a batch, and `prefetch` after the last.
+   */
+  save(command: CommandInfo, args: Args, db: number): number {
+    const { saved, selected, ctx, savedWords: start } = this;
+    if (start + args.count * WORDS_PER_ARGUMENT > saved.length) return -1;
+    args.keyShard = this.routeAhead(command, args, db);
+    if (args.keyShard < SEVERAL_SHARDS) return -1;
+    this.savedWords += args.count * WORDS_PER_ARGUMENT;
+    let at = start;
+    saved[at++] = selected.count;
+    for (let i = 0; i < selected.count; i++) saved[at++] = selected.ids[i];
+    for (let arg = 1; arg < args.count; arg++) {
+      saved[at++] = ctx.hashes[arg];
+      saved[at++] = ctx.shardOfArg[arg];
+    }
+    return start;
+  }
+
+  forgetSaved(): void {
+    this.savedWords = 0;
+  }
+
+  /** Adds the shards of the route that is saved at `at` to `set`. */
+  addSaved(at: number, set: ShardSet): void {
+    for (let i = 1; i <= this.saved[at]; i++) set.add(this.saved[at + i]);
+  }
+
+  /** Works like `route` for a command that has been located, or whose route is saved at `at`. */
+  restore(command: CommandInfo, args: Args, at: number): void {
+    const { saved, selected } = this;
+    const { hashes, shardOfArg } = this.ctx;
+    if (command.oneKey) {
+      selected.setOne((shardOfArg[command.firstKey] = args.keyShard));
+      hashes[command.firstKey] = args.keyHash;
+      return;
+    }
+    selected.count = 0;
+    for (let left = saved[at++]; left > 0; left--) selected.add(saved[at++]);
+    for (let arg = 1; arg < args.count; arg++) {
+      hashes[arg] = saved[at++];
+      shardOfArg[arg] = saved[at++];
+    }
   }
 
   /** Selects all shards, and also computes the hash and shard of each key. */

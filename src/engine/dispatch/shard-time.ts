@@ -20,6 +20,7 @@ import type { Args } from '../../resp/args.ts';
 import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import { isHistoryKey } from '../../storage/keyspace/own-keys.ts';
 import type { LatchSet } from '../../storage/shard/latch-set.ts';
+import type { ReadonlyShardList } from '../../storage/shard/shard-list.ts';
 import { PROCESS, SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import type { Command } from '../api/command.ts';
 import type { OperationContext } from '../api/operation-context.ts';
@@ -47,7 +48,7 @@ export class ShardTime {
   batchClockMs = 0;
   /** True if a shard of the running operation is ahead of the clock. `enter` sets it. */
   isOperationAhead = false;
-  /** The clock reading that the last `advance` or `advanceAll` used. */
+  /** The clock reading that the last `advance` or `enterByClock` used. */
   private clockMs = 0;
   /** See TOLERANCE_MS. It is 0 once a test has changed the clock of an embedded server. */
   toleranceMs = TOLERANCE_MS;
@@ -70,22 +71,37 @@ export class ShardTime {
   }
 
   /**
-   * Sets and returns the operation's time in unix ms: the clock or the latest time of the command's shards, whichever
+   * Sets and returns the operation's time in unix ms: the clock or the latest time of its shards, whichever
    * is later (rule "time per shard"). The latches must be held.
    */
-  enter(): number {
+  enter(shards = this.ctx.commandShards): number {
     const { f64s } = this;
-    const { ids, count } = this.ctx.commandShards;
+    const { ids, count } = shards;
     const clockMs = this.batchClockMs;
-    if (ASSERTS_LATCHES) this.deps.latched.assertHas(this.ctx.commandShards, 'sets the time of');
+    if (ASSERTS_LATCHES) this.deps.latched.assertHas(shards, 'sets the time of');
     let now = clockMs;
     this.isOperationAhead = false;
     for (let i = 0; i < count; i++) {
       const newestMs = f64s[ids[i]][NEWEST_MS];
-      if (Math.abs(newestMs - clockMs) > this.toleranceMs && !this.isReplay) return this.enterByClock();
+      if (Math.abs(newestMs - clockMs) > this.toleranceMs && !this.isReplay) return this.enterByClock(shards);
       now = Math.max(now, newestMs);
     }
-    this.enterAt(now);
+    this.enterAt(shards, now);
+    return now;
+  }
+
+  /**
+   * Works like `enter` under shared latches, and leaves the times of the shards unchanged. That is safe because a
+   * shared read never treats anything as expired.
+   */
+  enterShared({ ids, count }: ReadonlyShardList): number {
+    const clock = this.usageBits();
+    let now = this.batchClockMs;
+    for (let i = 0; i < count; i++) {
+      now = Math.max(now, this.f64s[ids[i]][NEWEST_MS]);
+      this.ctx.spaces[ids[i]].clock = clock;
+    }
+    this.isOperationAhead = now > this.batchClockMs + this.toleranceMs;
     return now;
   }
 
@@ -93,9 +109,9 @@ export class ShardTime {
    * Works like `enter` while the operation takes its tickets. Older operations may still be running on the shards, each
    * at the time that it got here. So this reads no data, and leaves a shard that is ahead of the clock unchanged.
    */
-  enterQueued(): number {
+  enterQueued(shards: ReadonlyShardList): number {
     const { f64s } = this;
-    const { ids, count } = this.ctx.commandShards;
+    const { ids, count } = shards;
     let isFar = false;
     let now = 0;
     for (let i = 0; i < count; i++) {
@@ -107,7 +123,7 @@ export class ShardTime {
     now = Math.max(now, this.batchClockMs);
     this.isOperationAhead = false;
     for (let i = 0; isFar && i < count; i++) this.isOperationAhead ||= this.isAhead(ids[i], this.batchClockMs);
-    if (!this.isOperationAhead) this.enterAt(now);
+    if (!this.isOperationAhead) this.enterAt(shards, now);
     return now;
   }
 
@@ -125,17 +141,17 @@ export class ShardTime {
    * The slow path of `enter`, for a shard whose time is far from the batch's clock reading: the shard was idle,
    * the reading is old, or the system clock was changed.
    */
-  private enterByClock(): number {
+  private enterByClock(shards: ReadonlyShardList): number {
     const { ctx } = this;
-    const now = this.advanceAll();
-    this.batchClockMs = this.clockMs;
-    for (let i = 0; i < ctx.commandShards.count; i++) this.isOperationAhead ||= this.isAhead(ctx.commandShards.ids[i]);
+    const { ids, count } = shards;
+    let now = (this.batchClockMs = this.clockMs = this.deps.nowMs());
+    for (let i = 0; i < count; i++) now = Math.max(now, this.follow(ids[i]));
+    for (let i = 0; i < count; i++) this.isOperationAhead ||= this.isAhead(ids[i]);
     if (!this.isOperationAhead) {
-      this.enterAt(now);
+      this.enterAt(shards, now);
       return now;
     }
-    for (let i = 0; i < ctx.commandShards.count; i++) {
-      const shard = ctx.commandShards.ids[i];
+    for (const shard of shards) {
       // Do not propagate the time from before the clock change to shards that already follow the new clock.
       if (this.isAhead(shard) && !this.appliesRecords) this.f64s[shard][NEWEST_MS] = now;
       ctx.spaces[shard].clock = this.usageBits();
@@ -148,18 +164,17 @@ export class ShardTime {
    * wait, because their expiry times would be based on the old time. If true, the caller must release the latches, and
    * this thread is woken later.
    */
-  waitsForTime(writes: boolean, now: number): boolean {
-    if (this.appliesRecords || !(writes || this.hidesLiveKeys(now))) return false;
+  waitsForTime(writes: boolean, now: number, shards = this.ctx.commandShards): boolean {
+    if (this.appliesRecords || !(writes || this.hidesLiveKeys(shards, now))) return false;
     this.deps.awaitShardTime?.();
     return true;
   }
 
-  /** Sets the time of the command's shards. */
-  private enterAt(now: number): void {
+  private enterAt({ ids, count }: ReadonlyShardList, now: number): void {
     const { ctx, f64s } = this;
     const clock = this.usageBits();
-    for (let i = 0; i < ctx.commandShards.count; i++) {
-      const shard = ctx.commandShards.ids[i];
+    for (let i = 0; i < count; i++) {
+      const shard = ids[i];
       // The time changes only once per millisecond. Storing it for every command would invalidate the cache line for
       // the other workers.
       if (f64s[shard][NEWEST_MS] !== now) f64s[shard][NEWEST_MS] = now;
@@ -178,17 +193,6 @@ export class ShardTime {
     const isNear = Math.abs(this.f64s[shard][NEWEST_MS] - clockMs) <= this.toleranceMs;
     this.clockMs = isNear ? clockMs : this.deps.nowMs();
     return this.follow(shard);
-  }
-
-  /**
-   * Reads the clock and moves the command's shards' times as close to it as is allowed. Returns the latest of these
-   * times.
-   */
-  private advanceAll(): number {
-    const { ids, count } = this.ctx.commandShards;
-    let now = (this.clockMs = this.deps.nowMs());
-    for (let i = 0; i < count; i++) now = Math.max(now, this.follow(ids[i]));
-    return now;
   }
 
   /**
@@ -217,11 +221,10 @@ export class ShardTime {
   }
 
   /**
-   * Returns true if a read at unix time `nowMs` would wrongly treat a key or hash field as expired, in a shard of the
-   * command that is not ahead.
+   * Returns true if a read at unix time `nowMs` would wrongly treat a key or hash field as expired, in a shard that
+   * is not ahead.
    */
-  private hidesLiveKeys(nowMs: number): boolean {
-    const { ids, count } = this.ctx.commandShards;
+  private hidesLiveKeys({ ids, count }: ReadonlyShardList, nowMs: number): boolean {
     for (let i = 0; i < count; i++) if (!this.isAhead(ids[i]) && this.hasExpired(ids[i], nowMs)) return true;
     return false;
   }

@@ -93,7 +93,7 @@ class IndexMaintenance {
   buildDuringLoad(shard: number): void {
     const { executor, control, host } = this.worker;
     this.worker.readClock();
-    if (executor.latching.tryShard(shard) && !this.step(shard)) control.send({ kind: 'indexes-built', shard });
+    if (executor.tryShard(shard) && !this.step(shard)) control.send({ kind: 'indexes-built', shard });
     else host.soon(() => this.buildDuringLoad(shard));
   }
 
@@ -116,7 +116,7 @@ class IndexMaintenance {
         this.first = shard;
         return true;
       }
-      if (!executor.latching.tryShard(shard)) {
+      if (!executor.tryShard(shard)) {
         hasMore ||= spaces[shard].index!.pending > 0;
         continue;
       }
@@ -146,7 +146,7 @@ class IndexMaintenance {
     const { access, executor } = this.worker;
     const { shard } = access.spaces.reduce((most, ks) => (ks.index!.pending > most.index!.pending ? ks : most));
     const isLoading = (access.stateBits() & STATE.loading) !== 0 || executor.ctx.placement?.isLoading(shard) === true;
-    if (isLoading || !executor.latching.tryShard(shard)) return false;
+    if (isLoading || !executor.tryShard(shard)) return false;
     this.step(shard);
     return true;
   }
@@ -189,7 +189,7 @@ class IndexMaintenance {
       const usedBeforeMs = nowMs - index.temporarySeconds * 1000;
       if (index.temporarySeconds === 0 || this.responsibleSinceMs >= usedBeforeMs) continue;
       const isUnused = access.spaces.every((ks) => {
-        if (!executor.latching.tryShard(ks.shard)) return false;
+        if (!executor.tryShard(ks.shard)) return false;
         executor.ctx.beginBackgroundStep();
         const lastMs = indexesOf(executor.ctx, ks.shard).lastUseMs(id);
         executor.latched.release();

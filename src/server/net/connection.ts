@@ -272,7 +272,6 @@ export class Connection implements Peer, OutputOwner {
   private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
     const { thread, session, reader } = this;
     const { dispatcher, reply, limits } = thread;
-    const { pipelineBatch } = dispatcher;
     const { ctx } = thread.executor;
     const { settings, users } = session.server;
     const open = users.isOpen;
@@ -301,7 +300,7 @@ export class Connection implements Peer, OutputOwner {
           if (this.timer.nextSegment()) endsAt = -1;
           untilClock = COMMANDS_PER_CLOCK;
         }
-        const ran = pipelineBatch.run(session, pipeline, i, endsAt);
+        const ran = dispatcher.dispatchBatch(session, pipeline, i, endsAt);
         if (ran > 1) i += ran - 1;
         const args = pipeline.args[i];
         pos = pipeline.ends[i];

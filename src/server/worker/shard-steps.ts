@@ -93,7 +93,7 @@ export class ShardSteps {
   private deleteEntries(ks: Keyspace, db: number, entries: Handle[], event: KeyEvent | null): void {
     const { executor, access } = this.worker;
     const { ctx } = executor;
-    ctx.commandShards.setOne(ks.shard);
+    executor.router.selectShard(ks.shard);
     ctx.beginBackground(db, executor.time.enter(), true);
     try {
       for (const h of entries) {

@@ -1,7 +1,7 @@
 /**
  * The latches that one thread holds for its running operation. Two lists of shards have to be told apart:
  *
- *   ctx.commandShards   the shards that a command needs. They are the `wanted` shards of its acquisition
+ *   ctx.commandShards   the shards that the running command uses
  *   LatchSet.shards     the shards that are latched. In EXEC, a script or a pipeline batch, they include the shards of
  *                       the other commands
  *

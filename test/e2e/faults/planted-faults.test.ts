@@ -19,12 +19,12 @@ const ROUND_MS = 10_000;
 const MAX_STEPS = 3_000_000;
 
 const EXECUTOR = 'src/engine/dispatch/executor.ts';
-const RUNS = 'src/engine/dispatch/pipeline-batch-runner.ts';
+const RUNS = 'src/engine/dispatch/pipeline-batch.ts';
 const LATCH = 'native-free-shm/sync/latch.ts';
 const OWNER = 'src/engine/dispatch/rings/run-server.ts';
 const LATCHES = 'src/engine/dispatch/command-latches.ts';
 /** The point just before the handler of a single command runs. */
-const BEGIN = 'if (!this.runAndPublish(command, args, reply, isShared, attempt))';
+const BEGIN = 'this.shown.touchCommand(command, args);';
 /** Releases the latches but leaves them in the latch set, so that the operation continues. */
 const RELEASE = 'for (const latch of this.ctx.latched.latches) if (latch.held()) latch.release();';
 
@@ -48,14 +48,14 @@ const RELEASED_TOO_EARLY: Plant[] = [
   SLOW_LOOKUP,
   RELEASES_ONLY_HELD,
   { file: EXECUTOR, text: BEGIN, replacement: `${RELEASE} ${BEGIN}` },
-  { file: RUNS, text: 'let i = this.plan.from;', replacement: `let i = this.plan.from; ${RELEASE}` },
+  { file: RUNS, text: 'const multi = i;', replacement: `const multi = i; ${RELEASE}` },
 ];
 /** A pipeline batch releases its latches after the first command, and runs the remaining commands without them. */
 const RUN_WITHOUT_LATCH: Plant[] = [
   SLOW_LOOKUP,
   RELEASES_ONLY_HELD,
-  { file: RUNS, text: 'this.lastReplyAt = start;', replacement: `this.lastReplyAt = start; ${RELEASE}` },
-  { file: RUNS, text: '!this.latches[shard].isContended() &&', replacement: '' },
+  { file: RUNS, text: 'if (i === end ||', replacement: `${RELEASE} if (i === end ||` },
+  { file: RUNS, text: 'executor.latched.latches[shard].isContended()', replacement: 'false' },
 ];
 /** A writer does not wait for readers that hold the latch in shared mode. */
 const SHARERS_IGNORED: Plant[] = [

@@ -6,7 +6,7 @@ import { commandReaders, eventReader, READ_KINDS, replicaReaders, savedFileReade
 import { MANY_WORKERS, pipelineOrderRace, type Reader } from '../checkers/pipeline-order.ts';
 
 const MAX_RACES = 50;
-const QUEUED_BATCH = 'src/engine/dispatch/queued-batch.ts';
+const PLAN = 'src/engine/dispatch/batch-plan.ts';
 
 /**
  * A sorted batch returns its tickets, and takes each shard's ticket only when that shard's run begins. It sleeps
@@ -23,10 +23,10 @@ const WITHOUT_TICKETS: Plant = {
     while (!this.take(ids, 1, () => true));
     const id = this.nextServed();`,
 };
-const IGNORES_REPLICAS: Plant = { file: QUEUED_BATCH, text: 'return COUNTER.orderedForStream;', replacement: ';' };
-const IGNORES_EVENTS: Plant = { file: QUEUED_BATCH, text: 'return COUNTER.orderedForEvents;', replacement: ';' };
+const IGNORES_REPLICAS: Plant = { file: PLAN, text: "return 'stream';", replacement: ';' };
+const IGNORES_EVENTS: Plant = { file: PLAN, text: "return 'events';", replacement: ';' };
 const UNORDERED_REPLIES: Plant = {
-  file: 'src/engine/dispatch/replies/sorted-replies.ts',
+  file: 'src/engine/dispatch/sorted-runs.ts',
   text: 'this.permute(copy, from, end);',
   replacement: ';',
 };

@@ -27,7 +27,7 @@ const RELEASED_BETWEEN_COMMANDS: Plant[] = [
   {
     ...SLOW,
     replacement: `session.parked = false; const start = reply.pos;
-      const mine = Array.from(this.atomicBatch.latched.shards);
+      const mine = Array.from(executor.latched.shards);
       for (const shard of mine) executor.latched.latches[shard].release();
       ${busy(60)}
       for (const shard of mine) while (!executor.latched.latches[shard].acquireSpin());`,

@@ -54,8 +54,8 @@ export const KNOB_PLANTS: readonly Plant[] = [
   before('src/storage/shard/latch-set.ts', 'if (!(spins ?', 'if (spins && knobs.losesLatch()) return false'),
   before(
     'src/engine/dispatch/command-latches.ts',
-    'if (!(shares ? latch.tryShare()',
-    'if (knobs.losesLatch()) return this.giveUp()',
+    'const isFree = shares ?',
+    'if (!hasWaited && knobs.losesLatch()) return this.giveUp()',
   ),
   // A sleeping save stays on the stack, so it could not pass its latch priority to a worker that blocks above it.
   plant('src/server/persistence/background-pace.ts', 'NAPS_BEFORE_PRIORITY = 32', 'NAPS_BEFORE_PRIORITY = Infinity'),

@@ -277,13 +277,13 @@ export const PAST_DEFECTS: Record<string, { commit: string; summary: string; pla
     plants: [
       {
         file: 'src/engine/dispatch/atomic/atomic-batch.ts',
-        text: 'const wanted = this.ctx.commandShards;',
-        replacement: 'const wanted = new this.ctx.commandShards.constructor(this.shards);',
+        text: 'executor.router.selectShards(wanted);',
+        replacement: '',
       },
       {
         file: 'src/engine/dispatch/atomic/atomic-batch.ts',
         text: 'this.gateBits = gateBits;',
-        replacement: 'this.gateBits = gateBits; this.ctx.commandShards.copySet(this.collected);',
+        replacement: 'this.gateBits = gateBits; executor.router.selectShards(wanted);',
       },
     ],
   },

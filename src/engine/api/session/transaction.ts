@@ -13,7 +13,7 @@
 
 import { newArray, newBuffer, requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
-import type { Args } from '../../../resp/args.ts';
+import { Args } from '../../../resp/args.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import { FLAG } from '../spec/spec.ts';
@@ -170,6 +170,16 @@ export class Transaction {
       ends[i] = words[from + count];
     }
     return at + RANGES + 2 * count;
+  }
+
+  /** Yields the queued commands. Their arguments are valid until the next one is yielded. */
+  *calls(): Generator<[CommandInfo, Args]> {
+    const args = new Args();
+    let at = 0;
+    for (const command of this.commands) {
+      at = this.load(at, args);
+      yield [command, args];
+    }
   }
 
   get count(): number {

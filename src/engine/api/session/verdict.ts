@@ -15,6 +15,9 @@ export const GATE = 2;
 /** Nothing has changed, because the command needs more latches, or exclusive latches instead of shared ones. */
 export const NEEDS_LATCHES = 10;
 
+/** Like DONE, for a command that has records in a journal. */
+export const WROTE = 11;
+
 /** The result of one attempt to run a command under its latches. */
 export type ExecutionResult = typeof DONE | typeof BUSY | typeof GATE;
 

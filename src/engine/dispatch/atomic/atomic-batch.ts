@@ -2,7 +2,7 @@
  * An atomic batch runs several commands as one operation, for EXEC and scripts. It acquires the latches of all its
  * shards, runs the commands, and then publishes one transaction to the journal.
  *
- *   beginCollecting, collect … ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches if nothing was changed
+ *   fill `collected` ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches if nothing was changed
  *
  * There is one instance per thread.
  *
@@ -17,14 +17,14 @@
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { LatchSet } from '../../../storage/shard/latch-set.ts';
-import type { ReadonlyShardList } from '../../../storage/shard/shard-list.ts';
+import { type ReadonlyShardList, ShardList } from '../../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import { ERR, exceptionError } from '../../api/errors.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
-import { BUSY, DONE, type ExecutionResult, GATE, NEEDS_LATCHES } from '../../api/session/verdict.ts';
+import { BUSY, DONE, type ExecutionResult, NEEDS_LATCHES } from '../../api/session/verdict.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { TransactionMessages } from '../../pubsub/transaction-messages.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
@@ -42,6 +42,8 @@ const NEWEST_MS = SHARD_F64.newestMs;
  */
 export class AtomicBatch {
   readonly latched: LatchSet;
+  /** The shards that the next batch starts with. */
+  readonly collected = new ShardSet();
   /** True if `runNested` rejected a write to a locked key. A script that can be undone then rolls back and waits. */
   hitLockedKey = false;
   /** The pub/sub messages that a transaction defers until its commit, or null if commits cannot fail. */
@@ -52,29 +54,13 @@ export class AtomicBatch {
   private gateBits = 0;
   private readonly executor: Executor;
   private readonly ctx: OperationContext;
-  private readonly shards: number;
-  private readonly collected = new ShardSet();
+  private readonly wanted: ShardList;
 
   constructor(executor: Executor) {
     this.executor = executor;
     this.ctx = executor.ctx;
-    this.shards = this.ctx.shards;
+    this.wanted = new ShardList(this.ctx.shards);
     this.latched = executor.latched;
-  }
-
-  /** Begins a new batch. */
-  beginCollecting(): void {
-    this.collected.clear();
-  }
-
-  /** Adds a shard to the batch. */
-  collectShard(shard: number): void {
-    this.collected.add(shard);
-  }
-
-  /** Adds the shards that `markShards` has marked. */
-  collectMarked(marks: ShardSet): void {
-    this.collected.addAll(marks);
   }
 
   /**
@@ -92,7 +78,7 @@ export class AtomicBatch {
     // Mark all shards: a script can use any key, and EXEC cannot roll back in order to acquire more latches.
     if (command.reach !== REACH.keys || command.isScript) {
       executor.router.reserveFor(args);
-      for (let shard = 0; shard < this.shards; shard++) marks.add(shard);
+      for (let shard = 0; shard < ctx.shards; shard++) marks.add(shard);
       return;
     }
     if (executor.router.route(command, args, 0) < SEVERAL_SHARDS) return;
@@ -104,34 +90,27 @@ export class AtomicBatch {
    * changed, and the caller must collect the shards again. For the other parameters, see `CommandLatches.acquire`.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
-    const { executor } = this;
-    const wanted = this.ctx.commandShards;
+    const { executor, ctx, wanted } = this;
     wanted.copySet(this.collected);
+    // Route the request first, because `attempt.confirm` runs under the latches and uses its route.
+    executor.router.selectShards(wanted);
     const result = executor.latching.acquire(wanted, writes, gateBits, attempt);
     if (result !== DONE) return result;
     this.gateBits = gateBits;
-    for (let i = 0; i < wanted.count; i++) if (this.ctx.isSettling(wanted.ids[i])) return this.giveUp(GATE);
-    const now = executor.time.enter();
-    if (executor.time.isOperationAhead && executor.time.waitsForTime(writes, now)) return this.giveUp(BUSY);
-    this.begin(reply, now);
-    return DONE;
+    const begun = executor.begin(wanted, false, writes, ctx.args, reply, 0, false) as ExecutionResult;
+    if (begun !== DONE) this.latched.release();
+    else {
+      for (let i = 0; i < wanted.count; i++) executor.shown.touch(wanted.ids[i]);
+      this.enter(reply);
+    }
+    return begun;
   }
 
-  private giveUp(result: ExecutionResult): ExecutionResult {
-    this.latched.release();
-    return result;
-  }
-
-  hasCollected(shard: number): boolean {
-    return this.collected.has(shard);
-  }
-
-  private begin(reply: ReplyWriter, now: number): void {
-    const { executor, ctx } = this;
-    ctx.begin(ctx.args, reply, 0, now, false);
-    for (let i = 0; i < ctx.commandShards.count; i++) executor.shown.touch(ctx.commandShards.ids[i]);
+  /** Begins the batch within an operation that has its latches. `publish` or `releaseLatches` must follow. */
+  enter(reply: ReplyWriter): void {
+    const { ctx } = this;
     this.changesBefore = ctx.counters[COUNTER.changes];
-    reply.mustFinish = executor.mustFinish;
+    reply.mustFinish = this.executor.mustFinish;
     ctx.isBatch = true;
     ctx.mayBlock = false;
   }
@@ -246,17 +225,24 @@ export class AtomicBatch {
   }
 
   /**
-   * Ends the batch: publishes its records together, notifies clients of changed keys, releases the latches, and copies
-   * long values. `mark` is where the reply begins. Returns false if there were no records.
+   * Publishes the records of the batch together, and notifies clients of changed keys. `mark` is where the reply of
+   * `command`, the EXEC or script, begins. Returns false if there were no records.
    */
-  end(reply: ReplyWriter, command: Command, mark: number): boolean {
+  publish(reply: ReplyWriter, command: Command, mark: number): boolean {
     const { executor } = this;
-    // The shards of the EXEC or script itself are those of all its commands.
-    this.ctx.commandShards.copy(this.latched.shards);
+    executor.router.selectShards(this.latched.shards);
     const journalled = executor.publishRequest(command, reply, mark);
     if (journalled) executor.batch.wrote = true;
     this.messages?.release();
-    this.releaseLatches();
+    this.leave();
+    return journalled;
+  }
+
+  /** Works like `publish`, and then releases the latches and copies long values. */
+  end(reply: ReplyWriter, command: Command, mark: number): boolean {
+    const { executor } = this;
+    const journalled = this.publish(reply, command, mark);
+    this.latched.release();
     if (executor.large.active)
       executor.finishLarge(reply, mark, command, this.ctx.counters[COUNTER.changes] !== this.changesBefore);
     return journalled;
@@ -265,7 +251,7 @@ export class AtomicBatch {
   /** Ends a batch whose changes were undone and that will not be retried. */
   abandon(): void {
     const { ctx } = this;
-    ctx.commandShards.copy(this.latched.shards);
+    this.executor.router.selectShards(this.latched.shards);
     // An undone FLUSHALL or SWAPDB may have marked blocked clients as ready. Recheck their keys before releasing the
     // latches.
     if (ctx.listening !== 0) ctx.listeners!.touched(ctx);
@@ -274,9 +260,13 @@ export class AtomicBatch {
 
   /** Releases the latches of a batch that changed nothing, or undid its changes. */
   releaseLatches(): void {
+    this.leave();
+    this.latched.release();
+  }
+
+  private leave(): void {
     this.ctx.isBatch = false;
     this.ctx.mayBlock = true;
     this.executor.versioned.readView = null;
-    this.latched.release();
   }
 }

@@ -15,9 +15,10 @@ export class BatchUndo {
   private readonly latched: ReadonlyShardList;
   private readonly logs: readonly UndoLog[];
   /**
-   * The expiry counters at `begin`. An undo restores expired keys and fields, which are counted when they are deleted
-   * again, so `undo` resets the counters to these values.
+   * The counters at `begin`, to which `undo` resets them. An undo also restores expired keys and fields, which are
+   * counted when they are deleted again.
    */
+  private changes = 0;
   private expiredKeys = 0;
   private expiredFields = 0;
 
@@ -36,6 +37,7 @@ export class BatchUndo {
 
   /** Starts undo logging for all latched shards. `keep` or `undo` must follow before the latches are released. */
   begin(): void {
+    this.changes = this.ctx.counters[COUNTER.changes];
     this.expiredKeys = this.ctx.counters[COUNTER.expiredKeys];
     this.expiredFields = this.ctx.counters[COUNTER.expiredFields];
     this.ctx.scripting?.store.beginUndoable();
@@ -67,6 +69,7 @@ export class BatchUndo {
       ctx.spaces[shard].undo();
     }
     ctx.scripting?.store.undoDefinitions();
+    ctx.counters[COUNTER.changes] = this.changes;
     ctx.counters[COUNTER.expiredKeys] = this.expiredKeys;
     ctx.counters[COUNTER.expiredFields] = this.expiredFields;
     ctx.discardEffects();

@@ -16,7 +16,6 @@ import { type OpenTransaction, runsInTransaction, TRANSACTION_ABORTED } from '..
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import { QUEUED_HEAP_BYTES } from '../../api/session/transaction.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
-import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { Executor } from '../executor.ts';
 import { type GateFacts, refuseByState, validateRequest } from '../gate.ts';
@@ -63,9 +62,7 @@ export class InteractiveTransaction implements OpenTransaction {
    */
   run(session: Session, exec: Command, reply: ReplyWriter, modes: SessionModes | null): void {
     const { executor, atomicBatch, server } = this.deps;
-    const { counters } = executor.ctx;
     const { transactionMessages } = server.pushes;
-    const changes = counters[COUNTER.changes];
     const mark = reply.pos;
     this.undo.begin();
     if (this.runBody(session)) {
@@ -77,7 +74,6 @@ export class InteractiveTransaction implements OpenTransaction {
       return;
     }
     this.undo.undo();
-    counters[COUNTER.changes] = changes;
     transactionMessages.discard();
     atomicBatch.abandon();
     if (this.abortReason === null) reply.nullArray();

@@ -196,14 +196,12 @@ export class Scripts implements ScriptHost {
     atomicBatch.hitLockedKey = false;
     if (this.undoable) this.batchUndo.begin();
     const mark = reply.mark();
-    const changes = ctx.counters[COUNTER.changes];
     const hits = ctx.counters[COUNTER.keyspaceHits];
     const misses = ctx.counters[COUNTER.keyspaceMisses];
     const result = this.execute(session, called, args, reply);
     if (this.restart) {
       reply.rewind(mark);
       this.batchUndo.undo();
-      ctx.counters[COUNTER.changes] = changes;
       ctx.counters[COUNTER.keyspaceHits] = hits;
       ctx.counters[COUNTER.keyspaceMisses] = misses;
       if (hasAllLatches || atomicBatch.hitLockedKey) return atomicBatch.waitForLocks();
@@ -241,9 +239,9 @@ export class Scripts implements ScriptHost {
     const { atomicBatch, undeclared } = this;
     const { shards } = this.executor.ctx;
     this.executor.router.reserveFor(args);
-    atomicBatch.beginCollecting();
+    atomicBatch.collected.clear();
     const needsAll = (undeclared.size > 0 && undeclared.has(called.name)) || this.collectDeclared(called, args);
-    if (needsAll) for (let shard = 0; shard < shards; shard++) atomicBatch.collectShard(shard);
+    if (needsAll) for (let shard = 0; shard < shards; shard++) atomicBatch.collected.add(shard);
   }
 
   /**
@@ -261,8 +259,8 @@ export class Scripts implements ScriptHost {
     let isWide = false;
     for (let i = 0; i < keys && collected < shards && !isWide; i++) {
       const shard = this.recentKeys.locate(args, FIRST_KEY + i);
-      if (shard < 0 || atomicBatch.hasCollected(shard)) continue;
-      atomicBatch.collectShard(shard);
+      if (shard < 0 || atomicBatch.collected.has(shard)) continue;
+      atomicBatch.collected.add(shard);
       collected++;
       isWide = mayWrite && collected * collected >= 2 * shards;
     }

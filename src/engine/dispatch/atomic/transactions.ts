@@ -4,6 +4,9 @@
  *   collect the shards of all commands and watched keys ──► latch them, all or none ──► was a watched key modified? then reply null
  *   ──► remove the watches ──► run the commands in order ──► publish one transaction, notify clients, release
  *
+ * A transaction that has arrived completely, watches no key and has only short commands cannot be aborted. It skips
+ * the queue and the first line above: a pipeline batch acquires its latches, and calls `runParsed`.
+ *
  * Invariant 1: a transaction that waits for latches holds none and has changed nothing (rule "wait without latches",
  *              rule "decide under the latch").
  * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs on
@@ -20,6 +23,7 @@ import type { ServerContext, Session } from '../../api/session/session.ts';
 import type { Transaction } from '../../api/session/transaction.ts';
 import { DONE, ERROR_COUNTED, type ExecutionResult } from '../../api/session/verdict.ts';
 import type { SplicedReply } from '../../api/session/waiting.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { Attempt, TransactionGuard } from '../attempt.ts';
@@ -28,11 +32,10 @@ import { runNestedSessionCommand } from '../command-failures.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
 import type { GateFacts } from '../gate.ts';
-import type { ClientViews } from '../modes/client-views.ts';
-import { SessionModes } from '../modes/session-modes.ts';
+import type { SessionModes } from '../modes/session-modes.ts';
 import { LATE_WRITE } from '../replies/reply-ledger.ts';
 import { refuseInExec } from '../rights.ts';
-import { AtomicBatch } from './atomic-batch.ts';
+import type { AtomicBatch } from './atomic-batch.ts';
 import { captureAdmission, type ExecAdmission } from './exec-admission.ts';
 import { InteractiveTransaction } from './interactive-transaction.ts';
 import type { Scripts } from './scripts.ts';
@@ -51,7 +54,7 @@ export function execRefused(refusal: string): string {
  * Returns true if the reply of the command that has just run in `ctx` acknowledges a change. A reply that delivers
  * removed data, as with LPOP, does not count.
  */
-export function acknowledgesChange(ctx: OperationContext, command: Command): boolean {
+function acknowledgesChange(ctx: OperationContext, command: Command): boolean {
   return command.run !== null && command.isWrite && !command.handsOut && (ctx.dirty > 0 || ctx.hasExplicitEffects);
 }
 
@@ -116,18 +119,27 @@ class ReplyWithGaps implements SplicedReply {
   }
 }
 
+export interface TransactionsDeps {
+  server: ServerContext;
+  facts: GateFacts;
+  watches: Watches;
+  executor: Executor;
+  atomicBatch: AtomicBatch;
+  modes: SessionModes;
+  scripts: Scripts;
+  reply: ReplyWriter;
+  calls: CallStatistics;
+}
+
+/** The commands that a pipeline has parsed ahead. */
+interface ParsedCommands {
+  readonly commands: readonly (Command | null)[];
+  readonly args: readonly Args[];
+}
+
 /** Queues the commands after MULTI and runs EXEC, for the clients of one thread. */
 export class Transactions {
-  private readonly server: ServerContext;
-  private readonly watches: Watches;
-  private readonly executor: Executor;
-  readonly atomicBatch: AtomicBatch;
-  readonly modes: SessionModes;
-  /** The script runner. The dispatcher sets it. */
-  scripts: Scripts | null = null;
-  private readonly reply: ReplyWriter;
-  private readonly calls: CallStatistics;
-  private readonly facts: GateFacts;
+  private readonly deps: TransactionsDeps;
   /** Created at its first use, because only embedded servers need it. */
   private interactive: InteractiveTransaction | null = null;
   /** The arguments of the queued command that EXEC is currently running. */
@@ -137,34 +149,20 @@ export class Transactions {
   /** The indexes of the commands in the running EXEC whose replies acknowledge a change. */
   private changed: number[] = [];
 
-  constructor(parts: {
-    server: ServerContext;
-    facts: GateFacts;
-    readViews: ClientViews;
-    watches: Watches;
-    executor: Executor;
-    reply: ReplyWriter;
-    calls: CallStatistics;
-  }) {
-    this.server = parts.server;
-    this.watches = parts.watches;
-    this.executor = parts.executor;
-    this.atomicBatch = new AtomicBatch(parts.executor);
-    this.modes = new SessionModes({ ...parts, atomicBatch: this.atomicBatch });
-    this.reply = parts.reply;
-    this.calls = parts.calls;
-    this.facts = parts.facts;
+  constructor(deps: TransactionsDeps) {
+    this.deps = deps;
   }
 
   /** Queues a command and replies QUEUED. `flags` are those of the command and its script (script-flags.ts). */
   queue(session: Session, transaction: Transaction, command: Command, args: Args, flags: number): void {
-    this.atomicBatch.markShards(command, args, transaction.shards);
+    const { atomicBatch, server, reply } = this.deps;
+    atomicBatch.markShards(command, args, transaction.shards);
     transaction.queue(command, args, flags);
     if (command.session !== null) transaction.db = databaseAfter(session, command, args, transaction.db);
     // Clear the cached key location, because `args` is reused for the next command.
     args.located = 0;
-    this.server.clients.setQueued(session.record, transaction.count, transaction.bytes);
-    this.reply.queued();
+    server.clients.setQueued(session.record, transaction.count, transaction.bytes);
+    reply.queued();
   }
 
   /**
@@ -172,7 +170,7 @@ export class Transactions {
    * `gateBits` and `attempt`, see `Executor.execute`.
    */
   run(session: Session, exec: Command, gateBits: number, attempt: Attempt): ExecutionResult {
-    const { executor, atomicBatch, reply, watches } = this;
+    const { executor, atomicBatch, reply, watches, facts } = this.deps;
     const transaction = session.multi!;
     if (transaction.aborted) {
       session.leave();
@@ -180,7 +178,7 @@ export class Transactions {
       return DONE;
     }
     this.collect(session, transaction);
-    const modes = session.hasMode ? this.modes : null;
+    const modes = session.hasMode ? this.deps.modes : null;
     modes?.begin(session, exec, null);
     const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, gateBits, attempt);
     if (outcome !== DONE) return outcome;
@@ -193,7 +191,7 @@ export class Transactions {
     const hasFullRule =
       executor.ctx.memoryRules !== null && !executor.ctx.isRecord && executor.memory.rules.hasFullLimit();
     const admission = transaction.runsScripts
-      ? captureAdmission(this.facts, gateBits, transaction.gateFlags(exec), hasFullRule)
+      ? captureAdmission(facts, gateBits, transaction.gateFlags(exec), hasFullRule)
       : null;
     if (modes?.answers(reply) || (hasFullRule && this.refusesByMemoryRule(session, transaction))) {
       atomicBatch.releaseLatches();
@@ -203,8 +201,9 @@ export class Transactions {
       modes?.finish(reply, mark);
       atomicBatch.end(reply, exec, mark);
     } else if (session.transactionBody !== null) {
-      (this.interactive ??= this.createInteractive()).run(session, exec, reply, modes);
-    } else if (!this.runAll(session, transaction, admission, attempt.guard)) {
+      this.interactive ??= new InteractiveTransaction({ ...this.deps, runCommand: this.runCommand.bind(this) });
+      this.interactive.run(session, exec, reply, modes);
+    } else if (!this.runAll(session, transaction.commands, null, 0, transaction.count, admission, attempt.guard)) {
       reply.rewind(mark);
       atomicBatch.abandon();
     } else {
@@ -220,70 +219,88 @@ export class Transactions {
     return DONE;
   }
 
-  private createInteractive(): InteractiveTransaction {
-    const { server, executor, atomicBatch, facts, calls } = this;
-    const runCommand = this.runCommand.bind(this);
-    return new InteractiveTransaction({ server, executor, atomicBatch, facts, calls, runCommand });
+  /** Replies to the MULTI at index `multi` of a pipeline, and to the commands after it. Returns the index of the EXEC. */
+  skipQueue(session: Session, { commands, args }: ParsedCommands, multi: number): number {
+    const { reply, calls } = this.deps;
+    const start = reply.pos;
+    const began = calls.beginCall(session, commands[multi]!, args[multi]);
+    reply.ok();
+    calls.endCall(session, commands[multi]!, args[multi], reply, start, began);
+    let exec = multi + 1;
+    for (; !commands[exec]!.runsTransaction; exec++) reply.queued();
+    return exec;
+  }
+
+  /** Runs and publishes the commands between a MULTI and its EXEC, under the latches of a pipeline batch. */
+  runParsed(session: Session, { commands, args }: ParsedCommands, multi: number, exec: number): void {
+    const { executor, atomicBatch, reply } = this.deps;
+    const mark = reply.pos;
+    atomicBatch.enter(reply);
+    this.runAll(session, commands, args, multi + 1, exec, null, null);
+    if (atomicBatch.publish(reply, commands[exec]!, mark)) executor.batch.written.addElements(mark, this.changed);
   }
 
   private collect(session: Session, transaction: Transaction): void {
-    const { atomicBatch } = this;
-    atomicBatch.beginCollecting();
-    for (const { shard } of session.watched) atomicBatch.collectShard(shard);
-    atomicBatch.collectMarked(transaction.shards);
+    const { atomicBatch } = this.deps;
+    atomicBatch.collected.clear();
+    for (const { shard } of session.watched) atomicBatch.collected.add(shard);
+    atomicBatch.collected.addAll(transaction.shards);
   }
 
   /** Replies with EXECABORT and returns true if a queued command adds data to a key whose memory rule is full. */
   private refusesByMemoryRule(session: Session, transaction: Transaction): boolean {
-    const args = new Args();
     let { db } = session;
-    let at = 0;
-    for (const command of transaction.commands.map(withHandlers)) {
-      at = transaction.load(at, args);
+    for (const [queued, args] of transaction.calls()) {
+      const command = withHandlers(queued);
       if (command.session !== null) db = databaseAfter(session, command, args, db);
       if ((command.flagBits & FLAG.denyoom) === 0) continue;
-      const refusal = this.executor.memory.rules.refusal(command, args, db);
+      const refusal = this.deps.executor.memory.rules.refusal(command, args, db);
       if (refusal === null) continue;
-      this.reply.error(execRefused(refusal));
+      this.deps.reply.error(execRefused(refusal));
       return true;
     }
     return false;
   }
 
-  /** Returns false if the guard has undone the transaction. */
+  /**
+   * Runs the commands [first, end), whose arguments are `parsed`, or else in the client's queue. Returns false if the
+   * guard has undone the transaction.
+   */
   private runAll(
     session: Session,
-    transaction: Transaction,
+    commands: readonly (CommandInfo | null)[],
+    parsed: readonly Args[] | null,
+    first: number,
+    end: number,
     admission: ExecAdmission | null,
     guard: TransactionGuard | null,
   ): boolean {
-    const { executor, reply } = this;
-    const { args } = this;
-    const { commands } = transaction;
-    const parked = session.parked;
+    const { executor, reply, scripts } = this.deps;
+    const { multi: queue, parked } = session;
     let at = 0;
-    this.gaps = [];
+    if (this.gaps.length > 0) this.gaps = [];
     this.changed = [];
     session.isExecuting = true;
     session.executionMicros = 0;
-    executor.ctx.isBatch = commands.length > 1 || session.hasMode;
-    reply.array(commands.length);
-    guard?.begin(transaction);
+    executor.ctx.isBatch = end - first > 1 || session.hasMode;
+    reply.array(end - first);
+    guard?.begin(queue!);
     let isAccepted = true;
-    for (let i = 0; i < commands.length && isAccepted; i++) {
+    for (let i = first; i < end && isAccepted; i++) {
       session.parked = false;
       const start = reply.pos;
-      at = transaction.load(at, args);
-      const command = withHandlers(commands[i]);
-      const rejection = transaction.rejected?.get(i);
+      const args = parsed === null ? this.args : parsed[i];
+      if (parsed === null) at = queue!.load(at, args);
+      const command = withHandlers(commands[i]!);
+      const rejection = queue?.rejected?.get(i);
       if (rejection !== undefined) reply.error(rejection);
       const hasRun = rejection === undefined && this.runCommand(session, command, args, reply, admission);
       if (session.parked && reply.pos === start) {
         const position = start + executor.large.insertedBytes;
         this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
       }
-      if (hasRun && (command.isScript ? this.scripts!.wrote : acknowledgesChange(executor.ctx, command)))
-        this.changed.push(i);
+      if (hasRun && (command.isScript ? scripts.wrote : acknowledgesChange(executor.ctx, command)))
+        this.changed.push(i - first);
       isAccepted = guard === null || guard.accepts(command, start);
     }
     if (isAccepted) guard?.keep();
@@ -291,8 +308,8 @@ export class Transactions {
     session.parked = parked;
     session.isExecuting = false;
     // Drop the references, so that large arguments can be garbage-collected.
-    args.buf = NO_BYTES;
-    args.shrink(0);
+    this.args.buf = NO_BYTES;
+    this.args.shrink(0);
     return isAccepted;
   }
 
@@ -304,7 +321,7 @@ export class Transactions {
     reply: ReplyWriter,
     admission: ExecAdmission | null = null,
   ): boolean {
-    const { atomicBatch, calls } = this;
+    const { atomicBatch, calls, scripts, server } = this.deps;
     const start = reply.pos;
     const began = calls.beginCall(session, command, args, CALLER.exec);
     const refusal = session.user.isUnrestricted ? null : refuseInExec(session, command, args, session.db);
@@ -312,11 +329,11 @@ export class Transactions {
     if (refusal !== null) {
       reply.error(refusal);
     } else if (command.isScript) {
-      isErrorCounted = this.scripts!.runInside(session, command, args, reply, admission) === ERROR_COUNTED;
+      isErrorCounted = scripts.runInside(session, command, args, reply, admission) === ERROR_COUNTED;
     } else if (command.session !== null) {
       runNestedSessionCommand(session, command, args, reply);
       // CLIENT TRACKING and CACHING affect the next commands.
-      this.server.pushes.reads.begin(session, session.tracks);
+      server.pushes.reads.begin(session, session.tracks);
     } else if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
       throw new Error(`${command.fullName} needs a shard that EXEC has not latched`);
     }
@@ -326,12 +343,12 @@ export class Transactions {
 
   /** Moves a reply with gaps from the reply buffer to `session.spliced`, where it waits for the missing replies. */
   private detachReply(session: Session, mark: number): void {
-    const { reply, executor, changed } = this;
+    const { reply, executor } = this.deps;
     const gaps = this.gaps.splice(0);
     const edges = [mark, ...gaps.map(({ position }) => position), reply.pos];
     const fragments = edges.slice(1).map((edge, i) => Buffer.from(reply.buf.subarray(edges[i], edge)));
     reply.rewind(mark);
     const shards = Array.from(executor.batch.touched.subarray(0, executor.batch.touchedCount));
-    session.spliced = new ReplyWithGaps(executor, fragments, gaps, shards, changed);
+    session.spliced = new ReplyWithGaps(executor, fragments, gaps, shards, this.changed);
   }
 }

@@ -295,7 +295,7 @@ export class Evictor implements ShardLimits {
     if (this.entered === shard) return true;
     this.leave();
     const { ctx, executor } = this;
-    if (!executor.latching.tryShard(shard, true)) return false;
+    if (!executor.tryShard(shard, true)) return false;
     if (!ctx.isSettling(shard)) {
       ctx.beginBackground(0, executor.time.enter(), false);
       // Stop if the memory rules changed, because the new rules may protect the sampled keys.

@@ -7,7 +7,7 @@
  * Invariant 1: a request that has to wait, or a script that restarts, has not changed any mode state yet.
  */
 
-import { Args } from '../../../resp/args.ts';
+import type { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
@@ -90,8 +90,8 @@ export class SessionModes {
       reply.error(routeError(shard));
       return DONE;
     }
-    atomicBatch.beginCollecting();
-    for (let i = 0; i < ctx.commandShards.count; i++) atomicBatch.collectShard(ctx.commandShards.ids[i]);
+    atomicBatch.collected.clear();
+    for (let i = 0; i < ctx.commandShards.count; i++) atomicBatch.collected.add(ctx.commandShards.ids[i]);
     this.begin(session, command, args);
     const outcome = this.latchCollected(reply, command.isWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
@@ -115,7 +115,7 @@ export class SessionModes {
     this.args = args;
     this.commits = args === null && session.readView !== null && this.commands().some((one) => this.mayWrite(...one));
     this.once = session.onceNumber > 0 ? new OnceRecord(this.ctx, session, this.commands()) : null;
-    if (this.once !== null) this.atomicBatch.collectShard(this.once.ks.shard);
+    if (this.once !== null) this.atomicBatch.collected.add(this.once.ks.shard);
   }
 
   /** Works like AtomicBatch.latchCollected. It also returns BUSY while a large old value is copied. */
@@ -239,13 +239,7 @@ export class SessionModes {
 
   private *commands(): Generator<[Command, Args]> {
     if (this.args !== null) return yield [this.command, this.args];
-    const transaction = this.session.multi!;
-    const args = new Args(8);
-    let at = 0;
-    for (const command of transaction.commands) {
-      at = transaction.load(at, args);
-      yield [withHandlers(command), args];
-    }
+    for (const [command, args] of this.session.multi!.calls()) yield [withHandlers(command), args];
   }
 
   private mayWrite(command: Command, args: Args): boolean {

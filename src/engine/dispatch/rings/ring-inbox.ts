@@ -1,6 +1,7 @@
 /** Receives the messages of the other workers, and passes each to the component for its kind (ring-messages.ts). */
 
 import type { ServerContext } from '../../api/session/session.ts';
+import type { Transactions } from '../atomic/transactions.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { Executor } from '../executor.ts';
 import { decodeServed, MESSAGE, type Served } from './ring-messages.ts';
@@ -10,6 +11,7 @@ import { RunServer } from './run-server.ts';
 export interface RingInboxDeps {
   server: ServerContext;
   calls: CallStatistics;
+  transactions: Transactions;
   transport: RingTransport;
   executor: Executor;
   /** Creates another executor for this thread, with its own context. */

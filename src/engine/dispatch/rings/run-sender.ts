@@ -21,6 +21,7 @@ import { SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { Session } from '../../api/session/session.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { Executor } from '../executor.ts';
+import type { PipelineBatch } from '../pipeline-batch.ts';
 import type { PipelineReader } from '../pipeline-reader.ts';
 import type { SortedRuns } from '../sorted-runs.ts';
 import { MESSAGE, NO_TOUCH, RESULT, RUN, TRUNCATED } from './ring-messages.ts';
@@ -34,6 +35,7 @@ const MIN_FREE_BYTES = 2 << 20;
 export interface RunSenderDeps {
   executor: Executor;
   reply: ReplyWriter;
+  batch: PipelineBatch;
   transport: RingTransport;
   /** The worker that owns each shard. */
   ownerOf: Int32Array;
@@ -43,8 +45,6 @@ export interface RunSenderDeps {
 
 /** Executes the sorted batches of one worker together with the owners of their shards. */
 export class RunSender {
-  /** True with the setting `cross-shard ring`. */
-  isOn = false;
   private readonly deps: RunSenderDeps;
   private readonly runs: SortedRuns;
   /** The shards whose ticket is served, and whose remaining commands this worker executes. */
@@ -58,9 +58,9 @@ export class RunSender {
   private readonly sources = new LastView();
   private readonly rings = new LastView();
 
-  constructor(deps: RunSenderDeps, runs: SortedRuns) {
+  constructor(deps: RunSenderDeps) {
     this.deps = deps;
-    this.runs = runs;
+    this.runs = deps.batch.runs;
     this.ready = new ShardList(deps.executor.ctx.shards);
     this.offers = new Int32Array(deps.executor.ctx.shards);
     this.lastOffer = deps.transport.worker + 1;
@@ -68,13 +68,13 @@ export class RunSender {
 
   /** Returns true if another worker should execute the runs of this shard. */
   isRemote(shard: number): boolean {
-    return this.isOn && this.deps.ownerOf[shard] !== this.deps.transport.worker;
+    return this.deps.ownerOf[shard] !== this.deps.transport.worker;
   }
 
   /** Executes all runs of a sorted batch, of which at least one ticket is served. */
   runAll(session: Session, pipeline: PipelineReader): void {
-    const { ready, runs } = this;
-    const { executor, transport, receiveRuns } = this.deps;
+    const { ready } = this;
+    const { executor, transport, receiveRuns, batch } = this.deps;
     const { queue } = executor.latching;
     while (queue.hasTickets || this.offerCount > 0 || ready.count > 0) {
       for (let shard = queue.nextServed(); shard !== NO_LATCH; shard = queue.nextServed())
@@ -82,7 +82,7 @@ export class RunSender {
       transport.publish();
       receiveRuns();
       if (ready.count > 0) {
-        runs.runAndRelease(pipeline, ready.ids[--ready.count]);
+        batch.runAndRelease(session, pipeline, ready.ids[--ready.count]);
         this.takeBackMs = 0;
       } else if (this.offerCount > 0) this.awaitResults();
       else if (queue.hasTickets) this.sendOrKeep(session, pipeline, queue.next());
@@ -164,7 +164,7 @@ export class RunSender {
   /** Handles a RESULT. The commands that the owner has not executed are left to this worker. */
   onResult(ring: Buffer, start: number): void {
     const { executor, reply } = this.deps;
-    const { firsts, successors, replies } = this.runs;
+    const { firsts, successors } = this.runs;
     const view = this.rings.of(ring);
     const shard = view.getInt32(start + RESULT.shard, true);
     const count = view.getInt32(start + RESULT.count, true);
@@ -183,7 +183,7 @@ export class RunSender {
     }
     for (let at = start + RESULT.lengths; at < repliesAt; at += 4, firsts[shard] = successors[firsts[shard]]) {
       const length = view.getInt32(at, true);
-      replies.add(firsts[shard], length < 0 ? ~length : length, length < 0);
+      this.runs.add(firsts[shard], length < 0 ? ~length : length, length < 0);
     }
     this.runs.grownBytes += view.getFloat64(start + RESULT.grownBytes, true);
     executor.batch.mark(shard, view.getFloat64(start + RESULT.shown, true));

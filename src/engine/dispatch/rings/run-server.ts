@@ -15,12 +15,11 @@ import { PROCESS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { ServerContext } from '../../api/session/session.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
-import { SORTED } from '../batch-plan.ts';
+import type { Transactions } from '../atomic/transactions.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import type { Executor } from '../executor.ts';
-import { PipelineBatchRunner } from '../pipeline-batch-runner.ts';
+import { PipelineBatch } from '../pipeline-batch.ts';
 import { MAX_PIPELINE_COMMANDS, PipelineReader } from '../pipeline-reader.ts';
-import { SortedRuns } from '../sorted-runs.ts';
 import { MESSAGE, NO_TOUCH, RESP_BITS, RESULT, RUN, TRUNCATED } from './ring-messages.ts';
 import type { RingTransport } from './ring-transport.ts';
 
@@ -31,6 +30,7 @@ const MAX_RESULT_BYTES = RESULT.lengths + 4 * MAX_PIPELINE_COMMANDS + MAX_INLINE
 export interface RunServerDeps {
   server: ServerContext;
   calls: CallStatistics;
+  transactions: Transactions;
   transport: RingTransport;
   /** An executor that nothing else uses. */
   executor: Executor;
@@ -64,27 +64,25 @@ export class RunServer {
   private readonly reply = new ReplyWriter();
   private readonly reader = new RequestReader();
   private readonly pipeline: PipelineReader;
-  private readonly runner: PipelineBatchRunner;
-  private readonly runs: SortedRuns;
+  private readonly batch: PipelineBatch;
   private readonly client: RemoteClient;
   private readonly calls: CallStatistics;
   private readonly rings = new LastView();
 
-  constructor({ server, calls, transport, executor, main }: RunServerDeps) {
+  constructor({ server, calls, transactions, transport, executor, main }: RunServerDeps) {
     this.main = main;
     this.calls = calls;
     this.executor = executor;
     this.transport = transport;
     this.pipeline = new PipelineReader(executor);
-    this.runner = new PipelineBatchRunner({ executor, reply: this.reply, calls });
-    this.runs = new SortedRuns(executor, this.reply, this.runner);
+    this.batch = new PipelineBatch({ executor, reply: this.reply, calls, transactions });
     this.client = new RemoteClient(server.clients);
     this.reader.authenticated = true;
   }
 
   /** Executes the RUN in ring[start, end) from the worker `sender`, unless the sender has taken it back. */
   onRun(sender: number, ring: Buffer, start: number, end: number): void {
-    const { executor, reply, pipeline, runner, runs } = this;
+    const { executor, reply, pipeline } = this;
     const { ctx } = executor;
     const view = this.rings.of(ring);
     const shard = view.getInt32(start + RUN.shard, true);
@@ -101,46 +99,41 @@ export class RunServer {
     reply.max = view.getFloat64(start + RUN.maxReplyBytes, true);
     ctx.monotonicMs = this.main.monotonicMs;
     ctx.keyChanges.isOn = this.main.keyChanges.isOn;
-    ctx.commandShards.setOne(shard);
+    executor.router.selectShard(shard);
     ctx.begin(pipeline.args[0], reply, db, view.getFloat64(start + RUN.nowMs, true), (flags & NO_TOUCH) !== 0);
     this.client.record = view.getInt32(start + RUN.record, true);
     // The duration of a large call that is not timed is estimated from the last clock reading.
     this.calls.timing.tick(this.calls.server.uptimeMs());
     executor.latched.beginBorrowing(shard);
-    runner.setUp(SORTED, ctx.process[PROCESS.state]);
-    runs.begin(pipeline);
-    runner.beginHold();
-    runs.run(pipeline, shard);
-    runner.endHold();
+    this.batch.runBorrowed(this.client, pipeline, shard, ctx.process[PROCESS.state]);
     this.answer(sender, shard);
     executor.latched.endBorrowing();
-    // A client that has its replies must find its commands in SLOWLOG.
-    runner.batchedCalls.flush(this.client);
     this.transport.publish();
   }
 
   /** Parses and routes the commands of a run, and makes them the plan. The sender executes any that are left out. */
   private parse(ring: Buffer, start: number, end: number, db: number): void {
     const { pipeline, executor } = this;
-    const { keys, plan } = this.runner;
+    const { plan } = this.batch;
     pipeline.read(this.reader, ring, start, end, db);
-    keys.clear();
+    executor.router.forgetSaved();
     for (let i = 0; i < pipeline.count; i++) {
       const command = pipeline.commands[i]!;
       const args = pipeline.args[i];
-      if (!command.oneKey) keys.add(i, command, args, db);
+      if (!command.oneKey) plan.routes[i] = executor.router.save(command, args, db);
       else if (args.located === 0) executor.router.locateAhead(args, command.firstKey);
     }
     executor.router.prefetch();
-    plan.selectExclusive(pipeline, 0, pipeline.count);
+    plan.selectExclusive(pipeline, 0, pipeline.count, 'borrowed');
   }
 
   /** Writes the RESULT. Once it is published, the sender may release the latch. */
   private answer(sender: number, shard: number): void {
-    const { executor, reply, transport, runs } = this;
-    const { replies, end: count } = runs;
-    const isInline = replies.bytes <= MAX_INLINE_BYTES;
-    const isComplete = replies.insertLargeValues();
+    const { executor, reply, transport } = this;
+    const { runs } = this.batch;
+    const count = runs.end;
+    const isInline = runs.bytes <= MAX_INLINE_BYTES;
+    const isComplete = runs.insertLargeValues();
     const block = isComplete && !isInline ? this.copyToBlock(shard) : 0;
     const bytes = isComplete && (isInline || block !== 0) ? reply.pos : TRUNCATED;
     const inlineBytes = isInline ? Math.max(bytes, 0) : 0;
@@ -154,11 +147,7 @@ export class RunServer {
     view.setFloat64(start + RESULT.shown, executor.batch.shown[shard], true);
     view.setFloat64(start + RESULT.grownBytes, runs.grownBytes, true);
     for (let i = 0; i < count; i++)
-      view.setInt32(
-        start + RESULT.lengths + 4 * i,
-        replies.wrote[i] === 0 ? replies.lengths[i] : ~replies.lengths[i],
-        true,
-      );
+      view.setInt32(start + RESULT.lengths + 4 * i, runs.wrote[i] === 0 ? runs.lengths[i] : ~runs.lengths[i], true);
     reply.buf.copy(transport.reservedIn, start + RESULT.lengths + 4 * count, 0, inlineBytes);
     reply.rewind(0);
     executor.batch.clear();

@@ -7,7 +7,7 @@
  * source, the copy starts over.
  */
 
-import { Args } from '../../../resp/args.ts';
+import type { Args } from '../../../resp/args.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import { SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
@@ -60,11 +60,7 @@ export class KeyLocks {
    * loop, which the caller may be blocking.
    */
   blocksTransaction({ multi }: Session): boolean {
-    const transaction = multi!;
-    const args = new Args();
-    let at = 0;
-    return transaction.commands.some((command) => {
-      at = transaction.load(at, args);
+    return multi!.calls().some(([command, args]) => {
       if (!command.isScript) return this.blocksCommand(command, args);
       return (command.flagBits & FLAG.readonly) === 0 && (this.hasTransferLocks || this.isAnyKeyLocked(command, args));
     });

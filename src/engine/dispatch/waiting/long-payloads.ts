@@ -43,10 +43,8 @@ export function continueBuild(
   priority: boolean,
   shouldContinue: () => boolean,
 ): ExecutionResult {
-  const { commandShards } = executor.ctx;
   for (; !build.isDone; priority = false) {
-    commandShards.setOne(build.ks.shard);
-    if (!executor.latching.acquireWaiting(commandShards, priority)) return BUSY;
+    if (!executor.latching.acquireWaiting(executor.only(build.ks.shard), priority)) return BUSY;
     try {
       build.step();
     } catch (error) {

@@ -27,6 +27,7 @@ import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { TYPE_LIST, TYPE_SORTED_SET, TYPE_STREAM } from '../../../storage/keyspace/entry.ts';
 import type { LatchSet } from '../../../storage/shard/latch-set.ts';
+import { ShardList } from '../../../storage/shard/shard-list.ts';
 import { INTEREST, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
 import {
   REQUEST_OPTION,
@@ -58,6 +59,20 @@ const SERVED = 0;
 const SKIPPED = 1;
 const UNSETTLED = 2;
 
+export interface ReadyKeysDeps {
+  /** An executor that runs only the commands of blocked clients. */
+  executor: Executor;
+  /** The waiter queues of each shard. */
+  queues: readonly WaiterQueues[];
+  clients: ClientRecords;
+  users: Users;
+  /** The list to which the SERVED messages are appended (BlockedClients.outgoing). */
+  outgoing: Served[];
+  uptimeMs: () => number;
+  /** Returns the time in unix ms. */
+  nowMs: () => number;
+}
+
 /**
  * Serves blocked clients for one worker. `changed`, `flushing` and `swapping` only mark keys as ready; `serve` then
  * serves the clients.
@@ -66,12 +81,7 @@ export class ReadyKeys {
   private readonly executor: Executor;
   private readonly ctx: OperationContext;
   private readonly queues: readonly WaiterQueues[];
-  private readonly clients: ClientRecords;
-  private readonly users: Users;
-  private readonly outgoing: Served[];
-  private readonly uptimeMs: () => number;
-  private readonly nowMs: () => number;
-  private readonly shards: number;
+  private readonly deps: ReadyKeysDeps;
   /** The queue of ready keys (interest table entries) and their shards. Elements before `head` have been processed. */
   private readonly readyShards: number[] = [];
   private readonly readyEntries: Handle[] = [];
@@ -86,6 +96,7 @@ export class ReadyKeys {
   private readonly needed: Uint8Array;
   /** A flag for each shard: 1 if it is settling because of this thread. */
   private readonly settling: Uint8Array;
+  private readonly wanted: ShardList;
   private attempts = 0;
   private readonly args = new Args();
   private readonly reply = new ReplyWriter(FIRST_REPLY_BYTES);
@@ -101,31 +112,15 @@ export class ReadyKeys {
     replyTag: '',
   };
 
-  constructor(parts: {
-    /** An executor that runs only the commands of blocked clients. */
-    executor: Executor;
-    /** The waiter queues of each shard. */
-    queues: readonly WaiterQueues[];
-    clients: ClientRecords;
-    users: Users;
-    /** The list to which the SERVED messages are appended (BlockedClients.outgoing). */
-    outgoing: Served[];
-    uptimeMs: () => number;
-    /** Returns the time in unix ms. */
-    nowMs: () => number;
-  }) {
-    this.executor = parts.executor;
-    this.ctx = parts.executor.ctx;
-    this.queues = parts.queues;
-    this.clients = parts.clients;
-    this.users = parts.users;
-    this.outgoing = parts.outgoing;
-    this.uptimeMs = parts.uptimeMs;
-    this.nowMs = parts.nowMs;
-    this.shards = parts.queues.length;
-    this.latched = parts.executor.latched;
-    this.needed = new Uint8Array(this.shards);
-    this.settling = new Uint8Array(this.shards);
+  constructor(deps: ReadyKeysDeps) {
+    this.deps = deps;
+    this.executor = deps.executor;
+    this.ctx = deps.executor.ctx;
+    this.queues = deps.queues;
+    this.latched = deps.executor.latched;
+    this.needed = new Uint8Array(this.ctx.shards);
+    this.settling = new Uint8Array(this.ctx.shards);
+    this.wanted = new ShardList(this.ctx.shards);
   }
 
   // ---- ready keys
@@ -186,7 +181,7 @@ export class ReadyKeys {
     this.serving = true;
     // Reread the clock, because the command may have been slow. As in Redis, a key that has expired meanwhile is not
     // served.
-    executor.time.batchClockMs = this.nowMs();
+    executor.time.batchClockMs = this.deps.nowMs();
     const latchedBefore = this.latched.shards.count;
     while (this.head < this.readyEntries.length) {
       const at = this.head++;
@@ -229,7 +224,7 @@ export class ReadyKeys {
     const db = queues.databaseOf(entry);
     const h = queues.table.keyOf(entry, db);
     if (h === 0) return;
-    ctx.commandShards.setOne(shard);
+    executor.router.selectShard(shard);
     ctx.beginBackground(db, nowMs, false);
     removeExpiredKey(ctx, queues.table.ks, db, h);
     executor.publishBackground();
@@ -240,7 +235,7 @@ export class ReadyKeys {
     const queues = this.queues[shard];
     const request = queues.requestOf(waiter);
     queues.load(request, who);
-    if (!this.clients.isClaimable(who.claimIndex, who.ticket)) {
+    if (!this.deps.clients.isClaimable(who.claimIndex, who.ticket)) {
       queues.unlink(waiter);
       return SKIPPED;
     }
@@ -250,7 +245,7 @@ export class ReadyKeys {
     // If this node may no longer change the shard, the client's own thread sends the command to the node that may.
     const isMisplaced = command.isWrite && !ctx.leads(shard);
     const refusal = isMisplaced ? null : this.refuse(command);
-    if (isMisplaced || refusal !== null) ctx.commandShards.setOne(shard);
+    if (isMisplaced || refusal !== null) executor.router.selectShard(shard);
     else if (!this.latchFor(command)) return UNSETTLED;
     this.begin();
     reply.rewind(0);
@@ -264,22 +259,22 @@ export class ReadyKeys {
       executor.publishBackground();
       return SKIPPED;
     }
-    if (!this.clients.claim(who.claimIndex, who.ticket)) {
+    if (!this.deps.clients.claim(who.claimIndex, who.ticket)) {
       queues.unlink(waiter);
       return SKIPPED;
     }
-    const began = this.uptimeMs();
+    const began = this.deps.uptimeMs();
     const mustWait =
       cannotRun || ((ctx.listening & INTEREST.locks) !== 0 && executor.locks.blocksCommand(command, args));
     let isRecorded = false;
     if (refusal !== null) reply.error(refusal);
     else if (mustWait) executor.publishBackground();
     else isRecorded = this.run(command);
-    const ranMs = this.uptimeMs() - began;
+    const ranMs = this.deps.uptimeMs() - began;
     const own: number[] = [];
     for (let i = 0; i < ctx.commandShards.count; i++) own.push(ctx.commandShards.ids[i]);
     const isGone = queues.drop(request, WAITERS_PER_STEP);
-    this.outgoing.push({
+    this.deps.outgoing.push({
       worker: who.worker,
       sessionId: who.sessionId,
       ticket: who.ticket,
@@ -303,7 +298,7 @@ export class ReadyKeys {
    */
   private refuse(command: Command): string | null {
     if (command.isWrite && (this.ctx.process[PROCESS.state] & STATE.readOnly) !== 0) return ROLE_CHANGED;
-    const user = this.users.withNumber(this.clients.userNumber(this.who.record));
+    const user = this.deps.users.withNumber(this.deps.clients.userNumber(this.who.record));
     return user === null || user.isUnrestricted ? null : refuseRemotely(user, command, this.args, this.who.db);
   }
 
@@ -312,10 +307,10 @@ export class ReadyKeys {
    * If a latch is busy, flags the command's shards in `needed` and returns false.
    */
   private latchFor(command: Command): boolean {
-    const { executor, latched } = this;
+    const { executor, latched, wanted } = this;
     const { commandShards } = this.ctx;
     const before = latched.shards.count;
-    let count = 0;
+    wanted.count = 0;
     for (let i = 0; i < commandShards.count; i++) {
       const shard = commandShards.ids[i];
       if (!latched.has(shard)) {
@@ -327,9 +322,9 @@ export class ReadyKeys {
         }
         executor.batch.touch(shard);
       }
-      commandShards.ids[count++] = shard;
+      wanted.add(shard);
     }
-    commandShards.count = count;
+    executor.router.selectShards(wanted);
     return true;
   }
 
@@ -361,7 +356,7 @@ export class ReadyKeys {
   /** Sets or clears INTEREST.settling of the latched shards. */
   private updateSettling(): void {
     const { unsettledShards, settling, ctx } = this;
-    for (let shard = 0; shard < this.shards; shard++) {
+    for (let shard = 0; shard < ctx.shards; shard++) {
       if (!this.latched.has(shard)) continue;
       const is = unsettledShards.includes(shard) ? 1 : 0;
       if (is === settling[shard]) continue;
@@ -383,13 +378,14 @@ export class ReadyKeys {
    * then be woken. With `mayPrioritize` it may request priority after several failures (rule "wait without latches").
    */
   settle(mayPrioritize: boolean): boolean {
-    const { ctx, executor, needed, settling } = this;
-    ctx.commandShards.select((shard) => needed[shard] !== 0 || settling[shard] !== 0);
+    const { ctx, executor, needed, settling, wanted } = this;
+    wanted.select((shard) => needed[shard] !== 0 || settling[shard] !== 0);
     const priority = mayPrioritize && ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
-    if (!executor.latching.acquireWaiting(ctx.commandShards, priority)) return false;
+    if (!executor.latching.acquireWaiting(wanted, priority)) return false;
     this.attempts = 0;
-    for (const shard of ctx.commandShards) executor.batch.touch(shard);
-    executor.time.batchClockMs = this.nowMs();
+    for (const shard of wanted) executor.batch.touch(shard);
+    executor.router.selectShards(wanted);
+    executor.time.batchClockMs = this.deps.nowMs();
     ctx.beginBackground(0, executor.time.enter(), false);
     for (const shard of this.unsettledShards) this.readyShards.push(shard);
     for (const entry of this.unsettledEntries) this.readyEntries.push(entry);

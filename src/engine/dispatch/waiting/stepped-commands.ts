@@ -78,7 +78,7 @@ export class StepRun {
   private latchedStep(db: number, gateBits: number, attempt: Attempt): ExecutionResult {
     const { executor, command } = this;
     const { ctx } = executor;
-    ctx.commandShards.setOne(this.shard);
+    executor.router.selectShard(this.shard);
     if (command.spec.sharesSteps) {
       const shared = executor.latching.acquireShared(ctx.commandShards, gateBits, attempt);
       if (shared === GATE || (shared === DONE && this.sharedStep(db))) return shared;
@@ -86,8 +86,7 @@ export class StepRun {
     }
     const acquired = executor.latching.acquire(ctx.commandShards, command.isWrite, gateBits, attempt);
     if (acquired !== DONE) return acquired;
-    const result = executor.beginExclusive(command, this.args, ctx.reply, db, true);
-    ctx.writes = command.isWrite;
+    const result = executor.beginCommand(command, this.args, ctx.reply, db, true, false) as ExecutionResult;
     if (result === DONE) this.runOperation();
     executor.latched.release();
     return result;
@@ -97,10 +96,10 @@ export class StepRun {
    * Runs a step under the shared latch, then releases the latch. Returns false if the step needs an exclusive latch.
    */
   private sharedStep(db: number): boolean {
-    const { ctx, latched, sharedReads } = this.executor;
+    const { ctx, latched } = this.executor;
     const { arena } = ctx.spaces[this.shard];
     try {
-      if (!sharedReads.begin(this.args, ctx.reply, db, true)) return false;
+      if (this.executor.beginCommand(this.command, this.args, ctx.reply, db, true, true) !== DONE) return false;
       arena.isReadOnly = true;
       this.next();
       return true;

@@ -135,9 +135,9 @@ export class CopyRun {
     const { command, args, db, noTouch } = this.call;
     let outcome: ExecutionResult | typeof MORE;
     try {
-      // Release the own key lock during each step, so that `beginExclusive` sees only the locks of other commands.
+      // Release the own key lock during each step, so that `beginCommand` sees only the locks of other commands.
       this.unlock();
-      outcome = executor.beginExclusive(command, args, reply, db, noTouch);
+      outcome = executor.beginCommand(command, args, reply, db, noTouch, false) as ExecutionResult;
       if (outcome === DONE && !this.plan()) return this.runHandler();
       const error = outcome === DONE ? this.work() : null;
       if (error !== null || (this.build !== null && !this.relock())) {
@@ -214,8 +214,7 @@ export class CopyRun {
     const { command, args } = this.call;
     const copy: SteppedCopy = { bytes: this.exemptBytes, parts: this.parts?.count ?? 0 };
     this.exempt(-this.exemptBytes);
-    executor.shown.touchCommand(command, args);
-    executor.runAndPublish(command, args, reply, false, { build, stepsResult: build === null ? undefined : copy });
+    executor.runAlone(command, args, reply, { build, stepsResult: build === null ? undefined : copy }, false);
     this.closeDestination(copy.parts > 0 && this.ctx.dirty > 0);
     executor.latched.release();
     return DONE;

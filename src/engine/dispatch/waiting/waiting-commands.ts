@@ -27,14 +27,13 @@ import {
 } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import { flagsWithScript } from '../atomic/script-flags.ts';
 import { execRefused } from '../atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, type WaitingRead, waitingAttempt } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { type CommandStrategies, isStepped, Progress, SESSION } from '../command-strategies.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
-import { type GateFacts, isPaused, isPostponed, refuseByFlags, refuseByState, withoutRoleBits } from '../gate.ts';
+import { checkState, type GateFacts, gateFlags, isPostponed, withoutRoleBits } from '../gate.ts';
 import type { Evictor } from '../memory/evictor.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
 import { refuseByRights } from '../rights.ts';
@@ -55,8 +54,6 @@ interface WaitingCommand extends WaitingRead {
   attempts: number;
   /** The command's execution time so far, excluding time spent waiting. */
   spentMs: number;
-  /** True if the gate rejected the command after it had waited. */
-  isRefused: boolean;
   /** See CommandLatches.beginWait. */
   waitBeganMs: number;
   /** True while the command waits for snapshot memory and is counted as a throttled write in INFO. */
@@ -82,15 +79,6 @@ export interface WaitingCommandsDeps {
   dispatchAgain: (session: Session, args: Args) => void;
   /** This thread's counters. */
   counters: Float64Array;
-}
-
-/**
- * Returns the gate's error for a waiting command, or null. maxmemory is checked only before a payload build starts, so
- * that the partly built value does not cause its own command to be rejected.
- */
-function refuseWaiting({ command, progress }: WaitingCommand, facts: GateFacts, bits: number): string | null {
-  if (progress.build === null) return refuseByState(command, facts, bits);
-  return refuseByFlags(command.flagBits & ~FLAG.denyoom, facts, bits);
 }
 
 /** One worker's queue of waiting commands. `add` copies the arguments, so the input buffer may be reused. */
@@ -130,7 +118,6 @@ export class WaitingCommands {
       attempts: 0,
       needsExclusive: false,
       spentMs: 0,
-      isRefused: false,
       waitBeganMs: latching.beginWait(),
       throttled: false,
       privates: large.detachPrivates(),
@@ -246,17 +233,12 @@ export class WaitingCommands {
   /** Prepares a command for its next attempt. */
   private keepWaiting(item: WaitingCommand, bits: number): void {
     const { large, latching } = this.deps.executor;
-    const postpones = item.progress.steps === null && isPostponed(this.flagsOf(item), bits);
+    const postpones =
+      item.progress.steps === null && isPostponed(gateFlags(item.session, item.command, item.args), bits);
     item.privates = large.detachPrivates();
     item.waitBeganMs = latching.beginWait();
     item.session.park(postpones);
     if (postpones) item.session.peer?.waits();
-  }
-
-  /** Returns the flags that the gate checks. Those of a script or an EXEC depend on its contents. */
-  private flagsOf({ session, command, args }: WaitingCommand): number {
-    const transaction = command.runsTransaction ? session.multi : null;
-    return transaction?.gateFlags(command) ?? flagsWithScript(this.deps.server.scripting, command, args);
   }
 
   private abandon(item: WaitingCommand): void {
@@ -286,33 +268,26 @@ export class WaitingCommands {
   }
 
   /**
-   * Repeats the gate checks and runs the command. Returns the same results as `Executor.execute`, or RETRY if the
-   * command must be dispatched again. `waitsForPlacement` is true if the placement delays the command.
+   * Repeats the gate checks and runs the command. Returns the same results as `Executor.execute`, the gate's error, or
+   * RETRY if the command must be dispatched again. `waitsForPlacement` is true if the placement delays the command.
    */
   private run(
     item: WaitingCommand,
     bits: number,
     waitsForPlacement: boolean,
     confirm: Attempt['confirm'] = null,
-  ): CommandResult | typeof RETRY {
-    const { executor, reply, facts, server } = this.deps;
+  ): CommandResult | string | typeof RETRY {
+    const { facts, server } = this.deps;
+    const { session, command, args, progress } = item;
     server.users.sync();
-    const transaction = item.command.runsTransaction ? item.session.multi : null;
-    const flags = this.flagsOf(item);
     const state = waitsForPlacement ? withoutRoleBits(bits) : bits;
-    const refusal =
-      transaction === null
-        ? (this.refuseUser(item) ?? refuseWaiting(item, facts, state))
-        : refuseByFlags(flags, facts, state);
-    const mustPause = refusal === null && (waitsForPlacement || isPaused(flags, bits));
+    // maxmemory is checked only before a payload build starts, so that the partly built value does not cause its own
+    // command to be rejected.
+    const ignoredFlags = progress.build === null ? 0 : FLAG.denyoom;
+    const verdict = this.refuseUser(item) ?? checkState(session, command, args, facts, state, ignoredFlags);
+    if (typeof verdict === 'string') return command.runsTransaction ? execRefused(verdict) : verdict;
+    const mustPause = waitsForPlacement || verdict === BUSY;
     this.setThrottled(item, mustPause && (bits & STATE.snapshotFull) !== 0);
-    if (refusal !== null) {
-      item.isRefused = true;
-      executor.ctx.large.dropPrivates();
-      reply.error(transaction === null ? refusal : execRefused(refusal));
-      if (transaction !== null) item.session.leave();
-      return DONE;
-    }
     // No wake-up needs to be requested, because the end of the pause wakes this thread.
     if (mustPause) {
       // A failover or a shutdown pauses writes, and then waits until no key is locked.
@@ -359,7 +334,9 @@ export class WaitingCommands {
    * commands itself.
    */
   private refuseUser({ session, command, args }: WaitingCommand): string | null {
-    return session.user.isUnrestricted ? null : refuseByRights(session, command, args);
+    return session.user.isUnrestricted || (command.runsTransaction && session.multi !== null)
+      ? null
+      : refuseByRights(session, command, args);
   }
 
   private setThrottled(item: WaitingCommand, throttled: boolean): void {
@@ -374,12 +351,11 @@ export class WaitingCommands {
 
   /** Delivers the reply, which begins at `start` of the reply buffer. */
   private answer(item: WaitingCommand, start: number, isErrorCounted: boolean): void {
-    const { session, command, args, spentMs, isRefused } = item;
+    const { session, command, args, spentMs } = item;
     const { reply, replies, calls } = this.deps;
     if (session.blocked !== null) return session.peer?.waits();
     if (session.isDeferred) return;
-    if (isRefused) calls.countRejection(command, reply, start);
-    else calls.endParkedCall(session, command, args, reply, start, spentMs, CALLER.client, isErrorCounted);
+    calls.endParkedCall(session, command, args, reply, start, spentMs, CALLER.client, isErrorCounted);
     replies.finish(session, command, start);
     // The rest of a spliced reply comes from other threads.
     if (session.spliced === null) replies.complete(session, start);

@@ -151,7 +151,7 @@ export class SlotGate {
    * queued, and sends most ASK replies without waiting.
    */
   private peek(session: Session, command: CommandInfo, args: Args): AdmissionResult {
-    if (!this.executor.latching.tryShard(this.keys.shard, true)) return CONFIRM;
+    if (!this.executor.tryShard(this.keys.shard, true)) return CONFIRM;
     const verdict = this.admitKeys(session, command, args, this.executor.time.enter());
     this.executor.latched.release();
     return typeof verdict === 'string' ? verdict : CONFIRM;

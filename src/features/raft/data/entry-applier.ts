@@ -21,6 +21,7 @@ import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import { ShardList } from '../../../storage/shard/shard-list.ts';
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { OPEN_PARTS, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { BadEntryError, type EntryPart, partsOfEntry, timeOfEntry } from '../data-entry.ts';
@@ -43,6 +44,8 @@ export class EntryApplier {
   private builds: Map<number, PayloadBuild> | null = null;
   /** The parts of values whose end records are still to come, by shard. */
   private readonly collectors = new Map<number, PartCollector>();
+  /** The shards of the log entry that is being applied. */
+  private readonly wanted: ShardList;
   private readonly pipeline: PipelineReader;
   private readonly reader = new RequestReader();
   private readonly reply = new ReplyWriter();
@@ -57,6 +60,7 @@ export class EntryApplier {
     this.onBadRecord = onBadRecord;
     const { commands } = executor;
     this.executor = executor;
+    this.wanted = new ShardList(executor.ctx.shards);
     this.pipeline = new PipelineReader(executor, { lookup: (args) => commands.lookupOwn(args) });
     this.applier = new RecordApplier(executor, FROM_LOG);
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
@@ -135,13 +139,12 @@ export class EntryApplier {
    * busy; the thread is woken later. `priority` has the same meaning as in an Attempt.
    */
   apply(entry: Buffer, shards: ShardRange, nowMs: number, priority = false): boolean {
-    const { executor } = this;
-    const { ctx, latching } = executor;
+    const { executor, wanted } = this;
     const parts = this.partsOf(entry)?.filter(({ shard }) => shard >= shards.first && shard < shards.end);
     if (parts === undefined) return true;
-    ctx.commandShards.count = 0;
-    for (const { shard } of parts) ctx.commandShards.add(shard);
-    if (!latching.acquireWaiting(ctx.commandShards, priority)) return false;
+    wanted.count = 0;
+    for (const { shard } of parts) wanted.add(shard);
+    if (!executor.latching.acquireWaiting(wanted, priority)) return false;
     this.applier.beginHeld(this.reply, this.enterShards(timeOfEntry(entry), shards, nowMs));
     try {
       for (const part of parts) this.applyPart(part, part.records.byteOffset - entry.byteOffset);
@@ -165,9 +168,9 @@ export class EntryApplier {
     const offsetMs = Math.min(Math.max(leaderMs - nowMs, 0), MAX_AHEAD_MS);
     for (let shard = first; shard < end; shard++) f64s[shard][SHARD_F64.leaderOffsetMs] = offsetMs;
     executor.time.batchClockMs = nowMs;
-    const shardsMs = executor.time.enter();
+    const shardsMs = executor.time.enter(this.wanted);
     const entryMs = Math.min(leaderMs, executor.time.batchClockMs + offsetMs);
-    for (const shard of ctx.commandShards) {
+    for (const shard of this.wanted) {
       const f64 = f64s[shard];
       f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], entryMs);
     }
@@ -186,7 +189,6 @@ export class EntryApplier {
   }
 
   private release(): void {
-    this.executor.ctx.commandShards.copy(this.executor.latched.shards);
     this.executor.publish();
     this.executor.latched.release();
   }

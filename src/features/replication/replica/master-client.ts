@@ -54,7 +54,7 @@ export class MasterClient {
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
       executor,
-      hold: dispatcher.pipelineBatch.runner,
+      batch: dispatcher.batch,
       copies: dispatcher.copies,
       strategies: dispatcher.strategies,
       calls: dispatcher.calls,

@@ -20,7 +20,7 @@ import { BUSY, DONE, type ExecutionResult, GATE } from '../../../engine/api/sess
 import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
-import { EXCLUSIVE } from '../../../engine/dispatch/batch-plan.ts';
+import { fitsBatch } from '../../../engine/dispatch/batch-plan.ts';
 import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
 import {
   type CommandStrategies,
@@ -32,9 +32,8 @@ import {
   TRANSACTION,
 } from '../../../engine/dispatch/command-strategies.ts';
 import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { fitsBatch } from '../../../engine/dispatch/gate.ts';
 import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
-import type { PipelineBatchRunner } from '../../../engine/dispatch/pipeline-batch-runner.ts';
+import type { PipelineBatch } from '../../../engine/dispatch/pipeline-batch.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
 import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
 import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copies.ts';
@@ -81,7 +80,7 @@ function writesDatabase(command: Command): boolean {
 
 export interface MasterCommandsDeps {
   readonly executor: Executor;
-  readonly hold: PipelineBatchRunner;
+  readonly batch: PipelineBatch;
   readonly copies: SteppedCopies;
   readonly strategies: CommandStrategies;
   readonly calls: CallStatistics;
@@ -244,28 +243,32 @@ export class MasterCommands implements MasterClientState {
    * before the release. Returns the index of the next command, or `from` if that command must run alone.
    */
   private runBatch(from: number, input: Buffer, bits: number): number {
-    const { executor, hold, calls, log, session } = this.deps;
+    const { executor, batch, calls, log, session } = this.deps;
     const { pipeline, errors } = this;
     const { commands, args, ends, count } = pipeline;
     if (session.multi !== null || !calls.allowsBatches) return from;
     let end = from;
-    while (end < count && fitsBatch(commands[end], args[end], MAX_BATCHED_BYTES)) end++;
+    while (
+      end < count &&
+      fitsBatch(commands[end], args[end], MAX_BATCHED_BYTES) &&
+      commands[end]!.arityFits(args[end].count)
+    )
+      end++;
     if (end === from) return from;
-    hold.plan.selectExclusive(pipeline, from, end);
-    if (!hold.begin(session, args[from], EXCLUSIVE, bits)) return from;
+    batch.plan.selectExclusive(pipeline, from, end);
+    if (!batch.acquire(session, pipeline, bits)) return from;
     let next = from;
     // Do not batch if clients are blocked on these shards: a blocked client must not be served before the command that
     // unblocks it is in the replication stream.
     if ((executor.ctx.listening & INTEREST.waiters) === 0) {
       // Do not append effect records to the replication stream; the master's original bytes are appended below.
       executor.ctx.records.follow(false);
-      next = hold.run(session, pipeline, Number.POSITIVE_INFINITY);
-      errors.checkReply(commands[next - 1]!, hold.lastReplyAt);
+      next = batch.runInOrder(session, pipeline, Number.POSITIVE_INFINITY);
+      errors.checkReply(commands[next - 1]!, batch.lastReplyAt);
       const applied = errors.hasStopped ? next - 1 : next;
       if (applied > from) log.appendFromMaster(input, this.pos, ends[applied - 1], session.db);
     }
-    hold.release();
-    hold.end(session, pipeline, next);
+    batch.finish(session, pipeline, next);
     return next;
   }
 

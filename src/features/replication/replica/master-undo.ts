@@ -7,7 +7,6 @@ import type { Transaction } from '../../../engine/api/session/transaction.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { BatchUndo } from '../../../engine/dispatch/atomic/batch-undo.ts';
 import type { TransactionGuard } from '../../../engine/dispatch/attempt.ts';
-import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
 
@@ -18,7 +17,6 @@ export class MasterUndo implements TransactionGuard {
   private readonly deps: MasterCommandsDeps;
   private readonly errors: MasterErrors;
   private readonly shards: BatchUndo;
-  private changes = 0;
   /**
    * The function libraries before the transaction, saved separately because they are not stored in the shards. Null if
    * the transaction does not change them.
@@ -32,9 +30,8 @@ export class MasterUndo implements TransactionGuard {
   }
 
   begin({ commands }: Transaction): void {
-    const { executor, scripting } = this.deps;
+    const { scripting } = this.deps;
     this.shards.begin();
-    this.changes = executor.ctx.counters[COUNTER.changes];
     this.libraries = commands.some(changesLibraries) ? scripting.store.libraryPayloads() : null;
   }
 
@@ -52,7 +49,6 @@ export class MasterUndo implements TransactionGuard {
     const { executor, scripting } = this.deps;
     executor.large.dropReplies();
     this.shards.undo();
-    executor.ctx.counters[COUNTER.changes] = this.changes;
     if (this.libraries === null) return;
     scripting.store.flushLibraries();
     for (const code of this.libraries) scripting.storeLibrary(code);

@@ -74,8 +74,8 @@ export class RecordedScripts implements ScriptHost {
   /** Runs EVAL, EVALSHA or FCALL. Returns false if a latch is busy; the caller must then retry. */
   run(command: Command, args: Args, db: number, reply: ReplyWriter, gateBits: number): boolean {
     const { atomicBatch, session, executor } = this;
-    atomicBatch.beginCollecting();
-    for (let shard = 0; shard < executor.ctx.shards; shard++) atomicBatch.collectShard(shard);
+    atomicBatch.collected.clear();
+    for (let shard = 0; shard < executor.ctx.shards; shard++) atomicBatch.collected.add(shard);
     if (atomicBatch.latchCollected(reply, true, gateBits, FIRST_ATTEMPT) !== DONE) return false;
     session.db = db;
     const mark = reply.mark();

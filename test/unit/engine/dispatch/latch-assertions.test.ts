@@ -3,12 +3,13 @@
 import { expect, test, vi } from 'vitest';
 import { DONE } from '../../../../src/engine/api/session/verdict.ts';
 import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
+import { ShardList } from '../../../../src/storage/shard/shard-list.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 test.each<[string, (executor: Executor) => unknown]>([
   ['sets the time of shard 0 without its latch', ({ latching }) => vi.spyOn(latching, 'acquire').mockReturnValue(DONE)],
   ['runs without the latch', ({ latched }) => vi.spyOn(latched.latches[1], 'tryAcquire').mockReturnValue(true)],
-  ['under the shared latch', ({ latching }) => (latching.acquireSpinning = latching['shareIfFree'])],
+  ['under the shared latch', shareAlways],
   ['held after a command', ({ latched }) => vi.spyOn(latched, 'release').mockReturnValue()],
   ['held while a command acquires', ({ latched }) => latched.latches[0].tryAcquire()],
   ['session is still set after a command', ({ ctx }) => vi.spyOn(ctx, 'exit').mockReturnValue()],
@@ -32,13 +33,19 @@ test.each<[string, (executor: Executor) => unknown]>([
   expect(violations[0]).toContain(text);
 });
 
+function shareAlways({ latching }: Executor): void {
+  const acquire = latching.acquireSpinning.bind(latching);
+  latching.acquireSpinning = (wanted) => acquire(wanted, true);
+}
+
 /** Makes the router select `shards` for every command, whichever shards its keys are in. */
-function changeRoute({ router, ctx }: Executor, shards: number[]): void {
+function changeRoute({ router }: Executor, shards: number[]): void {
   const route = router.route.bind(router);
   router.route = (...call) => {
     const outcome = route(...call);
-    ctx.commandShards.ids.set(shards);
-    ctx.commandShards.count = shards.length;
+    const list = new ShardList(2);
+    for (const shard of shards) list.add(shard);
+    router.selectShards(list);
     return outcome;
   };
 }

@@ -55,7 +55,7 @@ export function runPipeline(
   for (let pos = 0; pos < input.length; pos = pipeline.ends[pipeline.count - 1]) {
     pipeline.read(reader, input, pos, input.length, session.db);
     for (let i = 0; i < pipeline.count; ) {
-      const ran = dispatcher.pipelineBatch.run(session, pipeline, i, NO_LIMIT);
+      const ran = dispatcher.dispatchBatch(session, pipeline, i, NO_LIMIT);
       if (ran === 0) dispatcher.dispatchCommand(session, pipeline.commands[i], pipeline.args[i]);
       if (session.parked) return batched;
       batched += ran;
@@ -108,7 +108,7 @@ export class Pipelines {
     const input = Buffer.concat(commands.map(frame));
     const pipeline = readerOf(executor);
     pipeline.read(Object.assign(new RequestReader(), { authenticated: true }), input, 0, input.length, session.db);
-    return dispatcher.pipelineBatch.run(session, pipeline, 0, stopAt);
+    return dispatcher.dispatchBatch(session, pipeline, 0, stopAt);
   }
 
   /**

@@ -116,7 +116,7 @@ describe('a master', () => {
     const { executor } = worker;
     expect(executor.time.advance(0, rig.nowMs + HOUR)).toBe(rig.nowMs);
     executor.time.batchClockMs = rig.nowMs + HOUR;
-    executor.latching.tryShard(0);
+    executor.tryShard(0);
     expect(executor.time.enter()).toBe(rig.nowMs);
     executor.latched.release();
     expect(send('GET', a)).toBe(V);

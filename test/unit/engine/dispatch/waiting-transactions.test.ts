@@ -109,8 +109,8 @@ test('a running batch can take more latches if they are free and their shards ar
     return list;
   };
   executor.time.batchClockMs = rig.nowMs;
-  atomicBatch.beginCollecting();
-  atomicBatch.collectShard(0);
+  atomicBatch.collected.clear();
+  atomicBatch.collected.add(0);
   expect(atomicBatch.latchCollected(reply, true, 0, FIRST_ATTEMPT)).toBe(DONE);
   expect([run(0), run(1)]).toEqual([DONE, NEEDS_LATCHES]);
   rig.outside.latches[2].tryAcquire();
@@ -138,8 +138,8 @@ test('the confirm callback of an atomic batch sees the shards of the batch, not 
     seen = [...executor.ctx.commandShards];
     return false;
   };
-  atomicBatch.beginCollecting();
-  atomicBatch.collectShard(1);
+  atomicBatch.collected.clear();
+  atomicBatch.collected.add(1);
   executor.router.route(COMMANDS.byName('dbsize')!, Args.of('dbsize'), 0);
   atomicBatch.latchCollected(reply, true, 0, { ...FIRST_ATTEMPT, confirm });
   expect(seen).toEqual([1]);

@@ -40,7 +40,7 @@ class TimedServer extends InProcess {
     const input = Buffer.from(commands.map((words) => frameText(words)).join(''));
     executor.time.batchClockMs = this.nowMs;
     pipeline.read(new RequestReader(), input, 0, input.length, 0);
-    expect(dispatcher.pipelineBatch.run(this.session, pipeline, 0, Infinity)).toBe(commands.length);
+    expect(dispatcher.dispatchBatch(this.session, pipeline, 0, Infinity)).toBe(commands.length);
     executor.batch.clear();
     reply.rewind(0);
   }

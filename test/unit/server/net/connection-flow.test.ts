@@ -119,7 +119,7 @@ class World {
       dispatcher: {
         dispatchCommand: (_: Session, __: unknown, args: Args) => this.dispatch(args, reply),
         // Each command runs separately.
-        pipelineBatch: { run: () => 0 },
+        dispatchBatch: () => 0,
         publish() {},
       } as unknown as Dispatcher,
       outbox,

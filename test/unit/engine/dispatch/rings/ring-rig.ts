@@ -47,7 +47,7 @@ export function sendPipeline(worker: RigWorker, client: RigClient, line: string)
   pipeline.read(reader, input, 0, input.length, client.session.db);
   executor.time.batchClockMs = server.nowMs();
   for (let i = 0, ran = 1; ran > 0 && i < pipeline.count; i += ran)
-    ran = dispatcher.pipelineBatch.run(client.session, pipeline, i, Number.POSITIVE_INFINITY);
+    ran = dispatcher.dispatchBatch(client.session, pipeline, i, Number.POSITIVE_INFINITY);
   client.shown = worker.shown();
   client.positions = worker.takeTouched();
   const text = reply.isTruncated ? null : reply.buf.toString('latin1', 0, reply.pos);
