@@ -99,6 +99,7 @@ export const CLIENT_SUBCOMMANDS: CommandSpec[] = [
     'Executes the next request at most once, even if it is retried.',
     clientOnce,
     {
+      guardsNextRequest: true,
       arguments: [text('session'), integer('number')],
       duringMulti: 'runs',
     },

@@ -53,7 +53,13 @@ function unreachableHandler(): void {
   throw new Error('script commands must be executed by the dispatcher, not by their handler');
 }
 
-function scriptRunner(name: string, since: string, what: string, first: string, notes: string | null): CommandSpec {
+function scriptRunner(
+  name: string,
+  since: string,
+  what: string,
+  first: NonNullable<CommandSpec['runsScript']>,
+  notes: string | null,
+): CommandSpec {
   const readsOnly = name.endsWith('_ro');
   const keyFlags: KeyFlag[] = readsOnly ? ['RO', 'access'] : ['RW', 'access', 'update'];
   const find = { kind: 'keynum', keynumIndex: 0, firstKey: 1, step: 1 } as const;
@@ -68,7 +74,7 @@ function scriptRunner(name: string, since: string, what: string, first: string, 
       complexity: 'Depends on the script.',
       arguments: [text(first), integer('numkeys'), optional(several(keyArgument())), optional(several(text('arg')))],
       runsOnClientThread: true,
-      runsScript: true,
+      runsScript: first,
       session: unreachableHandler,
     },
   );

@@ -123,7 +123,7 @@ export function refuseToSubscriber(session: Session, command: CommandInfo): stri
  * replication stream, and only acknowledgements may come back.
  */
 export function refuseToStreamReader(command: CommandInfo): string | null {
-  if (command.fullName === 'replconf') return null;
+  if (command.spec.forStreamReaders) return null;
   return !command.hasDataHandler
     ? 'ERR Replica can only send REPLCONF'
     : "ERR Replica can't interact with the keyspace";

@@ -53,6 +53,7 @@ export const REPLICATION_COMMANDS: CommandSpec[] = [
   }),
   command('sync', '1.0.0', 1, LINK, 'Starts replication; sent by old replicas.', sync),
   command('replconf', '3.0.0', -1, REPORTS, 'Configures the replication link; sent by replicas.', replconf, {
+    forStreamReaders: true,
     docFlags: ['syscmd'],
   }),
   waiter('wait', '3.0.0', 3, ['blocking'], [], {

@@ -100,7 +100,7 @@ export abstract class CommandInfo {
     this.lastKey = keys.last;
     this.keyStep = keys.step;
     this.runsOnClientThread = spec.runsOnClientThread === true;
-    this.isScript = spec.runsScript === true;
+    this.isScript = spec.runsScript !== undefined;
     this.runsTransaction = spec.runsTransaction === true;
     this.keepsCachingChoice = (parent?.spec ?? spec).keepsCachingChoice === true;
     this.firstValue = spec.storedValues?.first ?? 0;

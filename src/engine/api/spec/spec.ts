@@ -229,8 +229,11 @@ export interface CommandFacts {
    * (MIGRATE).
    */
   movesKeys?: true;
-  /** The command runs a script (EVAL, FCALL). The dispatcher executes it as an operation of several commands. */
-  runsScript?: true;
+  /**
+   * The command runs a script (EVAL, FCALL), and its first argument is the script's source, its SHA-1 digest, or the
+   * name of a function. The dispatcher executes the script as an operation of several commands.
+   */
+  runsScript?: 'script' | 'sha1' | 'function';
   /** The command begins a transaction (MULTI). */
   opensTransaction?: true;
   /** The command runs the commands queued since MULTI (EXEC). */
@@ -247,6 +250,10 @@ export interface CommandFacts {
   duringScript?: true;
   /** RESP2 clients may send the command while they have subscriptions. */
   forSubscribers?: true;
+  /** A client that reads the replication stream may send the command (REPLCONF). */
+  forStreamReaders?: true;
+  /** The next request must not run if this command is rejected (CLIENT ONCE). */
+  guardsNextRequest?: true;
   /**
    * While writes are rejected because of a disk error, the command replies with that error, because clients use it as a
    * health check (PING).

@@ -17,16 +17,16 @@ const NO_WRITES = 'no-writes';
 export function flagsWithScript(runtime: ScriptRuntime, command: CommandInfo, args: Args): number {
   const { isScript, flagBits } = command;
   if (!isScript || (flagBits & FLAG.may_replicate) === 0) return flagBits;
-  const isReadOnly = declaresNoWrites(runtime, command.spec.name, args);
+  const isReadOnly = declaresNoWrites(runtime, command, args);
   if (isReadOnly === undefined) return flagBits;
   return isReadOnly ? flagBits & ~FLAG.may_replicate : flagBits | FLAG.write;
 }
 
 /** Returns whether the script has the flag `no-writes`, or undefined if it declares no flags or does not exist. */
-function declaresNoWrites(runtime: ScriptRuntime, name: string, args: Args): boolean | undefined {
-  if (name === 'fcall') return runtime.libraries.find(args, 1)?.flags.includes(NO_WRITES);
+function declaresNoWrites(runtime: ScriptRuntime, { spec }: CommandInfo, args: Args): boolean | undefined {
+  if (spec.runsScript === 'function') return runtime.libraries.find(args, 1)?.flags.includes(NO_WRITES);
   const header =
-    name === 'evalsha'
+    spec.runsScript === 'sha1'
       ? runtime.headerOf(shaOfArgument(args, 1))
       : scriptHeader(args.buf.subarray(args.starts[1], args.ends[1]));
   return typeof header === 'object' && header.exists ? header.flags.includes(NO_WRITES) : undefined;

@@ -82,17 +82,6 @@ interface ScriptCall {
   crossesSlots: boolean;
 }
 
-/** The properties implied by the name of a script command, such as EVALSHA_RO or FCALL. */
-interface CallForm {
-  readonly isFunction: boolean;
-  readonly isSha: boolean;
-  readonly readsOnly: boolean;
-}
-
-function formOf({ spec: { name } }: Command): CallForm {
-  return { isFunction: name.startsWith('fcall'), isSha: name.startsWith('evalsha'), readsOnly: name.endsWith('_ro') };
-}
-
 function declaredSlot({ keys }: ScriptCall, { buf, starts, ends }: Args): number {
   return keys === 0 ? -1 : slotOf(buf, starts[FIRST_KEY], ends[FIRST_KEY]);
 }
@@ -117,8 +106,6 @@ export class Scripts implements ScriptHost {
   private readonly shasByDigits = new RecentNames(lowerCaseName);
   private readonly shasBySource = new RecentNames(scriptSha);
   private readonly recentKeys: RecentKeys;
-  /** The call forms, by command id. */
-  private readonly forms: CallForm[] = [];
 
   /** A hook that is called repeatedly while a script runs. */
   whileRunning: () => void = () => {};
@@ -271,7 +258,9 @@ export class Scripts implements ScriptHost {
   // ---- look-up
 
   private resolve(command: Command, args: Args): ScriptCall | string {
-    const { isFunction, isSha, readsOnly } = (this.forms[command.id] ??= formOf(command));
+    const isFunction = command.spec.runsScript === 'function';
+    const isSha = command.spec.runsScript === 'sha1';
+    const readsOnly = (command.flagBits & FLAG.readonly) !== 0;
     const known = isFunction ? this.runtime.libraries.prepare(args, 1) : null;
     if (typeof known === 'string') return known;
     if (isSha && args.length(1) !== SHA_DIGITS) return NO_SUCH_SCRIPT;

@@ -297,7 +297,7 @@ export class Transactions {
       const hasRun = rejection === undefined && this.runCommand(session, command, args, reply, admission);
       if (session.parked && reply.pos === start) {
         const position = start + executor.large.insertedBytes;
-        this.gaps.push({ position, isDeferred: command.fullName === 'migrate', answer: null });
+        this.gaps.push({ position, isDeferred: command.spec.movesKeys === true, answer: null });
       }
       if (hasRun && (command.isScript ? scripts.wrote : acknowledgesChange(executor.ctx, command)))
         this.changed.push(i - first);

@@ -20,6 +20,7 @@ import { ERR } from '../../api/errors.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import { mayWriteSomeKey } from '../../api/session/permission.ts';
 import type { Session } from '../../api/session/session.ts';
+import { FLAG } from '../../api/spec/spec.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
 
 export const NO_SESSION =
@@ -142,10 +143,10 @@ export class OnceRecord {
  */
 function digestOf(db: number, request: Iterable<[Command, Args]>): string {
   const hash = createHash('sha1').update(String(db));
-  for (const [{ fullName }, args] of request) {
+  for (const [{ fullName, spec, flagBits }, args] of request) {
     const bytesOf = (i: number): Buffer => args.buf.subarray(args.starts[i], args.ends[i]);
-    const sha =
-      fullName === 'eval' ? scriptSha(bytesOf(1)) : fullName === 'evalsha' ? args.textPrefix(1).toLowerCase() : null;
+    const form = (flagBits & FLAG.readonly) === 0 ? spec.runsScript : undefined;
+    const sha = form === 'script' ? scriptSha(bytesOf(1)) : form === 'sha1' ? args.textPrefix(1).toLowerCase() : null;
     hash.update(`*${sha ?? fullName}`);
     for (let i = sha === null ? 1 : 2; i < args.count; i++) hash.update(`$${args.length(i)} `).update(bytesOf(i));
   }

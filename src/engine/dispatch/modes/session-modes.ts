@@ -8,10 +8,10 @@
  */
 
 import type { Args } from '../../../resp/args.ts';
-import { parseInteger } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
+import { databaseAfter } from '../../api/session/permission.ts';
 import { BAD_ONCE, type Session } from '../../api/session/session.ts';
 import { BUSY, DONE, type ExecutionResult } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
@@ -254,7 +254,7 @@ export class SessionModes {
     const { router } = this.executor;
     let { db } = this.session;
     for (const [command, args] of this.commands()) {
-      if (command.fullName === 'select') db = this.selected(args) ?? db;
+      db = databaseAfter(this.session, command, args, db);
       const keys = command.isScript || usesKeys(command) ? router.keysOf(command, args) : 0;
       const isWritten = this.mayWrite(command, args);
       for (let i = 0; i < keys; i++) {
@@ -268,10 +268,5 @@ export class SessionModes {
       }
     }
     return true;
-  }
-
-  private selected(args: Args): number | null {
-    const db = parseInteger(args.buf, args.starts[1], args.ends[1]);
-    return db >= 0 && db < this.ctx.spaces[0].databases ? db : null;
   }
 }

@@ -81,7 +81,7 @@ export class CommandReplies {
     if (command?.runsTransaction) session.leave();
     else if (session.multi !== null) session.multi.aborted = true;
     session.consumeOnce(command);
-    if (command?.fullName === 'client|once') session.onceNumber = BAD_ONCE;
+    if (command?.spec.guardsNextRequest) session.onceNumber = BAD_ONCE;
     this.calls.countRejection(command, this.reply, start);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
     return ANSWERED;
