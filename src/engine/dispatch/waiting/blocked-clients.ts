@@ -52,6 +52,18 @@ export const ROLE_CHANGED =
 /** No timeout. */
 const NEVER_MS = Number.POSITIVE_INFINITY;
 
+export interface BlockedClientsDeps {
+  queues: readonly WaiterQueues[];
+  latches: readonly Latch[];
+  clients: ClientRecords;
+  /** This thread's worker number. */
+  worker: number;
+  nowMs: () => number;
+  /** Schedules a call of `expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
+  schedule: (atMs: number) => void;
+  cleanup: DeferredCleanup;
+}
+
 /** The dependencies that are constructed after BlockedClients, and are passed in through `attach`. */
 export interface BlockedAnswers {
   readonly executor: Executor;
@@ -75,11 +87,7 @@ export class BlockedClients implements WaitingClients {
   readonly queues: readonly WaiterQueues[];
   /** SERVED messages for clients that this thread has unblocked. They are sent at the end of the batch. */
   readonly outgoing: Served[] = [];
-  private readonly latches: readonly Latch[];
-  private readonly clients: ClientRecords;
-  private readonly worker: number;
-  private readonly nowMs: () => number;
-  private readonly schedule: (atMs: number) => void;
+  private readonly deps: BlockedClientsDeps;
   private answers: BlockedAnswers | null = null;
   /**
    * The blocked commands by session id. This includes clients that have disconnected, until their SERVED message
@@ -91,26 +99,10 @@ export class BlockedClients implements WaitingClients {
   private scheduledMs = NEVER_MS;
   /** The blocked commands that wait for journal positions (`awaited`). */
   private readonly awaitingJournals = new Set<BlockedCommand>();
-  private readonly cleanup: DeferredCleanup;
 
-  constructor(parts: {
-    queues: readonly WaiterQueues[];
-    latches: readonly Latch[];
-    clients: ClientRecords;
-    /** This thread's worker number. */
-    worker: number;
-    nowMs: () => number;
-    /** Schedules a call of `expire` at this monotonic ms or somewhat later; replaces the previous schedule. */
-    schedule: (atMs: number) => void;
-    cleanup: DeferredCleanup;
-  }) {
-    this.cleanup = parts.cleanup;
-    this.queues = parts.queues;
-    this.latches = parts.latches;
-    this.clients = parts.clients;
-    this.worker = parts.worker;
-    this.nowMs = parts.nowMs;
-    this.schedule = parts.schedule;
+  constructor(deps: BlockedClientsDeps) {
+    this.deps = deps;
+    this.queues = deps.queues;
   }
 
   attach(answers: BlockedAnswers): void {
@@ -153,12 +145,12 @@ export class BlockedClients implements WaitingClients {
   ): boolean {
     // Copy the arguments before the client is added to any queue, because the allocation can fail.
     const ownArgs = args.copyOwned();
-    const ticket = this.clients.newClaimTicket(session.record);
+    const ticket = this.deps.clients.newClaimTicket(session.record);
     const requests: ShardRequest[] = [];
     const who = this.requestOf(ctx, session, ticket);
     for (let arg = first; arg < first + keys; arg++) {
       if (this.waitFor(ctx, args, arg, kind, who, requests)) continue;
-      this.clients.claim(who.claimIndex, ticket);
+      this.deps.clients.claim(who.claimIndex, ticket);
       for (const { shard, request } of requests) this.queues[shard].drop(request);
       return false;
     }
@@ -172,12 +164,12 @@ export class BlockedClients implements WaitingClients {
       (resp === 3 ? REQUEST_OPTION.resp3 : 0) |
       (noTouch ? REQUEST_OPTION.noTouch : 0) |
       (ctx.reads !== null && ctx.reads.readerWorker >= 0 ? REQUEST_OPTION.tracks : 0);
-    const index = this.clients.claimIndex(record);
+    const index = this.deps.clients.claimIndex(record);
     const { executor, reply } = this.answers!;
     return {
       claimIndex: index,
       ticket,
-      worker: this.worker,
+      worker: this.deps.worker,
       rowId: lastRow,
       db: ctx.db,
       options,
@@ -221,7 +213,7 @@ export class BlockedClients implements WaitingClients {
       this.awaitSync(session, awaited.positions);
       if (awaited.areDurable()) return answer(reply);
     }
-    const ticket = this.clients.newClaimTicket(session.record);
+    const ticket = this.deps.clients.newClaimTicket(session.record);
     this.enter(session, args.copyOwned(), ticket, [], timeoutMs, answer, awaited);
   }
 
@@ -232,7 +224,7 @@ export class BlockedClients implements WaitingClients {
     unblocked: (session: Session, args: Args, reply: ReplyWriter) => void,
   ): void {
     const ownArgs = args.copyOwned();
-    const ticket = this.clients.newClaimTicket(session.record);
+    const ticket = this.deps.clients.newClaimTicket(session.record);
     this.enter(session, ownArgs, ticket, [], ms, (reply) => unblocked(session, ownArgs, reply), null, true);
   }
 
@@ -246,7 +238,7 @@ export class BlockedClients implements WaitingClients {
     awaited: AwaitedJournals | null,
     runsAgain = false,
   ): void {
-    const nowMs = this.nowMs();
+    const nowMs = this.deps.nowMs();
     const deadlineMs = timeoutMs === 0 ? NEVER_MS : nowMs + timeoutMs;
     const command = this.answers!.executor.commands.byId[session.lastCommand];
     const blocked = {
@@ -264,7 +256,7 @@ export class BlockedClients implements WaitingClients {
     };
     session.blocked = blocked;
     session.park();
-    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, true);
+    this.deps.clients.setFlag(session.record, CLIENT_FLAG.blocked, true);
     this.blocked.set(session.id, blocked);
     if (awaited !== null) this.awaitingJournals.add(blocked);
     if (deadlineMs === NEVER_MS) return;
@@ -276,21 +268,21 @@ export class BlockedClients implements WaitingClients {
     const { first } = this.deadlines;
     if (first === undefined || first.deadlineMs >= this.scheduledMs) return;
     this.scheduledMs = first.deadlineMs;
-    this.schedule(first.deadlineMs);
+    this.deps.schedule(first.deadlineMs);
   }
 
   // ---- unblocking by this thread
 
   /** Unblocks the clients whose timeout has elapsed. */
   expire(): void {
-    const now = this.nowMs();
+    const now = this.deps.nowMs();
     this.scheduledMs = NEVER_MS;
     for (let due = this.deadlines.first; due !== undefined && due.deadlineMs <= now; due = this.deadlines.first) {
       this.deadlines.remove(due);
       if (!this.claim(due)) continue;
       if (due.awaited?.areDurable() === false) due.session.server.ownCounters[COUNTER.waitTimeouts]++;
       if (due.runsAgain) this.runAgain(due);
-      else this.answer(due, due.timedOut, NO_COMMAND);
+      else this.answer(due, due.timedOut);
     }
     this.reschedule();
   }
@@ -298,12 +290,12 @@ export class BlockedClients implements WaitingClients {
   /** Runs the command again with the rest of its timeout. The client stays parked meanwhile, and may block anew. */
   private runAgain(blocked: BlockedCommand): void {
     const { session, command, args } = blocked;
-    this.deadlines.remove(blocked);
-    this.forget(blocked);
-    session.blocked = null;
-    if (session.peer === null) return;
-    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
-    this.answers!.runAgain(session, withHandlers(command), afterWaiting(command, args, this.nowMs() - blocked.sinceMs));
+    if (!this.end(blocked)) return;
+    this.answers!.runAgain(
+      session,
+      withHandlers(command),
+      afterWaiting(command, args, this.deps.nowMs() - blocked.sinceMs),
+    );
   }
 
   /** Unblocks the clients whose awaited journal positions are now durable. */
@@ -325,14 +317,12 @@ export class BlockedClients implements WaitingClients {
   }
 
   private endDurable(): void {
-    for (const blocked of this.awaitingJournals) {
-      if (blocked.awaited!.areDurable() && this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
-    }
+    for (const blocked of this.awaitingJournals) if (blocked.awaited!.areDurable()) this.endNow(blocked);
   }
 
   /** Unblocks a client that `blockUntil` blocked, without waiting for its timeout. */
   endNow(blocked: BlockedCommand): void {
-    if (this.claim(blocked)) this.answer(blocked, blocked.timedOut, NO_COMMAND);
+    if (this.claim(blocked)) this.answer(blocked, blocked.timedOut);
   }
 
   /**
@@ -340,7 +330,7 @@ export class BlockedClients implements WaitingClients {
    * SERVED message will arrive.
    */
   private claim({ session, ticket }: BlockedCommand): boolean {
-    return this.clients.claim(this.clients.claimIndex(session.record), ticket);
+    return this.deps.clients.claim(this.deps.clients.claimIndex(session.record), ticket);
   }
 
   /** Unblocks a client without sending a reply, on RESET or disconnect. */
@@ -356,6 +346,15 @@ export class BlockedClients implements WaitingClients {
     return true;
   }
 
+  /** Ends the wait of a client that has been claimed. Returns false if the client has disconnected. */
+  private end(blocked: BlockedCommand): boolean {
+    const { peer, record } = blocked.session;
+    this.detach(blocked);
+    this.forget(blocked);
+    if (peer !== null) this.deps.clients.setFlag(record, CLIENT_FLAG.blocked, false);
+    return peer !== null;
+  }
+
   private detach(blocked: BlockedCommand): void {
     blocked.session.blocked = null;
     this.deadlines.remove(blocked);
@@ -364,12 +363,12 @@ export class BlockedClients implements WaitingClients {
 
   private forget(blocked: BlockedCommand): void {
     this.blocked.delete(blocked.session.id);
-    if (blocked.requests.length > 0) this.cleanup.add(this.removeRequests(blocked.requests));
+    if (blocked.requests.length > 0) this.deps.cleanup.add(this.removeRequests(blocked.requests));
   }
 
   private *removeRequests(requests: readonly ShardRequest[]): CleanupSteps {
     for (const { shard, request } of requests) {
-      const latch = this.latches[shard];
+      const latch = this.deps.latches[shard];
       for (let isGone = false; !isGone; ) {
         while (!latchFor(latch)) yield false;
         isGone = this.queues[shard].drop(request, WAITERS_PER_STEP);
@@ -386,7 +385,7 @@ export class BlockedClients implements WaitingClients {
    * `record`, is not blocked.
    */
   unblock(record: number, id: number, withError: boolean): boolean {
-    const { clients } = this;
+    const { clients } = this.deps;
     const ticket = clients.claimTicket(record);
     // The ticket is read before the id, so if the record is reused in between, the ticket is stale and cannot claim the
     // new client.
@@ -407,7 +406,7 @@ export class BlockedClients implements WaitingClients {
   endWrites(): void {
     for (const blocked of [...this.blocked.values()])
       if ((blocked.command.isWrite || blocked.awaited !== null) && this.claim(blocked))
-        this.answer(blocked, (to) => to.error(ROLE_CHANGED), NO_COMMAND);
+        this.answer(blocked, (to) => to.error(ROLE_CHANGED));
   }
 
   /**
@@ -432,7 +431,7 @@ export class BlockedClients implements WaitingClients {
   endRefused(refuse: (blocked: BlockedCommand) => string | null): void {
     for (const blocked of [...this.blocked.values()]) {
       const error = blocked.requests.length === 0 ? null : refuse(blocked);
-      if (error !== null && this.claim(blocked)) this.answer(blocked, (to) => to.error(error), NO_COMMAND);
+      if (error !== null && this.claim(blocked)) this.answer(blocked, (to) => to.error(error));
     }
   }
 
@@ -446,8 +445,8 @@ export class BlockedClients implements WaitingClients {
     const { reply } = served;
     if (reply[0] === DENIED[0] && reply.subarray(0, DENIED.length).equals(DENIED)) this.logDenial(blocked);
     if (served.kind === SERVED_KIND.again) this.runAgain(blocked);
-    else if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut, NO_COMMAND);
-    else if (served.kind === SERVED_KIND.error) this.answer(blocked, (to) => to.error(UNBLOCKED), NO_COMMAND);
+    else if (served.kind === SERVED_KIND.timeout) this.answer(blocked, blocked.timedOut);
+    else if (served.kind === SERVED_KIND.error) this.answer(blocked, (to) => to.error(UNBLOCKED));
     else this.answer(blocked, (to) => (reply.length === 0 ? to.truncate(1) : to.raw(reply, 0, reply.length)), served);
   }
 
@@ -464,16 +463,11 @@ export class BlockedClients implements WaitingClients {
   private answer(
     blocked: BlockedCommand,
     write: (reply: ReplyWriter) => void,
-    { shards, wrote, recordShard, recordEnd, ranMs }: CommandOutcome,
+    { shards, wrote, recordShard, recordEnd, ranMs }: CommandOutcome = NO_COMMAND,
   ): void {
     const { session, command, args } = blocked;
     const { executor, reply, calls, replies } = this.answers!;
-    this.deadlines.remove(blocked);
-    this.awaitingJournals.delete(blocked);
-    this.forget(blocked);
-    session.blocked = null;
-    if (session.peer === null) return;
-    this.clients.setFlag(session.record, CLIENT_FLAG.blocked, false);
+    if (!this.end(blocked)) return;
     for (const shard of shards) executor.batch.touch(shard);
     // Even a timeout reveals that the keys were empty, so the reply must wait for their shards.
     for (const { shard } of blocked.requests) {
@@ -491,7 +485,7 @@ export class BlockedClients implements WaitingClients {
       reply.truncate(1);
     }
     calls.endParkedCall(session, command, args, reply, start, ranMs, CALLER.unblocked);
-    const late = { recordShard, recordEnd, waitedMs: this.nowMs() - blocked.sinceMs };
+    const late = { recordShard, recordEnd, waitedMs: this.deps.nowMs() - blocked.sinceMs };
     replies.finish(session, command, start, args, late, shards[0] ?? blocked.requests[0]?.shard ?? 0);
     reply.resp = kept;
     replies.complete(session, start);
