@@ -244,6 +244,11 @@ export function unsavedError(diskErrorText: string): string {
   return UNSAVED_DISK + diskErrorText + UNSAVED_CHANGE;
 }
 
+/** Returns the EXECABORT error for an EXEC that is itself rejected with the error `refusal`. */
+export function execRefused(refusal: string): string {
+  return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
+}
+
 /** Returns true if this command must wait for CLIENT PAUSE, a brief load, snapshot memory, or a shutdown. */
 export function isPaused(flagBits: number, bits: number): boolean {
   if ((bits & WAIT_BITS) === 0) return false;

@@ -31,7 +31,7 @@ import type { CallStatistics } from '../call-statistics.ts';
 import { runNestedSessionCommand } from '../command-failures.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
-import type { GateFacts } from '../gate.ts';
+import { execRefused, type GateFacts } from '../gate.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
 import { LATE_WRITE } from '../replies/reply-ledger.ts';
 import { refuseInExec } from '../rights.ts';
@@ -44,11 +44,6 @@ import type { Watches } from './watches.ts';
 const NO_BYTES = Buffer.alloc(0);
 
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
-
-/** Returns the EXECABORT error for an EXEC that is itself rejected with the error `refusal`. */
-export function execRefused(refusal: string): string {
-  return `EXECABORT Transaction discarded because of: ${refusal.replace(/^ERR /, '')}`;
-}
 
 /**
  * Returns true if the reply of the command that has just run in `ctx` acknowledges a change. A reply that delivers

@@ -13,13 +13,20 @@ import type { KeyVersions } from '../../api/records/key-versions.ts';
 import { type ReadView, ReadViewError } from '../../api/session/read-view.ts';
 import { keysWithSpecs } from '../../api/spec/command-keys.ts';
 import { FLAG, type KeySpec } from '../../api/spec/spec.ts';
-import type { Executor } from '../executor.ts';
+import type { ShardRouter } from '../shard-router.ts';
 
 export const ONLY_IN_EXEC = 'SNAPSHOT A connection with a snapshot can only write inside MULTI ... EXEC';
 export const UNNAMED_KEYS = 'SNAPSHOT A write on a snapshot must name all its keys';
 const UNDECLARED_KEY = 'SNAPSHOT A script on a snapshot must declare the keys that it writes';
 
 const isOnlyRead = (spec: KeySpec): boolean => spec.flags.includes('RO');
+
+/** The parts of the Executor that this class uses. */
+interface Executor {
+  readonly ctx: OperationContext;
+  readonly router: ShardRouter;
+  mutations(): number;
+}
 
 /** Wraps the handlers of data commands while snapshots or histories are in use. */
 export class VersionedCommands {

@@ -6,21 +6,21 @@
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
 import { REPLY_MODE } from '../../api/session/reply-mode.ts';
 import { BAD_ONCE, type ServerContext, type Session } from '../../api/session/session.ts';
 import { ANSWERED } from '../../api/session/verdict.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { hidesUserData, withoutArguments } from '../../stats/user-data.ts';
-import { execRefused } from '../atomic/transactions.ts';
 import type { CallStatistics } from '../call-statistics.ts';
-import type { Executor } from '../executor.ts';
+import { execRefused } from '../gate.ts';
 import type { BatchEffects } from './batch-effects.ts';
 import type { LateReply } from './reply-ledger.ts';
 
 export interface CommandRepliesDeps {
   server: ServerContext;
   reply: ReplyWriter;
-  executor: Executor;
+  executor: { readonly ctx: OperationContext; readonly batch: BatchEffects };
   calls: CallStatistics;
 }
 
@@ -30,7 +30,7 @@ export class CommandReplies {
   private readonly reply: ReplyWriter;
   private readonly batch: BatchEffects;
   private readonly calls: CallStatistics;
-  private readonly ctx: Executor['ctx'];
+  private readonly ctx: OperationContext;
 
   constructor(deps: CommandRepliesDeps) {
     this.server = deps.server;

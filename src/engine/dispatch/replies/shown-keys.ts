@@ -8,13 +8,13 @@
 
 import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
+import { POLICY } from '../../../storage/journal/journal-memory.ts';
 import type { Command } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { KeyChanges } from '../../api/records/key-changes.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { ShardRouter } from '../shard-router.ts';
 import { type BatchEffects, HEAD } from './batch-effects.ts';
-import { recordWaits } from './durability-waits.ts';
 
 /**
  * Stores the journal positions in BatchEffects. Call `touch` for each latched shard, and `record` after each command.
@@ -53,7 +53,19 @@ export class ShownKeys {
     for (let i = 0; i < ctx.commandShards.count; i++)
       batch.mark(ctx.commandShards.ids[i], this.atStart(ctx.commandShards.ids[i]));
     const keys = router.keysOf(command, args);
-    recordWaits(ctx, this.journals, command, args, router.keyArgs, keys, batch.waits);
+    const rules = ctx.rules!;
+    const showsAnyKey = keys <= 0 || (command.spec.readsUnnamedKeys?.(args) ?? null) !== null;
+    // The second database of MOVE and COPY can have a rule of its own.
+    if (showsAnyKey || (rules.hasDatabases && command.spec.otherDatabase !== undefined)) {
+      for (const shard of ctx.commandShards) batch.waits[shard] = 1;
+      return;
+    }
+    for (let i = 0; i < keys; i++) {
+      const arg = router.keyArgs[i];
+      const shard = ctx.shardOfArg[arg];
+      const policy = rules.policyOf(ctx.db, args.buf, args.starts[arg], args.ends[arg], this.journals[shard].policy);
+      if (policy === POLICY.always) batch.waits[shard] = 1;
+    }
   }
 
   /**

@@ -27,13 +27,12 @@ import {
 } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import { execRefused } from '../atomic/transactions.ts';
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, type WaitingRead, waitingAttempt } from '../attempt.ts';
 import type { CallStatistics } from '../call-statistics.ts';
 import { type CommandStrategies, isStepped, Progress, SESSION } from '../command-strategies.ts';
 import { CALLER } from '../command-timing.ts';
 import type { Executor } from '../executor.ts';
-import { checkState, type GateFacts, gateFlags, isPostponed, withoutRoleBits } from '../gate.ts';
+import { checkState, execRefused, type GateFacts, gateFlags, isPostponed, withoutRoleBits } from '../gate.ts';
 import type { Evictor } from '../memory/evictor.ts';
 import type { CommandReplies } from '../replies/command-replies.ts';
 import { refuseByRights } from '../rights.ts';
