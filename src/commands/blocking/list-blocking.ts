@@ -6,10 +6,11 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
+import { MultiPopRequest } from '../generic/multi-pop-request.ts';
 import { tailArgument } from '../lists/list-end.ts';
 import { moveElement } from '../lists/list-move.ts';
 import { MoveManyRequest, moveMany } from '../lists/list-move-many.ts';
-import { effectPop, PopManyRequest, popElements, replyPopped } from '../lists/list-remove.ts';
+import { effectPop, popElements, replyPopped } from '../lists/list-remove.ts';
 import { findForBlockedClient, mayWait, secondsArgument, waitForKeys } from './blocking.ts';
 
 /** Runs BLPOP and BRPOP. */
@@ -30,7 +31,7 @@ export function popFromList(ctx: CommandContext, args: Args, atTail: boolean, re
   else reply.nullArray();
 }
 
-const request = new PopManyRequest();
+const request = new MultiPopRequest('left', 'right');
 
 export function blmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!request.read(args, 2, reply)) return;

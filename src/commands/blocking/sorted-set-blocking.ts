@@ -4,7 +4,8 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
-import { effectPop, PopRequest, popElements, popForReply } from '../sorted-sets/sorted-set-pop.ts';
+import { MultiPopRequest } from '../generic/multi-pop-request.ts';
+import { effectPop, popElements, popForReply } from '../sorted-sets/sorted-set-pop.ts';
 import { findForBlockedClient, mayWait, secondsArgument, waitForKeys } from './blocking.ts';
 
 /** Runs BZPOPMIN and BZPOPMAX. */
@@ -25,17 +26,17 @@ export function popFromSortedSet(ctx: CommandContext, args: Args, isMax: boolean
   else reply.nullArray();
 }
 
-const request = new PopRequest();
+const request = new MultiPopRequest('min', 'max');
 
 export function bzmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!request.parse(args, 2, reply)) return;
+  if (!request.read(args, 2, reply)) return;
   const timeoutMs = secondsArgument(args, 1, ctx.nowMs, reply);
   if (Number.isNaN(timeoutMs)) return;
-  const { first, keys } = request;
-  for (let arg = first; arg < first + keys; arg++) {
+  const { firstKey, keys } = request;
+  for (let arg = firstKey; arg < firstKey + keys; arg++) {
     if (!findForBlockedClient(ctx, arg, TYPE_SORTED_SET, reply)) return;
     if (ctx.entry !== 0) return popForReply(ctx, args, arg, request, reply);
   }
-  if (mayWait(ctx)) waitForKeys(ctx, args, first, keys, WAITER_KIND.sortedSet, timeoutMs, reply);
+  if (mayWait(ctx)) waitForKeys(ctx, args, firstKey, keys, WAITER_KIND.sortedSet, timeoutMs, reply);
   else reply.nullArray();
 }

@@ -40,7 +40,7 @@ export class MoveManyRequest {
   read(args: Args, options: number, reply: ReplyWriter): boolean {
     const fromTail = tailArgument(args, 3);
     const toTail = tailArgument(args, 4);
-    if (fromTail === null || toTail === null) return replySyntaxError(reply);
+    if (fromTail === null || toTail === null) return reply.reject(ERR.SYNTAX, false);
     this.fromTail = fromTail;
     this.toTail = toTail;
     this.count = 1;
@@ -48,11 +48,11 @@ export class MoveManyRequest {
     if (args.count === options) return true;
     this.isExact = args.equalsIgnoreCase(options, 'exactly');
     if (args.count !== options + 3 || !(this.isExact || args.equalsIgnoreCase(options, 'count')))
-      return replySyntaxError(reply);
+      return reply.reject(ERR.SYNTAX, false);
     this.count = atLeastArgument(args, options + 1, 1, reply, 'ERR count should be greater than 0');
     if (Number.isNaN(this.count)) return false;
     const oneByOne = args.equalsIgnoreCase(options + 2, 'obo');
-    if (!oneByOne && !args.equalsIgnoreCase(options + 2, 'bulk')) return replySyntaxError(reply);
+    if (!oneByOne && !args.equalsIgnoreCase(options + 2, 'bulk')) return reply.reject(ERR.SYNTAX, false);
     this.isReversed = oneByOne && fromTail === toTail;
     return true;
   }
@@ -61,10 +61,6 @@ export class MoveManyRequest {
   moved(length: number): number {
     return this.isExact && length < this.count ? 0 : Math.min(this.count, length);
   }
-}
-
-function replySyntaxError(reply: ReplyWriter): false {
-  return reply.reject(ERR.SYNTAX, false);
 }
 
 /** A copy of the elements being moved, in source order. */

@@ -10,8 +10,9 @@ import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, LIST_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { LIST_ENCODING } from '../../storage/types/lists/list-value.ts';
+import { MultiPopRequest } from '../generic/multi-pop-request.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { finishRemoval, popEvent, tailArgument } from './list-end.ts';
+import { finishRemoval, popEvent } from './list-end.ts';
 import { replyElement } from './list-read.ts';
 
 /**
@@ -68,49 +69,6 @@ export function pop(ctx: CommandContext, args: Args, atTail: boolean, reply: Rep
   popElements(ctx, 1, popped, atTail, reply);
 }
 
-/** The arguments of LMPOP and BLMPOP. */
-export class PopManyRequest {
-  keys = 0;
-  firstKey = 0;
-  atTail = false;
-  count = 1;
-
-  /** Parses the arguments starting at `index`, which holds `numkeys`. Returns false after an error reply. */
-  read(args: Args, index: number, reply: ReplyWriter): boolean {
-    this.keys = atLeastArgument(args, index, 1, reply, 'ERR numkeys should be greater than 0');
-    if (Number.isNaN(this.keys)) return false;
-    this.firstKey = index + 1;
-    const where = this.firstKey + this.keys;
-    const tail = where < args.count ? tailArgument(args, where) : null;
-    this.count = 1;
-    if (tail === null) return replySyntaxError(reply);
-    this.atTail = tail;
-    if (args.count === where + 1) return true;
-    if (args.count < where + 3 || !args.equalsIgnoreCase(where + 1, 'count')) return replySyntaxError(reply);
-    this.count = atLeastArgument(args, where + 2, 1, reply, 'ERR count should be greater than 0');
-    if (Number.isNaN(this.count)) return false;
-    return args.count === where + 3 || replySyntaxError(reply);
-  }
-}
-
-function replySyntaxError(reply: ReplyWriter): false {
-  return reply.reject(ERR.SYNTAX, false);
-}
-
-/**
- * Pops from the first existing key of LMPOP and replies. Returns false if no key exists, or after a WRONGTYPE reply.
- */
-function popFirst(ctx: CommandContext, args: Args, request: PopManyRequest, reply: ReplyWriter): boolean {
-  for (let i = 0; i < request.keys; i++) {
-    const arg = request.firstKey + i;
-    if (!typedWrite(ctx, arg, TYPE_LIST, reply)) return false;
-    if (ctx.entry === 0) continue;
-    replyPopped(ctx, args, arg, request, reply);
-    return true;
-  }
-  return false;
-}
-
 /**
  * Pops from the list in `ctx.entry`, which belongs to key argument `arg`. Replies with the key and the elements, and
  * journals the pop.
@@ -119,15 +77,15 @@ export function replyPopped(
   ctx: CommandContext,
   args: Args,
   arg: number,
-  request: PopManyRequest,
+  request: MultiPopRequest,
   reply: ReplyWriter,
 ): void {
   const popped = Math.min(request.count, listCount(ctx));
   reply.array(2);
   reply.bulk(args.buf, args.starts[arg], args.ends[arg]);
   reply.array(popped);
-  popElements(ctx, arg, popped, request.atTail, reply);
-  effectPop(ctx, args, arg, popped, request.atTail);
+  popElements(ctx, arg, popped, request.isLast, reply);
+  effectPop(ctx, args, arg, popped, request.isLast);
 }
 
 /** Journals a pop of `count` elements from key argument `arg`. */
@@ -138,11 +96,16 @@ export function effectPop(ctx: CommandContext, args: Args, arg: number, count: n
   effect.argNumber(count);
 }
 
+const multiPop = new MultiPopRequest('left', 'right');
+
 export function lmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const request = new PopManyRequest();
-  if (!request.read(args, 1, reply)) return;
-  const mark = reply.mark();
-  if (!popFirst(ctx, args, request, reply) && reply.mark() === mark) reply.nullArray();
+  if (!multiPop.read(args, 1, reply)) return;
+  const { firstKey, keys } = multiPop;
+  for (let arg = firstKey; arg < firstKey + keys; arg++) {
+    if (!typedWrite(ctx, arg, TYPE_LIST, reply)) return;
+    if (ctx.entry !== 0) return replyPopped(ctx, args, arg, multiPop, reply);
+  }
+  reply.nullArray();
 }
 
 export function lrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -9,6 +9,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SORTED_SET } from '../../storage/keyspace/entry.ts';
 import { SORTED_SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { SortedSets } from '../../storage/types/sorted-sets/sorted-set-value.ts';
+import { MultiPopRequest } from '../generic/multi-pop-request.ts';
 import { atLeastArgument } from './sorted-set-arguments.ts';
 import { finishRemoval } from './sorted-set-store.ts';
 
@@ -74,52 +75,14 @@ function replyElements(
   }
 }
 
-const NUMKEYS_ERROR = 'ERR numkeys should be greater than 0';
-const COUNT_ERROR = 'ERR count should be greater than 0';
-
-/** The arguments of ZMPOP and BZMPOP. */
-export class PopRequest {
-  /** The keys are arguments first … first + keys - 1. */
-  first = 0;
-  keys = 0;
-  isMax = false;
-  count = 1;
-
-  /** Parses the arguments starting at `numkeysAt`, which holds `numkeys`. Returns false after an error reply. */
-  parse(args: Args, numkeysAt: number, reply: ReplyWriter): boolean {
-    this.keys = atLeastArgument(args, numkeysAt, 1, reply, NUMKEYS_ERROR);
-    if (Number.isNaN(this.keys)) return false;
-    this.first = numkeysAt + 1;
-    this.count = 1;
-    const where = this.first + this.keys;
-    if (where >= args.count) return syntaxError(reply);
-    this.isMax = args.equalsIgnoreCase(where, 'max');
-    if (!this.isMax && !args.equalsIgnoreCase(where, 'min')) return syntaxError(reply);
-    let isCounted = false;
-    for (let i = where + 1; i < args.count; i += 2) {
-      if (isCounted || i + 1 >= args.count || !args.equalsIgnoreCase(i, 'count')) return syntaxError(reply);
-      this.count = atLeastArgument(args, i + 1, 1, reply, COUNT_ERROR);
-      if (Number.isNaN(this.count)) return false;
-      isCounted = true;
-    }
-    return true;
-  }
-}
-
-function syntaxError(reply: ReplyWriter): false {
-  return reply.reject(ERR.SYNTAX, false);
-}
-
-const request = new PopRequest();
+const request = new MultiPopRequest('min', 'max');
 
 export function zmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (!request.parse(args, 1, reply)) return;
-  const { first, keys } = request;
-  for (let arg = first; arg < first + keys; arg++) {
+  if (!request.read(args, 1, reply)) return;
+  const { firstKey, keys } = request;
+  for (let arg = firstKey; arg < firstKey + keys; arg++) {
     if (!typedWrite(ctx, arg, TYPE_SORTED_SET, reply)) return;
-    if (ctx.entry === 0) continue;
-    popForReply(ctx, args, arg, request, reply);
-    return;
+    if (ctx.entry !== 0) return popForReply(ctx, args, arg, request, reply);
   }
   reply.nullArray();
 }
@@ -128,13 +91,19 @@ export function zmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
  * Pops from the sorted set in `ctx.entry`, which belongs to key argument `arg`. Replies with the key and the elements,
  * and journals the pop.
  */
-export function popForReply(ctx: CommandContext, args: Args, arg: number, asked: PopRequest, reply: ReplyWriter): void {
+export function popForReply(
+  ctx: CommandContext,
+  args: Args,
+  arg: number,
+  asked: MultiPopRequest,
+  reply: ReplyWriter,
+): void {
   const popped = Math.min(asked.count, setCount(ctx));
   reply.array(2);
   reply.bulk(args.buf, args.starts[arg], args.ends[arg]);
   reply.array(popped);
-  popElements(ctx, arg, popped, asked.isMax, true, reply);
-  effectPop(ctx, args, arg, popped, asked.isMax);
+  popElements(ctx, arg, popped, asked.isLast, true, reply);
+  effectPop(ctx, args, arg, popped, asked.isLast);
 }
 
 /** Records that `count` elements of key argument `arg` were popped. */
