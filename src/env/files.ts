@@ -369,15 +369,22 @@ export function readFully(files: Files, fd: number, buf: Uint8Array, length: num
   return done;
 }
 
-/** Reads a small file. */
-export function readWhole(files: Files, path: string): Buffer {
-  const fd = files.open(path, OPEN.read);
+/** Opens a file and calls `use` with its descriptor, which is closed when `use` returns or throws. */
+export function withFile<Result>(files: Files, path: string, mode: OpenMode, use: (fd: number) => Result): Result {
+  const fd = files.open(path, mode);
   try {
-    const bytes = Buffer.alloc(files.size(fd));
-    return bytes.subarray(0, readFully(files, fd, bytes, bytes.length, 0));
+    return use(fd);
   } finally {
     files.close(fd);
   }
+}
+
+/** Reads a small file. */
+export function readWhole(files: Files, path: string): Buffer {
+  return withFile(files, path, OPEN.read, (fd) => {
+    const bytes = Buffer.alloc(files.size(fd));
+    return bytes.subarray(0, readFully(files, fd, bytes, bytes.length, 0));
+  });
 }
 
 /**

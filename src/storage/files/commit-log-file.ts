@@ -3,7 +3,16 @@
  * from the shards' files.
  */
 import { crc32 } from 'node:zlib';
-import { closeQuietly, type Files, OPEN, readFully, readWhole, removeQuietly, writeAllParts } from '../../env/files.ts';
+import {
+  closeQuietly,
+  type Files,
+  OPEN,
+  readFully,
+  readWhole,
+  removeQuietly,
+  withFile,
+  writeAllParts,
+} from '../../env/files.ts';
 import { COMMIT_LOG_BYTES, ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
 import { DamageError } from './damage.ts';
 import { COMMIT_LOG, type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
@@ -120,8 +129,7 @@ function sortEntries(log: Buffer, increments: readonly Increment[][]): void {
  * zero, so any other difference throws DamageError.
  */
 function countMissing(files: Files, { path, copies }: Increment): number {
-  const fd = files.open(path, OPEN.read);
-  try {
+  return withFile(files, path, OPEN.read, (fd) => {
     let size = files.size(fd);
     let missingBytes = 0;
     for (const { offset, bytes } of copies) {
@@ -143,9 +151,7 @@ function countMissing(files: Files, { path, copies }: Increment): number {
       size = Math.max(size, offset + bytes.length);
     }
     return missingBytes;
-  } finally {
-    files.close(fd);
-  }
+  });
 }
 
 /**
@@ -153,11 +159,8 @@ function countMissing(files: Files, { path, copies }: Increment): number {
  * after a failed fsync they may exist only in the page cache.
  */
 function complete(files: Files, { path, copies }: Increment): void {
-  const fd = files.open(path, OPEN.update);
-  try {
+  withFile(files, path, OPEN.update, (fd) => {
     for (const { offset, bytes } of copies) writeAllParts(files, fd, [bytes], offset);
     files.syncData(fd);
-  } finally {
-    files.close(fd);
-  }
+  });
 }

@@ -4,7 +4,7 @@
  * Invariant 1: unless a function's comment says otherwise, the content and directory entry of the file that it returns
  *              are on stable storage, so a manifest may list the file.
  */
-import { closeQuietly, type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
+import { closeQuietly, type Files, OPEN, readFully, withFile, writeAllParts } from '../../env/files.ts';
 import type { Random } from '../../env/random.ts';
 import { Journal } from '../journal/journal.ts';
 import { createJournalMemory, type JournalMemory, openJournal, POLICY } from '../journal/journal-memory.ts';
@@ -82,14 +82,11 @@ export function upgradeFileLine(files: Files, fd: number): void {
  * errors.
  */
 export function readFileLine(files: Files, path: string): FileLine | null {
-  const fd = files.open(path, OPEN.read);
-  try {
+  return withFile(files, path, OPEN.read, (fd) => {
     const head = Buffer.alloc(MAX_FILE_LINE_BYTES);
     const parsed = parseFileLine(head.subarray(0, readFully(files, fd, head, head.length, 0)));
     return 'line' in parsed ? parsed.line : null;
-  } finally {
-    files.close(fd);
-  }
+  });
 }
 
 function createFile(order: JournalFileSpec, name: string): NewFile {

@@ -2,7 +2,7 @@
  * Parses an AOF file from any Redis version without executing its records, and finds the end of the last complete
  * record.
  */
-import { type Files, OPEN } from '../../env/files.ts';
+import { type Files, OPEN, withFile } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
 import { DamageError, UnknownDataError } from './damage.ts';
 import { replaySteps, TornRecordError } from './replay.ts';
@@ -72,10 +72,5 @@ export function* surveyRecords(
 
 /** Returns the size of a file in bytes. Throws system errors, also if it is missing. */
 export function sizeOf(files: Files, path: string): number {
-  const fd = files.open(path, OPEN.read);
-  try {
-    return files.size(fd);
-  } finally {
-    files.close(fd);
-  }
+  return withFile(files, path, OPEN.read, (fd) => files.size(fd));
 }

@@ -10,7 +10,7 @@
  *              describes those files as they were when the data set was created.
  */
 import { crc32 } from 'node:zlib';
-import { type Files, OPEN, readFully, readWhole } from '../../env/files.ts';
+import { type Files, OPEN, readFully, readWhole, withFile } from '../../env/files.ts';
 import { manifestFileName, readManifest } from './aof-manifest.ts';
 import { DamageError } from './damage.ts';
 import type { DataSetLocation } from './data-set.ts';
@@ -106,14 +106,11 @@ export function describeRedisFiles(location: DataSetLocation): Buffer {
 }
 
 function describe(files: Files, path: string): string {
-  const fd = files.open(path, OPEN.read);
-  try {
+  return withFile(files, path, OPEN.read, (fd) => {
     const size = files.size(fd);
     const tail = Buffer.alloc(Math.min(size, TAIL_BYTES));
     return `${size} ${hex(crc32(tail.subarray(0, readFully(files, fd, tail, tail.length, size - tail.length))))}`;
-  } finally {
-    files.close(fd);
-  }
+  });
 }
 
 function hex(value: number): string {

@@ -7,7 +7,7 @@ import { readSync, statSync } from 'node:fs';
 import { basename, dirname, join, resolve } from 'node:path';
 import { parseArgs } from 'node:util';
 import { systemFileSystem } from '../../env/file-system.ts';
-import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
+import { OPEN, realDirectory, systemFiles, withFile } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
 import { checkNodeDirectory } from '../../features/raft/store/directory-check.ts';
@@ -291,13 +291,10 @@ function report({ path, lines, errorText, advice, cutTo }: CheckedFile, { fix, y
 }
 
 function truncateFile(path: string, bytes: number): void {
-  const fd = systemFiles.open(path, OPEN.update);
-  try {
+  withFile(systemFiles, path, OPEN.update, (fd) => {
     systemFiles.truncate(fd, bytes);
     systemFiles.syncData(fd);
-  } finally {
-    systemFiles.close(fd);
-  }
+  });
 }
 
 function isConfirmed(question: string): boolean {

@@ -15,7 +15,7 @@ import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.
 import { DONE } from '../../engine/api/session/verdict.ts';
 import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
 import { systemClock } from '../../env/clock.ts';
-import { OPEN, systemFiles } from '../../env/files.ts';
+import { OPEN, systemFiles, withFile } from '../../env/files.ts';
 import { randomHex, systemRandom } from '../../env/random.ts';
 import { EntryApplier } from '../../features/raft/data/entry-applier.ts';
 import { beginsWithKeys, isRegionFilled, isSplitOf, restoreLog } from '../../features/raft/driver/restore-log.ts';
@@ -172,12 +172,7 @@ function copyDirectory(from: string, to: string): void {
       continue;
     }
     copyFileSync(source, target, constants.COPYFILE_FICLONE);
-    const fd = systemFiles.open(target, OPEN.update);
-    try {
-      systemFiles.syncData(fd);
-    } finally {
-      systemFiles.close(fd);
-    }
+    withFile(systemFiles, target, OPEN.update, (fd) => systemFiles.syncData(fd));
   }
   systemFiles.syncDirectory(to);
 }

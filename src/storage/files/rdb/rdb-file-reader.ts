@@ -1,7 +1,7 @@
 /** Reads an RDB file in chunks. */
 
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
-import { type Files, OPEN, readFully } from '../../../env/files.ts';
+import { type Files, OPEN, readFully, withFile } from '../../../env/files.ts';
 import { RdbInput, SIGNATURE_BYTES, type SumShare } from './rdb-input.ts';
 
 const WHOLE: SumShare = { part: 0, of: 1 };
@@ -61,12 +61,9 @@ export class RdbFileReader extends RdbInput {
 
 /** Returns true if the file begins like an RDB file. */
 export function isRdbFile(files: Files, path: string): boolean {
-  const fd = files.open(path, OPEN.read);
-  try {
+  return withFile(files, path, OPEN.read, (fd) => {
     const head = Buffer.alloc(SIGNATURE_BYTES);
     const bytes = readFully(files, fd, head, SIGNATURE_BYTES, 0);
     return /^(REDIS|VALKEY)/.test(head.toString('latin1', 0, bytes));
-  } finally {
-    files.close(fd);
-  }
+  });
 }
