@@ -15,7 +15,7 @@
 
 import { crc32 } from 'node:zlib';
 import { COLON, CR, LF, MINUS, SPACE } from '../../resp/ascii.ts';
-import { writeDecimal, writeHex32 } from './decimal.ts';
+import { writeInteger } from '../../resp/numbers.ts';
 
 export const HEADER_WORD = '#SKEIN ';
 const WORD_BYTES = Buffer.from(HEADER_WORD, 'latin1');
@@ -42,22 +42,31 @@ export function writeHeaderFields(
   link: BatchLink | null,
 ): number {
   for (let i = 0; i < WORD_BYTES.length; i++) bytes[i] = WORD_BYTES[i];
-  let at = writeDecimal(bytes, WORD_BYTES.length, shard);
+  let at = writeInteger(bytes, WORD_BYTES.length, shard);
   bytes[at] = SPACE;
-  at = writeDecimal(bytes, at + 1, end);
+  at = writeInteger(bytes, at + 1, end);
   bytes[at] = SPACE;
-  at = writeDecimal(bytes, at + 1, length);
+  at = writeInteger(bytes, at + 1, length);
   bytes[at] = SPACE;
-  at = writeDecimal(bytes, at + 1, safe);
+  at = writeInteger(bytes, at + 1, safe);
   bytes[at] = SPACE;
   if (link === null) bytes[++at] = MINUS;
   else {
-    at = writeDecimal(bytes, at + 1, link.shard);
+    at = writeInteger(bytes, at + 1, link.shard);
     bytes[at] = COLON;
-    at = writeDecimal(bytes, at + 1, link.end) - 1;
+    at = writeInteger(bytes, at + 1, link.end) - 1;
   }
   bytes[at + 1] = SPACE;
   return at + 2;
+}
+
+/** Writes a 32-bit number as 8 lower-case hexadecimal digits. Returns the index after the last digit. */
+export function writeHex32(bytes: Uint8Array, at: number, value: number): number {
+  for (let i = 0; i < 8; i++) {
+    const digit = (value >>> (28 - 4 * i)) & 15;
+    bytes[at + i] = digit + (digit < 10 ? 48 : 87);
+  }
+  return at + 8;
 }
 
 /** Completes a header whose fields end at `at`. Returns the length of the whole line. */

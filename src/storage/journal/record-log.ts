@@ -7,7 +7,7 @@
 
 import { ChainAppender } from '../../../native-free-shm/memory/block-chain.ts';
 import { CR, DOLLAR, LF, STAR, ZERO } from '../../resp/ascii.ts';
-import { writeDecimal } from './decimal.ts';
+import { writeInteger } from '../../resp/numbers.ts';
 
 /** CR and LF as a little-endian 16-bit word. */
 const CRLF = CR | (LF << 8);
@@ -86,7 +86,7 @@ export abstract class RecordLog extends ChainAppender {
 
   /** Appends an integer in the range ±2^53 as an argument. */
   argNumber(n: number): void {
-    if (n >= 0 && Number.isSafeInteger(n)) this.arg(digits, 0, writeDecimal(digits, 0, n));
+    if (n >= 0 && Number.isSafeInteger(n)) this.arg(digits, 0, writeInteger(digits, 0, n));
     else this.argText(String(n));
   }
 
@@ -133,7 +133,7 @@ export abstract class RecordLog extends ChainAppender {
     if (this.limit - this.offset < MARKER_BYTES) {
       const scratch = this.scratch;
       scratch[0] = kind;
-      const end = writeDecimal(scratch, 1, n);
+      const end = writeInteger(scratch, 1, n);
       scratch[end] = CR;
       scratch[end + 1] = LF;
       this.append(scratch, 0, end + 2);
@@ -142,7 +142,7 @@ export abstract class RecordLog extends ChainAppender {
     const bytes = this.bytes;
     let at = this.offset;
     bytes[at++] = kind;
-    at = writeDecimal(bytes, at, n);
+    at = writeInteger(bytes, at, n);
     bytes[at] = CR;
     bytes[at + 1] = LF;
     this.offset = at + 2;

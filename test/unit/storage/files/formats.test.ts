@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { OPEN } from '../../../../src/env/files.ts';
+import { writeInteger } from '../../../../src/resp/numbers.ts';
 import {
   formatFileLine,
   MAX_FILE_LINE_BYTES,
@@ -9,8 +10,7 @@ import {
 } from '../../../../src/storage/files/aof-lines.ts';
 import { formatManifest, parseManifest } from '../../../../src/storage/files/aof-manifest.ts';
 import { formatTopManifest } from '../../../../src/storage/files/data-set.ts';
-import { parseHeader } from '../../../../src/storage/journal/batch-header.ts';
-import { writeDecimal, writeHex32 } from '../../../../src/storage/journal/decimal.ts';
+import { parseHeader, writeHex32 } from '../../../../src/storage/journal/batch-header.ts';
 import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
@@ -101,7 +101,7 @@ describe('lines', () => {
   test('property: decimal and hexadecimal numbers are formatted correctly', () => {
     const bytes = Buffer.alloc(32);
     const check = (value: number): void => {
-      expect(bytes.toString('latin1', 3, writeDecimal(bytes, 3, value))).toBe(String(value));
+      expect(bytes.toString('latin1', 3, writeInteger(bytes, 3, value))).toBe(String(value));
     };
     for (let power = 0; power < 16; power++)
       for (const near of [-1, 0, 1]) if (10 ** power + near >= 0) check(10 ** power + near);
