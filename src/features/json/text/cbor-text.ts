@@ -6,10 +6,11 @@
 import type { Token, Tokenizer } from 'cborg';
 import { isError } from '../../../env/thrown.ts';
 import { CLOSE_BRACE, CLOSE_BRACKET, COLON, COMMA, OPEN_BRACE, OPEN_BRACKET, QUOTE } from '../../../resp/ascii.ts';
+import { decodeBfloat16, decodeFloat16 } from '../../vectors/half-floats.ts';
 import { JsonError } from '../json-error.ts';
 import { bytesOf, encodeString, MAX_DEPTH, type Text, textOf } from './compact-text.ts';
 import { formatNumber } from './exact-numbers.ts';
-import { brainFloatOf, FLOAT_TYPES, type FloatType, floatText, halfOf, WORK_PER_FLOAT } from './float-types.ts';
+import { FLOAT_TYPES, type FloatType, floatText, WORK_PER_FLOAT } from './float-types.ts';
 import { loadCbor } from './load-cbor.ts';
 import { ConvertedText } from './text-buffer.ts';
 
@@ -46,10 +47,10 @@ const TYPED_ARRAYS = new Map<number, ElementType>([
   [77, { bytes: 2, read: (buf, at) => buf.readInt16LE(at) }],
   [78, { bytes: 4, read: (buf, at) => buf.readInt32LE(at) }],
   [79, { bytes: 8, read: (buf, at) => buf.readBigInt64LE(at) }],
-  [84, { bytes: 2, read: (buf, at) => halfOf(buf.readUInt16LE(at)), float: FLOAT_TYPES.fp16 }],
+  [84, { bytes: 2, read: (buf, at) => decodeFloat16(buf.readUInt16LE(at)), float: FLOAT_TYPES.fp16 }],
   [85, { bytes: 4, read: (buf, at) => buf.readFloatLE(at), float: FLOAT_TYPES.fp32 }],
   [86, { bytes: 8, read: (buf, at) => buf.readDoubleLE(at), float: FLOAT_TYPES.fp64 }],
-  [0x10000, { bytes: 2, read: (buf, at) => brainFloatOf(buf.readUInt16LE(at)), float: FLOAT_TYPES.bf16 }],
+  [0x10000, { bytes: 2, read: (buf, at) => decodeBfloat16(buf.readUInt16LE(at)), float: FLOAT_TYPES.bf16 }],
 ]);
 
 /** Thrown for an unknown CBOR tag, which a newer server version may have written. */

@@ -69,19 +69,3 @@ export function floatText(type: FloatType, x: number): string {
     if (roundTo(type, short) === x) return formatNumber(short);
   }
 }
-
-/**
- * Decodes an IEEE 754 half-precision number; infinities decode to NaN. Node.js 22 has no built-in function for this.
- */
-export function halfOf(bits: number): number {
-  const [exponent, fraction] = [(bits >> 10) & 31, bits & 1023];
-  if (exponent === 31) return Number.NaN;
-  const size = exponent === 0 ? fraction * powerOfTwo(-24) : (1024 + fraction) * powerOfTwo(exponent - 25);
-  return bits >> 15 === 0 ? size : -size;
-}
-
-/** Decodes a bfloat16 number, which is the upper 16 bits of a float32. */
-export function brainFloatOf(bits: number): number {
-  scratch.setUint32(0, bits << 16);
-  return scratch.getFloat32(0);
-}

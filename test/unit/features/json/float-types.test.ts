@@ -1,17 +1,12 @@
 /** Tests the rounding done by the FPHA option of JSON.SET, and the formatting of 16-bit and 32-bit floats. */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import {
-  brainFloatOf,
-  FLOAT_TYPES,
-  floatText,
-  halfOf,
-  roundTo,
-} from '../../../../src/features/json/text/float-types.ts';
+import { FLOAT_TYPES, floatText, roundTo } from '../../../../src/features/json/text/float-types.ts';
+import { decodeBfloat16, decodeFloat16 } from '../../../../src/features/vectors/half-floats.ts';
 
 test.each([
-  ['fp16', halfOf, 0x7bff],
-  ['bf16', brainFloatOf, 0x7f7f],
+  ['fp16', decodeFloat16, 0x7bff],
+  ['bf16', decodeBfloat16, 0x7f7f],
 ] as const)(
   'each finite %s number round-trips through its decimal text, and ties round to even',
   (name, numberOf, last) => {
