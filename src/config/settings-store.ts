@@ -1,7 +1,7 @@
 /**
  * The current settings, stored in shared memory. Any thread can read and change them.
  *
- *   control  Int32Array     [0] lock: 0 free, 1 held     [1] epoch: odd during a change
+ *   control  Int32Array     [0] lock (word-lock.ts)     [1] epoch: odd during a change
  *   values   Float64Array   numbers, yes/no (1, 0) and choices, by INDEX (settings-table.ts)
  *   texts    bytes          [u32 length, bytes] for each string setting, by TEXT_INDEX
  *
@@ -13,6 +13,7 @@
 
 import { bufferOf, sparseBytes } from '../../native-free-shm/shared-bytes.ts';
 import { beginChange, endChange, isUnchanged } from '../../native-free-shm/sync/memory-order.ts';
+import { underWordLock } from '../../native-free-shm/sync/word-lock.ts';
 import { parseAlone } from './setting.ts';
 import type { SettingValue } from './settings-codec.ts';
 import { Refusal } from './settings-codec.ts';
@@ -163,7 +164,7 @@ export class SettingsStore {
 
   /** Returns a consistent copy of all values. */
   all(): SettingValues {
-    return this.#underLock(() =>
+    return underWordLock(this.#control, LOCK, () =>
       Object.fromEntries(SETTINGS.map((setting) => [setting.name, this.value(setting.name)])),
     ) as SettingValues;
   }
@@ -174,7 +175,7 @@ export class SettingsStore {
    * size limit.
    */
   tryChange(decide: () => ReadonlyMap<SettingName, SettingValue> | null): boolean {
-    return this.#underLock(() => {
+    return underWordLock(this.#control, LOCK, () => {
       const changes = decide();
       return changes === null || changes.size === 0 || this.#write(changes);
     });
@@ -187,17 +188,7 @@ export class SettingsStore {
 
   /** Advances the epoch without changing a value, so that all threads call their listeners. */
   touch(): void {
-    this.#underLock(() => Atomics.add(this.#control, EPOCH, 2));
-  }
-
-  #underLock<T>(run: () => T): T {
-    while (Atomics.compareExchange(this.#control, LOCK, 0, 1) !== 0) Atomics.wait(this.#control, LOCK, 1, 1);
-    try {
-      return run();
-    } finally {
-      Atomics.store(this.#control, LOCK, 0);
-      Atomics.notify(this.#control, LOCK, 1);
-    }
+    underWordLock(this.#control, LOCK, () => Atomics.add(this.#control, EPOCH, 2));
   }
 
   #write(changes: ReadonlyMap<SettingName, SettingValue>): boolean {

@@ -9,7 +9,7 @@
  * Invariant 1: a code is written under the lock, and never changes once `codes in use` includes it.
  * Invariant 2: each thread writes its own counts only. A reset stores a baseline, which readers subtract.
  */
-import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
+import { lockWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
 
 /** The codes that the server itself sends. They are counted separately even if the rest of the table is full. */
 export const SERVER_ERROR_CODES: readonly string[] = `ASK BUSY BUSYGROUP BUSYKEY CLUSTERDOWN CROSSSLOT DENIED ERR
@@ -93,8 +93,7 @@ export class ErrorStats {
   }
 
   private findIndex(code: string): number {
-    // A spin lock is sufficient: new codes are rare, and the lock is held for only a few stores.
-    while (Atomics.compareExchange(this.words, LOCK, 0, 1) !== 0) spinPause();
+    lockWord(this.words, LOCK);
     const used = Atomics.load(this.words, USED);
     for (let known = this.indexes.size; known < used; known++) this.indexes.set(this.code(known), known);
     const index = this.indexes.get(code) ?? used;
@@ -103,7 +102,7 @@ export class ErrorStats {
       this.bytes[at] = this.bytes.write(code, at + 1, MAX_CODE_LENGTH, 'latin1');
       Atomics.store(this.words, USED, used + 1);
     }
-    Atomics.store(this.words, LOCK, 0);
+    unlockWord(this.words, LOCK);
     return index;
   }
 
