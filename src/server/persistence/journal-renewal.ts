@@ -14,55 +14,35 @@
  *              complete new files.
  */
 
-import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { closeQuietly } from '../../env/files.ts';
-import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { ManifestFile } from '../../storage/files/aof-manifest.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { type DataSetLocation, dropUnfinished, finishReplacing, isHalfMoved } from '../../storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../storage/files/recovery.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
-import {
-  JOURNAL_STATE,
-  type JournalMemory,
-  JournalWords,
-  reopenJournals,
-} from '../../storage/journal/journal-memory.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { JOURNAL_STATE, JournalWords, reopenJournals } from '../../storage/journal/journal-memory.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { dataSetLocation } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
 import { writeBases } from './data-set-writer.ts';
 import { isClaimed } from './directory-claim.ts';
+import type { RewriteDeps } from './journal-rewrite.ts';
 import { usesAlwaysPolicy, wantedPolicies } from './journal-switch.ts';
-import type { Snapshots } from './snapshots.ts';
 
 const RETRY_MS = 1000;
 
-export interface RenewalDeps {
-  host: Host;
-  settings: SettingsStore;
-  access: ShardAccess;
-  memory: JournalMemory;
-  snapshots: Snapshots;
-  /** The shared state of saves and rewrites, indexed by SAVE. */
-  saves: Float64Array;
-  log: Log;
-}
-
 /** Replaces the journal files from memory after a failed sync. It runs on the acceptor. */
 export class JournalRenewal {
-  private readonly deps: RenewalDeps;
+  private readonly deps: RewriteDeps;
   private readonly control: JournalControl;
   private running = false;
   /** The last error message that was logged, so that a repeated error is logged only once. */
   private lastProblem = '';
 
-  constructor(deps: RenewalDeps) {
+  constructor(deps: RewriteDeps) {
     this.deps = deps;
     this.control = new JournalControl(deps.memory);
   }
