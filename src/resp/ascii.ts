@@ -1,4 +1,5 @@
 /** The ASCII codes that parsers and writers of bytes use. The build inlines the values. */
+export const TAB = 0x09;
 export const LF = 0x0a;
 export const CR = 0x0d;
 export const SPACE = 0x20;
@@ -28,3 +29,8 @@ export const LETTER_X = 0x78;
 export const OPEN_BRACE = 0x7b;
 export const CLOSE_BRACE = 0x7d;
 export const TILDE = 0x7e;
+
+/** Works like isspace() in C: it accepts blank, \t \n \v \f \r. */
+export function isSpace(byte: number): boolean {
+  return byte === SPACE || (byte >= TAB && byte <= CR);
+}

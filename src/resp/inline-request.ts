@@ -5,14 +5,7 @@
  */
 
 import type { Args } from './args.ts';
-import { APOSTROPHE, BACKSLASH, CR, LETTER_X, LF, QUOTE, SPACE } from './ascii.ts';
-
-const TAB = 9;
-
-/** Works like isspace() in C: it accepts blank, \t \n \v \f \r. */
-function isSpace(byte: number): boolean {
-  return byte === SPACE || (byte >= TAB && byte <= CR);
-}
+import { APOSTROPHE, BACKSLASH, CR, isSpace, LETTER_X, LF, QUOTE, SPACE, TAB } from './ascii.ts';
 
 /**
  * Returns true if this byte terminates an unquoted argument. \v and \f do not; they are only skipped before an

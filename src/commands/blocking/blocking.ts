@@ -4,10 +4,9 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLongDouble } from '../../resp/long-double.ts';
-import { parseInt64, parseInteger } from '../../resp/numbers.ts';
+import { MAX_INT64, parseInt64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
-const MAX_I64 = 2n ** 63n - 1n;
 const MAX_USUAL_SECONDS = 1_000_000;
 const OUT_OF_RANGE = 'ERR timeout is out of range';
 const NO_CAPACITY = 'OOM not enough memory for another blocked client';
@@ -28,7 +27,7 @@ export function secondsArgument(args: Args, index: number, nowMs: number, reply:
   const ms = Math.ceil(
     (seconds.negative ? -1000 : 1000) * Number(seconds.mantissa) * 2 ** Math.max(seconds.exponent, -1000),
   );
-  if (ms > Number(MAX_I64)) return reply.reject(OUT_OF_RANGE, Number.NaN);
+  if (ms > Number(MAX_INT64)) return reply.reject(OUT_OF_RANGE, Number.NaN);
   // Clamp to -1: a negative timeout beyond the range of a double is -Infinity here, and BigInt() would throw.
   return validateTimeout(BigInt(Math.max(ms, -1)), nowMs, reply);
 }
@@ -42,7 +41,7 @@ export function msArgument(args: Args, index: number, nowMs: number, reply: Repl
 
 function validateTimeout(ms: bigint, nowMs: number, reply: ReplyWriter): number {
   if (ms < 0n) return reply.reject('ERR timeout is negative', Number.NaN);
-  if (ms > MAX_I64 - BigInt(Math.floor(nowMs))) return reply.reject(OUT_OF_RANGE, Number.NaN);
+  if (ms > MAX_INT64 - BigInt(Math.floor(nowMs))) return reply.reject(OUT_OF_RANGE, Number.NaN);
   return Number(ms);
 }
 

@@ -4,7 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import type { RecordWriter } from '../../engine/api/records/record-writer.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseInt64 } from '../../resp/numbers.ts';
+import { MAX_INT64, parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ElementReader } from '../../storage/types/encodings/element-reader.ts';
 import { MAX_DELIVERY_COUNT } from '../../storage/types/streams/pending-entry.ts';
@@ -15,7 +15,6 @@ import type { Streams } from '../../storage/types/streams/stream-value.ts';
 export const INVALID_ID = 'ERR Invalid stream ID specified as stream command argument';
 
 const text = Buffer.alloc(ID_TEXT_BYTES);
-const MAX_I64 = 2n ** 63n - 1n;
 
 /** Returns the stream accessor of `ctx.ks`, the keyspace of the most recent key lookup. */
 export function streamsOf(ctx: CommandContext): Streams {
@@ -83,13 +82,13 @@ function replyElement(reply: ReplyWriter, element: ElementReader): void {
 
 /** Replies with a delivery count. MAX_DELIVERY_COUNT is written as the maximum int64. */
 export function replyDeliveryCount(reply: ReplyWriter, times: number): void {
-  if (times === MAX_DELIVERY_COUNT) reply.bigInteger(MAX_I64);
+  if (times === MAX_DELIVERY_COUNT) reply.bigInteger(MAX_INT64);
   else reply.integer(times);
 }
 
 /** Adds a delivery count to a record. MAX_DELIVERY_COUNT is written as the maximum int64. */
 export function effectDeliveryCount(effect: RecordWriter, times: number): void {
-  if (times === MAX_DELIVERY_COUNT) effect.argBig(MAX_I64);
+  if (times === MAX_DELIVERY_COUNT) effect.argBig(MAX_INT64);
   else effect.argNumber(times);
 }
 

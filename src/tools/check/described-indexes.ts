@@ -7,6 +7,7 @@ import { quoteWord } from '../../config/settings-words.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { IndexDefinition } from '../../features/search/definitions/schema.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
+import { fieldsOf } from '../cli/command-syntax.ts';
 import type { AskedServer, DescribedItems, Items } from './other-state.ts';
 
 /** Maps FT.INFO names to FT.CREATE keywords, for the index options where the two differ. */
@@ -23,18 +24,13 @@ const HIDDEN_ALIASES =
 
 const textsOf = (reply: Reply | undefined): string[] => reply?.items.map(({ text }) => text) ?? [];
 
-function pairsOf(reply: Reply | undefined): Map<string, Reply> {
-  const items = reply?.items ?? [];
-  return new Map(items.flatMap(({ text }, i) => (i % 2 === 0 && i + 1 < items.length ? [[text, items[i + 1]]] : [])));
-}
-
 const counted = (words: readonly string[]): string[] => [String(words.length), ...words];
 
 /** Builds the FT.CREATE arguments from a RESP2 reply to FT.INFO. The result is not validated. */
 function creationOf(name: string, reply: Reply): string[] {
-  const info = pairsOf(reply);
+  const info = fieldsOf(reply);
   const words = ['FT.CREATE', name];
-  for (const [option, value] of pairsOf(info.get('index_definition'))) {
+  for (const [option, value] of fieldsOf(info.get('index_definition'))) {
     if (option === 'prefixes') words.push('PREFIX', ...counted(textsOf(value)));
     else if (option !== 'indexes_all') words.push(INDEX_OPTIONS[option] ?? option.toUpperCase(), value.text);
     else if (value.text === 'true') words.push('INDEXALL', 'ENABLE');
@@ -65,7 +61,7 @@ function refusalOf(words: readonly string[], info: Reply, synonyms: Reply): stri
     const { fields } = new IndexDefinition(words);
     // The parser reads an unknown field option as the start of another field, so detect that by comparing the field
     // counts.
-    return fields.length === pairsOf(info).get('attributes')?.items.length ? null : 'a field has unknown options';
+    return fields.length === fieldsOf(info).get('attributes')?.items.length ? null : 'a field has unknown options';
   } catch (error) {
     if (error instanceof CommandError) return error.message.replace(/^ERR /, '');
     throw error;
@@ -86,7 +82,7 @@ export async function describeIndexes(
   // Also consider the aliases at the target: while it is a replica, it receives aliases that are added at the source.
   const replicated = [...atTarget.values()].flatMap((commands) => commands.slice(1).map(([, alias]) => alias));
   const candidates = [...new Set([...(aliases ?? []), ...replicated, ...lists.flatMap(textsOf)])].sort();
-  const owners = (await ask('FT.INFO', candidates)).map((info) => pairsOf(info).get('index_name')?.text);
+  const owners = (await ask('FT.INFO', candidates)).map((info) => fieldsOf(info).get('index_name')?.text);
   const found = candidates.filter((alias, i) => owners[i] !== undefined && owners[i] !== alias);
   const unknown = (aliases ?? []).filter((alias) => !found.includes(alias));
   const problems = unknown.map((alias) => `alias ${quoteWord(alias)} (the source does not have it)`);

@@ -15,9 +15,10 @@ export interface Argument {
 }
 
 /** Returns the fields of a map, which is an array in RESP2. */
-export function fieldsOf(reply: Reply): Map<string, Reply> {
+export function fieldsOf(reply: Reply | undefined): Map<string, Reply> {
   const fields = new Map<string, Reply>();
-  for (let i = 0; i + 1 < reply.items.length; i += 2) fields.set(reply.items[i].text, reply.items[i + 1]);
+  const items = reply?.items ?? [];
+  for (let i = 0; i + 1 < items.length; i += 2) fields.set(items[i].text, items[i + 1]);
   return fields;
 }
 

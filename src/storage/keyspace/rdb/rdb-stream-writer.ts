@@ -3,6 +3,7 @@ import type { Handle, WordIn } from '../../../../native-free-shm/memory/handle.t
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { TreeWalk } from '../../../../native-free-shm/tables/tree-walk.ts';
+import { MAX_INT64 } from '../../../resp/numbers.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import {
   MAX_DELIVERY_COUNT,
@@ -55,7 +56,6 @@ const ID_BYTES = 16;
 const TWO_32 = 4294967296;
 /** The cost of writing one node, in elements of the step budget. */
 const ELEMENTS_PER_NODE = 32;
-const MAX_I64 = 2n ** 63n - 1n;
 
 /** Writes one stream at a time: `begin`, then `step` until it returns false. */
 export class RdbStreamWriter {
@@ -288,7 +288,7 @@ export class RdbStreamWriter {
     const isNacked = this.word(PENDING_CONSUMER) === 0;
     out.millis(isNacked ? 0 : (highs & 0xffff) * TWO_32 + (this.word(PENDING_MS_LOW) >>> 0));
     const times = (highs >>> 16) * TWO_32 + (this.word(PENDING_TIMES_LOW) >>> 0);
-    if (times === MAX_DELIVERY_COUNT) out.bigLength(MAX_I64);
+    if (times === MAX_DELIVERY_COUNT) out.bigLength(MAX_INT64);
     else out.length(times);
   }
 }

@@ -1,10 +1,8 @@
 /** Ranges of sorted sets: by score, or by member if all scores are equal. The objects are reused by every command. */
-import { MINUS, OPEN_PARENTHESIS, PLUS, SPACE } from '../../../resp/ascii.ts';
+import { isSpace, MINUS, OPEN_PARENTHESIS, PLUS } from '../../../resp/ascii.ts';
 import { parseFloatStrict } from '../../../resp/numbers.ts';
 
 const CLOSED = 91; // [
-const LAST_CONTROL_SPACE = 13;
-const FIRST_CONTROL_SPACE = 9;
 
 const DECIMAL = /^[+-]?(?:\d+(?:\.\d*)?|\.\d+)(?:[eE][+-]?\d+)?$/;
 
@@ -40,10 +38,6 @@ function parseEnd(buf: Buffer, start: number, end: number): number {
   if (!Number.isNaN(again)) return again;
   const text = buf.toString('latin1', start, stop);
   return DECIMAL.test(text) ? Number(text) : Number.NaN;
-}
-
-function isSpace(byte: number): boolean {
-  return byte === SPACE || (byte >= FIRST_CONTROL_SPACE && byte <= LAST_CONTROL_SPACE);
 }
 
 /** The kinds of bound of a lexicographic range: `-`, `+`, `[member` and `(member`. */
