@@ -8,8 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { PROJECT_DIRECTORY, type ServerCommand, SKEIN_FROM_SOURCE } from './server-command.ts';
 
-/** The commit of the previous version. Update it with each release. */
-const PREVIOUS_VERSION = 'e6e8b7867bb8fb62ba8933fb7b5a402da4519a10';
+/** The commit of the previous version, which must speak the current Raft protocol. Update it with each release. */
+const PREVIOUS_VERSION = '2c4a4b63236933973d4e7d9060f3597e4bee3404';
 /**
  * A symbolic link to the entry file of that version's bundle. The link dangles once the build cache has evicted the
  * bundle.

@@ -51,7 +51,7 @@ export function reservePayloadRecord(
 ): boolean {
   const records = isDeterministic ? ctx.records.journals : ctx.records;
   const payloadBytes = bytes + count * ELEMENT_BYTES;
-  if (payloadBytes <= MAX_RECORD_BYTES || (ctx.allowsParts && !(records.isStreaming && records.stream!.wants())))
+  if (payloadBytes <= MAX_RECORD_BYTES || !(records.isStreaming && records.stream!.wants()))
     return reserve(ctx, records, ks, payloadBytes, 1, reply);
   return reply.reject(RECORD_TOO_LONG, false);
 }

@@ -544,11 +544,6 @@ export class OperationContext implements RecordingOperation {
     return this.placement?.splitsBySlot === true;
   }
 
-  /** See Placement. */
-  get allowsParts(): boolean {
-    return this.placement?.allowsParts !== false;
-  }
-
   /** Returns true if the running command may use this shard, and false if the shard belongs to another region. */
   mayUse(shard: number): boolean {
     return this.placement === null || this.servesWaiter || this.placement.mayUse(shard);

@@ -1,9 +1,6 @@
 /** The errors with which a call to the leader is refused before anything is written, so that a retry is safe. */
 
-/**
- * The message for each code. Codes and messages are both part of the protocol (docs/internals/formats.md), because
- * older members send no code and recognize a refusal by its message.
- */
+/** The message for each code. The codes are part of the protocol (docs/internals/formats.md). */
 export const REFUSALS = {
   'no-leader': 'the group has no leader',
   'not-leader': 'this node is not the leader',
@@ -29,8 +26,6 @@ export class CallRefusedError extends Error {
 }
 
 /** Restores an error that another member has sent. A code that only newer versions know yields a plain Error. */
-export function receivedError({ problem, code }: SentError): Error {
-  const codes = Object.keys(REFUSALS) as RefusalCode[];
-  const known = codes.find((one) => (code === undefined ? REFUSALS[one] === problem : one === code));
-  return known === undefined ? new Error(problem) : new CallRefusedError(known);
+export function receivedError({ problem, code = '' }: SentError): Error {
+  return Object.hasOwn(REFUSALS, code) ? new CallRefusedError(code as RefusalCode) : new Error(problem);
 }

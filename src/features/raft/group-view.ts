@@ -1,7 +1,6 @@
 /** This node's view of the group, read from shared memory. Used by INFO, CLUSTER, SENTINEL and command routing. */
 import { isVoter, NO_MEMBERS } from './core/members.ts';
 import { type Member, NOBODY, type NodeId } from './core/raft-types.ts';
-import { versionOf } from './group-version.ts';
 import { type SharedRaftState, type SharedRegionState, STATUS } from './raft-memory.ts';
 
 /** Returns the id of this node, or NOBODY while it joins. */
@@ -12,11 +11,6 @@ export function ownId(raft: SharedRaftState): NodeId {
 /** Returns the members of region 0, including learners. The list is empty until the region is open. */
 export function membersOf(raft: SharedRaftState): readonly Member[] {
   return raft.regions[0].description.read()?.members.nodes ?? [];
-}
-
-/** Returns the group version, which every member supports (group-version.ts). */
-export function groupVersion(raft: SharedRaftState): number {
-  return versionOf(raft.regions[0].description.read()?.members ?? NO_MEMBERS);
 }
 
 /** Returns the voter or learner of region 0 with this id, or null. */

@@ -4,11 +4,9 @@ import type { InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
 import { historyFields, replicaLine } from '../replication/info-stream.ts';
 import { NOBODY } from './core/raft-types.ts';
-import { OWN_VERSION } from './group-version.ts';
 import {
   dataAgeMs,
   followersOf,
-  groupVersion,
   isReachable,
   leaderOf,
   leadsAny,
@@ -18,6 +16,7 @@ import {
   termSum,
   votesEverywhere,
 } from './group-view.ts';
+import { PROTOCOL_VERSION } from './protocol-version.ts';
 import { MODE, type SharedRaftState, type SharedRegionState, STATUS } from './raft-memory.ts';
 import { followerReportsMaster } from './raft-settings.ts';
 
@@ -86,9 +85,7 @@ export function raftSection({ features: { raft }, uptimeMs, counters }: InfoSour
   const regions = openRegions(raft);
   fields.add('raft_group_id', raft.node.read()?.groupId ?? '');
   fields.add('raft_node_id', ownId(raft));
-  fields.add('raft_group_version', groupVersion(raft));
-  fields.add('raft_node_version', OWN_VERSION);
-  fields.add('raft_older_members', raft.node.read()?.olderMembers?.join() ?? '');
+  fields.add('raft_node_version', PROTOCOL_VERSION);
   fields.add('raft_users_revision', raft.node.read()?.usersRevision ?? 0);
   fields.add('raft_election_timeout_ms', raft.node.read()?.electionMs ?? 0);
   const ofRegions = regions.map((region) => regionFields(raft, region, uptimeMs()));

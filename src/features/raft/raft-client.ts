@@ -44,8 +44,6 @@ export class RaftClient extends ClientState {
    */
   linkState: number = LINK_STATE.none;
   linkNonce = '';
-  /** For a relay link: see LinkedState.resolvesLastIds. */
-  linkResolvesLastIds = false;
   /**
    * For a relay link: the ACL rights of the client on its own node, or null if they are unrestricted. They are used as
    * the session's `scriptUser`.

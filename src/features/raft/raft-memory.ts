@@ -96,8 +96,6 @@ export interface RaftNodeInfo {
   readonly unreachable: readonly NodeId[];
   /** How many times this node, as leader, has detected a member whose disk was restored from an old copy. */
   readonly staleDisks?: number;
-  /** The members that have announced an earlier version than this node's on an open link. */
-  readonly olderMembers?: readonly NodeId[];
   /** True while this node has not found an address at which the other members can reach it. */
   readonly lacksAddress?: boolean;
   /** The revision of the group's ACL users that is active on this node, or 0. */

@@ -26,7 +26,6 @@ import { RegionSnapshots } from './driver/region-snapshots.ts';
 import { restoreLog } from './driver/restore-log.ts';
 import { StaleMembers } from './driver/stale-members.ts';
 import { StatusPublisher } from './driver/status-publisher.ts';
-import { allUnderstand } from './group-version.ts';
 import { firstShardOf, nextChildOf, parentOfRegion } from './region-layout.ts';
 import type { Done, Peers, RegionData, RegionHost, RegionStatus, RegionStore } from './region-ports.ts';
 
@@ -133,10 +132,6 @@ export class Region implements DriverContext {
     return this.number === 0 || hasOwnSnapshot ? 0 : this.writer.splitIndex;
   }
 
-  allUnderstand(version: number): boolean {
-    return allUnderstand((this.family.all[0] ?? this).core.log.members, version);
-  }
-
   membersOfDependents(): Members[] | null {
     if (this.number > 0) return [];
     const others = this.family.all.slice(1);
@@ -191,8 +186,8 @@ export class Region implements DriverContext {
   }
 
   /**
-   * Changes the metadata stored with the membership (version, users). `change` receives the committed membership and
-   * must not alter its nodes. This node must be the leader.
+   * Changes the users that are stored with the membership. `change` receives the committed membership and must not
+   * alter its nodes. This node must be the leader.
    */
   amendMembers(change: (members: Members) => Members, done: Done): void {
     this.tasks.amend(change, done);

@@ -14,7 +14,7 @@ import { ask, raftInfo } from './raft-group.ts';
 
 /**
  * A planted change that keeps ACL commands local to one member. The members' users can then differ permanently, which
- * otherwise happens only during an upgrade or while a member lags.
+ * otherwise happens only while a member lags.
  */
 const OWN_USERS = planted([
   { file: 'src/features/raft/raft-worker.ts', text: 'worker.server.userKeeper = {', replacement: 'void {' },
@@ -159,21 +159,16 @@ test('neither a passwordless follower nor a forged link bypasses the password of
   expect([...replies.slice(1), relayed]).toEqual([/^NOTMEMBER/, /^NOTMEMBER/, /^NOAUTH/, /^NOPERM/].map(errorLike));
 });
 
-/** Opens a relay link as a member of an earlier version, and returns the replies to `adopt` and to the commands. */
-async function adopt(node: ServerProcess, addr: string, commands = words('GET a; PING')): Promise<Reply[]> {
+/** Opens a relay link as a member, and returns the replies to `adopt`, GET and PING. */
+async function adopt(node: ServerProcess, addr: string): Promise<Reply[]> {
   const secret = /"secret":"(\w+)"/.exec(String(await ask(leader, 'CLUSTER', 'RAFT-JOIN')))![1];
   const link = await group.connect(node);
   const fields = { addr, user: 'default', passwords: [], name: '', resp: 2, db: 0, readMode: 0, tracking: null };
   const state = Buffer.from(JSON.stringify(fields)).toString('base64');
   const nonce = String(await link.call(STEP, 'challenge'));
   const proof = proofOf(secret, nonce, Number((await raftInfo(node))['raft_node_id']), state);
-  return link.pipeline([[STEP, 'adopt', proof, state], ...commands]);
+  return link.pipeline([[STEP, 'adopt', proof, state], ...words('GET a; PING')]);
 }
-
-test('a member of an earlier version is not asked to resend a blocking XREAD', async () => {
-  const replies = await adopt(follower, '127.0.0.1:5', words('XREAD BLOCK 0 STREAMS s $; BLPOP list 0'));
-  expect(replies).toEqual(['OK', errorLike(/^UNBLOCKED/), errorLike(/^NOTLEADER/)]);
-});
 
 test('protected mode checks the client address of a relay link, and a follower does not relay it again', async () => {
   await group.configure('protected-mode', 'yes');

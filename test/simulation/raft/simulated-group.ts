@@ -2,7 +2,6 @@
 import { isVoter } from '../../../src/features/raft/core/members.ts';
 import type { LogEntry, NodeAddress, NodeId } from '../../../src/features/raft/core/raft-types.ts';
 import { foundGroup } from '../../../src/features/raft/found-group.ts';
-import { OWN_VERSION } from '../../../src/features/raft/group-version.ts';
 import type { Region } from '../../../src/features/raft/region.ts';
 import type { Conditions } from './conditions.ts';
 import { RaftInvariants } from './raft-invariants.ts';
@@ -47,7 +46,7 @@ export class SimulatedGroup {
     const founder = this.createNode();
     foundGroup(
       founder.disk.open(0, founder),
-      { nodes: [{ id: 1, ...addressOf(1), isVoter: true }], version: OWN_VERSION },
+      { nodes: [{ id: 1, ...addressOf(1), isVoter: true }] },
       SHARDS,
       null,
       () => founder.start(),

@@ -185,7 +185,7 @@ export class DurabilityFilter implements RecordWriter {
   /** Records the value of entry `h`, unless its key is not journalled. */
   takeValue(ctx: Operation, ks: Keyspace, db: number, h: Handle): void {
     if (ctx.rules?.hasNone && !isJournalled(ctx, ks, db, h)) return;
-    recordValue((argc) => this.to.start(ctx, ks, db, argc), ks, h, ctx.allowsParts);
+    recordValue((argc) => this.to.start(ctx, ks, db, argc), ks, h, true);
   }
 
   /** Re-records the stored definitions, because replaying FLUSHDB removes them although SWAPDB kept them. */

@@ -42,7 +42,6 @@ export interface Operation {
   // ---- environment
   readonly process: Int32Array;
   readonly counters: Float64Array;
-  readonly allowsParts: boolean;
   readonly listening: number;
   readonly rules: DurabilityRules | null;
   readonly changes: KeyChanges | null;

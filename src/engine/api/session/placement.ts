@@ -146,11 +146,6 @@ export abstract class Placement {
     return false;
   }
 
-  /** False while a node that applies this node's journals may be too old to read a value in parts (part-records.ts). */
-  get allowsParts(): boolean {
-    return true;
-  }
-
   /** Returns true if the shard is in a region where the running command was admitted. */
   mayUse(_shard: number): boolean {
     return true;

@@ -187,7 +187,7 @@ export class CopyRun {
     const { buf, starts, ends } = call.args;
     if (!this.build!.hasValue || this.exemptBytes < MIN_PARTS_BYTES || this.restarts > MAX_RESTARTS) return false;
     if (ctx.rules?.isNone(destinationDb(ctx, call), buf, starts[DESTINATION], ends[DESTINATION])) return false;
-    return this.deps.journals[this.to.shard].enabled && ctx.allowsParts;
+    return this.deps.journals[this.to.shard].enabled;
   }
 
   /** Builds or journals the next piece of the copy. Returns the error with which the command fails, or null. */

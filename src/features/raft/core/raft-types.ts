@@ -37,8 +37,6 @@ export interface GroupUsers {
 /** The membership of a group, as JSON-serializable data. Immutable: a change creates a new object. */
 export interface Members {
   readonly nodes: readonly Member[];
-  /** The group version that all members support (../group-version.ts). Only the value in region 0 is used. */
-  readonly version?: number;
   /** The ACL users of the group (../users). Only the value in region 0 is used. */
   readonly users?: GroupUsers;
 }

@@ -27,8 +27,6 @@ import { Deposals } from '../failover/deposals.ts';
 import { tagOfSession } from '../failover/fatal-requests.ts';
 import { writeEmptyReceipt, writeServedReceipt } from '../failover/receipt-writer.ts';
 import { NOT_KEPT, RequestRing } from '../failover/request-ring.ts';
-import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
-import { groupVersion } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
@@ -150,9 +148,9 @@ export class DataReplies implements ReplyLedger {
     this.markWrites(session, firstAt, isWide ? WIDE_WRITE : shard, this.server.journals[shard].latchedHead() + 1);
   }
 
-  /** True if the running transaction or script has published messages, and the log may contain receipts. */
+  /** True if the running transaction or script has published messages. */
   private get hasMessages(): boolean {
-    return this.server.pushes.transactionMessages.bytes > 0 && groupVersion(this.raft) >= VERSION_WITH_RECEIPTS;
+    return this.server.pushes.transactionMessages.bytes > 0;
   }
 
   add(session: Session, start: number, end: number, shard: number, request: Args | null, late: LateReply | null): void {

@@ -9,17 +9,13 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { type AdmissionResult, type DispatchResult, RETRY, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
-import { isWellFormed } from '../../../engine/dispatch/gate.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
-import { VERSION_WITH_PARTS } from '../group-version.ts';
-import { groupVersion } from '../group-view.ts';
 import { MODE, type SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { LINK_STATE } from '../relayed.ts';
 import { DataReplies } from './data-replies.ts';
-import { mayBeNewer, refuseNewerTransaction, refuseNewerWrite, takesNewerWrites } from './newer-writes.ts';
 import { HERE, RegionGate, SEVERAL_REGIONS } from './region-gate.ts';
 
 const NOT_LEADER = 'CLUSTERDOWN This node does not lead the region';
@@ -60,10 +56,7 @@ export class RaftPlacement extends Placement {
   arrive(session: Session, command: CommandInfo | null, args: Args, bits: number): typeof RUN | DispatchResult {
     const verdict = this.relay === null ? RUN : this.relay.take(session, command, args, bits);
     if (verdict === RUN && command !== null) this.ledger.recordArrival(session, command, args);
-    // While STATE.asksPlacement is clear, this node leads all shards and `admit` is not called, so check the group
-    // version here.
-    const isAdmitted = verdict === RUN && (bits & STATE.asksPlacement) === 0 && command !== null;
-    return isAdmitted ? this.admitByVersion(session, command, args) : verdict;
+    return verdict;
   }
 
   override admit(session: Session, command: CommandInfo, args: Args, bits: number): typeof RUN | DispatchResult {
@@ -71,17 +64,9 @@ export class RaftPlacement extends Placement {
     // During startup, or while a script runs on this thread, leave the rejection to the dispatcher's ordinary gate.
     if ((bits & (STATE.asksPlacement | STATE.loading)) !== STATE.asksPlacement || ctx.inScript) return RUN;
     const region = this.gate.admit(session, command, args);
-    if (region === HERE) return this.admitByVersion(session, command, args);
+    if (region === HERE) return RUN;
     if (region !== SEVERAL_REGIONS && this.relay !== null) return this.relay.retry(session, command, args);
     return dispatcher.refuse(session, command, region === SEVERAL_REGIONS ? ERR.CROSS_REGION : NOT_LEADER);
-  }
-
-  private admitByVersion(session: Session, command: CommandInfo, args: Args): typeof RUN | DispatchResult {
-    if (takesNewerWrites(this.raft) || !isWellFormed(session, command, args)) return RUN;
-    const refusal = command.runsTransaction
-      ? refuseNewerTransaction(this.raft, session.multi!)
-      : refuseNewerWrite(this.raft, command, args);
-    return refusal === null ? RUN : this.engine.dispatcher.refuse(session, command, refusal);
   }
 
   resume(session: Session, command: CommandInfo, args: Args, bits: number): AdmissionResult | typeof RETRY {
@@ -99,14 +84,6 @@ export class RaftPlacement extends Placement {
   beginBatch({ states: { raft } }: Session): boolean {
     if (raft === undefined) return true;
     return raft.relayed === null && raft.linkState !== LINK_STATE.refused && !raft.receipts?.isOutdated(this.raft);
-  }
-
-  override admitsBatch(_session: Session, command: CommandInfo): boolean {
-    return takesNewerWrites(this.raft) || !mayBeNewer(command);
-  }
-
-  override checkScriptCall(_session: Session, command: CommandInfo, args: Args): string | null {
-    return takesNewerWrites(this.raft) ? null : refuseNewerWrite(this.raft, command, args);
   }
 
   /** Joins the writes of a relay link, so that they share one receipt. A receipt is as large as a short write. */
@@ -139,10 +116,6 @@ export class RaftPlacement extends Placement {
 
   override mayUse(shard: number): boolean {
     return this.raft.count === 1 || this.gate.admitted[this.raft.regionOfShard[shard]] !== 0;
-  }
-
-  override get allowsParts(): boolean {
-    return groupVersion(this.raft) >= VERSION_WITH_PARTS;
   }
 
   override leads(shard: number): boolean {

@@ -9,6 +9,7 @@ import { OPEN_PARTS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import { waitsAcrossLeaders } from '../commands/quorum-wait.ts';
 import { raftClient } from '../raft-client.ts';
 import type { RegionStep } from '../region-messages.ts';
+import { LINK_STATE } from '../relayed.ts';
 import { type DataReplies, UNKNOWN_OUTCOME } from './data-replies.ts';
 
 const POLL_MS = 1;
@@ -38,8 +39,9 @@ async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Pr
   const isUncommitted = (shard: number): boolean =>
     isInside(shard) && durability.journals[shard].head() > durability.journals[shard].durable();
   // XREAD may have resolved `$` to an entry that is now lost, and would skip the next leader's entries up to that ID.
+  // This does not apply to a relay link, whose member has resolved `$` itself (../proxy/last-id-query.ts).
   blocked.endRefused(({ session, command, requests }) => {
-    const mayHaveLostId = !command.isWrite && !raftClient(session).linkResolvesLastIds;
+    const mayHaveLostId = !command.isWrite && raftClient(session).linkState === LINK_STATE.none;
     return mayHaveLostId && requests.some(({ shard }) => isUncommitted(shard)) ? ROLE_CHANGED : null;
   });
   // Keep polling: another worker may have served a blocked client of this worker, and that reply is still in transit.

@@ -8,8 +8,6 @@ import type { RegionStatus } from '../region-ports.ts';
 import type { DriverContext } from './driver-context.ts';
 import type { LogWriter } from './log-writer.ts';
 
-/** The lowest group version in which responses may report the disk space state. */
-const SPACE_VERSION = 2;
 /** A leadership transfer pauses writes, so a failed transfer is retried only after this many election timeouts. */
 const RETRY_ELECTIONS = 6;
 
@@ -48,7 +46,7 @@ export class DiskWatch {
   tick(nowMs: number): void {
     const { region, space } = this;
     const { core } = region;
-    core.space = space !== 'ok' && region.allUnderstand(SPACE_VERSION) ? space : 'ok';
+    core.space = space;
     const hangs = this.writer.hangs(nowMs);
     if (hangs && !this.hangs) region.warn('the disk hangs: a write to the Raft log has not completed');
     this.hangs = hangs;

@@ -17,8 +17,6 @@ export interface DriverContext extends RegionPorts {
   readonly isSettled: boolean;
   /** True while any region of the node is saving a snapshot. A process writes one snapshot at a time. */
   readonly isNodeSaving: boolean;
-  /** Returns true if every member of the group supports `version` (../group-version.ts). */
-  allUnderstand(version: number): boolean;
   /**
    * Returns the memberships of the regions that copy this region's membership, or null until all of them have committed
    * its last removal.

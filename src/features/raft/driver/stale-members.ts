@@ -12,8 +12,6 @@ import { hasMajority, isVoter, memberOf, votersOf, withoutMember } from '../core
 import { type Message, NOBODY, type NodeId } from '../core/raft-types.ts';
 import type { DriverContext } from './driver-context.ts';
 
-/** The lowest group version in which the leader may send marks. */
-const MARKS_VERSION = 2;
 /**
  * A demotion leaves at least this many voters, so that no write is acknowledged from a single disk. With two voters an
  * election needs both votes, so a forgotten vote is harmless.
@@ -80,7 +78,6 @@ export class StaleMembers {
     for (const { id, match } of [...followers, { id: from, match: log.stored }])
       if (match > 0) marks.set(id, Math.min(match, log.committed));
     for (const id of marks.keys()) if (!memberOf(log.members, id)) marks.delete(id);
-    if (!region.allUnderstand(MARKS_VERSION)) return;
     for (const { id: to, removedAtMs } of followers)
       for (const [member, index] of marks)
         if (member !== to && removedAtMs === Infinity) outbox.push({ kind: 'stored', from, to, term, member, index });

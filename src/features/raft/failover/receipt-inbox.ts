@@ -2,8 +2,7 @@
 
 import type { Random } from '../../../env/random.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
-import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
-import { groupVersion, ownId } from '../group-view.ts';
+import { ownId } from '../group-view.ts';
 import { type SharedRaftState, STATUS } from '../raft-memory.ts';
 import type { LogReport, ReceiptBatch } from '../region-messages.ts';
 import { forEachReceipt, linkPrefix, numberAt, UNCOUNTED } from './receipt-record.ts';
@@ -101,10 +100,9 @@ export class ReceiptInbox {
     this.random = random;
   }
 
-  /** Registers a link. Returns null if the group's version has no receipts. The caller must close the result. */
-  open(nextReply: number, onGap: () => void): LinkReceipts | null {
+  /** Registers a link. The caller must close the result. */
+  open(nextReply: number, onGap: () => void): LinkReceipts {
     const { raft } = this;
-    if (groupVersion(raft) < VERSION_WITH_RECEIPTS) return null;
     const link = linkPrefix(ownId(raft)) + this.random.hex(ID_BYTES);
     const terms = raft.regions
       .slice(0, raft.count)

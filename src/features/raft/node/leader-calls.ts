@@ -9,9 +9,7 @@ export type LeaderCall =
   /** Like `add`, but may be retried with the same id. `peers` contains `host:port` of each entry of `raft-peers`. */
   | { kind: 'replace'; node: NodeId; address: NodeAddress; peers: readonly string[] }
   | { kind: 'remove'; node: NodeId }
-  /**
-   * This call and `confirm-users` require group version 2. The revision of `users` must be the current revision plus 1.
-   */
+  /** The revision of `users` must be the current revision plus 1. */
   | { kind: 'set-users'; users: GroupUsers }
   /** Can be sent to any member. The member responds once that revision of the users is active there. */
   | { kind: 'confirm-users'; revision: number };

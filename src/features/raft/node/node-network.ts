@@ -25,11 +25,7 @@ export class NodeNetwork {
 
   constructor(thread: RaftThread) {
     this.thread = thread;
-    const own = {
-      ...thread.data.identity,
-      requiredVersion: () => thread.versions.required,
-      electionMs: () => thread.timing.electionMs,
-    };
+    const own = { ...thread.data.identity, electionMs: () => thread.timing.electionMs };
     this.port = new PeerPort(thread.host, own, transportOf(thread.host.network, thread.settings));
     this.links = new PeerLinks(
       this.port,
@@ -72,10 +68,7 @@ export class NodeNetwork {
         if (message.kind === 'append' || message.kind === 'appended') lastSent.set(message.to, message);
         this.send(region, message);
       },
-      setMembers: (members) => {
-        if (region === 0) this.thread.versions.follow(members);
-        links.setMembers(region, members);
-      },
+      setMembers: (members) => links.setMembers(region, members),
       sendSnapshot(offer, path, done) {
         const member = links.member(offer.to);
         if (member === undefined) return done(new Error('the node is not a member'));

@@ -18,7 +18,6 @@ import { TOP_MANIFEST } from '../../../storage/files/data-set.ts';
 import { findRedisJournal } from '../../../storage/files/redis-files.ts';
 import { clientPortSetting } from '../../nodes/nodes-settings.ts';
 import type { NodeId } from '../core/raft-types.ts';
-import { OWN_VERSION } from '../group-version.ts';
 import { EXCLUDED_BY_RAFT } from '../raft-settings.ts';
 import { prepareNewDirectory } from '../store/file-store.ts';
 import {
@@ -101,7 +100,7 @@ async function findNode(
   if (founds) {
     const node = newNodeId(host.random);
     const nodes = [{ id: node, ...ownAddress(settings), isVoter: true }];
-    return new RaftNode(host, directory, newIdentity(host, settings, node), { nodes, version: OWN_VERSION });
+    return new RaftNode(host, directory, newIdentity(host, settings, node), { nodes });
   }
   const { users, ...joined } = await joinGroup(host, settings, (group) => checkCompatibility(given, group), log);
   const identity = { ...joined, salt: host.random.uint32() };
@@ -121,11 +120,7 @@ async function findAmongPeers(
   const data = findOldData(host, settings);
   const check = (group: GroupConfig) => checkCompatibility(given, group);
   const result = await searchPeers({ host, settings, node, hasData: data !== undefined, check, log });
-  if (result.kind === 'found')
-    return new RaftNode(host, directory, newIdentity(host, settings, node), {
-      ...result.members,
-      version: OWN_VERSION,
-    });
+  if (result.kind === 'found') return new RaftNode(host, directory, newIdentity(host, settings, node), result.members);
   if (result.kind === 'refuse-data')
     throw new RaftStartError(
       `A node that joins gets the data of its group, but there is other data: ${data}. Move it away. ` +

@@ -15,7 +15,6 @@ import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import { ACCEPTOR } from '../../../storage/shard/shared-memory.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { DataLink } from '../data/data-link.ts';
-import { FIRST_VERSION } from '../group-version.ts';
 import { NodeTiming } from '../node-timing.ts';
 import { SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
@@ -25,7 +24,6 @@ import { removeCandidate } from '../store/node-identity.ts';
 import { DiskReserve, freeBytesOf } from './disk-reserve.ts';
 import { FatalReports } from './fatal-reports.ts';
 import { GroupRequests } from './group-requests.ts';
-import { GroupVersionManager } from './group-version-manager.ts';
 import { IdentityFile } from './identity-file.ts';
 import { LeaderContact } from './leader-contact.ts';
 import { MemberAddresses } from './member-addresses.ts';
@@ -60,7 +58,6 @@ export class RaftThread implements RegionHost {
   readonly network: NodeNetwork;
   readonly space: DiskReserve;
   readonly identityFile: IdentityFile;
-  readonly versions: GroupVersionManager;
   readonly users: UserReplication;
   readonly fatalReports: FatalReports;
   readonly requests = new GroupRequests(this);
@@ -105,7 +102,6 @@ export class RaftThread implements RegionHost {
       new DiskWaits(memory.journal, host.realClock),
     );
     this.identityFile = new IdentityFile(this);
-    this.versions = new GroupVersionManager(this);
     this.users = new UserReplication(this);
     this.network = new NodeNetwork(this);
     this.dataLink = new DataLink(host, memory, data.ports);
@@ -175,6 +171,7 @@ export class RaftThread implements RegionHost {
     if (founding !== null) await this.stores.found(founding.members, founding.data);
     removeCandidate(this.stores.disk.files, this.data.directory);
     this.log(`Raft node ${this.id} of ${founding === null ? 'the' : 'the new'} group ${identity.group.id}`);
+    this.identityFile.raiseFormat();
     this.followTimeout();
     await this.network.listen();
     this.regions.start(this.stores.regionNumbers());
@@ -190,15 +187,11 @@ export class RaftThread implements RegionHost {
     this.ticks = repeat(this.host, this.timing.heartbeatMs / TICKS_PER_HEARTBEAT, () => this.tick());
   }
 
-  /**
-   * Applies the setting raft-election-timeout. A leader of group version 1 assumes that all members use the group's
-   * initial timeout, so that value is kept as long as such a leader may exist.
-   */
+  /** Applies the setting raft-election-timeout. */
   private followTimeout(): void {
     const { timing, settings } = this;
     const { heartbeatMs } = timing;
-    const mayDiffer = (this.identityFile.stored.format ?? FIRST_VERSION) > FIRST_VERSION;
-    timing.follow(mayDiffer ? settings.number('raft-election-timeout') : timing.defaultPromiseMs, this.nowMs());
+    timing.follow(settings.number('raft-election-timeout'), this.nowMs());
     if (this.ticks !== undefined && timing.heartbeatMs !== heartbeatMs) this.startTicks();
   }
 
@@ -232,7 +225,8 @@ export class RaftThread implements RegionHost {
     if (this.regions.all.some(({ disks }) => disks.hasFailedAlone))
       this.dataLink.refuseWrites(this.directoryLoss === null ? ERRNO.EIO : ERRNO.ENOENT);
     this.requests.announceAddress();
-    this.versions.runMaintenance();
+    this.identityFile.raiseFormat();
+    this.users.runMaintenance();
     this.followTimeout();
     this.publishNode();
     this.stuckThreads.check(this.nowMs());
@@ -247,14 +241,12 @@ export class RaftThread implements RegionHost {
     const { id: groupId, secret } = this.data.identity.group;
     const unreachable = this.network.links.unreachable();
     const staleDisks = Math.max(0, ...this.regions.all.map(({ stale }) => stale.count));
-    const olderMembers = this.versions.olderMembers();
     const facts = {
       id: this.id,
       groupId,
       secret,
       unreachable,
       staleDisks,
-      olderMembers,
       lacksAddress: this.addresses.isUnknown,
       usersRevision: this.users.applied,
       electionMs: this.timing.electionMs,

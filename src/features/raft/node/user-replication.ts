@@ -5,8 +5,6 @@
 
 import { CallRefusedError } from '../call-refusals.ts';
 import type { GroupUsers, Members } from '../core/raft-types.ts';
-import { allUnderstand } from '../group-version.ts';
-import { VERSION_WITH_USERS } from '../users/user-lines.ts';
 import { finished } from './group-requests.ts';
 import { callLeader } from './leader-calls.ts';
 import type { RaftThread } from './raft-thread.ts';
@@ -47,26 +45,27 @@ export class UserReplication {
     this.thread.post({ kind: 'users', users, isLate });
   }
 
+  /** On the leader, adds the users to the membership if they are missing or outdated. Call it periodically. */
+  runMaintenance(): void {
+    const [first] = this.thread.regions.all;
+    if (!first.isReadyForTask || this.completed(first.core.log.members) === first.core.log.members) return;
+    first.amendMembers((members) => this.completed(members), first.reportFailure('store the users'));
+  }
+
   /**
    * Returns the leader's membership with users added, or the same object if no change is needed. The initial users come
    * from the leader's configuration. After a rescue, the log may contain older users than this node received when it
    * joined; they are replaced.
    */
-  completed(members: Members): Members {
-    if (!allUnderstand(members, VERSION_WITH_USERS)) return members;
+  private completed(members: Members): Members {
     if (members.users !== undefined && members.users.revision >= this.revision) return members;
     return { ...members, users: this.committed ?? { revision: 1, lines: this.thread.data.configuredUsers } };
   }
 
   /** Waits until the group has users. Returns an error reply, or undefined. */
   async awaitFirst(): Promise<string | undefined> {
-    const { requests, versions } = this.thread;
-    await requests.until(() => this.committed !== undefined || versions.olderMembers().length > 0);
-    if (this.committed !== undefined) return;
-    return (
-      `-TRYAGAIN Users cannot be changed until the group has version ${VERSION_WITH_USERS}. ` +
-      'That needs a leader, and all members must be upgraded and running\r\n'
-    );
+    if (await this.thread.requests.until(() => this.committed !== undefined)) return;
+    return '-TRYAGAIN Users cannot be changed until the group has a leader\r\n';
   }
 
   /**

@@ -34,8 +34,6 @@ export class FrameSocket {
   readonly closed: Promise<string>;
   /** Why the connection was closed, or null while it is open. */
   reason: string | null = null;
-  /** The highest group version that the peer supports. Set by the handshake. */
-  peerVersion = 0;
   private readonly resolveClosed: (reason: string) => void;
   private readonly timer: Pick<Timer, 'close'>;
   private timeoutMs: number;

@@ -88,16 +88,6 @@ export class PeerLinks {
     return this.peer(id).links.length > 0;
   }
 
-  /** Returns the version that a node has announced on its newest link, or 0 without a link. */
-  versionOf(id: NodeId): number {
-    return this.peer(id).links.at(-1)?.frames.peerVersion ?? 0;
-  }
-
-  closeOlderThan(version: number): void {
-    for (const { frames } of [...this.peers.values()].flatMap((peer) => peer.links))
-      if (frames.peerVersion < version) frames.close(`it does not know version ${version}`);
-  }
-
   /** Returns the members to which a connection attempt has failed or the link was lost. */
   unreachable(): NodeId[] {
     return [...this.addresses.keys()].filter((id) => !this.isLinked(id) && this.peer(id).state !== '');

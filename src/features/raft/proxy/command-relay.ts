@@ -12,7 +12,6 @@ import { ANSWERED, type DispatchResult, LATER, PARKED, RUN } from '../../../engi
 import { timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { isPaused, isPostponed, isWellFormed } from '../../../engine/dispatch/gate.ts';
-import { ROLE_CHANGED } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
@@ -335,10 +334,7 @@ export class CommandRelay implements Relay {
   ): typeof RUN | DispatchResult {
     const leader = leaderOf(this.raft, region);
     const leadsSoon = leader?.id === ownId(this.raft);
-    if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon)
-      return this.mayResend(session, command, args)
-        ? this.refuseLink(session)
-        : this.refuse(session, command, ROLE_CHANGED);
+    if (raftClient(session).linkState !== LINK_STATE.none && !leadsSoon) return this.refuseLink(session);
     const client = this.clientOf(session);
     if (!leadsSoon && this.catchesUp(session, client, command, region)) return client.park(args, POLL_MS);
     const slot = this.regions.redirects ? this.regions.slotOf(session, command, args) : -1;
@@ -353,11 +349,6 @@ export class CommandRelay implements Relay {
     if (timeoutIndex(command, args) !== 0 && Atomics.load(this.worker.access.process, PROCESS.stopping) !== 0)
       return client.parkForLeader(command, args, RETRY_MS);
     return this.forward(session, command, args, region);
-  }
-
-  /** Returns false if the member at the other end of a link would resend a blocked XREAD with `$`, and skip entries. */
-  private mayResend(session: Session, command: CommandInfo, args: Args): boolean {
-    return raftClient(session).linkResolvesLastIds || command.isWrite || timeoutIndex(command, args) === 0;
   }
 
   private forward(session: Session, command: CommandInfo, args: Args, region: number): DispatchResult {

@@ -100,7 +100,7 @@ export class LeaderRequests implements LinkEvents {
   private readonly onProgress: () => void;
   private link: MemberLink | null = null;
   private readonly inbox: ReceiptInbox;
-  /** The receipts of the link, or of `unanswered`. Null if the group's version has no receipts. */
+  /** The receipts of the link, or of `unanswered`. */
   private receipts: LinkReceipts | null = null;
   /** Set while the outcome of the requests that were sent on a broken link is being determined. */
   private unanswered: UnansweredRequests | null = null;
@@ -308,38 +308,29 @@ export class LeaderRequests implements LinkEvents {
     }
     this.lastTried = leader.id;
     this.retryMs = nowMs + RETRY_MS;
-    this.expectReceipts(FIRST_ADOPT_REPLY);
+    this.receipts = this.inbox.open(FIRST_ADOPT_REPLY, () => this.queue.markUnlogged(this.queue.sent));
     this.link = new MemberLink(worker, leader, session, this.state, this);
   }
 
   private sendOn(link: MemberLink): void {
     const { queue } = this;
-    // The group's version may have risen since the link was opened.
-    if (this.receipts === null && queue.sent === 0 && this.expectReceipts(link.replies)) this.mayHaveChanged = true;
     if (this.mayHaveChanged) link.update(this.state);
     this.mayHaveChanged = false;
     if (!link.isReady) return;
     this.isLinkUsed = true;
     try {
       if (queue.sent === 0 && this.hasTimeout) this.keepDeadline();
-      if (this.receipts !== null) this.scripts.sendOn(link, this.session);
+      this.scripts.sendOn(link, this.session);
       link.send(queue.takeUnsent(this.takeAck(link)));
     } catch (error) {
       this.closeOutOfMemory(error);
     }
   }
 
-  /** Returns the step that acknowledges the replies so far, or '' if none is needed. */
+  /** Returns the step that acknowledges the replies so far. */
   private takeAck(link: MemberLink): string {
-    if (this.receipts === null) return '';
     this.unacknowledgedBytes = 0;
     return frameText([STEP, 'ack', link.replies]);
-  }
-
-  /** Returns false if the group's version has no receipts. `firstReply` is the number of the next reply to `adopt`. */
-  private expectReceipts(firstReply: number): boolean {
-    this.receipts = this.inbox.open(firstReply, () => this.queue.markUnlogged(this.queue.sent));
-    return this.receipts !== null;
   }
 
   private get state(): LinkedState {

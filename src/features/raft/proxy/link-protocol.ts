@@ -29,13 +29,9 @@ export interface LinkedState {
   readonly user: string;
   /** See `passwordMarks`. */
   readonly passwords: readonly string[];
-  /**
-   * True if the client was authenticated as its user by its TLS certificate. Earlier versions do not send this field.
-   */
-  readonly isCertified?: boolean;
-  /** True if the client's node resolves the `$` of XREAD (last-id-query.ts). Earlier versions omit this field. */
-  readonly resolvesLastIds?: boolean;
-  /** Asks the leader to log the link's replies. Only from VERSION_WITH_RECEIPTS on. */
+  /** True if the client was authenticated as its user by its TLS certificate. */
+  readonly isCertified: boolean;
+  /** Asks the leader to log the link's replies. */
   readonly receipts?: ReceiptOptions | undefined;
   readonly name: string;
   readonly resp: 2 | 3;
@@ -75,7 +71,6 @@ export function stateOf(session: Session): LinkedState {
     name: session.name.slice(0, LONGEST_NAME),
     passwords: passwordMarks(session.server.features.raft!.node.read()?.secret ?? '', user.passwords),
     isCertified: session.certifiedUser === user,
-    resolvesLastIds: true,
     readMode: readMode >= READ_MODE.stale ? READ_MODE.standard : readMode,
     tracking: resp === 3 && tracking?.redirect === 0 ? tracking : null,
   };

@@ -90,7 +90,7 @@ function refusalOf({ server }: Session, state: LinkedState, secret: string): str
     return 'DENIED The leader runs in protected mode, and this client is not local';
   const user = users.find(state.user);
   const marks = passwordMarks(secret, user?.passwords ?? []);
-  const isCertified = state.isCertified === true && settings.text('tls-auth-clients-user') !== 'off';
+  const isCertified = state.isCertified && settings.text('tls-auth-clients-user') !== 'off';
   if (user?.isOn && (user.hasNoPassword || isCertified || marks.some((mark) => state.passwords.includes(mark))))
     return null;
   return `NOPERM The leader has no enabled user '${state.user}' with the same password`;
@@ -107,7 +107,6 @@ function takeState(session: Session, state: LinkedState): void {
   session.db = state.db;
   session.noTouch = state.noTouch;
   raftClient(session).readMode = state.readMode;
-  raftClient(session).linkResolvesLastIds = state.resolvesLastIds === true;
   setClientName(session, state.name);
   clients.setUser(record, session.user.name, session.user.number);
   clients.setResp(record, state.resp);

@@ -16,8 +16,7 @@ import { isDataReply, type QuorumWaits, replaceReplies, TRY_AGAIN } from '../dat
 import type { WriteOutcome } from '../failover/deposals.ts';
 import { FATAL_REQUEST, isReportedFatal, tagOfSession } from '../failover/fatal-requests.ts';
 import type { KeptRequest } from '../failover/request-ring.ts';
-import { VERSION_WITH_RECEIPTS } from '../group-version.ts';
-import { endedOutages, groupVersion, hasOutageSince, leaderOf, openRegions } from '../group-view.ts';
+import { endedOutages, hasOutageSince, leaderOf, openRegions } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE } from '../raft-memory.ts';
 import { firstSlot } from './command-regions.ts';
@@ -279,14 +278,6 @@ export class OutputRecovery {
       routeOf(last) === ROUTE.data && calls.every(([one]) => mayForwardInTransaction(one, routeOf(one)));
     if (!isPortable || LastIdQuery.before(last, args) !== null) return false;
     calls.push([last, afterWaiting(last, args, worker.server.monotonicMs() - beganMs)]);
-    // Without receipts, a request that has only published messages looks like a read.
-    const mayHavePublished = calls.some(([{ flagBits }]) => (flagBits & FLAG.may_replicate) !== 0);
-    if (
-      mark.outcome === 'read' &&
-      mayHavePublished &&
-      groupVersion(worker.server.features.raft!) < VERSION_WITH_RECEIPTS
-    )
-      return false;
     worker.counters[COUNTER.resentRequests]++;
     raftClient(session).hasUsedOtherNode = true;
     this.resent.add(mark);

@@ -5,7 +5,7 @@ import type { Host } from '../../../env/host.ts';
 import type { Random } from '../../../env/random.ts';
 import { UnknownDataError } from '../../../storage/files/damage.ts';
 import type { NodeId } from '../core/raft-types.ts';
-import { FIRST_VERSION, OWN_VERSION } from '../group-version.ts';
+import { PROTOCOL_VERSION } from '../protocol-version.ts';
 import { checkedJson, readCheckedJson } from './checked-json.ts';
 import { damage } from './store-disk.ts';
 
@@ -21,7 +21,7 @@ export interface GroupConfig {
   readonly shards: number;
   readonly databases: number;
   readonly hashKey: [number, number];
-  /** The election timeout of members that configure none, and of all members while the group version is 1. */
+  /** The election timeout of members that configure none. */
   readonly electionMs: number;
   /**
    * The setting durability-rule. If members used different rules, one member's snapshot could lack keys that another
@@ -31,10 +31,7 @@ export interface GroupConfig {
 }
 
 export interface NodeIdentity {
-  /**
-   * The format of all files in the directory: the highest version of the group that the node has seen. It is
-   * FIRST_VERSION if absent.
-   */
+  /** The format of all files in the directory. It is PROTOCOL_VERSION if absent. */
   readonly format?: number;
   readonly group: GroupConfig;
   readonly node: NodeId;
@@ -90,7 +87,7 @@ export function readIdentity(files: Files, directory: string): NodeIdentity | nu
   const stored = readCheckedJson<NodeIdentity & { format: number }>(files, path);
   if (stored === null) return null;
   const { format } = stored;
-  if (!(format >= FIRST_VERSION && format <= OWN_VERSION))
+  if (!(format >= 1 && format <= PROTOCOL_VERSION))
     throw new UnknownDataError(path, 0, `it has format ${format}`, 'Use a newer version of Skein.');
   return stored;
 }
@@ -100,7 +97,7 @@ export function readIdentity(files: Files, directory: string): NodeIdentity | nu
  * member.
  */
 export function writeIdentity(files: Files, directory: string, identity: NodeIdentity): void {
-  replaceFile(files, directory, IDENTITY_FILE, checkedJson({ format: FIRST_VERSION, ...identity }), OWNER_ONLY);
+  replaceFile(files, directory, IDENTITY_FILE, checkedJson({ format: PROTOCOL_VERSION, ...identity }), OWNER_ONLY);
 }
 
 /** Returns the path of a region's directory inside the node's `directory`. */

@@ -1,8 +1,6 @@
 /** The users of a group as plain data. */
 import type { Members, UserLines } from '../core/raft-types.ts';
 
-/** The lowest group version that replicates ACL users (../group-version.ts). */
-export const VERSION_WITH_USERS = 2;
 /** The users must fit into one frame between members, together with the nodes and the records of former users. */
 const MAX_USERS_BYTES = 192 * 1024;
 export const TOO_MANY_USERS = `The users of a Raft group can have ${MAX_USERS_BYTES / 1024} KiB of names and rules`;

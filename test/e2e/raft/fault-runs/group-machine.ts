@@ -14,7 +14,7 @@ import type { RunPlan } from './run-plan.ts';
 import type { SwitchedNetwork } from './switched-network.ts';
 
 const PORT = 6379;
-const NODE_FIELDS = /^raft_((?:node|group)_(?:id|version)):(\w*)/gm;
+const NODE_FIELDS = /^raft_((?:node|group)_id):(\w*)/gm;
 const DISK_MEGABYTES = 128;
 
 export class GroupMachine {
@@ -146,8 +146,8 @@ export class GroupMachine {
   }
 
   /**
-   * Returns one object per region with its INFO raft fields, the node and group ids and versions, and the
-   * comma-separated ids of all `members`. The list is empty if the server does not reply.
+   * Returns one object per region with its INFO raft fields, the node and group ids, and the comma-separated ids of
+   * all `members`. The list is empty if the server does not reply.
    */
   async regions(): Promise<Record<string, string>[]> {
     const info = String(await this.ask('INFO', 'raft'));

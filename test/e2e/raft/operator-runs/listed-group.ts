@@ -107,9 +107,6 @@ export class ListedGroup extends MachineGroup {
       for (const [{ group_id }] of views) this.recordGroup(group_id);
       return true;
     });
-    await this.until('the group has the version of its members', async () =>
-      (await this.views()).every(([view]) => view !== undefined && view['group_version'] === view['node_version']),
-    );
     for (const machine of this.machines) await this.untilReady(machine);
     await this.untilLed();
   }

@@ -1,18 +1,14 @@
-/** Checks how a refused change of the users reaches the caller, also between members of different versions. */
+/** Checks how a refused change of the users reaches the caller. */
 import { expect, onTestFinished, test } from 'vitest';
 import { processHost } from '../../../../src/env/process-host.ts';
-import { CallRefusedError } from '../../../../src/features/raft/call-refusals.ts';
+import { CallRefusedError, REFUSALS } from '../../../../src/features/raft/call-refusals.ts';
 import type { RaftThread } from '../../../../src/features/raft/node/raft-thread.ts';
 import { AGAIN } from '../../../../src/features/raft/node/raft-thread-messages.ts';
 import { UserReplication } from '../../../../src/features/raft/node/user-replication.ts';
 import { FRAME, FrameSocket } from '../../../../src/features/raft/peers/frame-socket.ts';
 import { FakeSocket } from '../../../support/fake-socket.ts';
 
-/** The messages that older members send and compare. */
-const OLD_MESSAGES = [
-  ['not-leader', 'this node is not the leader'],
-  ['users-changed', 'the users have changed meanwhile'],
-] as const;
+const CODES = ['not-leader', 'users-changed'] as const;
 
 /** Returns a connection on which the frames that `answer` has sent are waiting to be read. */
 function answered(answer: (leader: FrameSocket) => void): FrameSocket {
@@ -33,17 +29,13 @@ function propose(answer: (leader: FrameSocket) => void): Promise<string | undefi
   return new UserReplication(thread).propose({ revision: 2, lines: [] });
 }
 
-test.each(OLD_MESSAGES)('a proposal is retried after the code %s, whatever the message is', async (code) => {
+test.each(CODES)('a proposal is retried after the code %s, whatever the message is', async (code) => {
   expect(await propose((leader) => leader.sendJson({ problem: 'another wording', code }))).toBe(AGAIN);
 });
 
-test.each(OLD_MESSAGES)('a proposal is retried after %s from an older leader, without a code', async (_, problem) => {
-  expect(await propose((leader) => leader.sendJson({ problem }))).toBe(AGAIN);
-});
-
-test.each(OLD_MESSAGES)('the code %s is sent with the message that older members compare', async (code, problem) => {
+test.each(CODES)('the code %s is sent with its message', async (code) => {
   const frames = answered((leader) => leader.refuse(new CallRefusedError(code)));
-  expect(JSON.parse(String(await frames.next(FRAME.json)))).toEqual({ problem, code });
+  expect(JSON.parse(String(await frames.next(FRAME.json)))).toEqual({ problem: REFUSALS[code], code });
 });
 
 test('the outcome is reported as unknown after any other error, and after an unknown code', async () => {

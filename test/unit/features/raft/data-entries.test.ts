@@ -3,7 +3,6 @@ import { GATE } from '../../../../src/engine/api/session/verdict.ts';
 import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/entry-applier.ts';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
 import { BadEntryError, partsOfEntry } from '../../../../src/features/raft/data-entry.ts';
-import { OWN_VERSION } from '../../../../src/features/raft/group-version.ts';
 import { raftClient } from '../../../../src/features/raft/raft-client.ts';
 import { MODE, READ_MODE, STATUS, TICKET } from '../../../../src/features/raft/raft-memory.ts';
 import { Args } from '../../../../src/resp/args.ts';
@@ -40,8 +39,6 @@ describe('a log entry', () => {
 
   test('keeps the arguments of a long value that is built in steps, whatever record follows', () => {
     const [leader, follower] = pair();
-    const { description } = leader.raft.regions[0];
-    description.write({ members: { nodes: [], version: OWN_VERSION } } as never);
     const document = JSON.stringify(Array(20_000).fill(1234));
     leader.send('MULTI');
     leader.send('JSON.SET', A, '$', document);

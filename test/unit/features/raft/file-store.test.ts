@@ -24,7 +24,7 @@ function flip(files: ReorderingFiles, path: string, at: number): void {
   writeSynced(files, path, bytes);
 }
 
-test('the files match format 1 byte for byte', () => {
+test('the files match format 7 byte for byte', () => {
   const { files, store } = storeWith(0);
   append(store, dataEntry(1, 2, 3), { index: 2, term: 3, kind: 'noop', bytes: Buffer.alloc(0) });
   store.saveVote({ term: 3, votedFor: 7 });
@@ -54,8 +54,8 @@ test('the files match format 1 byte for byte', () => {
         "",
       ],
       "identity": [
-        "{"format":1,"group":{"id":"ab","secret":"cd","shards":2,"databases":16,"hashKey":[1,-2],"electionMs":600},"node":7,"salt":4660}",
-        "023c34f9",
+        "{"format":7,"group":{"id":"ab","secret":"cd","shards":2,"databases":16,"hashKey":[1,-2],"electionMs":600},"node":7,"salt":4660}",
+        "523c1493",
         "",
       ],
       "log": [

@@ -30,7 +30,7 @@ const SAMPLES: Message[] = [
 ];
 const encode = (message: Message) => Buffer.concat(encodeMessage(9, message));
 
-test('messages match version 1 byte for byte, and round-trip', () => {
+test('messages match version 7 byte for byte, and round-trip', () => {
   expect(SAMPLES.map(encode).map(decodeMessage)).toEqual(SAMPLES);
   expect(regionOfMessage(encode(SAMPLES[0]))).toBe(9);
   expect(SAMPLES.map((message) => encode(message).toString('base64'))).toMatchInlineSnapshot(`

@@ -6,7 +6,6 @@ import { describe, expect, test, vi } from 'vitest';
 import { ERR } from '../../../../../src/engine/api/errors.ts';
 import { MISSING_PARTS } from '../../../../../src/engine/api/records/part-records.ts';
 import { ShardMaintenance } from '../../../../../src/engine/dispatch/shard-maintenance.ts';
-import { OWN_VERSION, VERSION_WITH_PARTS } from '../../../../../src/features/raft/group-version.ts';
 import { MODE } from '../../../../../src/features/raft/raft-memory.ts';
 import { JournalWords } from '../../../../../src/storage/journal/journal-memory.ts';
 import { dataTypeOf } from '../../../../../src/storage/keyspace/data-type-table.ts';
@@ -77,9 +76,7 @@ class Pair {
   /** The log entries since the value was written. */
   readonly entries: Buffer[] = [];
 
-  constructor(commands: Words[] = VALUES.list(), version = OWN_VERSION) {
-    const members = { nodes: [], version };
-    this.leader.raft.regions[0].description.write({ role: 'leader', disk: 'ok', members, failure: null, repairs: 0 });
+  constructor(commands: Words[] = VALUES.list()) {
     for (const words of commands) expect(this.leader.send(...words)![0]).not.toBe('-');
     this.replicate();
     this.entries.length = 0;
@@ -291,12 +288,6 @@ test('the command fails and changes nothing if the journal has no memory for a p
   pair.stepInto('journalling');
   pair.leader.journals[1].reserve = () => false;
   expect([pair.finish(client), Object.keys(contents(pair.leader))]).toEqual([`-${ERR.OOM}\r\n`, ['b']]);
-});
-
-test('a Raft group with members of an older version gets the value as one record instead of parts', () => {
-  const pair = new Pair(VALUES.list(), VERSION_WITH_PARTS - 1);
-  expect(pair.finish(pair.begin('RENAME', 'b', 'a'))).toBe(OK);
-  expect(pair.entries.map((entry) => entry.includes('RESTORE.'))).toEqual([false]);
 });
 
 test('the command finishes even if a pause cancels each of its copies', () => {

@@ -8,7 +8,6 @@ import { LogObserver } from '../../../../../src/features/raft/failover/log-obser
 import { ReceiptInbox } from '../../../../../src/features/raft/failover/receipt-inbox.ts';
 import { forEachReceipt } from '../../../../../src/features/raft/failover/receipt-record.ts';
 import { ReceiptWriter } from '../../../../../src/features/raft/failover/receipt-writer.ts';
-import { OWN_VERSION } from '../../../../../src/features/raft/group-version.ts';
 import { REQUEST, RequestQueue } from '../../../../../src/features/raft/proxy/request-queue.ts';
 import { UnansweredRequests } from '../../../../../src/features/raft/proxy/unanswered-requests.ts';
 import { raftClient } from '../../../../../src/features/raft/raft-client.ts';
@@ -37,11 +36,9 @@ class Link {
   constructor(node = new DataRig(MODE.leading)) {
     this.node = node;
     const [region] = node.raft.regions;
-    const members = { ...NO_MEMBERS, version: OWN_VERSION };
-    region.description.write({ role: 'leader', disk: 'ok', members, failure: null, repairs: 0 });
     region.status[STATUS.term] = 1;
     const inbox = new ReceiptInbox(node.raft, systemRandom);
-    this.receipts = inbox.open(0, () => this.queue.markUnlogged(this.queue.sent))!;
+    this.receipts = inbox.open(0, () => this.queue.markUnlogged(this.queue.sent));
     this.writer = raftClient(node.client.session).receipts = new ReceiptWriter(this.receipts.options);
     this.observer = new LogObserver(node.raft, 0, (report) =>
       report.kind === 'receipts' ? inbox.receive(report) : this.reports.push(report),
