@@ -10,5 +10,5 @@ export const THREADS_SHARE_FILES = !('deno' in process.versions);
 export const NO_JOURNAL =
   'appendonly does not work in Deno, whose threads cannot share files: use save, Node.js or Bun';
 
-/** True if the invariants of latches, journals and features are asserted. The tests set SKEIN_ASSERT_LATCHES=yes. */
+/** True if the invariants that cost time in every command are asserted. The tests set SKEIN_ASSERT_LATCHES=yes. */
 export const ASSERTS_LATCHES = process.env['SKEIN_ASSERT_LATCHES'] === 'yes';

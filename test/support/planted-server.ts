@@ -34,6 +34,12 @@ export const WITH_HUNTS = process.env['HUNTS'] === '1';
 // planted code should not fill the real server's cache.
 export const PLANTED_CODE_CACHE = join(tmpdir(), 'skein-planted-code');
 
+/** Removes the assertions that SKEIN_ASSERT_LATCHES does not control. */
+const NO_ASSERTIONS: readonly Plant[] = [
+  { file: 'src/features/raft/core/core-assertions.ts', text: 'if (!holds)', replacement: 'if (false)' },
+  { file: 'src/storage/journal/journal-memory.ts', text: 'this.assertAdvance(index, position);', replacement: '' },
+];
+
 function replaced(source: string, { file, text, replacement }: Plant): string {
   const parts = source.split(text);
   // Fail if the text does not occur exactly once. Otherwise a fault that was never planted would look like a fault that
@@ -57,12 +63,13 @@ function plantedModule(file: string, plants: readonly Plant[]): [string, string]
  */
 export function planted(plants: readonly Plant[], env: Readonly<Record<string, string>> = {}) {
   if (plants.length === 0) return { command: SKEIN, nodeOptions: [], env } satisfies StartOptions;
-  const modules = Map.groupBy(plants, ({ file }) => file);
+  // Disable the assertions unless `env` enables them, so that a planted fault reaches the checker that is under test.
+  const all = env['SKEIN_ASSERT_LATCHES'] === 'yes' ? plants : [...plants, ...NO_ASSERTIONS];
+  const modules = Map.groupBy(all, ({ file }) => file);
   const texts = Object.fromEntries([...modules].map(([file, here]) => plantedModule(file, here)));
   return {
     command: SKEIN_FROM_SOURCE,
     nodeOptions: ['--import', new URL('plant.ts', import.meta.url).href],
-    // Disable the latch assertions, so that a planted latch fault reaches the checker that is under test.
     env: { SKEIN_ASSERT_LATCHES: 'no', ...env, ...texts, NODE_COMPILE_CACHE: PLANTED_CODE_CACHE },
   } satisfies StartOptions;
 }

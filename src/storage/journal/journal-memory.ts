@@ -30,7 +30,6 @@ import {
   resetChain,
 } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
-import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { createChangeTables } from './change-table.ts';
 
 const GLOBAL_BYTES = 4096;
@@ -372,7 +371,7 @@ export class JournalWords implements ChainWords {
 
   /** Advances the written, durable or synced position. Only one thread at a time may advance each of them. */
   storePosition(index: number, position: number): void {
-    if (ASSERTS_LATCHES) this.assertAdvance(index, position);
+    this.assertAdvance(index, position);
     Atomics.store(this.i64, index, BigInt(position));
   }
 

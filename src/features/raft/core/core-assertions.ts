@@ -1,4 +1,4 @@
-/** Assertions of Raft's safety invariants for one node. They run only if ASSERTS_LATCHES is set, as in the tests. */
+/** Assertions of Raft's safety invariants for one node. They run in production too, before messages are sent. */
 import type { RaftLog } from './raft-log.ts';
 import { NOBODY, type Vote } from './raft-types.ts';
 

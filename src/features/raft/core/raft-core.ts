@@ -3,7 +3,6 @@
  * `Leadership` implements the leader's side. The driver passes in events, persists `vote` and the log, calls `flush`,
  * and sends the outbox, but only after `vote` is on stable storage.
  */
-import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import { coreAssertions } from './core-assertions.ts';
 import { Freshness } from './freshness.ts';
 import { Leadership } from './leadership.ts';
@@ -210,7 +209,7 @@ export class RaftCore {
 
   /** Appends all pending messages to the outbox. One response covers all events since the last call. */
   flush(nowMs: number): void {
-    if (ASSERTS_LATCHES) this.assertInvariants(this.vote);
+    this.assertInvariants(this.vote);
     if (this.leadership) this.leadership.flush(nowMs);
     else if (this.owesAnswer && this.leader !== NOBODY) {
       const matching = Math.max(this.verified, this.log.committed);
