@@ -1,8 +1,8 @@
 /**
  * All regions of a node. Region 0 determines the membership and the placement of leaders; the other regions follow it.
  */
-import { memberOf, votersOf } from './core/members.ts';
-import { type Member, NOBODY } from './core/raft-types.ts';
+import { hasAddress, memberOf, votersOf } from './core/members.ts';
+import { NOBODY } from './core/raft-types.ts';
 import { Region, type RegionFamily } from './region.ts';
 import { shardsOfRegion } from './region-layout.ts';
 import type { RegionHost } from './region-ports.ts';
@@ -140,8 +140,4 @@ export class Regions implements RegionFamily {
     const untilMs = this.host.nowMs() + RETRY_ELECTIONS * this.host.timing.electionMs;
     this.delays.set(region, { term: region.core.term, untilMs });
   }
-}
-
-function hasAddress(member: Member | undefined, { host, port, raftPort }: Member): boolean {
-  return member?.host === host && member.port === port && member.raftPort === raftPort;
 }

@@ -1,5 +1,5 @@
 /** Queries on the membership (the cluster configuration of the Raft paper), and its encoding in the log. */
-import type { Member, Members, NodeId } from './raft-types.ts';
+import type { Member, Members, NodeAddress, NodeId } from './raft-types.ts';
 
 export const NO_MEMBERS: Members = { nodes: [] };
 
@@ -11,6 +11,11 @@ export function memberOf(members: Members, id: NodeId): Member | undefined {
 /** Returns true for a voter, and false for a learner or an unknown node. */
 export function isVoter(members: Members, id: NodeId): boolean {
   return memberOf(members, id)?.isVoter === true;
+}
+
+/** Compares the host and both ports. Names are not resolved, so a name differs from its IP address. */
+export function hasAddress(member: Member | undefined, { host, port, raftPort }: NodeAddress): boolean {
+  return member?.host === host && member.port === port && member.raftPort === raftPort;
 }
 
 /** Returns the ids of the voters, in the order of the members. */

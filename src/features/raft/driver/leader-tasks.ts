@@ -48,9 +48,7 @@ export class LeaderTasks {
   }
 
   add(id: NodeId, { host, port, raftPort }: NodeAddress, done: Done): void {
-    const change = (members: Members) =>
-      withMember(members, { id, host, port, raftPort, isVoter: isVoter(members, id) });
-    this.enqueue((leadership) => this.changeMembers(leadership, change), done);
+    this.amend((members) => withMember(members, { id, host, port, raftPort, isVoter: isVoter(members, id) }), done);
   }
 
   setVoter(id: NodeId, isVoter: boolean, done: Done): void {
@@ -58,7 +56,7 @@ export class LeaderTasks {
       ...members,
       nodes: members.nodes.map((node) => (node.id === id ? { ...node, isVoter } : node)),
     });
-    this.enqueue((leadership) => this.changeMembers(leadership, change), done);
+    this.amend(change, done);
   }
 
   amend(change: (members: Members) => Members, done: Done): void {

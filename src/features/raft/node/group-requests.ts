@@ -1,7 +1,7 @@
 /** Handles requests from operators and other nodes: membership changes and leadership transfers. */
 
 import { CallRefusedError, REFUSALS } from '../call-refusals.ts';
-import { memberOf } from '../core/members.ts';
+import { hasAddress, memberOf } from '../core/members.ts';
 import { type Member, NOBODY, type NodeAddress, type NodeId } from '../core/raft-types.ts';
 import type { MemberPeer } from '../founding.ts';
 import type { RaftRequest } from '../raft-requests.ts';
@@ -10,7 +10,7 @@ import type { Done } from '../region-ports.ts';
 import { endpointOf, findReplacedMembers } from '../replacement.ts';
 import { withoutUsers } from '../users/user-lines.ts';
 import { callLeader, type Invitation, type LeaderCall } from './leader-calls.ts';
-import { isSameAddress, listedPeers, ownAddress } from './own-address.ts';
+import { listedPeers, ownAddress } from './own-address.ts';
 import type { RaftThread } from './raft-thread.ts';
 
 const POLL_MS = 5;
@@ -119,7 +119,7 @@ export class GroupRequests {
     const address = addresses.own(known);
     // Announce once after each start even if the address seems unchanged: a lagging local log may show the current
     // address while the leader's log has a different one.
-    if (isSameAddress(address, known) && (this.hasAnnounced || this.leader === undefined)) return;
+    if (hasAddress(known, address) && (this.hasAnnounced || this.leader === undefined)) return;
     this.isAnnouncing = true;
     this.askLeader({ kind: 'move', node: id, address })
       .then(() => (this.hasAnnounced = true))

@@ -50,8 +50,3 @@ export function listedPeers(settings: SettingsStore): { host: string; port: numb
 export function addressAsPeer(settings: SettingsStore, entry: { host: string; port: number }): NodeAddress {
   return { ...ownAddress(settings), host: settings.text('cluster-announce-ip') || entry.host, port: entry.port };
 }
-
-/** Compares the host and both ports. Names are not resolved, so a name differs from its IP address. */
-export function isSameAddress(a: NodeAddress, b: NodeAddress): boolean {
-  return a.host === b.host && a.port === b.port && a.raftPort === b.raftPort;
-}
