@@ -6,6 +6,7 @@
  *
  * Invariant 2: each request gets exactly one reply, in order. No request is resent after a later write in its
  *              region may have taken effect. Only after `endInput` or `disconnect` may requests get no reply.
+ *              ResendRule decides which requests of a broken link invariants 1 and 2 allow to be resent.
  *
  * Invariant 3: the session state does not change while requests are outstanding, because local commands wait for them
  *              to complete.

@@ -13,7 +13,6 @@ import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/n
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { MARK_WORDS, READ, UNKNOWN_OUTCOME, WIDE_WRITE } from '../data/data-replies.ts';
 import { isDataReply, type QuorumWaits, replaceReplies, TRY_AGAIN } from '../data/quorum-waits.ts';
-import type { WriteOutcome } from '../failover/deposals.ts';
 import { FATAL_REQUEST, isReportedFatal, tagOfSession } from '../failover/fatal-requests.ts';
 import type { KeptRequest } from '../failover/request-ring.ts';
 import { endedOutages, hasOutageSince, leaderOf, openRegions } from '../group-view.ts';
@@ -24,11 +23,11 @@ import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { LastIdQuery } from './last-id-query.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import type { Call, RequestWriter } from './request-writer.ts';
+import { ALL_REGIONS, type Outcome, ResendRule } from './unanswered-requests.ts';
 import { leaderWaitMs } from './wait-limits.ts';
 
 const FATAL_REPLY = Buffer.from(`-${FATAL_REQUEST}\r\n`);
 const POLL_MS = 10;
-const ALL_REGIONS = -1;
 const MAY_WRITE = FLAG.write | FLAG.may_replicate;
 /** Positions that are never committed, so that the outbox keeps holding an output. */
 const NEVER_COMMITTED = [0, Number.POSITIVE_INFINITY];
@@ -54,7 +53,7 @@ interface Mark {
   readonly output: HeldOutput;
   readonly index: number;
   readonly region: number;
-  readonly outcome: WriteOutcome | 'read';
+  readonly outcome: Outcome;
 }
 
 /** Recovers the lost outputs of one connection. */
@@ -179,14 +178,18 @@ export class OutputRecovery {
     this.addLaterOutputs();
     const undecided = new Set(this.lost.keys().filter((output) => this.lost.get(output)!.replies === null));
     for (const output of undecided) this.lost.get(output)!.replies = new Map();
-    // By region: true if a later write has been committed, and false if it may have been.
-    const later = new Map<number, boolean>();
+    const rule = new ResendRule();
     const resends: Mark[] = [];
     for (const mark of [...this.marks()].reverse()) {
-      const { outcome, region } = mark;
-      if (undecided.has(mark.output) && this.mustResend(mark, later)) resends.push(mark);
-      if (outcome === 'committed') later.set(region, true);
-      else if (outcome !== 'read' && outcome !== 'lost' && !later.has(region)) later.set(region, false);
+      const { outcome, region, output } = mark;
+      const isWideRead = outcome === 'read' && undecided.has(output) && !this.readsOneRegion(mark);
+      const fate = rule.judge(outcome, isWideRead ? ALL_REGIONS : region, outcome !== 'read');
+      if (!undecided.has(output)) continue;
+      if (fate === 'keep') this.deps.worker.counters[COUNTER.recoveredReplies]++;
+      else if (fate === 'unknown') this.failUnknown(mark);
+      else if (isReportedFatal(raft, tagOfSession(this.deps.session))) this.fail(mark, FATAL_REPLY);
+      else if (fate === 'overtaken') this.fail(mark, TRY_AGAIN);
+      else resends.push(mark);
     }
     for (const mark of resends.concat(this.resends.splice(0))) this.resends.push(mark);
     return true;
@@ -202,27 +205,6 @@ export class OutputRecovery {
       if (regions.has(region)) this.add(output);
       if (this.lost.has(output) && (outcome === 'lost' || outcome === 'read')) regions.add(region);
     }
-  }
-
-  /**
-   * Returns true if a request must be resent. Otherwise keeps or fails its reply. The commit of a later write in the
-   * same region confirms a read, and no request may run again after such a write.
-   */
-  private mustResend(mark: Mark, later: ReadonlyMap<number, boolean>): boolean {
-    const { outcome, region } = mark;
-    const hasOneRegion = outcome !== 'read' || this.readsOneRegion(mark);
-    const isConfirmed = outcome === 'read' && hasOneRegion && later.get(region) === true;
-    const isOvertaken = hasOneRegion ? later.has(region) || later.has(ALL_REGIONS) : later.size > 0;
-    if (outcome === 'committed' || isConfirmed) this.deps.worker.counters[COUNTER.recoveredReplies]++;
-    else if (outcome === 'pending' || outcome === 'unknown') this.failUnknown(mark);
-    else if (this.isFatal) this.fail(mark, FATAL_REPLY);
-    else if (isOvertaken) this.fail(mark, TRY_AGAIN);
-    else return true;
-    return false;
-  }
-
-  private get isFatal(): boolean {
-    return isReportedFatal(this.deps.worker.server.features.raft!, tagOfSession(this.deps.session));
   }
 
   /** Returns true if a read is known to have used only the region of its mark. */

@@ -1,6 +1,11 @@
-/** Determines from the log what became of the requests that were sent on a broken link (../failover/README.md). */
+/**
+ * Decides what becomes of the requests whose leader was lost before it replied (../failover/README.md). ResendRule is
+ * the rule for all of them. UnansweredRequests applies it to a broken link, and output-recovery.ts to the clients of a
+ * deposed leader.
+ */
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import type { WriteOutcome } from '../failover/deposals.ts';
 import type { LinkReceipts } from '../failover/receipt-inbox.ts';
 import { STATUS } from '../raft-memory.ts';
 import { REQUEST, type RequestQueue } from './request-queue.ts';
@@ -11,6 +16,41 @@ const UNKNOWN = Buffer.from(
 const TRY_AGAIN = Buffer.from('-TRYAGAIN The leader was lost before it replied. The command had no effect\r\n');
 /** If the leader is still in office this long after the link broke, only the link has failed. */
 const SAME_LEADER_MS = 500;
+
+/** The region of a request that may have used any region. */
+export const ALL_REGIONS = -1;
+
+/**
+ * What is known about a request. `committed`: its reply is valid. `lost`: it had no effect, and has no valid reply.
+ * `read`: it had no effect, and has a reply that is valid only if its leader was still in office.
+ */
+export type Outcome = WriteOutcome | 'read';
+
+/** A request keeps its reply, fails with UNKNOWN, fails with TRYAGAIN, or may be resent. */
+export type Fate = 'keep' | 'unknown' | 'overtaken' | 'resend';
+
+/**
+ * Decides which of one client's requests may be resent: those that had no effect (rule "a write is passed on once"),
+ * unless a later write in their region may have taken effect, because they would then run after that write. The caller
+ * must still withhold a request that is reported as fatal, or whose client has left. Both can happen at any later time.
+ */
+export class ResendRule {
+  /** By region: true if a later write has been committed, and false if it has failed or may have been committed. */
+  private readonly later = new Map<number, boolean>();
+
+  /** Returns the fate of a request. Must be called for the client's requests in reverse order, newest first. */
+  judge(outcome: Outcome, region: number, writes: boolean): Fate {
+    const { later } = this;
+    // The commit of a later write in the same region confirms a read.
+    const isValid = outcome === 'committed' || (outcome === 'read' && later.get(region) === true);
+    const isUnknown = outcome === 'pending' || outcome === 'unknown';
+    const isOvertaken = region === ALL_REGIONS ? later.size > 0 : later.has(region) || later.has(ALL_REGIONS);
+    if (!isValid && !isUnknown && !isOvertaken) return 'resend';
+    if (writes && later.get(region) !== true) later.set(region, isValid);
+    if (isValid) return 'keep';
+    return isUnknown ? 'unknown' : 'overtaken';
+  }
+}
 
 /** Uptimes in ms. */
 interface LinkTimes {
@@ -57,23 +97,17 @@ export class UnansweredRequests {
     const { queue, receipts, numbers } = this;
     if (this.regions.values().some((region) => this.awaitsLog(region))) return false;
     const logged = receipts?.read();
-    // The regions in which a later request may have written. An earlier request that ran again could see that write.
-    const written = new Set<number>();
-    let isAnyWritten = false;
+    const rule = new ResendRule();
     for (let i = queue.sent - 1; i >= 0; i--) {
       const has = (bit: number): boolean => (queue.bitsOf(i) & bit) !== 0;
       const region = queue.regionOf(i);
-      const earlier = has(REQUEST.anyRegion) ? undefined : logged?.earlier[region];
       // A write in several regions has its receipt in only one of them.
-      const writes = has(REQUEST.anyRegion) ? undefined : logged?.writes;
-      const reply = writes?.get(numbers[i]) ?? earlier?.get(numbers[i]);
+      const usable = has(REQUEST.anyRegion) ? undefined : logged;
+      const reply = usable?.writes.get(numbers[i]) ?? usable?.earlier[region]?.get(numbers[i]);
       const isUnknown = has(REQUEST.unlogged) || (has(REQUEST.writes) && !receipts?.isComplete(region));
-      const isOvertaken = isAnyWritten || (has(REQUEST.anyRegion) ? written.size > 0 : written.has(region));
-      if (reply === undefined && !isUnknown && !isOvertaken) continue;
-      this.answer(i, reply ?? (isUnknown ? UNKNOWN : TRY_AGAIN));
-      if (!has(REQUEST.writes)) continue;
-      written.add(region);
-      isAnyWritten ||= has(REQUEST.anyRegion);
+      const outcome = reply !== undefined ? 'committed' : isUnknown ? 'unknown' : 'lost';
+      const fate = rule.judge(outcome, has(REQUEST.anyRegion) ? ALL_REGIONS : region, has(REQUEST.writes));
+      if (fate !== 'resend') this.answer(i, reply ?? (fate === 'unknown' ? UNKNOWN : TRY_AGAIN));
     }
     return true;
   }
