@@ -1,6 +1,16 @@
 /**
  * Forwards one client's requests to the leader and returns the replies, across leader changes.
  *
+ *                    a request has a leader             the link ends, and requests
+ *                                                       sent on it may have run
+ *   ┌─► unlinked ───────────────────────────► linked ───────────────────────────────► settling
+ *   │                                           │ the link ends, and no                  │ the log has shown their
+ *   │                                           ▼ unanswered request has run             ▼ outcome, or cannot show it
+ *   └───────────────────────────────────────────┴────────────────────────────────────────┘
+ *
+ * On the return to `unlinked`, all remaining requests count as unsent. Closing the client leads there from any state,
+ * and any output to the client can close it.
+ *
  * Invariant 1: a request that may write is resent only if the leader or the log has shown that it had no effect
  *              (rule "a write is passed on once").
  *
@@ -71,6 +81,43 @@ const PUSH = 62;
 /** The status of session state (a WATCH or a snapshot) that exists only on the leader. */
 type Held = 'none' | 'requested' | 'open' | 'lost';
 
+type State = typeof UNLINKED | Linked | Settling;
+
+/** There is no link, and no request counts as sent. */
+const UNLINKED = { name: 'unlinked' } as const;
+
+/** A link is open or in its handshake. LinkEvents arrive only in this state. */
+interface Linked {
+  readonly name: 'linked';
+  readonly link: MemberLink;
+  readonly receipts: LinkReceipts;
+  /** True once a request has been sent. */
+  isUsed: boolean;
+  /** True if the link may deliver invalidations for BCAST tracking, even if the client has since changed its mode. */
+  hasBroadcast: boolean;
+  /** The number of QUEUED replies that have arrived for the oldest request. */
+  queuedReplies: number;
+  unacknowledgedBytes: number;
+  /** If the member is a former leader: the uptime in ms since which it has not responded. */
+  silentMs: number;
+  /** The uptime in ms since which that former leader is silent, unreachable and replaced. */
+  goneMs: number;
+}
+
+/** The outcome of the requests that were sent on a broken link is being determined. Nothing is sent meanwhile. */
+interface Settling {
+  readonly name: 'settling';
+  readonly receipts: LinkReceipts;
+  readonly unanswered: UnansweredRequests;
+}
+
+/** The search for a leader that replies, which can take several links. The times are uptimes in ms. */
+interface Search {
+  readonly sinceMs: number;
+  /** When the leader is reported, unless a link to that leader becomes ready before. */
+  warnAtMs: number;
+}
+
 /** The requests that were unanswered on a broken link. Any of them may have brought down the leader. */
 interface Loss {
   /** The connection tag of the link. */
@@ -99,43 +146,23 @@ export class LeaderRequests implements LinkEvents {
   private readonly worker: WorkerThread;
   private readonly session: Session;
   private readonly onProgress: () => void;
-  private link: MemberLink | null = null;
   private readonly inbox: ReceiptInbox;
-  /** The receipts of the link, or of `unanswered`. */
-  private receipts: LinkReceipts | null = null;
-  /** Set while the outcome of the requests that were sent on a broken link is being determined. */
-  private unanswered: UnansweredRequests | null = null;
+  private state: State = UNLINKED;
+  private search: Search | null = null;
+  /** The member of the last link, and the uptime in ms at which the next link may be opened. */
+  private lastTried = NOBODY;
+  private retryMs = 0;
+  /** The last link that broke with unanswered requests. */
+  private loss: Loss | null = null;
   /** The `layoutVersion` in which the regions of the queued requests were determined. */
   private layoutVersion = 0;
-  private lastTried = NOBODY;
-  private isLinkUsed = false;
   hasInputEnded = false;
   /** True from the loss of the leader for which requests were waiting, until the next reply of a leader. */
   hasLostLeader = false;
   /** The value of `endedOutages` when the requests last made progress. */
   private outagesBefore = 0;
-  /**
-   * True if the link may deliver invalidations for BCAST tracking, even if the client has since changed its tracking
-   * mode.
-   */
-  private hasBroadcast = false;
-  private queuedReplies = 0;
-  /** The last link that broke with unanswered requests. */
-  private loss: Loss | null = null;
-  private unacknowledgedBytes = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
-  /**
-   * Uptimes in ms. `stalledMs`: since when requests have found no leader. `silentMs`: since when a former leader has
-   * not responded. `retryMs`: when the next link may be opened.
-   */
-  private stalledMs = NEVER;
-  private silentMs = NEVER;
-  private retryMs = 0;
-  /** The uptime in ms at which the leader is reported, unless a link to that leader becomes ready before. */
-  private warnAtMs = NEVER;
-  /** The uptime in ms since which a former leader is silent, unreachable and replaced. */
-  private goneMs = NEVER;
   /** If the oldest request has a timeout: the uptime in ms from which that timeout counts. */
   private timeoutSinceMs = 0;
   /** The pending output range, so that adjacent replies are passed to the client in one write. */
@@ -153,7 +180,16 @@ export class LeaderRequests implements LinkEvents {
   }
 
   get hasLink(): boolean {
-    return this.link !== null;
+    return this.state.name === 'linked';
+  }
+
+  private get link(): MemberLink | null {
+    return this.state.name === 'linked' ? this.state.link : null;
+  }
+
+  /** True if a request has been sent on the current or broken link, so that its leader may have state of the client. */
+  private get isLinkUsed(): boolean {
+    return this.state.name === 'linked' ? this.state.isUsed : this.state.name === 'settling';
   }
 
   /** Completes the request that has been written to the queue, and schedules it. `bits` are its REQUEST bits. */
@@ -223,15 +259,14 @@ export class LeaderRequests implements LinkEvents {
     this.isScheduled = false;
     if (this.session.peer === null) return;
     if (this.isWithoutLeader) this.cancelIfAbandoned();
-    if (this.unanswered !== null && !this.settle(this.unanswered)) return this.retryLater();
+    if (this.state.name === 'settling' && !this.settle(this.state)) return this.retryLater();
     // A blocking command that still waits for a leader is blocked, so the disconnect cancels the command.
     if (this.hasInputEnded && queue.sent === 0 && queue.blocking > 0 && (queue.bitsOf(0) & REQUEST.blocks) !== 0)
       this.discardAll();
     if (queue.sent === 0 && this.loss !== null) this.failFatal(this.loss);
     if (queue.sent === 0 && queue.count > 0) this.region = queue.regionOf(0);
     const leader = leaderOf(raft, this.region);
-    if (this.link !== null && this.link.member.id !== leader?.id) this.leaveFormer(leader);
-    else this.silentMs = NEVER;
+    if (this.state.name === 'linked') this.leaveIfFormer(this.state, leader);
     if (queue.hasUnsent) this.send(leader);
     // Close an idle link to this node itself, which was opened for requests that were pending when this node became
     // leader.
@@ -273,7 +308,12 @@ export class LeaderRequests implements LinkEvents {
    * Closes the link to a former leader after a grace period. A live former leader reports which requests it has
    * executed; a frozen or partitioned one stays silent.
    */
-  private leaveFormer(leader: Member | null): void {
+  private leaveIfFormer(linked: Linked, leader: Member | null): void {
+    const { id } = linked.link.member;
+    if (id === leader?.id) {
+      linked.silentMs = NEVER;
+      return;
+    }
     if (this.queue.sent === 0) return this.ended(BROKEN);
     const { settings, server } = this.worker;
     const nowMs = server.uptimeMs();
@@ -282,74 +322,91 @@ export class LeaderRequests implements LinkEvents {
       settings.number('raft-election-timeout'),
       leader === null ? leaderWaitMs(this.session) : 0,
     );
-    const isGone = leader !== null && !isReachable(server.features.raft!, this.link!.member.id);
-    this.silentMs = this.isClientSlow ? nowMs : Math.min(this.silentMs, nowMs);
-    this.goneMs = isGone ? Math.max(Math.min(this.goneMs, nowMs), this.silentMs) : NEVER;
-    if (nowMs - this.silentMs > graceMs || nowMs - this.goneMs > UNREACHABLE_GRACE_MS) this.ended(BROKEN);
+    const isGone = leader !== null && !isReachable(server.features.raft!, id);
+    linked.silentMs = this.isClientSlow ? nowMs : Math.min(linked.silentMs, nowMs);
+    linked.goneMs = isGone ? Math.max(Math.min(linked.goneMs, nowMs), linked.silentMs) : NEVER;
+    if (nowMs - linked.silentMs > graceMs || nowMs - linked.goneMs > UNREACHABLE_GRACE_MS) this.ended(BROKEN);
     else this.retryLater();
   }
 
   private send(leader: Member | null): void {
-    const { queue, link, session, worker } = this;
-    this.hasBroadcast ||= session.tracking?.broadcast === true;
-    if (link?.isReady && link.member.id === leader?.id) return this.sendOn(link);
-    if (queue.sent > 0) return;
+    const { state } = this;
+    // Apply raft-wait only without a link. A handshake has its own timeout, so a short raft-wait cannot abort it.
+    if (state.name === 'unlinked') this.findLeader(leader);
+    if (state.name !== 'linked') return;
+    state.hasBroadcast ||= this.session.tracking?.broadcast === true;
+    if (state.link.isReady && state.link.member.id === leader?.id) this.sendOn(state);
+  }
+
+  /** Opens a link to the leader, waits for the next attempt, or fails the requests once they have waited too long. */
+  private findLeader(leader: Member | null): void {
+    const { session, worker } = this;
     const nowMs = worker.server.uptimeMs();
-    // Do not apply raft-wait during a handshake. The handshake has its own timeout, so a short raft-wait cannot abort
-    // it.
-    if (link !== null) return;
+    const search = (this.search ??= { sinceMs: nowMs, warnAtMs: nowMs + WARN_MS });
     const isUntried = leader !== null && leader.id !== this.lastTried;
-    if (!isUntried && nowMs - this.stalledMs > leaderWaitMs(session)) return this.failAll(NO_LEADER);
-    if (leader === null || isUntried || this.stalledMs === NEVER) this.warnAtMs = nowMs + WARN_MS;
-    this.stalledMs = Math.min(this.stalledMs, nowMs);
+    if (!isUntried && nowMs - search.sinceMs > leaderWaitMs(session)) return this.failAll(NO_LEADER);
+    if (leader === null || isUntried) search.warnAtMs = nowMs + WARN_MS;
     if (leader === null || nowMs < this.retryMs) return this.retryLater();
-    if (nowMs > this.warnAtMs) {
+    if (nowMs > search.warnAtMs) {
       worker.control.logAt('warning', `A client waits: the leader accepts no link at ${leader.host}:${leader.port}`);
-      this.warnAtMs = NEVER;
+      search.warnAtMs = NEVER;
     }
     this.lastTried = leader.id;
     this.retryMs = nowMs + RETRY_MS;
-    this.receipts = this.inbox.open(FIRST_ADOPT_REPLY, () => this.queue.markUnlogged(this.queue.sent));
-    this.link = new MemberLink(worker, leader, session, this.state, this);
+    const receipts = this.inbox.open(FIRST_ADOPT_REPLY, () => this.queue.markUnlogged(this.queue.sent));
+    this.state = {
+      name: 'linked',
+      link: new MemberLink(worker, leader, session, this.sessionState(receipts), this),
+      receipts,
+      isUsed: false,
+      hasBroadcast: session.tracking?.broadcast === true,
+      queuedReplies: 0,
+      unacknowledgedBytes: 0,
+      silentMs: NEVER,
+      goneMs: NEVER,
+    };
   }
 
-  private sendOn(link: MemberLink): void {
+  private sendOn(linked: Linked): void {
     const { queue } = this;
-    if (this.mayHaveChanged) link.update(this.state);
+    const { link } = linked;
+    if (this.mayHaveChanged) link.update(this.sessionState(linked.receipts));
     this.mayHaveChanged = false;
     if (!link.isReady) return;
-    this.isLinkUsed = true;
+    linked.isUsed = true;
     try {
       if (queue.sent === 0 && this.hasTimeout) this.keepDeadline();
       this.scripts.sendOn(link, this.session);
-      link.send(queue.takeUnsent(this.takeAck(link)));
+      link.send(queue.takeUnsent(this.takeAck(linked)));
     } catch (error) {
       this.closeOutOfMemory(error);
     }
   }
 
   /** Returns the step that acknowledges the replies so far. */
-  private takeAck(link: MemberLink): string {
-    this.unacknowledgedBytes = 0;
-    return frameText([STEP, 'ack', link.replies]);
+  private takeAck(linked: Linked): string {
+    linked.unacknowledgedBytes = 0;
+    return frameText([STEP, 'ack', linked.link.replies]);
   }
 
-  private get state(): LinkedState {
-    return { ...stateOf(this.session), receipts: this.receipts?.options };
+  private sessionState(receipts: LinkReceipts): LinkedState {
+    return { ...stateOf(this.session), receipts: receipts.options };
   }
 
   // ---- LinkEvents
 
   ready(): void {
-    this.warnAtMs = NEVER;
+    if (this.search !== null) this.search.warnAtMs = NEVER;
     this.schedule();
   }
 
   reply(buf: Buffer, start: number, end: number): void {
-    if (buf[start] === PUSH && this.hasBroadcast) return this.deliverReadable(buf.subarray(start, end));
+    const linked = this.state as Linked;
+    if (buf[start] === PUSH && linked.hasBroadcast) return this.deliverReadable(buf.subarray(start, end));
     if (buf[start] === PUSH || this.queue.sent === 0) return this.deliver(buf, start, end);
-    this.unacknowledgedBytes += end - start;
-    if (this.queuedReplies++ < (this.queue.extrasOf(0)?.queued ?? 0)) return;
+    linked.unacknowledgedBytes += end - start;
+    if (linked.queuedReplies++ < (this.queue.extrasOf(0)?.queued ?? 0)) return;
+    linked.queuedReplies = 0;
     this.answer(buf, start, end);
     if (this.queue.sent > 0 || this.queue.count === 0) return;
     this.answerKnown();
@@ -357,14 +414,13 @@ export class LeaderRequests implements LinkEvents {
   }
 
   received(): void {
-    const { link, receipts } = this;
-    this.silentMs = NEVER;
-    if (this.isLinkUsed && !this.hasLostLeader) this.outagesBefore = endedOutages(this.worker.server.features.raft!);
-    if (link !== null && receipts !== null) {
-      receipts.acknowledge(link.replies);
-      if (this.queue.count === 0 && this.unacknowledgedBytes > IDLE_ACK_BYTES && !this.hasInputEnded)
-        link.send(Buffer.from(this.takeAck(link)));
-    }
+    const linked = this.state as Linked;
+    const { link, receipts } = linked;
+    linked.silentMs = NEVER;
+    if (linked.isUsed && !this.hasLostLeader) this.outagesBefore = endedOutages(this.worker.server.features.raft!);
+    receipts.acknowledge(link.replies);
+    if (this.queue.count === 0 && linked.unacknowledgedBytes > IDLE_ACK_BYTES && !this.hasInputEnded)
+      link.send(Buffer.from(this.takeAck(linked)));
     this.flush();
     this.applyBackpressure();
     if (this.link?.member.id === ownId(this.worker.server.features.raft!)) this.schedule();
@@ -372,31 +428,32 @@ export class LeaderRequests implements LinkEvents {
   }
 
   ended({ ranNothing, refusal }: LinkEnd): void {
-    const { queue, worker, link } = this;
+    const { queue, worker } = this;
+    const { link, receipts, queuedReplies, silentMs } = this.state as Linked;
     const nowMs = worker.server.uptimeMs();
     // The leader closes a half-closed link when a command is blocked, so the remaining requests must not be resent.
     if (this.hasInputEnded && queue.sent > 0 && queue.blocking > 0 && !ranNothing) this.discardAll();
     // The time that a command was blocked at a leader does not count towards raft-wait.
     const wasBlocked = queue.sent > 0 && this.hasTimeout && nowMs - this.timeoutSinceMs > MIN_BLOCKED_MS;
-    if (wasBlocked) this.stalledMs = NEVER;
+    if (wasBlocked) this.search = null;
     this.invalidateCache();
     if (ranNothing || queue.sent === 0) this.prepareResend(refusal);
     else {
-      this.recordLoss(wasBlocked);
-      const times = { endedMs: nowMs, deadlineMs: Math.min(this.silentMs, nowMs) + leaderWaitMs(this.session) };
-      this.unanswered = new UnansweredRequests(worker, queue, this.receipts, link!.replies - this.queuedReplies, times);
-      link!.close();
-      this.link = null;
+      this.recordLoss(receipts, wasBlocked);
+      const times = { endedMs: nowMs, deadlineMs: Math.min(silentMs, nowMs) + leaderWaitMs(this.session) };
+      const unanswered = new UnansweredRequests(worker, queue, receipts, link.replies - queuedReplies, times);
+      link.close();
+      this.state = { name: 'settling', receipts, unanswered };
     }
     this.flush();
     this.schedule();
   }
 
-  private recordLoss(wasBlocked: boolean): void {
-    const { queue, receipts, loss } = this;
+  private recordLoss(receipts: LinkReceipts, wasBlocked: boolean): void {
+    const { queue, loss } = this;
     const end = queue.removed + queue.sent;
     const twiceEnd = loss === null || loss.wasBlocked || wasBlocked ? 0 : Math.min(loss.end, end);
-    this.loss = { tag: receipts === null ? 0 : tagOfLink(receipts.options.link), wasBlocked, end, twiceEnd };
+    this.loss = { tag: tagOfLink(receipts.options.link), wasBlocked, end, twiceEnd };
   }
 
   /**
@@ -420,7 +477,7 @@ export class LeaderRequests implements LinkEvents {
   }
 
   /** Answers the requests of a broken link that must not be resent. Returns false if their outcome is not known yet. */
-  private settle(unanswered: UnansweredRequests): boolean {
+  private settle({ unanswered }: Settling): boolean {
     this.checkLayout();
     if (!unanswered.settle()) return false;
     // A recovered reply may contain a value for which no invalidation will arrive.
@@ -489,9 +546,8 @@ export class LeaderRequests implements LinkEvents {
     if (buf[start] === MINUS && onReply === undefined && this.prefersDisconnect(buf, start)) return this.disconnect();
     if ((queue.shift() & REQUEST.silent) === 0) this.deliver(buf, start, end);
     this.startTimeout();
-    this.stalledMs = NEVER;
-    this.hasLostLeader &&= queue.count > 0 && this.link === null;
-    this.queuedReplies = 0;
+    this.search = null;
+    this.hasLostLeader &&= queue.count > 0 && !this.hasLink;
     try {
       onReply?.(buf.subarray(start, end));
     } catch (error) {
@@ -569,14 +625,12 @@ export class LeaderRequests implements LinkEvents {
     this.session.peer?.close();
   }
 
+  /** Returns to the state `unlinked`. */
   closeLink(): void {
     this.link?.close();
-    this.receipts?.close();
+    if (this.state.name !== 'unlinked') this.state.receipts.close();
+    this.state = UNLINKED;
     this.scripts.markUnsent();
-    this.link = this.receipts = this.unanswered = null;
-    this.isLinkUsed = this.hasBroadcast = false;
-    this.queuedReplies = 0;
-    this.silentMs = NEVER;
     this.queue.markUnsent();
   }
 }

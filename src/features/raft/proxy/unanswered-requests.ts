@@ -63,7 +63,7 @@ interface LinkTimes {
 export class UnansweredRequests {
   private readonly worker: Pick<WorkerThread, 'server' | 'counters'>;
   private readonly queue: RequestQueue;
-  private readonly receipts: LinkReceipts | null;
+  private readonly receipts: LinkReceipts;
   private readonly times: LinkTimes;
   /** The number of each request's reply on the link. */
   private readonly numbers: number[] = [];
@@ -74,7 +74,7 @@ export class UnansweredRequests {
   constructor(
     worker: UnansweredRequests['worker'],
     queue: RequestQueue,
-    receipts: LinkReceipts | null,
+    receipts: LinkReceipts,
     firstReply: number,
     times: LinkTimes,
   ) {
@@ -96,7 +96,7 @@ export class UnansweredRequests {
   settle(): boolean {
     const { queue, receipts, numbers } = this;
     if (this.regions.values().some((region) => this.awaitsLog(region))) return false;
-    const logged = receipts?.read();
+    const logged = receipts.read();
     const rule = new ResendRule();
     for (let i = queue.sent - 1; i >= 0; i--) {
       const has = (bit: number): boolean => (queue.bitsOf(i) & bit) !== 0;
@@ -104,7 +104,7 @@ export class UnansweredRequests {
       // A write in several regions has its receipt in only one of them.
       const usable = has(REQUEST.anyRegion) ? undefined : logged;
       const reply = usable?.writes.get(numbers[i]) ?? usable?.earlier[region]?.get(numbers[i]);
-      const isUnknown = has(REQUEST.unlogged) || (has(REQUEST.writes) && !receipts?.isComplete(region));
+      const isUnknown = has(REQUEST.unlogged) || (has(REQUEST.writes) && !receipts.isComplete(region));
       const outcome = reply !== undefined ? 'committed' : isUnknown ? 'unknown' : 'lost';
       const fate = rule.judge(outcome, has(REQUEST.anyRegion) ? ALL_REGIONS : region, has(REQUEST.writes));
       if (fate !== 'resend') this.answer(i, reply ?? (fate === 'unknown' ? UNKNOWN : TRY_AGAIN));
