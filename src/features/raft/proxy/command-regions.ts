@@ -3,7 +3,7 @@
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
-import { Args } from '../../../resp/args.ts';
+import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
@@ -13,6 +13,7 @@ import { MODE, READ_MODE, type SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
+import type { Call } from './request-writer.ts';
 
 /** One instance per worker. Also keeps the gate's `sharesKeyspace` equal to `redirects` when the settings change. */
 export class CommandRegions {
@@ -75,21 +76,14 @@ export class CommandRegions {
 
   /** Returns the slot of the first key of a command or transaction, or -1 if it has none. */
   slotOf({ multi }: Session, command: CommandInfo, args: Args): number {
-    const { router } = this.worker.executor;
-    if (multi === null) return firstSlot(router, command, args);
-    const queued = new Args();
-    let at = 0;
-    for (const one of multi.commands) {
-      at = multi.load(at, queued);
-      const slot = firstSlot(router, one, queued);
-      if (slot >= 0) return slot;
-    }
-    return -1;
+    return firstSlot(this.worker.executor.router, multi === null ? [[command, args]] : multi.calls());
   }
 }
 
-/** Returns the slot of the first key of a well-formed command, or -1 if it has none. */
-export function firstSlot(router: ShardRouter, command: CommandInfo, args: Args): number {
-  if (!command.usesData || router.keysOf(command, args) <= 0) return -1;
-  return slotOf(args.buf, args.starts[router.keyArgs[0]], args.ends[router.keyArgs[0]]);
+/** Returns the slot of the first key of well-formed commands, or -1 if they have none. */
+export function firstSlot(router: ShardRouter, calls: Iterable<Call>): number {
+  for (const [command, args] of calls)
+    if (command.usesData && router.keysOf(command, args) > 0)
+      return slotOf(args.buf, args.starts[router.keyArgs[0]], args.ends[router.keyArgs[0]]);
+  return -1;
 }

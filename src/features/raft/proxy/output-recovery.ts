@@ -6,7 +6,6 @@
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { afterWaiting, timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
-import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
@@ -22,13 +21,12 @@ import { firstSlot } from './command-regions.ts';
 import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { LastIdQuery } from './last-id-query.ts';
 import type { LeaderRequests } from './leader-requests.ts';
-import type { Call, RequestWriter } from './request-writer.ts';
+import { type Call, CHANGES, type RequestWriter } from './request-writer.ts';
 import { ALL_REGIONS, type Outcome, ResendRule } from './unanswered-requests.ts';
 import { leaderWaitMs } from './wait-limits.ts';
 
 const FATAL_REPLY = Buffer.from(`-${FATAL_REQUEST}\r\n`);
 const POLL_MS = 10;
-const MAY_WRITE = FLAG.write | FLAG.may_replicate;
 /** Positions that are never committed, so that the outbox keeps holding an output. */
 const NEVER_COMMITTED = [0, Number.POSITIVE_INFINITY];
 
@@ -165,7 +163,7 @@ export class OutputRecovery {
   private mayHaveUnloggedEffect(mark: Pick<Mark, 'output' | 'index'>): boolean {
     const { server, commands, executor } = this.deps.worker;
     if (server.features.raft!.count === 1 || executor.ctx.rules?.hasNone !== true) return false;
-    const mayWrite = (args: Args): boolean => (commands.lookup(args)!.flagBits & MAY_WRITE) !== 0;
+    const mayWrite = (args: Args): boolean => (commands.lookup(args)!.flagBits & CHANGES) !== 0;
     return this.requestOf(mark)?.commands.some(mayWrite) ?? true;
   }
 
@@ -239,27 +237,28 @@ export class OutputRecovery {
 
   /** Returns the region of the first key of a request, or 0. */
   private regionOf(request: KeptRequest): number {
-    const { commands, executor, server } = this.deps.worker;
-    for (const args of request.commands) {
-      const slot = firstSlot(executor.router, commands.lookup(args)!, args);
-      if (slot >= 0) return server.features.raft!.regionOfShard[executor.ctx.shardOfSlot[slot]];
-    }
-    return 0;
+    const { executor, server } = this.deps.worker;
+    const slot = firstSlot(executor.router, this.callsOf(request));
+    return slot < 0 ? 0 : server.features.raft!.regionOfShard[executor.ctx.shardOfSlot[slot]];
+  }
+
+  private callsOf({ commands }: KeptRequest): Call[] {
+    return commands.map((args) => [this.deps.worker.commands.lookup(args)!, args]);
   }
 
   /** Returns false if no other node can run the request. */
-  private resend(mark: Mark, { commands, beganMs, hasWatch }: KeptRequest, region: number): boolean {
+  private resend(mark: Mark, request: KeptRequest, region: number): boolean {
     const { worker, client, session } = this.deps;
-    const calls = commands.map((args): Call => [worker.commands.lookup(args)!, args]);
+    const calls = this.callsOf(request);
     const [last, args] = calls.pop()!;
     // The deposal has broken the watch, so the reply to WATCH may stay, and EXEC fails.
-    const isAborted = last.runsTransaction && hasWatch;
+    const isAborted = last.runsTransaction && request.hasWatch;
     if (isAborted) this.setReply(mark, Buffer.from(session.resp === 3 ? '_\r\n' : '*-1\r\n'));
     if (isAborted || routeOf(last) === ROUTE.watch) return true;
     const isPortable =
       routeOf(last) === ROUTE.data && calls.every(([one]) => mayForwardInTransaction(one, routeOf(one)));
     if (!isPortable || LastIdQuery.before(last, args) !== null) return false;
-    calls.push([last, afterWaiting(last, args, worker.server.monotonicMs() - beganMs)]);
+    calls.push([last, afterWaiting(last, args, worker.server.monotonicMs() - request.beganMs)]);
     worker.counters[COUNTER.resentRequests]++;
     raftClient(session).hasUsedOtherNode = true;
     this.resent.add(mark);

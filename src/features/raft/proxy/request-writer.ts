@@ -8,7 +8,7 @@ import { afterWaiting, timeoutIndex } from '../../../engine/api/spec/blocking-ti
 import { type CommandInfo, REACH } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { refuseInExec } from '../../../engine/dispatch/rights.ts';
-import { Args } from '../../../resp/args.ts';
+import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import { mayRepeatWait } from '../commands/quorum-wait.ts';
 import { ROUTE } from './command-routes.ts';
@@ -106,7 +106,7 @@ export class RequestWriter {
   private sendTransaction(exec: Args, sessionBits: number, region: number): void {
     const { session, requests } = this;
     const multi = session.multi!;
-    const { bits, db } = this.writeTransaction(callsOf(multi), exec);
+    const { bits, db } = this.writeTransaction(multi.calls(), exec);
     let watchBits = requests.watch === 'open' ? REQUEST.watched : 0;
     // A script without keys runs in the region of the watched keys, which only the leader knows.
     if (watchBits !== 0 && multi.runsScripts && this.hasRegions) watchBits |= REQUEST.anyRegion | REQUEST.unlogged;
@@ -207,15 +207,5 @@ export class RequestWriter {
     // Every change of a user replaces its `selectors` array, so comparing identity detects changes.
     if (this.rights?.selectors !== selectors) this.rights = { selectors, text: isUnrestricted ? '' : user.rightsText };
     this.requests.queue.writeStrings([STEP, 'rights', this.rights.text]);
-  }
-}
-
-/** Yields the queued commands. Their arguments are valid until the next one is yielded. */
-function* callsOf(multi: Transaction): Generator<Call> {
-  const args = new Args();
-  let at = 0;
-  for (const command of multi.commands) {
-    at = multi.load(at, args);
-    yield [command, args];
   }
 }

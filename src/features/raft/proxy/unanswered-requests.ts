@@ -116,7 +116,7 @@ export class UnansweredRequests {
   private awaitsLog(region: number): boolean {
     const { receipts, times } = this;
     const { server } = this.worker;
-    if (receipts === null || receipts.isComplete(region)) return false;
+    if (receipts.isComplete(region)) return false;
     const { status } = server.features.raft!.regions[region];
     const isInOffice = status[STATUS.freshAtMs] > times.endedMs + SAME_LEADER_MS;
     if (isInOffice && status[STATUS.term] === receipts.options.terms[region]) return false;
