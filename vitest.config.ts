@@ -37,7 +37,7 @@ const LARGE_PARTS = [
 /** The slowest unit tests. Only `.ci/full` and `npm run test:all` run them. */
 const SLOW_PARTS = [
   'test/unit/commands/{large-data,string-pairs}.test.ts',
-  'test/unit/engine/dispatch/huge-values.test.ts',
+  'test/unit/engine/dispatch/memory/huge-values.test.ts',
   'test/unit/features/search/{budgets,search-model}.test.ts',
   'test/unit/features/vectors/{graph-commands,saved-graphs,vector-graph}.test.ts',
   'test/unit/native-free-shm/{memory/arena-reserve,sync/ticket-protocol-large}.test.ts',

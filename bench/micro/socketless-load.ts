@@ -1,8 +1,8 @@
 /** Runs GET and SET through a dispatcher in the current thread, without sockets. */
 import type { Session } from '../../src/engine/api/session/session.ts';
 import type { Dispatcher } from '../../src/engine/dispatch/dispatcher.ts';
-import type { Executor } from '../../src/engine/dispatch/executor.ts';
-import { PipelineReader } from '../../src/engine/dispatch/pipeline-reader.ts';
+import { PipelineReader } from '../../src/engine/dispatch/pipeline/pipeline-reader.ts';
+import type { Executor } from '../../src/engine/dispatch/run/executor.ts';
 import type { ReplyWriter } from '../../src/resp/reply-writer.ts';
 import { RequestReader } from '../../src/resp/request-reader.ts';
 

@@ -3,7 +3,7 @@
  * It applies to the main thread and to the workers, which inherit node's options. planted-server.ts supplies the
  * replacements.
  *
- *   'SKEIN_PLANTED src/engine/dispatch/executor.ts'='…' node --import /absolute/path/of/test/support/plant.ts
+ *   'SKEIN_PLANTED src/engine/dispatch/run/executor.ts'='…' node --import /absolute/path/of/test/support/plant.ts
  *   src/main.ts
  *
  * The path must be absolute, because the server changes its directory before it starts threads.

@@ -73,6 +73,17 @@ describe('the project', () => {
     expect(filesInCircles(api).sort()).toEqual(names.map((name) => `src/engine/api/session/${name}.ts`));
   });
 
+  test('the dispatch has no import cycle, tests no name of a command, and only its router changes a route', () => {
+    const dispatch = sources.filter(({ path }) => path.startsWith('src/engine/dispatch/'));
+    const pathsWith = (pattern: RegExp, all = dispatch) =>
+      all.filter(({ text }) => pattern.test(text)).map(({ path }) => path);
+    expect(filesInCircles(dispatch)).toEqual([]);
+    expect(pathsWith(/(fullName|spec\.name) [!=]==/)).toEqual([]);
+    const product = sources.filter(({ path }) => path.startsWith('src/'));
+    expect(pathsWith(/ as ShardList\b/, product)).toEqual(['src/engine/dispatch/admit/shard-router.ts']);
+    expect(pathsWith(/\bctx\.publish\(/, product)).toEqual(['src/engine/dispatch/run/executor.ts']);
+  });
+
   test('a directory has at most 30 sources', () => {
     expect(crowdedDirectories(sources)).toEqual([]);
   });

@@ -36,7 +36,9 @@ test('the text of each planted fault occurs exactly once in its file', () => {
   expect(plants.length).toBeGreaterThan(50);
   const outdated = plants.filter(([, file, text]) => file && text && read(file).split(text).length !== 2);
   // This planted fault deliberately quotes a text that does not exist.
-  expect(outdated).toEqual([['e2e/faults/planted-faults.test.ts', 'src/engine/dispatch/executor.ts', 'no such text']]);
+  expect(outdated).toEqual([
+    ['e2e/faults/planted-faults.test.ts', 'src/engine/dispatch/run/executor.ts', 'no such text'],
+  ]);
 });
 
 test('the plants of each past defect apply together, and leave valid syntax', () => {

@@ -15,7 +15,13 @@ import { RingReader, RingWriter } from '../../../native-free-shm/sync/ring.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Command } from '../../engine/api/command.ts';
 import { SAMPLE_EVERY, tracksEveryCall } from '../../engine/api/session/hot-keys.ts';
-import { CALLER, isQuick, LARGE_CALL_BYTES, needsEveryCall, WARM_CALLS } from '../../engine/dispatch/command-timing.ts';
+import {
+  CALLER,
+  isQuick,
+  LARGE_CALL_BYTES,
+  needsEveryCall,
+  WARM_CALLS,
+} from '../../engine/dispatch/account/command-timing.ts';
 import { hasMonitors } from '../../engine/pubsub/event-log.ts';
 import { COMMAND_CAPACITY } from '../../engine/stats/command-stats.ts';
 import type { SlowLogClient } from '../../engine/stats/slow-log.ts';

@@ -1,15 +1,14 @@
 /**
- * The fast path of `db.get`, and the only exception to the five execution paths (ARCHITECTURE.md). It decodes a short
+ * The fast path of `db.get`, the only execution path that runs no handler (ARCHITECTURE.md). It decodes a short
  * string straight from the shard's memory, so no reply is written and parsed.
  *
  * Invariant: a GET that could be refused, have to wait, be timed, or be reported to a client goes to the dispatcher.
  */
 
 import type { Session } from '../../engine/api/session/session.ts';
+import { passesGate, type ThreadFacts } from '../../engine/dispatch/admit/gate.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
-import type { Executor } from '../../engine/dispatch/executor.ts';
-import type { ThreadFacts } from '../../engine/dispatch/gate.ts';
-import { passesGate } from '../../engine/dispatch/gate.ts';
+import type { Executor } from '../../engine/dispatch/run/executor.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { COMMANDS } from '../../features/list.ts';
 import type { Args } from '../../resp/args.ts';

@@ -15,7 +15,7 @@ import { checkStack } from '../../../native-free-shm/stack-check.ts';
 import type { Command } from '../../engine/api/command.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ANSWERED } from '../../engine/api/session/verdict.ts';
-import { LOADING } from '../../engine/dispatch/gate.ts';
+import { LOADING } from '../../engine/dispatch/admit/gate.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { Args } from '../../resp/args.ts';
 import { MINUS } from '../../resp/ascii.ts';

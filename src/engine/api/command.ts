@@ -28,7 +28,7 @@ export class Command extends CommandInfo {
   readonly isPlain: boolean;
   /**
    * True if the command has one key and may run in a pipeline batch, which holds its latches across several commands
-   * (src/engine/dispatch/pipeline-batch.ts).
+   * (src/engine/dispatch/pipeline/pipeline-batch.ts).
    */
   readonly fitsPipelineBatch: boolean;
   /** The same for a command with any number of keys. It must do little work for each key, like MSET, MGET and DEL. */
@@ -39,7 +39,7 @@ export class Command extends CommandInfo {
   readonly copiesValue: boolean;
   /**
    * True if the command only reads its key arguments, so it may run under a shared latch
-   * (src/engine/dispatch/executor.ts).
+   * (src/engine/dispatch/run/executor.ts).
    */
   readonly readsOnlyKeys: boolean;
 

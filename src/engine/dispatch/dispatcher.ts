@@ -42,16 +42,9 @@ import {
 import type { CommandInfo } from '../api/spec/command-info.ts';
 import { FLAG } from '../api/spec/spec.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { AtomicBatch } from './atomic/atomic-batch.ts';
-import { Scripts } from './atomic/scripts.ts';
-import { Transactions } from './atomic/transactions.ts';
-import type { Watches } from './atomic/watches.ts';
-import { FIRST_ATTEMPT } from './attempt.ts';
-import type { CallStatistics } from './call-statistics.ts';
-import { reportFailure } from './command-failures.ts';
-import { CommandStrategies, isAtomicBatch, SESSION, TRANSACTION } from './command-strategies.ts';
-import { CALLER } from './command-timing.ts';
-import type { Executor } from './executor.ts';
+import type { CallStatistics } from './account/call-statistics.ts';
+import { CALLER } from './account/command-timing.ts';
+import { FIRST_ATTEMPT } from './acquire/attempt.ts';
 import {
   checkState,
   type GateFacts,
@@ -63,22 +56,27 @@ import {
   refuseToSubscriber,
   validateRequest,
   withoutRoleBits,
-} from './gate.ts';
-import type { Evictor } from './memory/evictor.ts';
+} from './admit/gate.ts';
+import { Scripts } from './atomic/scripts.ts';
+import { Transactions } from './atomic/transactions.ts';
+import type { Watches } from './atomic/watches.ts';
+import type { Evictor } from './maintenance/evictor.ts';
 import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode, SessionModes } from './modes/session-modes.ts';
-import { PipelineBatch } from './pipeline-batch.ts';
-import type { PipelineReader } from './pipeline-reader.ts';
-import { CommandReplies } from './replies/command-replies.ts';
-import { RingInbox } from './rings/ring-inbox.ts';
-import { encodeServed, MESSAGE } from './rings/ring-messages.ts';
-import { RingTransport, type WorkerRings } from './rings/ring-transport.ts';
+import { PipelineBatch } from './pipeline/pipeline-batch.ts';
+import type { PipelineReader } from './pipeline/pipeline-reader.ts';
+import { CommandReplies } from './publish/command-replies.ts';
+import { encodeServed, MESSAGE, RingTransport, type WorkerRings } from './rings/ring-transport.ts';
 import { RunSender } from './rings/run-sender.ts';
+import { RingInbox } from './rings/run-server.ts';
+import { AtomicBatch } from './run/atomic-batch.ts';
+import { reportFailure } from './run/command-failures.ts';
+import type { Executor } from './run/executor.ts';
 import type { BlockedClients } from './waiting/blocked-clients.ts';
-import { PausedCommands } from './waiting/paused-commands.ts';
+import { CommandStrategies, isAtomicBatch, SESSION, TRANSACTION } from './waiting/command-strategies.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
-import type { SteppedCopies } from './waiting/stepped-copies.ts';
-import { WaitingCommands } from './waiting/waiting-commands.ts';
+import type { SteppedCopies } from './waiting/stepped-copy.ts';
+import { PausedCommands, WaitingCommands } from './waiting/waiting-commands.ts';
 
 const CHANGES = COUNTER.changes;
 const CLIENT = CALLER.client;

@@ -11,8 +11,8 @@ import type { ChangeListeners, OperationContext } from '../api/operation-context
 import { changesValue } from '../pubsub/change-pushes.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import type { DeferredReports } from './atomic/deferred-reports.ts';
-import type { LocalExpiries } from './local-expiries.ts';
+import type { DeferredReports } from './account/deferred-reports.ts';
+import type { LocalExpiries } from './maintenance/local-expiries.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
 
 const NO_KEY = Buffer.alloc(0);

@@ -4,7 +4,7 @@
  *   words:         [ thread 0: busy µs of shard 0, 1, … | held µs of shard 0, 1, … | a free cache line ] [ thread 1 … ]
  *   utilizations:  [ shard 0, 1, … ]   written by the acceptor
  *
- * The times are extrapolated from the sampled commands (src/engine/dispatch/command-timing.ts), so they are estimates,
+ * The times are extrapolated from the sampled commands (src/engine/dispatch/account/command-timing.ts), so they are estimates,
  * and untimed commands have no overhead. Each thread writes only its own section.
  */
 const LINE_DOUBLES = 16;

@@ -4,7 +4,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
-import { LATE_WRITE } from '../../engine/dispatch/replies/reply-ledger.ts';
+import { LATE_WRITE } from '../../engine/dispatch/publish/reply-ledger.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';

@@ -1,9 +1,9 @@
 /** The interface between a connection and its worker. */
 import type { Session } from '../../engine/api/session/session.ts';
-import type { CommandTiming } from '../../engine/dispatch/command-timing.ts';
+import type { CommandTiming } from '../../engine/dispatch/account/command-timing.ts';
 import type { Dispatcher } from '../../engine/dispatch/dispatcher.ts';
-import type { Executor } from '../../engine/dispatch/executor.ts';
-import type { PipelineReader } from '../../engine/dispatch/pipeline-reader.ts';
+import type { PipelineReader } from '../../engine/dispatch/pipeline/pipeline-reader.ts';
+import type { Executor } from '../../engine/dispatch/run/executor.ts';
 import type { PushHub } from '../../engine/pubsub/push-hub.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import type { Host } from '../../env/host.ts';

@@ -24,8 +24,7 @@ import { canAllocateBuffers, tryAllocate } from '../../../native-free-shm/availa
 import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { OperationContext } from '../../engine/api/operation-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
-import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
-import { withErrors } from '../../engine/dispatch/replies/written-replies.ts';
+import { type BatchEffects, withErrors } from '../../engine/dispatch/publish/batch-effects.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';

@@ -5,8 +5,8 @@
 
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { Session } from '../../engine/api/session/session.ts';
-import type { BatchEffects } from '../../engine/dispatch/replies/batch-effects.ts';
-import { PUSHES } from '../../engine/dispatch/replies/reply-ledger.ts';
+import type { BatchEffects } from '../../engine/dispatch/publish/batch-effects.ts';
+import { PUSHES } from '../../engine/dispatch/publish/reply-ledger.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';

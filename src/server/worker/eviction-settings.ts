@@ -1,7 +1,7 @@
 /** Applies the eviction settings to a worker. */
 
 import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Evictor } from '../../engine/dispatch/memory/evictor.ts';
+import type { Evictor } from '../../engine/dispatch/maintenance/evictor.ts';
 import type { MemoryBudget } from '../../engine/dispatch/memory/memory-budget.ts';
 import { evictionPolicy } from '../../storage/keyspace/eviction-policy.ts';
 

@@ -4,7 +4,7 @@
  */
 
 import { DONE } from '../../engine/api/session/verdict.ts';
-import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
+import { FIRST_ATTEMPT } from '../../engine/dispatch/acquire/attempt.ts';
 import type { Args } from '../../resp/args.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';

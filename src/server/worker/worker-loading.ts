@@ -2,8 +2,8 @@
 
 import { type ChangeListeners, OperationContext } from '../../engine/api/operation-context.ts';
 import { executorDeps } from '../../engine/dispatch/create-worker.ts';
-import { Executor } from '../../engine/dispatch/executor.ts';
-import { failHalfApplied } from '../../engine/dispatch/record-errors.ts';
+import { Executor } from '../../engine/dispatch/run/executor.ts';
+import { failHalfApplied } from '../../engine/dispatch/run/record-applier.ts';
 import type { EngineDeps } from '../../engine/scripting/compiled-engine.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { RecordedScripts } from '../persistence/loading/recorded-scripts.ts';

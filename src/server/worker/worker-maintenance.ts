@@ -1,7 +1,7 @@
 /** Runs maintenance on a worker's own shards, and on shards whose owner is stuck (rule "stuck workers"). */
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
-import { ActiveDefrag } from '../../engine/dispatch/memory/active-defrag.ts';
-import { ShardMaintenance } from '../../engine/dispatch/shard-maintenance.ts';
+import { ActiveDefrag } from '../../engine/dispatch/maintenance/active-defrag.ts';
+import { ShardMaintenance } from '../../engine/dispatch/maintenance/shard-maintenance.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
 import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';

@@ -111,7 +111,7 @@ export const PROCESS = {
   /** The same for the memory rules. */
   memoryRulesText: RULES_AT + RULES_WORDS,
   historyRulesText: RULES_AT + 2 * RULES_WORDS,
-  /** The ticket lock that allows one stepped copy at a time (src/engine/dispatch/waiting/stepped-copies.ts). */
+  /** The ticket lock that allows one stepped copy at a time (src/engine/dispatch/waiting/stepped-copy.ts). */
   copyLock: RULES_AT + 3 * RULES_WORDS,
   /** The lock for taking tickets, and the threads that sleep for them (native-free-shm/sync/latch-queue.ts). */
   latchQueue: RULES_AT + 3 * RULES_WORDS + TICKET_LOCK_WORDS,
@@ -217,7 +217,7 @@ export const BUSY_BITS = STATE.scriptBusy | STATE.functionBusy;
 export const PAUSE_BITS = STATE.pausedWrites | STATE.pausedAll;
 /** With one of these bits some commands wait. */
 export const WAIT_BITS = PAUSE_BITS | STATE.snapshotFull | STATE.briefLoad | STATE.shuttingDown;
-/** While one of these bits is set, the gate rejects or delays some commands (src/engine/dispatch/gate.ts). */
+/** While one of these bits is set, the gate rejects or delays some commands (src/engine/dispatch/admit/gate.ts). */
 export const GATE_BITS = STATE_GENERATION - 1;
 /** The same as GATE_BITS, for commands that only read. */
 export const READ_GATE_BITS =

@@ -1,7 +1,7 @@
 /** Runs `skein check --replay` for the data set of a single server. */
 
 import { dirname } from 'node:path';
-import { HalfAppliedError, NO_SUCH_DATABASE } from '../../engine/dispatch/record-errors.ts';
+import { HalfAppliedError, NO_SUCH_DATABASE } from '../../engine/dispatch/run/record-applier.ts';
 import { readWhole, systemFiles } from '../../env/files.ts';
 import { systemRandom } from '../../env/random.ts';
 import type { Args } from '../../resp/args.ts';

@@ -13,7 +13,7 @@ import { constants, copyFileSync, linkSync, mkdirSync, readdirSync } from 'node:
 import { dirname } from 'node:path';
 import { DeferredCleanup } from '../../../native-free-shm/sync/deferred-cleanup.ts';
 import { DONE } from '../../engine/api/session/verdict.ts';
-import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
+import { HalfAppliedError } from '../../engine/dispatch/run/record-applier.ts';
 import { systemClock } from '../../env/clock.ts';
 import { OPEN, systemFiles, withFile } from '../../env/files.ts';
 import { randomHex, systemRandom } from '../../env/random.ts';

@@ -1,6 +1,6 @@
 /** A dry-run replay that skips and reports failing records instead of stopping. It modifies no file. */
 import { RECORD_EXCEEDS_HEAP } from '../../engine/api/budget.ts';
-import { HalfAppliedError } from '../../engine/dispatch/record-errors.ts';
+import { HalfAppliedError } from '../../engine/dispatch/run/record-applier.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { DataSetError } from '../../storage/files/data-set.ts';
 import { LostDurableDataError } from '../../storage/files/greatest-cut.ts';

@@ -4,9 +4,8 @@
  */
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { FROM_FILE } from '../../engine/api/origin.ts';
-import { FIRST_ATTEMPT } from '../../engine/dispatch/attempt.ts';
-import { ANY_SHARD, RecordApplier } from '../../engine/dispatch/record-applier.ts';
-import { takeReplyError } from '../../engine/dispatch/record-errors.ts';
+import { FIRST_ATTEMPT } from '../../engine/dispatch/acquire/attempt.ts';
+import { ANY_SHARD, RecordApplier, takeReplyError } from '../../engine/dispatch/run/record-applier.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { dataTypeOf, isKnownRdbType } from '../../storage/keyspace/data-type-table.ts';

@@ -226,7 +226,7 @@ const MULTI_KEY_PIPELINE = TEXTS.slice(0, 6).flatMap((text, n): Exchange[] => [
  * the disk failure after the first run.
  */
 const WRITES_BETWEEN_RUNS: Plant = {
-  file: 'src/engine/dispatch/pipeline-batch.ts',
+  file: 'src/engine/dispatch/pipeline/pipeline-batch.ts',
   text: 'this.executor.latched.release();',
   replacement: 'this.executor.latched.release(); for (const journal of this.executor.shown.journals) journal.drain();',
 };

@@ -6,7 +6,7 @@ import { execFile } from 'node:child_process';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import type { StartOptions } from '../../support/server-process.ts';
 
-const EXECUTOR = 'src/engine/dispatch/executor.ts';
+const EXECUTOR = 'src/engine/dispatch/run/executor.ts';
 const STAGE = 'ctx.stageEffects(command);';
 
 /** LPUSH is executed but not recorded, so replaying a later LSET on the same list fails with "no such key". */

@@ -18,11 +18,11 @@ const CONTROL_ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 6);
 const ROUND_MS = 10_000;
 const MAX_STEPS = 3_000_000;
 
-const EXECUTOR = 'src/engine/dispatch/executor.ts';
-const RUNS = 'src/engine/dispatch/pipeline-batch.ts';
+const EXECUTOR = 'src/engine/dispatch/run/executor.ts';
+const RUNS = 'src/engine/dispatch/pipeline/pipeline-batch.ts';
 const LATCH = 'native-free-shm/sync/latch.ts';
 const OWNER = 'src/engine/dispatch/rings/run-server.ts';
-const LATCHES = 'src/engine/dispatch/command-latches.ts';
+const LATCHES = 'src/engine/dispatch/acquire/command-latches.ts';
 /** The point just before the handler of a single command runs. */
 const BEGIN = 'this.shown.touchCommand(command, args);';
 /** Releases the latches but leaves them in the latch set, so that the operation continues. */

@@ -6,7 +6,7 @@ import { commandReaders, eventReader, READ_KINDS, replicaReaders, savedFileReade
 import { MANY_WORKERS, pipelineOrderRace, type Reader } from '../checkers/pipeline-order.ts';
 
 const MAX_RACES = 50;
-const PLAN = 'src/engine/dispatch/batch-plan.ts';
+const PLAN = 'src/engine/dispatch/pipeline/batch-plan.ts';
 
 /**
  * A sorted batch returns its tickets, and takes each shard's ticket only when that shard's run begins. It sleeps
@@ -26,7 +26,7 @@ const WITHOUT_TICKETS: Plant = {
 const IGNORES_REPLICAS: Plant = { file: PLAN, text: "return 'stream';", replacement: ';' };
 const IGNORES_EVENTS: Plant = { file: PLAN, text: "return 'events';", replacement: ';' };
 const UNORDERED_REPLIES: Plant = {
-  file: 'src/engine/dispatch/sorted-runs.ts',
+  file: 'src/engine/dispatch/pipeline/sorted-runs.ts',
   text: 'this.permute(copy, from, end);',
   replacement: ';',
 };

@@ -10,7 +10,7 @@ const ROUNDS = Number(process.env['FAULT_ROUNDS'] ?? 900);
  * Makes commands hold their latches longer, so that other commands wait for a latch even if all threads share one core.
  */
 const LONG_LATCHES: Plant = {
-  file: 'src/engine/dispatch/executor.ts',
+  file: 'src/engine/dispatch/run/executor.ts',
   text: 'return this.ctx.publish();',
   replacement: `${busy(500)} return this.ctx.publish();`,
 };

@@ -34,7 +34,7 @@ const RELEASED_BETWEEN_CALLS: Plant[] = [
 const ONE_SHARD_NOT_UNDONE: Plant[] = [
   SLOW,
   {
-    file: 'src/engine/dispatch/atomic/batch-undo.ts',
+    file: 'src/engine/dispatch/run/atomic-batch.ts',
     text: TAKE_BACK,
     replacement: `if (i === 0) { this.logs[shard].keep(); ctx.spaces[shard].keep(); continue; } ${TAKE_BACK}`,
   },

@@ -284,7 +284,7 @@ test('a script that is rolled back leaves the index unchanged', async () => {
   const text = 'tryLatchMore(wanted: ReadonlyShardList): boolean {';
   const build = planted([
     {
-      file: 'src/engine/dispatch/atomic/atomic-batch.ts',
+      file: 'src/engine/dispatch/run/atomic-batch.ts',
       text,
       replacement: `${text} if (wanted.count > 0) return false;`,
     },

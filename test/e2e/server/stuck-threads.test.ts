@@ -74,12 +74,12 @@ describeSkein('a long command', () => {
   });
 
   const byWriter: Plant = {
-    file: 'src/engine/dispatch/executor.ts',
+    file: 'src/engine/dispatch/run/executor.ts',
     text: '    this.latched.release();\n    if (this.large.active',
     replacement: "    if (command.fullName !== 'getdel') this.latched.release(); if (this.large.active",
   };
   const byReader: Plant = {
-    file: 'src/engine/dispatch/executor.ts',
+    file: 'src/engine/dispatch/run/executor.ts',
     text: '    this.latched.release();\n    if (this.large.active',
     replacement: "    if (command.fullName !== 'strlen') this.latched.release(); if (this.large.active",
   };

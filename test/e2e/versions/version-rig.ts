@@ -4,7 +4,7 @@
  */
 
 import { setHistoryRules } from '../../../src/engine/api/rules/history-rules.ts';
-import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
+import { ShardMaintenance } from '../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import { type RigClient, type RigWorker, WorkerRig } from '../../unit/engine/dispatch/worker-rig.ts';
 import { dice } from '../checkers/concurrent-clients.ts';

@@ -53,7 +53,7 @@ export const KNOB_PLANTS: readonly Plant[] = [
   ),
   before('src/storage/shard/latch-set.ts', 'if (!(spins ?', 'if (spins && knobs.losesLatch()) return false'),
   before(
-    'src/engine/dispatch/command-latches.ts',
+    'src/engine/dispatch/acquire/command-latches.ts',
     'const isFree = shares ?',
     'if (!hasWaited && knobs.losesLatch()) return this.giveUp()',
   ),

@@ -111,7 +111,7 @@ export const PAST_DEFECTS: Record<string, { commit: string; summary: string; pla
     summary: 'A cross-shard RENAME or COPY of a large value never finishes while repeated pauses cancel its copy.',
     plants: [
       {
-        file: 'src/engine/dispatch/waiting/stepped-copies.ts',
+        file: 'src/engine/dispatch/waiting/stepped-copy.ts',
         text: 'restarts + Number(hasTurn)',
         replacement: '0',
       },
@@ -276,12 +276,12 @@ export const PAST_DEFECTS: Record<string, { commit: string; summary: string; pla
     summary: 'An EXEC or script on a migrating slot uses and overwrites the time of shards that it has not latched.',
     plants: [
       {
-        file: 'src/engine/dispatch/atomic/atomic-batch.ts',
+        file: 'src/engine/dispatch/run/atomic-batch.ts',
         text: 'executor.router.selectShards(wanted);',
         replacement: '',
       },
       {
-        file: 'src/engine/dispatch/atomic/atomic-batch.ts',
+        file: 'src/engine/dispatch/run/atomic-batch.ts',
         text: 'this.gateBits = gateBits;',
         replacement: 'this.gateBits = gateBits; executor.router.selectShards(wanted);',
       },

@@ -3,7 +3,7 @@
  */
 import fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
-import { ShardMaintenance } from '../../../src/engine/dispatch/shard-maintenance.ts';
+import { ShardMaintenance } from '../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { InProcess } from './in-process.ts';
 
 type Words = (string | number)[];

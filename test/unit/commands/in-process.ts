@@ -21,12 +21,12 @@ import type { ServerControl } from '../../../src/engine/api/session/server-contr
 import { type ServerContext, Session } from '../../../src/engine/api/session/session.ts';
 import { SizeLogs } from '../../../src/engine/api/session/size-logs.ts';
 import { threadUsers } from '../../../src/engine/api/session/thread-users.ts';
+import type { CommandTiming } from '../../../src/engine/dispatch/account/command-timing.ts';
 import type { Watches } from '../../../src/engine/dispatch/atomic/watches.ts';
-import type { CommandTiming } from '../../../src/engine/dispatch/command-timing.ts';
 import { createWorker, type WorkerDeps } from '../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../src/engine/dispatch/dispatcher.ts';
-import type { Executor } from '../../../src/engine/dispatch/executor.ts';
-import type { Evictor } from '../../../src/engine/dispatch/memory/evictor.ts';
+import type { Evictor } from '../../../src/engine/dispatch/maintenance/evictor.ts';
+import type { Executor } from '../../../src/engine/dispatch/run/executor.ts';
 import type { BlockedClients } from '../../../src/engine/dispatch/waiting/blocked-clients.ts';
 import { createPubsubMemory } from '../../../src/engine/pubsub/pubsub-memory.ts';
 import { PushHub } from '../../../src/engine/pubsub/push-hub.ts';

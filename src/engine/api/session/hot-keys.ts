@@ -1,6 +1,6 @@
 /**
  * HOTKEYS: finds the keys that use the most execution time or network traffic. While tracking is on, every command is
- * timed and reported here (src/engine/dispatch/load-samples.ts). With `SAMPLE 256` or higher, the commands that are
+ * timed and reported here (src/engine/dispatch/account/command-timing.ts). With `SAMPLE 256` or higher, the commands that are
  * timed anyway suffice, and the totals are estimates.
  *
  * Invariant: every change of `control` advances the settings epoch, so that all workers call refresh().
@@ -28,7 +28,7 @@ const STOPPED = 2;
 const SAMPLED = 2;
 const CHOSEN = 4;
 
-/** One in this many calls of a quick command is timed (src/engine/dispatch/command-timing.ts). */
+/** One in this many calls of a quick command is timed (src/engine/dispatch/account/command-timing.ts). */
 export const SAMPLE_EVERY = 256;
 
 /** Returns the size of a command in RESP, in bytes. */

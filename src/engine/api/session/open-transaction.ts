@@ -1,5 +1,5 @@
 /**
- * The interface of interactive transactions (src/engine/dispatch/atomic/interactive-transaction.ts). Their commands are
+ * The interface of interactive transactions (src/engine/dispatch/atomic/transactions.ts). Their commands are
  * not queued: the client chooses each command after seeing the previous reply. All other clients are blocked in the
  * meantime, so only the host program of an embedded server may use them.
  */

@@ -33,18 +33,16 @@ import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
 import { scriptSha } from '../../scripting/script-sha.ts';
 import { RUNS, TEXT_BYTES } from '../../scripting/script-store.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import type { Attempt } from '../attempt.ts';
-import { type CallStatistics, ScriptCalls } from '../call-statistics.ts';
-import { runNestedSessionCommand } from '../command-failures.ts';
-import type { Executor } from '../executor.ts';
-import { type GateFacts, refuseByFlags, refuseStale } from '../gate.ts';
+import { type CallStatistics, ScriptCalls } from '../account/call-statistics.ts';
+import type { DeferredReports } from '../account/deferred-reports.ts';
+import type { Attempt } from '../acquire/attempt.ts';
+import { type ExecAdmission, type GateFacts, refuseByFlags, refuseStale } from '../admit/gate.ts';
+import { refuseInScript, type ScriptRights, snapshotRights } from '../admit/rights.ts';
+import { RecentKeys } from '../admit/shard-router.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
-import { refuseInScript, type ScriptRights, snapshotRights } from '../rights.ts';
-import type { AtomicBatch } from './atomic-batch.ts';
-import { BatchUndo } from './batch-undo.ts';
-import type { ExecAdmission } from './exec-admission.ts';
-import { RecentKeys } from './recent-keys.ts';
-import { ScriptLog } from './script-log.ts';
+import { type AtomicBatch, BatchUndo } from '../run/atomic-batch.ts';
+import { runNestedSessionCommand } from '../run/command-failures.ts';
+import type { Executor } from '../run/executor.ts';
 
 const NO_SUCH_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
 const NEGATIVE_KEYS = "ERR Number of keys can't be negative";
@@ -615,5 +613,52 @@ export class Scripts implements ScriptHost {
     }
     this.undeclaredLength += name.length;
     this.undeclared.add(name);
+  }
+}
+
+// ---- redis.log
+
+/** Writes the output of `redis.log` to the server log. */
+
+/** The log levels, indexed by the level argument of `redis.log`. The setting `loglevel` uses the same order. */
+const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const;
+/**
+ * The rate limit. Another thread writes the log, and a script loop could produce lines faster than that thread writes
+ * them, so they would accumulate in memory.
+ */
+const MAX_LINES_PER_SECOND = 10_000;
+
+/**
+ * Drops lines below `loglevel` and lines beyond MAX_LINES_PER_SECOND. Warns once in each second that exceeds the limit.
+ */
+export class ScriptLog {
+  private readonly server: ServerContext;
+  private readonly reports: DeferredReports;
+  private secondBeganMs = Number.NEGATIVE_INFINITY;
+  private lines = 0;
+
+  constructor(server: ServerContext, reports: DeferredReports) {
+    this.reports = reports;
+    this.server = server;
+  }
+
+  /** Logs a line. `level` goes from 0 (debug) to 3 (warning). */
+  write(level: number, text: string): void {
+    if (level >= this.server.settings.number('loglevel')) this.reports.add(text.length, () => this.emit(level, text));
+  }
+
+  private emit(level: number, text: string): void {
+    const { control } = this.server;
+    const nowMs = this.server.uptimeMs();
+    if (nowMs - this.secondBeganMs >= 1000) {
+      this.secondBeganMs = nowMs;
+      this.lines = 0;
+    }
+    if (++this.lines <= MAX_LINES_PER_SECOND) control.logAt(LEVELS[level], text);
+    else if (this.lines === MAX_LINES_PER_SECOND + 1)
+      control.logAt(
+        'warning',
+        `Scripts logged more than ${MAX_LINES_PER_SECOND} lines in one second. Dropping the remaining lines of this second.`,
+      );
   }
 }

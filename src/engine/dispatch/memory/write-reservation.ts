@@ -9,7 +9,7 @@ import type { Command } from '../../api/command.ts';
 import { ERR } from '../../api/errors.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import { FLAG } from '../../api/spec/spec.ts';
-import type { ShardRouter } from '../shard-router.ts';
+import type { ShardRouter } from '../admit/shard-router.ts';
 import type { MemoryBudget } from './memory-budget.ts';
 
 // V8 compiles a module-local constant to an immediate operand, but not a field of an imported object.

@@ -20,12 +20,11 @@ import { ShardList } from '../../../storage/shard/shard-list.ts';
 import { SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { Session } from '../../api/session/session.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import type { Executor } from '../executor.ts';
-import type { PipelineBatch } from '../pipeline-batch.ts';
-import type { PipelineReader } from '../pipeline-reader.ts';
-import type { SortedRuns } from '../sorted-runs.ts';
-import { MESSAGE, NO_TOUCH, RESULT, RUN, TRUNCATED } from './ring-messages.ts';
-import type { RingTransport } from './ring-transport.ts';
+import type { PipelineBatch } from '../pipeline/pipeline-batch.ts';
+import type { PipelineReader } from '../pipeline/pipeline-reader.ts';
+import type { SortedRuns } from '../pipeline/sorted-runs.ts';
+import type { Executor } from '../run/executor.ts';
+import { MESSAGE, NO_TOUCH, RESULT, type RingTransport, RUN, TRUNCATED } from './ring-transport.ts';
 
 /** An offer is a sequence number, followed by the worker's number in this many bits. */
 const WORKER_BITS = 6;

@@ -15,13 +15,22 @@ import { PROCESS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { ServerContext } from '../../api/session/session.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
+import type { CallStatistics } from '../account/call-statistics.ts';
 import type { Transactions } from '../atomic/transactions.ts';
-import type { CallStatistics } from '../call-statistics.ts';
-import type { Executor } from '../executor.ts';
-import { PipelineBatch } from '../pipeline-batch.ts';
-import { MAX_PIPELINE_COMMANDS, PipelineReader } from '../pipeline-reader.ts';
-import { MESSAGE, NO_TOUCH, RESP_BITS, RESULT, RUN, TRUNCATED } from './ring-messages.ts';
-import type { RingTransport } from './ring-transport.ts';
+import { PipelineBatch } from '../pipeline/pipeline-batch.ts';
+import { MAX_PIPELINE_COMMANDS, PipelineReader } from '../pipeline/pipeline-reader.ts';
+import type { Executor } from '../run/executor.ts';
+import {
+  decodeServed,
+  MESSAGE,
+  NO_TOUCH,
+  RESP_BITS,
+  RESULT,
+  type RingTransport,
+  RUN,
+  type Served,
+  TRUNCATED,
+} from './ring-transport.ts';
 
 /** Replies up to this total size are part of the result message. */
 const MAX_INLINE_BYTES = 64 * 1024;
@@ -160,5 +169,57 @@ export class RunServer {
     const block = arena.allocatePrivate(pos);
     if (block !== 0) buf.copy(arena.bytesOf(block, pos), 0, 0, pos);
     return block;
+  }
+}
+
+// ---- receiving
+
+/** Receives the messages of the other workers, and passes each to the component for its kind (ring-transport.ts). */
+
+export interface RingInboxDeps {
+  server: ServerContext;
+  calls: CallStatistics;
+  transactions: Transactions;
+  transport: RingTransport;
+  executor: Executor;
+  /** Creates another executor for this thread, with its own context. */
+  newExecutor: () => Executor;
+  onResult: (ring: Buffer, start: number) => void;
+}
+
+/** One worker's incoming messages. */
+export class RingInbox {
+  /** The SERVED messages that have been received. They must not be handled in the middle of a batch. */
+  readonly served: Served[] = [];
+  private readonly deps: RingInboxDeps;
+  /** Created for the first run, because only `cross-shard ring` sends any. */
+  private runServer: RunServer | null = null;
+
+  constructor(deps: RingInboxDeps) {
+    this.deps = deps;
+  }
+
+  /** Reads the rings. It may be called between the runs of a sorted batch, and while the batch waits for a ticket. */
+  readonly receive = (): void => this.deps.transport.receive(this.onMessage);
+
+  private readonly onMessage = (kind: number, ring: Buffer, start: number, end: number): void => {
+    const { deps } = this;
+    if (kind === MESSAGE.run) this.onRun(ring, start, end);
+    else if (kind === MESSAGE.result) deps.onResult(ring, start);
+    else {
+      this.served.push(decodeServed(deps.transport.worker, ring, start, end));
+      deps.transport.pollAgain();
+    }
+  };
+
+  /** Executes a run if this worker can do so now. Otherwise the sender takes the run back. */
+  private onRun(ring: Buffer, start: number, end: number): void {
+    const { server, executor, transport, newExecutor } = this.deps;
+    // The run must see the sender's settings, but applying new settings can acquire latches.
+    if (server.settings.needsRefresh || executor.ctx.inScript || executor.latched.shards.count > 0) return;
+    // The sender would have kept program order if it had seen that keyspace events are enabled.
+    if (executor.ctx.settings.eventBits !== 0) return;
+    this.runServer ??= new RunServer({ ...this.deps, executor: newExecutor(), main: executor.ctx });
+    this.runServer.onRun(transport.sender, ring, start, end);
   }
 }

@@ -33,14 +33,13 @@ import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } fr
 import { afterWaiting } from '../../api/spec/blocking-timeout.ts';
 import { CLIENT_FLAG, type ClientRecords } from '../../stats/client-records.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import type { CallStatistics } from '../call-statistics.ts';
-import { CALLER } from '../command-timing.ts';
-import type { Executor } from '../executor.ts';
-import type { CommandReplies } from '../replies/command-replies.ts';
-import { NO_RECORDS } from '../replies/reply-ledger.ts';
-import { refuseByRights } from '../rights.ts';
-import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
-import { DeadlineQueue } from './deadline-queue.ts';
+import type { CallStatistics } from '../account/call-statistics.ts';
+import { CALLER } from '../account/command-timing.ts';
+import { refuseByRights } from '../admit/rights.ts';
+import type { CommandReplies } from '../publish/command-replies.ts';
+import { NO_RECORDS } from '../publish/reply-ledger.ts';
+import { SERVED_KIND, type Served } from '../rings/ring-transport.ts';
+import type { Executor } from '../run/executor.ts';
 
 const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
 /** The maximum number of waiter queue entries removed per latch acquisition. */
@@ -489,5 +488,74 @@ export class BlockedClients implements WaitingClients {
     replies.finish(session, command, start, args, late, shards[0] ?? blocked.requests[0]?.shard ?? 0);
     reply.resp = kept;
     replies.complete(session, start);
+  }
+}
+
+// ---- deadlines
+
+/** A priority queue by deadline. */
+
+export interface Due {
+  /** The deadline, in monotonic ms. */
+  deadlineMs: number;
+  /** The item's index in the heap, or -1 if it is not queued. Maintained by the queue. */
+  heapIndex: number;
+}
+
+/**
+ * A binary min-heap ordered by deadline. Each item stores its heap index, so that any item can be removed. `heapIndex`
+ * must be -1 while an item is not in a queue.
+ */
+export class DeadlineQueue<T extends Due> {
+  private readonly heap: T[] = [];
+
+  /** The item with the earliest deadline. */
+  get first(): T | undefined {
+    return this.heap[0];
+  }
+
+  add(item: T): void {
+    item.heapIndex = this.heap.push(item) - 1;
+    this.siftUp(item);
+  }
+
+  /** Does nothing if the item is not in the queue. */
+  remove(item: T): void {
+    const { heapIndex } = item;
+    if (heapIndex < 0) return;
+    const last = this.heap.pop()!;
+    item.heapIndex = -1;
+    if (last === item) return;
+    this.put(last, heapIndex);
+    this.siftUp(last);
+    this.siftDown(last);
+  }
+
+  private put(item: T, heapIndex: number): void {
+    this.heap[heapIndex] = item;
+    item.heapIndex = heapIndex;
+  }
+
+  private siftUp(item: T): void {
+    while (item.heapIndex > 0) {
+      const { heapIndex } = item;
+      const parent = this.heap[(heapIndex - 1) >> 1];
+      if (parent.deadlineMs <= item.deadlineMs) return;
+      this.put(item, parent.heapIndex);
+      this.put(parent, heapIndex);
+    }
+  }
+
+  private siftDown(item: T): void {
+    for (;;) {
+      const { heapIndex } = item;
+      const left = this.heap[heapIndex * 2 + 1];
+      const right = this.heap[heapIndex * 2 + 2];
+      if (left === undefined) return;
+      const child = right !== undefined && right.deadlineMs < left.deadlineMs ? right : left;
+      if (item.deadlineMs <= child.deadlineMs) return;
+      this.put(item, child.heapIndex);
+      this.put(child, heapIndex);
+    }
   }
 }

@@ -41,11 +41,11 @@ import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
-import { ATTEMPTS_BEFORE_PRIORITY } from '../attempt.ts';
-import type { Executor } from '../executor.ts';
-import { NO_RECORDS } from '../replies/reply-ledger.ts';
-import { refuseRemotely } from '../rights.ts';
-import { SERVED_KIND, type Served } from '../rings/ring-messages.ts';
+import { ATTEMPTS_BEFORE_PRIORITY } from '../acquire/attempt.ts';
+import { refuseRemotely } from '../admit/rights.ts';
+import { NO_RECORDS } from '../publish/reply-ledger.ts';
+import { SERVED_KIND, type Served } from '../rings/ring-transport.ts';
+import type { Executor } from '../run/executor.ts';
 import { ROLE_CHANGED, WAITERS_PER_STEP } from './blocked-clients.ts';
 
 const FIRST_REPLY_BYTES = 4096;

@@ -11,8 +11,14 @@
  *              defragmentation skips the shard. A write that cannot wait sets a flag (key-locks.ts). If the source has
  *              changed, the copy starts over.
  */
+
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
-import { latchFor } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import {
+  type CleanupSteps,
+  type DeferredCleanup,
+  latchFor,
+} from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
@@ -21,16 +27,17 @@ import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { isHistoryKey } from '../../../storage/keyspace/own-keys.ts';
 import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import { MAX_PART_BYTES, type Parts } from '../../../storage/keyspace/rdb/value-parts.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { GENERATION_BITS, OPEN_PARTS, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
 import type { SteppedCopy } from '../../api/command-steps.ts';
 import { ERR } from '../../api/errors.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
+import { SEQUENCE, writePart } from '../../api/records/part-records.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../api/session/verdict.ts';
-import { type Attempt, type RoutedCall, waitingAttempt } from '../attempt.ts';
-import type { Executor } from '../executor.ts';
-import { JournalledParts } from './journalled-parts.ts';
+import { type Attempt, type RoutedCall, waitingAttempt } from '../acquire/attempt.ts';
+import type { Executor } from '../run/executor.ts';
 import { SLICE_MS } from './stepped-commands.ts';
 
 const SOURCE = 1;
@@ -259,5 +266,157 @@ export class CopyRun {
     while (!latchFor(latches[this.to.shard])) yield false;
     this.closeDestination(false);
     latches[this.to.shard].release();
+  }
+}
+
+// ---- the copy in the journal
+
+/** Writes the value of a stepped copy to the destination's journal (rule "parts count only with their end"). */
+
+/** No part is added while this many bytes are unwritten, because later writes of other clients wait for them. */
+const MAX_UNWRITTEN_BYTES = 2 ** 20;
+
+/** The parts of one value in one journal file. */
+export class JournalledParts {
+  count = 0;
+  isComplete = false;
+  private readonly journal: Journal;
+  private readonly parts: Parts;
+  private readonly fileSalt: number;
+  /** The journal position after the last part. */
+  private endPosition = 0;
+
+  /** The shard's latch must be held. */
+  constructor(journal: Journal, parts: Parts) {
+    this.journal = journal;
+    this.parts = parts;
+    this.fileSalt = journal.fileSalt;
+  }
+
+  /** True if the journal has moved to a new file. A rewrite deletes the old file, with the parts written so far. */
+  get isLost(): boolean {
+    return this.journal.fileSalt !== this.fileSalt;
+  }
+
+  get isBehind(): boolean {
+    return this.endPosition - this.journal.written() > MAX_UNWRITTEN_BYTES;
+  }
+
+  /**
+   * Publishes the next part, in an operation that holds the shard's latch. `keyHash` is the hash of the destination,
+   * the only key whose readers have to wait for the part. Returns false if there is not enough memory.
+   */
+  addNext(ctx: OperationContext, keyHash: number): boolean {
+    const { shard } = this.journal;
+    const { journals } = ctx.records;
+    let next!: IteratorResult<Buffer, void>;
+    if (!journals.hasCapacity(shard, 2 * MAX_PART_BYTES, false) || !tryAllocate(() => (next = this.parts.next())))
+      return false;
+    this.isComplete = next.done === true;
+    if (next.done) return true;
+    ctx.headerWords[shard][SHARD.openParts] = OPEN_PARTS.writing;
+    writePart((argc) => journals.start(ctx, ctx.spaces[shard], 0, argc), SEQUENCE.stepped, this.count++, next.value);
+    ctx.changes?.addKey(shard, keyHash);
+    journals.publish(ctx);
+    ctx.changes?.clear();
+    this.endPosition = this.journal.latchedHead();
+    return true;
+  }
+}
+
+// ---- one copy at a time
+
+/**
+ * Decides which cross-shard RENAME and COPY commands run in steps (stepped-copy.ts), and queues them.
+ *
+ * Invariant 1: one stepped copy runs at a time in the process. This bounds the memory that `maxmemory` does not count,
+ *              and gives each journal a single stepped sequence of parts.
+ */
+
+/** Runs the cross-shard commands with CommandSpec.copiesValue of one worker. */
+export class SteppedCopies {
+  private readonly deps: SteppedCopyDeps;
+  private readonly cleanup: DeferredCleanup;
+  /** The copy that is running or being cleaned up. */
+  private current: CopyRun | null = null;
+  /** The client whose command `current` runs, or null. */
+  private client: object | null = null;
+
+  constructor(deps: SteppedCopyDeps, cleanup: DeferredCleanup) {
+    this.deps = deps;
+    this.cleanup = cleanup;
+  }
+
+  get isIdle(): boolean {
+    return !this.deps.access.copyLock.requested();
+  }
+
+  isRunning(client: object | null): boolean {
+    return client !== null && client === this.client;
+  }
+
+  /**
+   * Works like `Executor.execute`. For a large value, a waiting attempt runs one time slice of the copy. The caller
+   * must then call again with the same `client` and `progress` until the result is DONE, or call `cancel`.
+   * `copyStarts` counts the copies that the call has started, and is -1 until its value has turned out to be large.
+   */
+  execute(
+    client: object,
+    call: RoutedCall,
+    gateBits: number,
+    attempt: Attempt,
+    progress: { copyStarts: number } | null,
+  ): ExecutionResult {
+    const { executor, reply } = this.deps;
+    if (!this.isRunning(client)) {
+      const { command, args, db, noTouch } = call;
+      // A queued call is retried after each slice of the running copy, so it must not measure its value again.
+      if (progress !== null && progress.copyStarts >= 0 && !this.requestTurn()) {
+        if (attempt.priority) executor.latching.leavePriority();
+        return BUSY;
+      }
+      const acquired = executor.latching.acquire(executor.ctx.commandShards, true, gateBits, attempt);
+      if (acquired !== DONE) return acquired;
+      if (!needsSteps(executor.ctx, call))
+        return executor.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
+      executor.latched.release();
+      if (progress === null) return GATE;
+      const restarts = Math.max(progress.copyStarts, 0);
+      const hasTurn = this.requestTurn();
+      progress.copyStarts = restarts + Number(hasTurn);
+      if (!hasTurn) return BUSY;
+      this.current = new CopyRun(this.deps, { command, args: args.copyOwned(), db, noTouch }, restarts);
+      this.client = client;
+    }
+    const outcome = this.current!.advance(gateBits, attempt);
+    if (outcome === DONE) this.cancel(client);
+    return outcome;
+  }
+
+  /** Returns true if a copy may start now. Otherwise this thread is woken when the running copy has ended. */
+  private requestTurn(): boolean {
+    return this.current === null && this.deps.access.copyLock.request();
+  }
+
+  /** Ends the client's copy, if it has one. Another call of `execute` starts over. */
+  cancel(client: object | null): void {
+    if (!this.isRunning(client)) return;
+    this.client = null;
+    const steps = this.finish(this.current!);
+    if (steps.next().done !== true) this.cleanup.addDuringOperation(steps);
+  }
+
+  private *finish(copy: CopyRun): CleanupSteps {
+    yield* copy.cleanUp();
+    this.current = null;
+    // Retry the commands that wait for the key lock, or for their own copy.
+    this.deps.access.wakeWorkers();
+    this.releaseUnusedLock();
+  }
+
+  /** Passes the copy lock on if no command has taken it. Call it after retrying the waiting commands. */
+  releaseUnusedLock(): void {
+    const { copyLock } = this.deps.access;
+    if (this.current === null && copyLock.mine()) copyLock.end();
   }
 }

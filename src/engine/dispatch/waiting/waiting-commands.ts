@@ -9,7 +9,7 @@ import type { LatchPriority } from '../../../../native-free-shm/sync/latch-prior
 import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import type { PrivateBlocks } from '../../api/large-values.ts';
 import type { Placement } from '../../api/session/placement.ts';
@@ -26,20 +26,21 @@ import {
   RUN,
 } from '../../api/session/verdict.ts';
 import { FLAG } from '../../api/spec/spec.ts';
+import { CLIENT_FLAG } from '../../stats/client-records.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
-import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, type WaitingRead, waitingAttempt } from '../attempt.ts';
-import type { CallStatistics } from '../call-statistics.ts';
-import { type CommandStrategies, isStepped, Progress, SESSION } from '../command-strategies.ts';
-import { CALLER } from '../command-timing.ts';
-import type { Executor } from '../executor.ts';
-import { checkState, execRefused, type GateFacts, gateFlags, isPostponed, withoutRoleBits } from '../gate.ts';
-import type { Evictor } from '../memory/evictor.ts';
-import type { CommandReplies } from '../replies/command-replies.ts';
-import { refuseByRights } from '../rights.ts';
+import type { CallStatistics } from '../account/call-statistics.ts';
+import { CALLER } from '../account/command-timing.ts';
+import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, type WaitingRead, waitingAttempt } from '../acquire/attempt.ts';
+import { checkState, execRefused, type GateFacts, gateFlags, isPostponed, withoutRoleBits } from '../admit/gate.ts';
+import { refuseByRights } from '../admit/rights.ts';
+import type { Evictor } from '../maintenance/evictor.ts';
+import type { CommandReplies } from '../publish/command-replies.ts';
 import type { RingTransport } from '../rings/ring-transport.ts';
+import type { Executor } from '../run/executor.ts';
+import { type CommandStrategies, isStepped, Progress, SESSION } from './command-strategies.ts';
 import type { ReadyKeys } from './ready-keys.ts';
 import { SLICE_MS } from './stepped-commands.ts';
-import type { SteppedCopies } from './stepped-copies.ts';
+import type { SteppedCopies } from './stepped-copy.ts';
 
 /** A waiting command runs one step of its build per attempt. */
 const ONE_STEP = (): boolean => false;
@@ -358,5 +359,63 @@ export class WaitingCommands {
     replies.finish(session, command, start);
     // The rest of a spliced reply comes from other threads.
     if (session.spliced === null) replies.complete(session, start);
+  }
+}
+
+// ---- paused commands
+
+/**
+ * Commands that have not started yet because they wait for the end of CLIENT PAUSE, a brief load or a shutdown, or for
+ * snapshot memory (rule "announce before changing"). Afterwards they are dispatched again in arrival order, as if newly
+ * received.
+ */
+
+interface Paused {
+  session: Session;
+  args: Args;
+  /** The WAIT_BITS that were set when the command was paused. */
+  bits: number;
+}
+
+/**
+ * One thread's paused commands. This class does not monitor the server state: commands wait until `resume` is called.
+ */
+export class PausedCommands {
+  private list: Paused[] = [];
+  /** This thread's counters. */
+  private readonly counters: Float64Array;
+
+  constructor(counters: Float64Array) {
+    this.counters = counters;
+  }
+
+  /** Parks the session and copies the arguments. `flags` are the command's, and `bits` is the server's state. */
+  add(session: Session, args: Args, flags: number, bits: number): void {
+    session.park(isPostponed(flags, bits));
+    session.server.clients.setFlag(session.record, CLIENT_FLAG.waiting, true);
+    this.list.push({ session, args: args.copyOwned(), bits: bits & WAIT_BITS });
+    if ((bits & STATE.snapshotFull) !== 0) this.counters[COUNTER.throttledWrites]++;
+  }
+
+  /**
+   * Calls `run` for each command for which a reason to wait has cleared in the state `bits`. Drops the commands of
+   * disconnected clients.
+   */
+  resume(bits: number, run: (session: Session, args: Args) => void): void {
+    if (this.list.length === 0) return;
+    const list = this.list;
+    this.list = [];
+    for (const item of list) {
+      const { session, args } = item;
+      if ((bits & item.bits) === item.bits && session.peer !== null) {
+        this.list.push(item);
+        continue;
+      }
+      if ((item.bits & STATE.snapshotFull) !== 0) this.counters[COUNTER.admittedWrites]++;
+      if (session.peer === null) continue;
+      session.parked = false;
+      session.server.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
+      run(session, args);
+    }
   }
 }

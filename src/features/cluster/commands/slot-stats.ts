@@ -1,5 +1,5 @@
 /**
- * Runs CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/load-samples.ts). Outside
+ * Runs CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/account/command-timing.ts). Outside
  * cluster mode, keys are counted when the command runs.
  */
 

@@ -4,7 +4,7 @@
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import type { Executor } from '../../../engine/dispatch/executor.ts';
+import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import { Args } from '../../../resp/args.ts';
 import { sessionKey } from '../../../storage/keyspace/own-keys.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';

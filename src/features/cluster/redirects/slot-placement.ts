@@ -6,7 +6,7 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { type AdmissionResult, type CONFIRM, RUN } from '../../../engine/api/session/verdict.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { Engine } from '../../../engine/dispatch/create-worker.ts';
-import type { Executor } from '../../../engine/dispatch/executor.ts';
+import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { ASKING, isAsking } from '../cluster-client.ts';

@@ -6,9 +6,9 @@
 import type { Command } from '../../../engine/api/command.ts';
 import { FROM_SERVER } from '../../../engine/api/origin.ts';
 import { BUSY, DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
-import { waitingAttempt } from '../../../engine/dispatch/attempt.ts';
-import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/record-applier.ts';
-import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import { waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
+import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/run/record-applier.ts';
+import { beginBuild, hasLongPayload } from '../../../engine/dispatch/waiting/stepped-commands.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';

@@ -20,7 +20,7 @@ import {
   PUSHES,
   type ReplyLedger,
   UNKNOWN_RECORDS,
-} from '../../../engine/dispatch/replies/reply-ledger.ts';
+} from '../../../engine/dispatch/publish/reply-ledger.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { Deposals } from '../failover/deposals.ts';

@@ -11,11 +11,20 @@ import type { Command } from '../../../engine/api/command.ts';
 import { FROM_LOG } from '../../../engine/api/origin.ts';
 import { isPartRecord, MISSING_PARTS, PartCollector, restoreOf } from '../../../engine/api/records/part-records.ts';
 import { DONE, type ExecutionResult } from '../../../engine/api/session/verdict.ts';
-import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
-import { describeFailedRecord, HalfAppliedError, takeReplyError } from '../../../engine/dispatch/record-errors.ts';
-import { beginBuild, continueBuild, endBuild, hasLongPayload } from '../../../engine/dispatch/waiting/long-payloads.ts';
+import { PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
+import type { Executor } from '../../../engine/dispatch/run/executor.ts';
+import {
+  describeFailedRecord,
+  HalfAppliedError,
+  RecordApplier,
+  takeReplyError,
+} from '../../../engine/dispatch/run/record-applier.ts';
+import {
+  beginBuild,
+  continueBuild,
+  endBuild,
+  hasLongPayload,
+} from '../../../engine/dispatch/waiting/stepped-commands.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';

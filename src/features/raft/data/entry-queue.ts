@@ -5,8 +5,8 @@
 import type { MessagePort } from 'node:worker_threads';
 import Denque from 'denque';
 import { BUSY, GATE } from '../../../engine/api/session/verdict.ts';
-import { ATTEMPTS_BEFORE_PRIORITY } from '../../../engine/dispatch/attempt.ts';
-import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
+import { ATTEMPTS_BEFORE_PRIORITY } from '../../../engine/dispatch/acquire/attempt.ts';
+import { HalfAppliedError } from '../../../engine/dispatch/run/record-applier.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { replayExecutor } from '../../../server/worker/worker-loading.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';

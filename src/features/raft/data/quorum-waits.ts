@@ -6,8 +6,8 @@
  * extra pair is appended to its `positions`: in place of the shard, a negative number that encodes region and TICKET
  * kind; in place of the position, the ticket.
  */
-import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
-import { PUSHES } from '../../../engine/dispatch/replies/reply-ledger.ts';
+import type { BatchEffects } from '../../../engine/dispatch/publish/batch-effects.ts';
+import { PUSHES } from '../../../engine/dispatch/publish/reply-ledger.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { CommitWait } from '../../../server/net/commit-wait.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';

@@ -2,7 +2,7 @@
 
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import type { ShardRouter } from '../../../engine/dispatch/shard-router.ts';
+import type { ShardRouter } from '../../../engine/dispatch/admit/shard-router.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';

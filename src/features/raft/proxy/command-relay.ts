@@ -11,7 +11,7 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { ANSWERED, type DispatchResult, LATER, PARKED, RUN } from '../../../engine/api/session/verdict.ts';
 import { timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import { isPaused, isPostponed, isWellFormed } from '../../../engine/dispatch/gate.ts';
+import { isPaused, isPostponed, isWellFormed } from '../../../engine/dispatch/admit/gate.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';

@@ -3,7 +3,7 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { PARKED } from '../../../engine/api/session/verdict.ts';
 import { afterWaiting } from '../../../engine/api/spec/blocking-timeout.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import { isPostponed } from '../../../engine/dispatch/gate.ts';
+import { isPostponed } from '../../../engine/dispatch/admit/gate.ts';
 import type { Timer } from '../../../env/host.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';

@@ -2,8 +2,8 @@
 
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
-import type { BatchEffects } from '../../../engine/dispatch/replies/batch-effects.ts';
-import { refuseByRights } from '../../../engine/dispatch/rights.ts';
+import { refuseByRights } from '../../../engine/dispatch/admit/rights.ts';
+import type { BatchEffects } from '../../../engine/dispatch/publish/batch-effects.ts';
 import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';

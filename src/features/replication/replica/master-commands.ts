@@ -18,10 +18,15 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../../engine/api/session/verdict.ts';
 import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
+import type { CallStatistics } from '../../../engine/dispatch/account/call-statistics.ts';
+import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
-import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
-import { fitsBatch } from '../../../engine/dispatch/batch-plan.ts';
-import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
+import type { Evictor } from '../../../engine/dispatch/maintenance/evictor.ts';
+import { fitsBatch } from '../../../engine/dispatch/pipeline/batch-plan.ts';
+import type { PipelineBatch } from '../../../engine/dispatch/pipeline/pipeline-batch.ts';
+import { PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
+import type { Executor } from '../../../engine/dispatch/run/executor.ts';
+import { RecordApplier } from '../../../engine/dispatch/run/record-applier.ts';
 import {
   type CommandStrategies,
   isStepped,
@@ -30,13 +35,8 @@ import {
   SESSION,
   type Strategy,
   TRANSACTION,
-} from '../../../engine/dispatch/command-strategies.ts';
-import type { Executor } from '../../../engine/dispatch/executor.ts';
-import type { Evictor } from '../../../engine/dispatch/memory/evictor.ts';
-import type { PipelineBatch } from '../../../engine/dispatch/pipeline-batch.ts';
-import { PipelineReader } from '../../../engine/dispatch/pipeline-reader.ts';
-import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
-import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copies.ts';
+} from '../../../engine/dispatch/waiting/command-strategies.ts';
+import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copy.ts';
 import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { Args } from '../../../resp/args.ts';
 import { LF } from '../../../resp/ascii.ts';

@@ -5,8 +5,8 @@
 
 import type { Transaction } from '../../../engine/api/session/transaction.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
-import { BatchUndo } from '../../../engine/dispatch/atomic/batch-undo.ts';
-import type { TransactionGuard } from '../../../engine/dispatch/attempt.ts';
+import type { TransactionGuard } from '../../../engine/dispatch/acquire/attempt.ts';
+import { BatchUndo } from '../../../engine/dispatch/run/atomic-batch.ts';
 import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
 

@@ -9,15 +9,15 @@ import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import { FROM_FILE } from '../../../engine/api/origin.ts';
 import { isPartRecord, MISSING_PARTS, PartCollector, restoreOf } from '../../../engine/api/records/part-records.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
-import { FIRST_ATTEMPT, waitingAttempt } from '../../../engine/dispatch/attempt.ts';
-import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { RecordApplier } from '../../../engine/dispatch/record-applier.ts';
+import { FIRST_ATTEMPT, waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
+import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import {
   describeFailedRecord,
   HalfAppliedError,
   NO_SUCH_DATABASE,
+  RecordApplier,
   takeReplyError,
-} from '../../../engine/dispatch/record-errors.ts';
+} from '../../../engine/dispatch/run/record-applier.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { BadRecordError } from '../../../storage/files/damage.ts';

@@ -10,12 +10,12 @@
 import type { Command } from '../../../engine/api/command.ts';
 import { type ServerContext, Session } from '../../../engine/api/session/session.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
-import { AtomicBatch } from '../../../engine/dispatch/atomic/atomic-batch.ts';
+import type { CallStatistics } from '../../../engine/dispatch/account/call-statistics.ts';
+import { FIRST_ATTEMPT } from '../../../engine/dispatch/acquire/attempt.ts';
+import type { GateFacts } from '../../../engine/dispatch/admit/gate.ts';
 import { Scripts } from '../../../engine/dispatch/atomic/scripts.ts';
-import { FIRST_ATTEMPT } from '../../../engine/dispatch/attempt.ts';
-import type { CallStatistics } from '../../../engine/dispatch/call-statistics.ts';
-import type { Executor } from '../../../engine/dispatch/executor.ts';
-import type { GateFacts } from '../../../engine/dispatch/gate.ts';
+import { AtomicBatch } from '../../../engine/dispatch/run/atomic-batch.ts';
+import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import { CompiledEngine, type EngineDeps } from '../../../engine/scripting/compiled-engine.ts';
 import type { KnownCommand, ScriptHost } from '../../../engine/scripting/engine.ts';
 import { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';

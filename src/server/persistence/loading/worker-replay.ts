@@ -6,8 +6,8 @@
 
 import Denque from 'denque';
 import type { CommandTable } from '../../../engine/api/command.ts';
-import type { Executor } from '../../../engine/dispatch/executor.ts';
-import { HalfAppliedError } from '../../../engine/dispatch/record-errors.ts';
+import type { Executor } from '../../../engine/dispatch/run/executor.ts';
+import { HalfAppliedError } from '../../../engine/dispatch/run/record-applier.ts';
 import type { Host } from '../../../env/host.ts';
 import { isAllocationFailure, isSystemError } from '../../../env/thrown.ts';
 import { DamageError } from '../../../storage/files/damage.ts';

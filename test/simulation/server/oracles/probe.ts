@@ -10,7 +10,7 @@ import type { DataHandler } from '../../../../src/engine/api/command-spec.ts';
 import { OperationContext } from '../../../../src/engine/api/operation-context.ts';
 import type { CommandInfo } from '../../../../src/engine/api/spec/command-info.ts';
 import { FLAG } from '../../../../src/engine/api/spec/spec.ts';
-import { ShardRouter } from '../../../../src/engine/dispatch/shard-router.ts';
+import { ShardRouter } from '../../../../src/engine/dispatch/admit/shard-router.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { STATUS } from '../../../../src/features/raft/raft-memory.ts';
 import type { Args } from '../../../../src/resp/args.ts';

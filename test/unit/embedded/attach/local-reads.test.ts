@@ -20,7 +20,7 @@ import { Request } from '../../../../src/embedded/db/request.ts';
 import { runDirectly } from '../../../../src/embedded/direct-commands.ts';
 import { startInThisThread } from '../../../../src/embedded/embedded-server.ts';
 import type { ServerOptions } from '../../../../src/embedded/program-api.ts';
-import { fitsAttachedRead } from '../../../../src/engine/dispatch/gate.ts';
+import { fitsAttachedRead } from '../../../../src/engine/dispatch/admit/gate.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';

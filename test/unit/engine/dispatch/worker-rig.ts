@@ -23,7 +23,7 @@ import { ANSWERED } from '../../../../src/engine/api/session/verdict.ts';
 import type { Watches } from '../../../../src/engine/dispatch/atomic/watches.ts';
 import { createWorker, type WorkerDeps } from '../../../../src/engine/dispatch/create-worker.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
-import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
+import type { Executor } from '../../../../src/engine/dispatch/run/executor.ts';
 import type { BlockedClients } from '../../../../src/engine/dispatch/waiting/blocked-clients.ts';
 import { createPubsubMemory, type PubsubMemory } from '../../../../src/engine/pubsub/pubsub-memory.ts';
 import { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';

@@ -1,6 +1,6 @@
 /** Tests which keyspace events commands emit, and in which order, against the list in Redis's documentation. */
 import { describe, expect, test } from 'vitest';
-import { ShardMaintenance } from '../../../../src/engine/dispatch/shard-maintenance.ts';
+import { ShardMaintenance } from '../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { eventBitsOf } from '../../../../src/engine/pubsub/key-event-records.ts';
 import { TOPIC } from '../../../../src/engine/pubsub/subscription-registry.ts';
 import { InProcess } from '../../commands/in-process.ts';

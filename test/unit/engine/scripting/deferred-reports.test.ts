@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { DeferredReports } from '../../../../src/engine/dispatch/atomic/deferred-reports.ts';
+import { DeferredReports } from '../../../../src/engine/dispatch/account/deferred-reports.ts';
 import { Args } from '../../../../src/resp/args.ts';
 
 it('deferred reports are all delivered early and in order once they exceed their memory limit', () => {

@@ -1,8 +1,8 @@
 /** Tests for how long each kind of command counts as holding its latches, and the utilization that INFO reports. */
 import { afterEach, expect, test, vi } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
-import { CALLER } from '../../../../src/engine/dispatch/command-timing.ts';
-import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
+import { CALLER } from '../../../../src/engine/dispatch/account/command-timing.ts';
+import { PipelineReader } from '../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
 import { eventBitsOf } from '../../../../src/engine/pubsub/key-event-records.ts';
 import { createShardLoads, ShardLoads } from '../../../../src/engine/stats/shard-loads.ts';
 import { frameText } from '../../../../src/resp/request-frame.ts';

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import { SettingsStore } from '../../../../src/config/settings-store.ts';
-import { describeFailedRecord } from '../../../../src/engine/dispatch/record-errors.ts';
+import { describeFailedRecord } from '../../../../src/engine/dispatch/run/record-applier.ts';
 import { Log } from '../../../../src/engine/stats/log.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { InProcess } from '../../commands/in-process.ts';

@@ -6,7 +6,7 @@
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { OperationContext } from '../../../../src/engine/api/operation-context.ts';
 import { DONE } from '../../../../src/engine/api/session/verdict.ts';
-import { Executor } from '../../../../src/engine/dispatch/executor.ts';
+import { Executor } from '../../../../src/engine/dispatch/run/executor.ts';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { EntryApplier } from '../../../../src/features/raft/data/entry-applier.ts';
 import { EntryCutter } from '../../../../src/features/raft/entry-cutter.ts';

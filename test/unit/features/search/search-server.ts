@@ -1,5 +1,5 @@
 import type { Peer } from '../../../../src/engine/api/session/session.ts';
-import { BatchUndo } from '../../../../src/engine/dispatch/atomic/batch-undo.ts';
+import { BatchUndo } from '../../../../src/engine/dispatch/run/atomic-batch.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { ShardList } from '../../../../src/storage/shard/shard-list.ts';

@@ -3,14 +3,13 @@
 import type { Socket } from 'node:net';
 import { describe, expect, test } from 'vitest';
 import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
-import type { ServerContext } from '../../../../src/engine/api/session/session.ts';
-import { Session } from '../../../../src/engine/api/session/session.ts';
+import { type ServerContext, Session } from '../../../../src/engine/api/session/session.ts';
 import { ANSWERED, PARKED } from '../../../../src/engine/api/session/verdict.ts';
 import type { BlockedCommand } from '../../../../src/engine/api/session/waiting.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
-import type { Executor } from '../../../../src/engine/dispatch/executor.ts';
-import { PipelineReader } from '../../../../src/engine/dispatch/pipeline-reader.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
+import { PipelineReader } from '../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
+import { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
+import type { Executor } from '../../../../src/engine/dispatch/run/executor.ts';
 import type { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
 import type { ClientInfo } from '../../../../src/engine/stats/client-info.ts';
 import { ClientRecords, createClientRecords, RECORD_BYTES } from '../../../../src/engine/stats/client-records.ts';

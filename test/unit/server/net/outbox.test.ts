@@ -3,7 +3,7 @@
 import { describe, expect, test } from 'vitest';
 import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
+import { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
 import { OPEN } from '../../../../src/env/files.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { type HeldOutput, Outbox, type OutputSink } from '../../../../src/server/net/outbox.ts';

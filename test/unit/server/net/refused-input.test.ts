@@ -2,7 +2,7 @@ import { Socket } from 'node:net';
 import { afterEach, expect, test, vi } from 'vitest';
 import { oldValueOf } from '../../../../src/engine/api/records/key-history.ts';
 import type { Session } from '../../../../src/engine/api/session/session.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/replies/batch-effects.ts';
+import { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
 import { PacketSocket } from '../../../../src/features/cluster/node/packet-socket.ts';
 import { ImportFrames } from '../../../../src/features/cluster/slot-migration/import-frames.ts';
 import { MigrationError } from '../../../../src/features/cluster/slot-migration/migration-job.ts';

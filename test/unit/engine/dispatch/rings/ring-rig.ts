@@ -1,6 +1,6 @@
 /** Sends pipelines through the rings of a WorkerRig. Worker 0 is the sender, and worker 1 owns the odd shards. */
 
-import { PipelineReader } from '../../../../../src/engine/dispatch/pipeline-reader.ts';
+import { PipelineReader } from '../../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
 import { COUNTER } from '../../../../../src/engine/stats/server-counters.ts';
 import { RequestReader } from '../../../../../src/resp/request-reader.ts';
 import { frame } from '../../../../support/resp-client.ts';

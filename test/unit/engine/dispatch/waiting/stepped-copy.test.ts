@@ -5,7 +5,7 @@
 import { describe, expect, test, vi } from 'vitest';
 import { ERR } from '../../../../../src/engine/api/errors.ts';
 import { MISSING_PARTS } from '../../../../../src/engine/api/records/part-records.ts';
-import { ShardMaintenance } from '../../../../../src/engine/dispatch/shard-maintenance.ts';
+import { ShardMaintenance } from '../../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { MODE } from '../../../../../src/features/raft/raft-memory.ts';
 import { JournalWords } from '../../../../../src/storage/journal/journal-memory.ts';
 import { dataTypeOf } from '../../../../../src/storage/keyspace/data-type-table.ts';

@@ -1,0 +1,382 @@
+/**
+ * Runs a *pipeline batch*: consecutive commands of one client, under one acquisition of the latches of all their
+ * shards. When a latch moves to another core, the shard's cache lines move as well, so a batch should contain many
+ * commands without keeping other workers waiting. batch-plan.ts decides everything; this file follows the plan.
+ *
+ *   acquire ──► for each command: run and publish (executor.ts), account ──► release
+ *
+ * With tickets (rule "tickets keep the order"), the batch is one atomic unit from the moment that it takes them. A
+ * *sorted batch* then runs shard by shard, so the batches of several workers overlap:
+ *
+ *   pipeline   SET →1  SET →0  GET →1  SET →0        worker A   │ shard 0 │ shard 1 │
+ *   runs       shard 0: 2nd, 4th   shard 1: 1st, 3rd  worker B             │ shard 0 │ shard 1 │
+ *
+ * Invariant 1: no client can observe a command of a pipeline without the commands before it.
+ * Invariant 2: what could make a command wait is checked once, while the latches or the tickets are taken, and cannot
+ *              change afterwards (rule "decide under the latch"). The state word is the exception, since a command can
+ *              exhaust the snapshot memory, so it is checked after each command.
+ * Invariant 3: all commands see the same time, which is set while the tickets are taken, so times rise with tickets.
+ * Invariant 4: each command reserves memory in the arena and writes records as if it ran alone. The records are
+ *              published before a latch is released.
+ */
+
+import { NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
+import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import type { Command } from '../../api/command.ts';
+import { NOTHING_PREPARED } from '../../api/command-steps.ts';
+import type { OperationContext } from '../../api/operation-context.ts';
+import type { Session } from '../../api/session/session.ts';
+import { DONE, NEEDS_LATCHES, WROTE } from '../../api/session/verdict.ts';
+import { COUNTER } from '../../stats/server-counters.ts';
+import type { SlowLogClient } from '../../stats/slow-log.ts';
+import { type CallStatistics, isErrorReply } from '../account/call-statistics.ts';
+import { CALLER, LARGE_CALL_BYTES, UNTIMED } from '../account/command-timing.ts';
+import { FIRST_ATTEMPT } from '../acquire/attempt.ts';
+import type { Transactions } from '../atomic/transactions.ts';
+import { HAS_JOURNAL_SPACE, IS_ADMITTED } from '../memory/write-reservation.ts';
+import type { Executor } from '../run/executor.ts';
+import { BatchPlan, type Order } from './batch-plan.ts';
+import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import { SortedRuns } from './sorted-runs.ts';
+
+const WAITERS = INTEREST.waiters;
+const NEEDS_HOLDER = INTEREST.waiters | INTEREST.settling | INTEREST.locks;
+const BATCHED = CALLER.batched;
+const NO_OPEN_CALL = -1;
+/** A sorted batch stops as soon as it can once its replies exceed this size. */
+const MAX_SORTED_REPLY_BYTES = 1 << 20;
+/**
+ * With a memory limit, a sorted batch stays admitted until it has allocated this much. Only commands such as SETBIT get
+ * there, which could otherwise exceed the limit many times over.
+ */
+const MAX_ADMITTED_BYTES = 4 << 20;
+/** One in this many batches measures how long it holds its latches. A prime does not resonate with pipeline lengths. */
+const BATCHES_PER_SAMPLE = 7;
+
+/** The counters of INFO for the orders. */
+const COUNTER_OF_ORDER: Record<Exclude<Order, 'unsorted'>, number> = {
+  sorted: COUNTER.sortedBatches,
+  consensus: COUNTER.orderedForConsensus,
+  stream: COUNTER.orderedForStream,
+  events: COUNTER.orderedForEvents,
+  tracking: COUNTER.orderedForTracking,
+  crossShard: COUNTER.orderedForCrossShard,
+  longCommands: COUNTER.orderedForLongCommands,
+  waiters: COUNTER.orderedForWaiters,
+};
+
+export interface PipelineBatchDeps {
+  executor: Executor;
+  reply: ReplyWriter;
+  calls: CallStatistics;
+  transactions: Transactions;
+}
+
+/** Runs the pipeline batches of one executor, one at a time. */
+export class PipelineBatch {
+  readonly plan: BatchPlan;
+  readonly runs: SortedRuns;
+  /** With `cross-shard ring`, executes the runs of a sorted batch together with the owners of their shards. */
+  sender: { runAll(session: Session, pipeline: PipelineReader): void } | null = null;
+  /** True if the last batch held shared latches and stopped at a read that needs an exclusive latch. */
+  needsExclusive = false;
+  /** The offset of the last command's reply in the reply buffer. */
+  lastReplyAt = 0;
+  /** The total duration of the timed calls of the current or last batch. */
+  timedMs = 0;
+  private readonly executor: Executor;
+  private readonly ctx: OperationContext;
+  private readonly reply: ReplyWriter;
+  private readonly calls: CallStatistics;
+  private readonly transactions: Transactions;
+  private gateBits = 0;
+  /** The time that the batch got with its tickets. */
+  private queuedMs = 0;
+  private firstReplyAt = 0;
+  /** HAS_JOURNAL_SPACE if the journals of the held latches have space for the batch, otherwise 0. */
+  private journalBit = 0;
+  /** The time that timed commands may take before the batch stops, which is as long as other threads spin, in ms. */
+  private maxTimedMs = 0;
+  /** The start time of the last command if it has yet to copy large values, otherwise NO_OPEN_CALL. */
+  private openCallBegan = NO_OPEN_CALL;
+  /** True if the last call was timed, so that the next call can reuse the clock reading as its start time. */
+  private followsTimed = false;
+  /** The batch measures its holds if this is 0. */
+  private untilSample = 1;
+  private holdBeganMs = 0;
+  /** The total duration of the exactly timed calls since `beginHold`. */
+  private exactMs = 0;
+
+  constructor({ executor, reply, calls, transactions }: PipelineBatchDeps) {
+    this.executor = executor;
+    this.ctx = executor.ctx;
+    this.reply = reply;
+    this.calls = calls;
+    this.transactions = transactions;
+    this.plan = new BatchPlan(executor, calls.timing.slowCalls, calls.server.pushes.changes);
+    this.runs = new SortedRuns(reply, executor.large, executor.batch);
+  }
+
+  /**
+   * Runs the plan, whose commands were admitted in the state `gateBits`. May stop early, for example once the reply
+   * buffer position exceeds `stopAt`. Returns the index of the first command that did not run.
+   */
+  run(session: Session, pipeline: PipelineReader, stopAt: number, gateBits: number): number {
+    const { plan, reply } = this;
+    if (!this.acquire(session, pipeline, gateBits)) return plan.from;
+    const { order, mode } = plan;
+    if (order !== 'unsorted' && (mode === 'exclusive' || plan.shards.count > 1))
+      this.ctx.counters[COUNTER_OF_ORDER[order]]++;
+    const next = order === 'sorted' ? this.runSorted(session, pipeline) : this.runInOrder(session, pipeline, stopAt);
+    this.finish(session, pipeline, next);
+    // In program order the batch may have stopped early, so extrapolate to a full batch.
+    if (mode === 'queued')
+      session.hasLongReplies =
+        (reply.pos - this.firstReplyAt) / (next - plan.from) > MAX_SORTED_REPLY_BYTES / MAX_PIPELINE_COMMANDS;
+    return next;
+  }
+
+  // ---- acquire
+
+  /**
+   * Acquires the latches of the plan, or for a sorted batch its first latch. Returns false, with no latch held, if the
+   * commands may have to wait or the state has changed. Otherwise the caller must call `finish`.
+   */
+  acquire(session: Session, pipeline: PipelineReader, gateBits: number): boolean {
+    const { executor, plan } = this;
+    const { latching } = executor;
+    const args = pipeline.args[plan.from];
+    this.gateBits = gateBits;
+    this.needsExclusive = false;
+    if (plan.mode === 'queued') {
+      if (!latching.takeTickets(plan.shards, plan.writes, this.admitsTickets)) return false;
+      this.ctx.begin(args, this.reply, session.db, this.queuedMs, session.noTouch, plan.shards);
+    } else if (!this.acquireAsHolder(session, args)) return false;
+    plan.decide(session, pipeline);
+    if (plan.mode === 'queued' && !latching.awaitTickets(plan.shards, plan.order !== 'sorted')) return false;
+    this.begin();
+    if (plan.order !== 'sorted') this.beginHold();
+    return true;
+  }
+
+  /** Checks the conditions of invariant 2 while the tickets are taken, and sets the time of the batch. */
+  private readonly admitsTickets = (): boolean => {
+    const { executor, ctx } = this;
+    const { ids, count } = this.plan.shards;
+    if (!executor.latching.isStateUnchanged(this.gateBits)) return false;
+    for (let i = 0; i < count; i++) if ((ctx.headerWords[ids[i]][SHARD.interest] & NEEDS_HOLDER) !== 0) return false;
+    this.queuedMs = executor.time.enterQueued(this.plan.shards);
+    return !executor.time.isOperationAhead;
+  };
+
+  private acquireAsHolder({ db, noTouch }: Session, args: Args): boolean {
+    const { executor, ctx, gateBits } = this;
+    const { shards, writes, mode } = this.plan;
+    const isShared = mode === 'shared';
+    const result = isShared
+      ? executor.latching.acquireShared(shards, gateBits, FIRST_ATTEMPT)
+      : executor.latching.acquire(shards, writes, gateBits, FIRST_ATTEMPT);
+    if (result !== DONE) return false;
+    const mayRun =
+      executor.begin(shards, isShared, writes, args, this.reply, db, noTouch) === DONE &&
+      !executor.time.isOperationAhead &&
+      !ctx.hasSettlingOrKeyLocks &&
+      (isShared || shards.count === 1 || (ctx.listening & WAITERS) === 0);
+    if (!mayRun) executor.latched.release();
+    return mayRun;
+  }
+
+  private begin(): void {
+    const { mode } = this.plan;
+    const { spinLimits } = this.executor.latching;
+    this.maxTimedMs = mode === 'shared' || mode === 'exclusive' ? spinLimits.holderMs : spinLimits.ticketWorkMs;
+    this.timedMs = 0;
+    this.firstReplyAt = this.reply.pos;
+    if (mode !== 'shared') this.untilSample = (this.untilSample || BATCHES_PER_SAMPLE) - 1;
+  }
+
+  /** Must be called once the latches for the next commands are in the LatchSet. */
+  private beginHold(): void {
+    const { executor, plan } = this;
+    const { shards } = executor.latched;
+    if (this.ctx.rules === null || plan.hasTransactions)
+      for (let i = 0; i < shards.count; i++) executor.shown.touch(shards.ids[i]);
+    const reserves = plan.writes && !plan.hasTransactions;
+    this.journalBit = reserves && executor.reservation.reserveJournals(shards, plan.bytes) ? HAS_JOURNAL_SPACE : 0;
+    this.followsTimed = false;
+    this.exactMs = 0;
+    if (this.untilSample === 0 && plan.mode !== 'shared') this.holdBeganMs = this.calls.timing.now();
+  }
+
+  // ---- run
+
+  /** Runs the command at `index` of the pipeline. `admittedBit` is IS_ADMITTED or 0. See `Executor.runAndPublish`. */
+  private runCommand(command: Command, args: Args, index: number, admittedBit: number): number {
+    const { executor, ctx, plan } = this;
+    executor.router.restore(command, args, plan.routes[index]);
+    ctx.beginNext(args);
+    if (ctx.rules !== null) executor.shown.touchByDurabilityRule(command, args);
+    const batchBits = admittedBit | this.journalBit;
+    return executor.runAndPublish(command, args, this.reply, NOTHING_PREPARED, plan.publication, batchBits);
+  }
+
+  /** Runs the commands, or the transactions, in program order. Returns the index of the first that did not run. */
+  runInOrder(session: Session, pipeline: PipelineReader, stopAt: number): number {
+    const { executor, reply, calls } = this;
+    const { commands, args: all } = pipeline;
+    const { from, end, hasTransactions } = this.plan;
+    for (let i = from; ; ) {
+      const multi = i;
+      if (hasTransactions) i = this.transactions.skipQueue(session, pipeline, multi);
+      const command = commands[i]!;
+      const args = all[i];
+      const start = (this.lastReplyAt = reply.pos);
+      let began: number;
+      if (hasTransactions) {
+        began = calls.beginCall(session, command, args);
+        this.transactions.runParsed(session, pipeline, multi, i);
+      } else {
+        began = calls.timing.begin(command.id, this.followsTimed);
+        const result = this.runCommand(command, args, i, 0);
+        if (result === WROTE) executor.batch.markWrite(command, start);
+        this.needsExclusive = result === NEEDS_LATCHES;
+        if (this.needsExclusive) return i;
+      }
+      i++;
+      if (executor.large.active) {
+        this.openCallBegan = began;
+        return i;
+      }
+      this.endCall(session, command, args, began);
+      if (i === end || reply.pos > stopAt || this.mustYield(start)) return i;
+    }
+  }
+
+  /**
+   * Returns true if a batch in program order must stop after the command whose reply begins at `start`: the reply is an
+   * error or large, another thread is waiting for the latch, or the next command may not be admitted any more.
+   */
+  private mustYield(start: number): boolean {
+    const { executor, ctx, reply, plan } = this;
+    if (this.mustStop) return true;
+    const { memory } = executor;
+    // Each transaction is admitted as a whole, so the next one must not start beyond a memory limit.
+    if (plan.hasTransactions) return memory.isLimited && (memory.isExceeded() || memory.rules.hasFullLimit());
+    const shard = ctx.commandShards.ids[0];
+    if (reply.pos - start >= LARGE_CALL_BYTES || isErrorReply(reply, start)) return true;
+    if (executor.latched.latches[shard].isContended()) return true;
+    if ((ctx.listening & WAITERS) === 0 || plan.mode === 'shared') return false;
+    // Serving blocked clients can advance the time of the shard, and add interest flags.
+    const hasNewInterest = (ctx.headerWords[shard][SHARD.interest] & ~ctx.listening) !== 0;
+    return hasNewInterest || ctx.headerTimes[shard][SHARD_F64.newestMs] !== ctx.nowMs;
+  }
+
+  /** True once the server state has changed, or the timed commands, which include all slow ones, have had their time. */
+  private get mustStop(): boolean {
+    return this.timedMs > this.maxTimedMs || !this.executor.latching.isStateUnchanged(this.gateBits);
+  }
+
+  /** Runs the commands of each shard when the shard's ticket is served. Returns the index after the last command. */
+  private runSorted(session: Session, pipeline: PipelineReader): number {
+    const { queue } = this.executor.latching;
+    this.runs.begin(this.plan, pipeline);
+    if (this.sender !== null) this.sender.runAll(session, pipeline);
+    else
+      for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next())
+        this.runAndRelease(session, pipeline, shard);
+    return this.runs.end;
+  }
+
+  /** Executes the run of a shard whose ticket is served, and releases the latch. */
+  runAndRelease(session: Session, pipeline: PipelineReader, shard: number): void {
+    this.executor.latched.add(shard);
+    this.runShard(session, pipeline, shard);
+    this.executor.latched.release();
+  }
+
+  /** Executes the plan as the run of a shard whose latch is borrowed from another worker, after `ctx.begin`. */
+  runBorrowed(client: SlowLogClient, pipeline: PipelineReader, shard: number, gateBits: number): void {
+    this.gateBits = gateBits;
+    this.plan.decide(null, pipeline);
+    this.begin();
+    this.runs.begin(this.plan, pipeline);
+    this.runShard(client, pipeline, shard);
+  }
+
+  private runShard(client: SlowLogClient, { commands, args: all }: PipelineReader, shard: number): void {
+    const { reply, runs, calls } = this;
+    const { memory } = this.executor;
+    const { arena } = this.ctx.spaces[shard];
+    this.beginHold();
+    const liveBefore = memory.isLimited ? arena.liveBytes() - runs.grownBytes : 0;
+    for (let i = runs.firsts[shard]; i < runs.end; i = runs.successors[i]) {
+      const command = commands[i]!;
+      const args = all[i];
+      const start = reply.pos;
+      const began = calls.timing.begin(command.id, this.followsTimed);
+      const admittedBit = runs.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED;
+      const replyBytes = runs.addLast(i, this.runCommand(command, args, i, admittedBit) === WROTE);
+      if (memory.isLimited) runs.grownBytes = arena.liveBytes() - liveBefore;
+      calls.countReply(command, reply, start);
+      this.addDuration(command, began, calls.timing.end(command, args, began, client, replyBytes, BATCHED));
+      if (i > runs.latest) runs.latest = i;
+      if (runs.bytes > MAX_SORTED_REPLY_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
+        runs.end = runs.latest + 1;
+    }
+    if (this.plan.publication === 'beforeRelease') this.executor.publish();
+    this.countHold();
+  }
+
+  // ---- release and account
+
+  /** Publishes what is staged, releases the latches, and completes the commands before index `next`. */
+  finish(session: Session, { commands, args }: PipelineReader, next: number): void {
+    const { executor, plan, reply, openCallBegan } = this;
+    const last = commands[Math.max(next - 1, plan.from)]!;
+    if (plan.order !== 'sorted') {
+      if (plan.publication === 'beforeRelease')
+        executor.publishRequest(last, reply, this.lastReplyAt, this.firstReplyAt);
+      if (plan.mode !== 'shared') this.countHold();
+      executor.latched.release();
+    }
+    if (plan.mode === 'queued') executor.latching.queue.end();
+    if (ASSERTS_LATCHES) executor.latched.assertNone('after a pipeline batch');
+    if (plan.order === 'sorted') this.runs.restoreOrder(commands, plan.from);
+    if (openCallBegan !== NO_OPEN_CALL) {
+      // The duration of the last command includes copying its large values.
+      this.openCallBegan = NO_OPEN_CALL;
+      if (executor.large.active)
+        executor.finishLarge(reply, this.lastReplyAt, last, plan.hasTransactions ? plan.writes : last.isWrite);
+      this.endCall(session, last, args[next - 1], openCallBegan);
+    }
+    if (next > plan.from && !plan.hasTransactions) this.calls.countProcessed(session, next - plan.from, last);
+  }
+
+  /** Accounts for the last command of a batch in program order. */
+  private endCall(session: Session, command: Command, args: Args, began: number): void {
+    const { reply, lastReplyAt } = this;
+    this.executor.batch.ledger?.add(session, lastReplyAt, reply.pos, args.keyShard, args, null);
+    this.addDuration(command, began, this.calls.endCall(session, command, args, reply, lastReplyAt, began, BATCHED));
+  }
+
+  private addDuration({ id }: Command, began: number, ms: number): void {
+    this.followsTimed = began !== UNTIMED;
+    if (!this.followsTimed) return;
+    this.timedMs += ms;
+    if (this.calls.timing.isExact(id)) this.exactMs += ms;
+  }
+
+  /**
+   * Adds the time since `beginHold` to the utilization of the latches. Exactly timed calls count in every batch, so
+   * that a rare slow command is neither missed nor multiplied.
+   */
+  private countHold(): void {
+    const { ids, count } = this.executor.latched.shards;
+    let ms = this.exactMs;
+    if (this.untilSample === 0) ms += BATCHES_PER_SAMPLE * (this.calls.timing.now() - this.holdBeganMs - ms);
+    for (let i = 0; ms > 0 && i < count; i++) this.calls.server.shardLoads.addHeld(ids[i], ms * 1000);
+  }
+}
