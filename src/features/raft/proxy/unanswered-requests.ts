@@ -104,7 +104,8 @@ export class UnansweredRequests {
       // A write in several regions has its receipt in only one of them.
       const usable = has(REQUEST.anyRegion) ? undefined : logged;
       const reply = usable?.writes.get(numbers[i]) ?? usable?.earlier[region]?.get(numbers[i]);
-      const isUnknown = has(REQUEST.unlogged) || (has(REQUEST.writes) && !receipts.isComplete(region));
+      const isUnknown =
+        has(REQUEST.unlogged) || (has(REQUEST.writes) && (usable === undefined || !receipts.isComplete(region)));
       const outcome = reply !== undefined ? 'committed' : isUnknown ? 'unknown' : 'lost';
       const fate = rule.judge(outcome, has(REQUEST.anyRegion) ? ALL_REGIONS : region, has(REQUEST.writes));
       if (fate !== 'resend') this.answer(i, reply ?? (fate === 'unknown' ? UNKNOWN : TRY_AGAIN));

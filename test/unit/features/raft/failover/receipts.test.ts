@@ -32,6 +32,8 @@ class Link {
   private readonly queue = new RequestQueue(BUFFERS);
   private readonly receipts;
   private received = 0;
+  /** The REQUEST bits of the following writes. */
+  writeBits: number = REQUEST.writes;
 
   constructor(node = new DataRig(MODE.leading)) {
     this.node = node;
@@ -53,7 +55,7 @@ class Link {
     for (const command of commands) {
       const start = reply.pos;
       this.queue.writeStrings(command.split(' '));
-      this.queue.add(command.startsWith('GET ') ? 0 : REQUEST.writes, 0, null);
+      this.queue.add(command.startsWith('GET ') ? 0 : this.writeBits, 0, null);
       this.queue.takeUnsent('');
       dispatcher.dispatch(this.node.client.session, Args.of(...command.split(' ')));
       this.replies.push(reply.buf.toString('latin1', start, reply.pos));
@@ -125,6 +127,14 @@ test('a write is not resent before a later term has committed a log entry', () =
   expect(link.settle()).toBeNull();
   link.elect(0);
   expect(link.settle()).toEqual([RESENT]);
+});
+
+test('a transaction that writes, and also reads any region, is never resent', () => {
+  const link = new Link();
+  link.writeBits |= REQUEST.anyRegion;
+  link.run('INCR a');
+  link.elect(1);
+  expect(link.settle()).toEqual(['-UNKNOWN']);
 });
 
 test('a link is outdated once its leader leads in a later term', () => {
