@@ -40,7 +40,7 @@ describe('the project', () => {
   });
 
   test('dispatcher, executor, connection, outbox and command context name no feature', () => {
-    const hottest = /^src\/(engine|server\/net)\/(\w+\/)?(dispatcher|executor|connection|outbox|command-context)\.ts$/;
+    const hottest = /^src\/(engine|server\/net)\/(\w+\/)*(dispatcher|executor|connection|outbox|command-context)\.ts$/;
     const files = sources.filter(({ path }) => hottest.test(path));
     expect(files).toHaveLength(5);
     for (const { path, text } of files)

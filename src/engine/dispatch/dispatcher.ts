@@ -227,7 +227,10 @@ export class Dispatcher {
     return bits;
   }
 
-  /** Checks a well-formed command against the state of the server and of its client. Returns RUN, an error, or the result. */
+  /**
+   * Checks a well-formed command against the state of the server and of its client. Returns RUN, an error, or the
+   * result.
+   */
   private admit(
     session: Session,
     command: Command,
@@ -420,7 +423,10 @@ export class Dispatcher {
     return next - from;
   }
 
-  /** Returns true if a batch that writes `bytes` may start: no client uses MONITOR, and no memory limit is near. May evict. */
+  /**
+   * Returns true if a batch that writes `bytes` may start: no client uses MONITOR, and no memory limit is near. May
+   * evict.
+   */
   private admitsBatch(bytes: number): boolean {
     if (this.calls.allowsBatches && this.deps.evictor.hasCapacity(BATCH_HEADROOM_BYTES + bytes)) return true;
     this.deps.counters[COUNTER.declinedBatches]++;

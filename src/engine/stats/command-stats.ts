@@ -6,8 +6,8 @@
  *             [ baseline of all commands ] [ number of resets ]
  *   estimates  Int32 lock | Float64: [ command 0: the fields of ESTIMATE | command 1 … ]
  *
- * Not every call is timed (src/engine/dispatch/account/command-timing.ts). Exact times count for themselves, sampled ones also
- * for the untimed calls.
+ * Not every call is timed (src/engine/dispatch/account/command-timing.ts). Exact times count for themselves, sampled
+ * ones also for the untimed calls.
  *
  * Invariant 1: each thread writes its own part only.
  * Invariant 2: a reset stores the current sums as the baseline, which readers subtract. So it never races with a

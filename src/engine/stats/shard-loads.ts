@@ -4,8 +4,8 @@
  *   words:         [ thread 0: busy µs of shard 0, 1, … | held µs of shard 0, 1, … | a free cache line ] [ thread 1 … ]
  *   utilizations:  [ shard 0, 1, … ]   written by the acceptor
  *
- * The times are extrapolated from the sampled commands (src/engine/dispatch/account/command-timing.ts), so they are estimates,
- * and untimed commands have no overhead. Each thread writes only its own section.
+ * The times are extrapolated from the sampled commands (src/engine/dispatch/account/command-timing.ts), so they are
+ * estimates, and untimed commands have no overhead. Each thread writes only its own section.
  */
 const LINE_DOUBLES = 16;
 /** The utilization of a latch is its average over at least this long. */

@@ -1,7 +1,7 @@
 /**
  * HOTKEYS: finds the keys that use the most execution time or network traffic. While tracking is on, every command is
- * timed and reported here (src/engine/dispatch/account/command-timing.ts). With `SAMPLE 256` or higher, the commands that are
- * timed anyway suffice, and the totals are estimates.
+ * timed and reported here (src/engine/dispatch/account/command-timing.ts). With `SAMPLE 256` or higher, the commands
+ * that are timed anyway suffice, and the totals are estimates.
  *
  * Invariant: every change of `control` advances the settings epoch, so that all workers call refresh().
  */

@@ -82,7 +82,9 @@ export abstract class Placement {
     return true;
   }
 
-  /** Returns true if consecutive writes of this client may publish their records together, in spite of a ReplyLedger. */
+  /**
+   * Returns true if consecutive writes of this client may publish their records together, in spite of a ReplyLedger.
+   */
   joinsWrites(_session: Session): boolean {
     return false;
   }

@@ -69,7 +69,9 @@ export abstract class CommandInfo {
   readonly runsTransaction: boolean;
   /** True if this command does not consume a preceding CLIENT CACHING, which then applies to the next command. */
   readonly keepsCachingChoice: boolean;
-  /** The STATE bits that, if set, require the full admission check for this command (src/engine/dispatch/admit/gate.ts). */
+  /**
+   * The STATE bits that, if set, require the full admission check for this command (src/engine/dispatch/admit/gate.ts).
+   */
   readonly gateBits: number;
   /** The index of the first argument of `storedValues`, or 0 if there is none. */
   readonly firstValue: number;

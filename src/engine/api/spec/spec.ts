@@ -250,7 +250,7 @@ export interface CommandFacts {
   duringScript?: true;
   /** RESP2 clients may send the command while they have subscriptions. */
   forSubscribers?: true;
-  /** A client that reads the replication stream may send the command (REPLCONF). */
+  /** A client that reads the change stream may send the command, as an acknowledgement. */
   forStreamReaders?: true;
   /** The next request must not run if this command is rejected (CLIENT ONCE). */
   guardsNextRequest?: true;

@@ -60,8 +60,9 @@ export const CALLS_AFTER_SLOW = 64;
 export const LARGE_CALL_BYTES = 1 << 14;
 
 /**
- * The origin of a call. A `batched` call is a client's call in a pipeline batch, which measures its latches itself. `exec` and `script` are nested calls, whose duration also counts toward the outer command.
- * `unblocked` and `attached` calls are reported after they ran, possibly on another thread.
+ * The origin of a call. A `batched` call is a client's call in a pipeline batch, which measures its latches itself.
+ * `exec` and `script` are nested calls, whose duration also counts toward the outer command. `unblocked` and `attached`
+ * calls are reported after they ran, possibly on another thread.
  */
 export const CALLER = { client: 0, batched: 1, exec: 2, script: 3, unblocked: 4, attached: 5 } as const;
 export type Caller = (typeof CALLER)[keyof typeof CALLER];

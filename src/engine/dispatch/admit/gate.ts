@@ -3,8 +3,8 @@
  * authentication, memory, server state. Handlers do not repeat them. A waiting command passes the server state checks
  * again before each attempt.
  *
- * The last section is the fast path, which recognizes the commands that no check can reject or delay. Only such commands
- * join a pipeline batch. Any other command goes through all checks, which report its error.
+ * The last section is the fast path, which recognizes the commands that no check can reject or delay. Only such
+ * commands join a pipeline batch. Any other command goes through all checks, which report its error.
  */
 
 import { HEAP_SHARE } from '../../../../native-free-shm/heap-budget.ts';

@@ -220,7 +220,9 @@ export class Transactions {
     return DONE;
   }
 
-  /** Replies to the MULTI at index `multi` of a pipeline, and to the commands after it. Returns the index of the EXEC. */
+  /**
+   * Replies to the MULTI at index `multi` of a pipeline, and to the commands after it. Returns the index of the EXEC.
+   */
   skipQueue(session: Session, { commands, args }: ParsedCommands, multi: number): number {
     const { reply, calls } = this.deps;
     const start = reply.pos;

@@ -276,7 +276,7 @@ export interface Candidate {
  * copied, because an entry can be moved or deleted at any time. A higher score is a better candidate. Call `wants`
  * before `offer`, which does not check the score.
  */
-export class EvictionPool {
+class EvictionPool {
   /** The first `count` elements are sorted by ascending score. The remaining elements are unused. */
   private readonly candidates: Candidate[] = Array.from({ length: CANDIDATES }, () => ({
     score: 0,

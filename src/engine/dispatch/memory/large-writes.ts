@@ -79,7 +79,7 @@ function longValueArgs(command: Command, args: Args): number[] {
  */
 
 /** Smaller values get no special handling: an extra copy is negligible compared with the process's base memory. */
-export const MIN_HUGE_VALUE_BYTES = 16 * 2 ** 20;
+const MIN_HUGE_VALUE_BYTES = 16 * 2 ** 20;
 
 export interface HugeWriteDeps {
   ctx: OperationContext;

@@ -367,7 +367,7 @@ const NO_LISTS = 'NOHISTORY Keys cannot be listed or counted after CLIENT SNAPSH
  * A view of the data at unix time `atMs`. Throws ReadViewError if a key's history does not cover that time, or if a
  * command lists keys.
  */
-export class HistoryView implements ReadView {
+class HistoryView implements ReadView {
   readonly atMs: number;
   private readonly readViews: ClientViews;
   private readonly owner = new CopyOwner();

@@ -112,7 +112,9 @@ export class BatchPlan {
     return shard >= 0 && this.latches[shard].isQueued;
   }
 
-  /** Routes the commands of a plain session from index `from` on. Returns the index of the first that does not qualify. */
+  /**
+   * Routes the commands of a plain session from index `from` on. Returns the index of the first that does not qualify.
+   */
   qualify(session: Session, pipeline: PipelineReader, from: number, bits: number): number {
     const { router } = this.executor;
     router.forgetSaved();

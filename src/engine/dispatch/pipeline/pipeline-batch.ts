@@ -274,7 +274,9 @@ export class PipelineBatch {
     return hasNewInterest || ctx.headerTimes[shard][SHARD_F64.newestMs] !== ctx.nowMs;
   }
 
-  /** True once the server state has changed, or the timed commands, which include all slow ones, have had their time. */
+  /**
+   * True once the server state has changed, or the timed commands, which include all slow ones, have had their time.
+   */
   private get mustStop(): boolean {
     return this.timedMs > this.maxTimedMs || !this.executor.latching.isStateUnchanged(this.gateBits);
   }

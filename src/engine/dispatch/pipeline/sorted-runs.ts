@@ -7,7 +7,7 @@
  *            whole, and if it has to stop early, it first runs all commands before the latest one that has run.
  */
 
-import { newBuffer, tryAllocate } from '../../../../native-free-shm/available-memory.ts';
+import { newArray, newBuffer, tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { LargeValues } from '../../api/large-values.ts';
@@ -54,7 +54,7 @@ export class SortedRuns {
     this.reply = reply;
     this.large = large;
     this.batch = batch;
-    this.firsts = new Int32Array(batch.touched.length);
+    this.firsts = newArray(Int32Array, batch.touched.length);
   }
 
   /** Sorts the commands of the plan, which must all use a single shard. */

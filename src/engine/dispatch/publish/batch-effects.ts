@@ -98,7 +98,7 @@ const ELEMENTS = -1;
 /**
  * The offsets for one reply buffer. Entries are kept until `clear`. `between` copies the entries of finished batches.
  */
-export class WrittenReplies {
+class WrittenReplies {
   private offsets = new Int32Array(INITIAL_CAPACITY);
   private count = 0;
   /** The index in `offsets` where the running batch begins. */

@@ -506,7 +506,7 @@ export interface Due {
  * A binary min-heap ordered by deadline. Each item stores its heap index, so that any item can be removed. `heapIndex`
  * must be -1 while an item is not in a queue.
  */
-export class DeadlineQueue<T extends Due> {
+class DeadlineQueue<T extends Due> {
   private readonly heap: T[] = [];
 
   /** The item with the earliest deadline. */

@@ -72,7 +72,7 @@ function destinationDb(ctx: OperationContext, { command, args, db }: RoutedCall)
 }
 
 /** Returns true if the call would copy a large value that a key lock can protect. Its latches must be held. */
-export function needsSteps(ctx: OperationContext, call: RoutedCall): boolean {
+function needsSteps(ctx: OperationContext, call: RoutedCall): boolean {
   const { command, args, db } = call;
   const ks = ctx.spaces[ctx.shardOfArg[SOURCE]];
   const h = findKey(ctx, db, args, SOURCE);

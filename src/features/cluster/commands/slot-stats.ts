@@ -1,6 +1,6 @@
 /**
- * Runs CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/account/command-timing.ts). Outside
- * cluster mode, keys are counted when the command runs.
+ * Runs CLUSTER SLOT-STATS. Time and traffic are estimates from samples (src/engine/dispatch/account/command-timing.ts).
+ * Outside cluster mode, keys are counted when the command runs.
  */
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';

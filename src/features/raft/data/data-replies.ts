@@ -178,7 +178,9 @@ export class DataReplies implements ReplyLedger {
     if (marks[at + 1] >= 0) (client.silentWrites ??= [])[marks[at + 1]] = marks[at + 2];
   }
 
-  /** Returns the index of the mark of the last reply. Adds it as a read of `shard`, unless `beforePublish` has added it. */
+  /**
+   * Returns the index of the mark of the last reply. Adds it as a read of `shard`, unless `beforePublish` has added it.
+   */
   private openMark(session: Session, start: number, shard: number): number {
     this.switchTo(session);
     const { marks, count } = this;
@@ -191,7 +193,9 @@ export class DataReplies implements ReplyLedger {
     return count;
   }
 
-  /** Discards what is left of a request that has not ended its batch, because it has no reply yet or its client left. */
+  /**
+   * Discards what is left of a request that has not ended its batch, because it has no reply yet or its client left.
+   */
   private switchTo(session: Session): void {
     if (this.session !== null && this.session !== session) {
       this.count = 0;
