@@ -130,7 +130,10 @@ export class PipelineBatch {
     const { order, mode } = plan;
     if (order !== 'unsorted' && (mode === 'exclusive' || plan.shards.count > 1))
       this.ctx.counters[COUNTER_OF_ORDER[order]]++;
-    const next = order === 'sorted' ? this.runSorted(session, pipeline) : this.runInOrder(session, pipeline, stopAt);
+    let next: number;
+    if (order === 'sorted') next = this.runSorted(session, pipeline);
+    else if (plan.hasTransactions) next = this.runTransactions(session, pipeline, stopAt);
+    else next = this.runInOrder(session, pipeline, stopAt);
     this.finish(session, pipeline, next);
     // In program order the batch may have stopped early, so extrapolate to a full batch.
     if (mode === 'queued')
@@ -223,50 +226,53 @@ export class PipelineBatch {
     return executor.runAndPublish(command, args, this.reply, NOTHING_PREPARED, plan.publication, batchBits);
   }
 
-  /** Runs the commands, or the transactions, in program order. Returns the index of the first that did not run. */
-  runInOrder(session: Session, pipeline: PipelineReader, stopAt: number): number {
+  /**
+   * Runs the commands in program order. Stops after a reply that is an error or large. Returns the index of the first
+   * command that did not run.
+   */
+  runInOrder(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
     const { executor, reply, calls } = this;
-    const { commands, args: all } = pipeline;
-    const { from, end, hasTransactions } = this.plan;
+    const { from, end } = this.plan;
     for (let i = from; ; ) {
-      const multi = i;
-      if (hasTransactions) i = this.transactions.skipQueue(session, pipeline, multi);
       const command = commands[i]!;
       const args = all[i];
       const start = (this.lastReplyAt = reply.pos);
-      let began: number;
-      if (hasTransactions) {
-        began = calls.beginCall(session, command, args);
-        this.transactions.runParsed(session, pipeline, multi, i);
-      } else {
-        began = calls.timing.begin(command.id, this.followsTimed);
-        const result = this.runCommand(command, args, i, 0);
-        if (result === WROTE) executor.batch.markWrite(command, start);
-        this.needsExclusive = result === NEEDS_LATCHES;
-        if (this.needsExclusive) return i;
-      }
-      i++;
-      if (executor.large.active) {
-        this.openCallBegan = began;
+      const began = calls.timing.begin(command.id, this.followsTimed);
+      const result = this.runCommand(command, args, i, 0);
+      if (result === WROTE) executor.batch.markWrite(command, start);
+      else if (result === NEEDS_LATCHES) {
+        this.needsExclusive = true;
         return i;
       }
-      this.endCall(session, command, args, began);
-      if (i === end || reply.pos > stopAt || this.mustYield(start)) return i;
+      i++;
+      const isUsual = reply.pos - start < LARGE_CALL_BYTES && !isErrorReply(reply, start);
+      if (!this.tryEndCall(session, command, args, began)) return i;
+      if (i === end || !isUsual || reply.pos > stopAt || this.mustStop || this.mustYield()) return i;
     }
   }
 
-  /**
-   * Returns true if a batch in program order must stop after the command whose reply begins at `start`: the reply is an
-   * error or large, another thread is waiting for the latch, or the next command may not be admitted any more.
-   */
-  private mustYield(start: number): boolean {
-    const { executor, ctx, reply, plan } = this;
-    if (this.mustStop) return true;
-    const { memory } = executor;
-    // Each transaction is admitted as a whole, so the next one must not start beyond a memory limit.
-    if (plan.hasTransactions) return memory.isLimited && (memory.isExceeded() || memory.rules.hasFullLimit());
+  /** Works like `runInOrder` for whole transactions, and stops only between two of them. */
+  private runTransactions(session: Session, pipeline: PipelineReader, stopAt: number): number {
+    const { reply, transactions } = this;
+    const { commands, args } = pipeline;
+    const { memory } = this.executor;
+    for (let multi = this.plan.from; ; ) {
+      const exec = transactions.skipQueue(session, pipeline, multi);
+      const began = this.calls.beginCall(session, commands[exec]!, args[exec]);
+      this.lastReplyAt = reply.pos;
+      transactions.runParsed(session, pipeline, multi, exec);
+      multi = exec + 1;
+      if (!this.tryEndCall(session, commands[exec]!, args[exec], began)) return multi;
+      if (multi === this.plan.end || reply.pos > stopAt || this.mustStop) return multi;
+      // Each transaction is admitted as a whole, so the next one must not start beyond a memory limit.
+      if (memory.isLimited && (memory.isExceeded() || memory.rules.hasFullLimit())) return multi;
+    }
+  }
+
+  /** Returns true if another thread is waiting for the latch of the last command, or its shard has changed. */
+  private mustYield(): boolean {
+    const { executor, ctx, plan } = this;
     const shard = ctx.commandShards.ids[0];
-    if (reply.pos - start >= LARGE_CALL_BYTES || isErrorReply(reply, start)) return true;
     if (executor.latched.latches[shard].isContended()) return true;
     if ((ctx.listening & WAITERS) === 0 || plan.mode === 'shared') return false;
     // Serving blocked clients can advance the time of the shard, and add interest flags.
@@ -355,6 +361,13 @@ export class PipelineBatch {
       this.endCall(session, last, args[next - 1], openCallBegan);
     }
     if (next > plan.from && !plan.hasTransactions) this.calls.countProcessed(session, next - plan.from, last);
+  }
+
+  /** Returns false, and leaves the call to `finish`, if the command has large values to copy after the release. */
+  private tryEndCall(session: Session, command: Command, args: Args, began: number): boolean {
+    if (this.executor.large.active) this.openCallBegan = began;
+    else this.endCall(session, command, args, began);
+    return this.openCallBegan === NO_OPEN_CALL;
   }
 
   /** Accounts for the last command of a batch in program order. */
