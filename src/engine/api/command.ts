@@ -24,8 +24,6 @@ export class Command extends CommandInfo {
   readonly hasDataHandler: boolean;
   readonly hasSessionHandler: boolean;
   readonly isContainer: boolean;
-  /** True if request validation only needs to check the number of arguments. */
-  readonly isPlain: boolean;
   /**
    * True if the command has one key and may run in a pipeline batch, which holds its latches across several commands
    * (src/engine/dispatch/pipeline/pipeline-batch.ts).
@@ -51,18 +49,18 @@ export class Command extends CommandInfo {
     this.hasSessionHandler = this.session !== null;
     this.usesData = this.hasDataHandler || this.isScript || this.runsTransaction;
     this.isContainer = spec.subcommands !== undefined && this.run === null && this.session === null;
-    this.isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
+    const isPlain = !this.isContainer && !this.runsOnClientThread && (this.flagBits & FLAG.protected) === 0;
     this.opensTransaction = spec.opensTransaction === true;
     this.hasSteps = spec.steps !== undefined;
     this.sharesSteps = spec.sharesSteps === true;
     this.copiesValue = spec.copiesValue !== undefined;
     const isRead = (this.flagBits & (FLAG.readonly | FLAG.may_replicate)) === FLAG.readonly;
     const hasKeys = this.reach === REACH.keys && spec.keys.length > 0;
-    const isBatched = this.isPlain && this.run !== null && this.session === null && !this.isScript;
+    const isBatched = isPlain && this.run !== null && this.session === null && !this.isScript;
     const isBrief = (this.flagBits & FLAG.fast) !== 0 || spec.argumentsPerKey !== undefined;
     this.fitsPipelineBatch = isBatched && this.oneKey;
     this.joinsPipelineBatch = isBatched && hasKeys && !this.oneKey && isBrief && !this.hasSteps && !this.copiesValue;
-    this.readsOnlyKeys = isRead && hasKeys && this.isPlain && this.run !== null && !this.hasSteps;
+    this.readsOnlyKeys = isRead && hasKeys && isPlain && this.run !== null && !this.hasSteps;
   }
 }
 

@@ -7,7 +7,7 @@
  *   dispatchBatch     the fast path   latches or tickets    each handler   as batch-plan.ts says   each command
  *
  * A command that is paused or finds its latches busy is parked, and passes the stages again later. EXEC and scripts run
- * their commands in the third stage, and publish them as one transaction (command-strategies.ts).
+ * their commands in the third stage, and publish them as one transaction (atomic-batch.ts).
  *
  * Invariant 1: a parked session runs no further command until its reply has arrived, so each client's commands run in
  *              order. Exactly one component is responsible for a parked session: PausedCommands, WaitingCommands,
@@ -208,7 +208,11 @@ export class Dispatcher {
     if (typeof placed === 'string') return this.redirect(session, command!, args, placed);
     const waitsForPlacement = placed === BUSY || placed === CONFIRM;
     if (!waitsForPlacement && placed !== RUN) return placed;
-    const isPlain = command?.fitsPipelineBatch === true && !this.executor.memory.isLimited && isPlainSession(session);
+    const isPlain =
+      command !== null &&
+      (command.fitsPipelineBatch || command.joinsPipelineBatch) &&
+      !this.executor.memory.isLimited &&
+      isPlainSession(session);
     if (isPlain && passesGate(session, command, args, bits))
       return this.run(session, command, args, bits, waitsForPlacement);
     const verdict =

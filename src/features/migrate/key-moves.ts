@@ -1,10 +1,8 @@
 /** Manages the MIGRATE commands of one worker's clients: locks their keys and sends their replies. */
-
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
-import { LATE_WRITE } from '../../engine/dispatch/publish/reply-ledger.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
@@ -122,11 +120,10 @@ export class KeyMoves {
     // Delay the reply until the deletions are durable (rule "durable before visible").
     for (const shard of transfer.changedShards) executor.batch.touch(shard);
     const start = reply.mark();
-    const wrote = transfer.changedShards.size > 0;
-    if (wrote && !move.isInExec) executor.batch.markWrite(command, start);
+    if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.markWrite(command, start);
     if (error === null) reply.ok();
     else reply.error(error);
-    if (!move.isInExec) dispatcher.replies.countAndFinish(session, command, start, wrote ? LATE_WRITE : null);
+    if (!move.isInExec) dispatcher.replies.countAndFinish(session, command, start);
     session.spliced?.expectDeferred();
     dispatcher.replies.complete(session, start);
     dispatcher.publish();

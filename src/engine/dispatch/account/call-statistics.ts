@@ -100,7 +100,6 @@ export class CallStatistics {
   /**
    * Records the duration and outcome of a command that has written its reply. `isErrorCounted` is true if the reply is
    * an error that a script passed on from one of its commands, and that INFO errorstats has therefore already counted.
-   * Returns the result of `CommandTiming.end`.
    */
   endCall(
     session: Session,
@@ -111,11 +110,10 @@ export class CallStatistics {
     began: number,
     caller: Caller = CLIENT,
     isErrorCounted = false,
-  ): number {
-    const ms = this.timing.end(command, args, began, session, reply.pos - start, caller);
+  ): void {
+    this.timing.end(command, args, began, session, reply.pos - start, caller);
     if (command.runsTransaction && this.eventLog.anyMonitor) this.feedMonitors(session, command, args, caller);
     this.countReply(command, reply, start, isErrorCounted);
-    return ms;
   }
 
   /** Like `endCall`, for a command that waited or was blocked. `ms` is its execution time, excluding the wait. */
@@ -134,11 +132,12 @@ export class CallStatistics {
     this.countReply(command, reply, start, isErrorCounted);
   }
 
-  /** Counts a call and its error, if any, without recording a duration. */
-  countReply(command: CommandInfo, reply: ReplyWriter, start: number, isErrorCounted = false): void {
+  /** Counts a call and its error, if any, without recording a duration. Returns true if the reply is an error. */
+  countReply(command: CommandInfo, reply: ReplyWriter, start: number, isErrorCounted = false): boolean {
     const failed = isErrorReply(reply, start);
     this.commandStats.called(command.id, failed);
     if (failed && !isErrorCounted) this.server.errorStats.count(reply.buf, start + 1, reply.pos);
+    return failed;
   }
 
   /** Counts a command that the gate has rejected. `command` is null for an unknown command. */
@@ -186,7 +185,7 @@ export class CallStatistics {
 }
 
 /** Returns true if the reply at offset `start` is an error. */
-export function isErrorReply(reply: ReplyWriter, start: number): boolean {
+function isErrorReply(reply: ReplyWriter, start: number): boolean {
   return reply.pos > start && reply.buf[start] === MINUS;
 }
 

@@ -1,7 +1,7 @@
 /**
  * Measures command durations for INFO commandstats and latencystats, SLOWLOG, COMMANDLOG, HOTKEYS, and the LATENCY
  * events `command`, `fast-command` and `command-unblocking`. The execution paths use this module through
- * call-statistics.ts; only attached reads report their durations directly.
+ * call-statistics.ts; only pipeline batches and attached reads report their durations directly.
  *
  * Reading the clock twice costs as much as a small command, so not every call is timed:
  *
@@ -261,7 +261,7 @@ export class CommandTiming {
     return this.countdown[id] === 0;
   }
 
-  /** Ends a call, and records it if it is timed or large. Returns the duration of a timed call in ms, otherwise 0. */
+  /** Ends a call, and records it if it is timed or large. `began` is what `begin` returned. */
   end(
     command: CommandInfo,
     args: Args,
@@ -269,15 +269,14 @@ export class CommandTiming {
     client: SlowLogClient,
     replyBytes: number,
     caller: Caller,
-  ): number {
+  ): void {
     if (began === UNTIMED) {
       const isLarge = replyBytes + args.ends[args.count - 1] - args.starts[0] >= LARGE_CALL_BYTES;
       if (isLarge) this.endLarge(command, args, client, replyBytes, caller);
-      return 0;
+      return;
     }
-    const ms = caller <= CALLER.batched ? this.stop(began) : this.now() - began;
+    const ms = caller === CALLER.client ? this.stop(began) : this.now() - began;
     this.record(command, args, ms, this.isExact(command.id), client, replyBytes, caller);
-    return ms;
   }
 
   /** Records an untimed call that turned out to be large. Its duration is only an estimate, so averages exclude it. */
@@ -290,7 +289,7 @@ export class CommandTiming {
     this.recordOutlier(command, args, ms, client, replyBytes, caller);
   }
 
-  /** Records a call that has just taken `ms`. Unless it is `exact`, it represents SAMPLE_EVERY calls. */
+  /** Records a call that took `ms` on `shards`. Unless it is `exact`, it represents SAMPLE_EVERY calls. */
   record(
     command: CommandInfo,
     args: Args,
@@ -299,6 +298,7 @@ export class CommandTiming {
     client: SlowLogClient,
     replyBytes: number,
     caller: Caller,
+    shards = this.commandShards,
   ): void {
     const { deps } = this;
     const isBatched = caller === CALLER.batched;
@@ -310,11 +310,10 @@ export class CommandTiming {
     // An attached read does not block a worker, so it is not counted as a slow call.
     if (caller !== CALLER.attached) deps.commandStats.countIfSlow(command.id, micros);
     const busyMicros = exact ? micros : extrapolate(micros);
-    // A run from another worker has a context of its own. Session-only commands are not routed, so `commandShards`
-    // still lists the shards of an earlier command.
+    // Skip session-only commands: they are not routed, so `commandShards` still lists the shards of an earlier command.
     if (isBatched && args.keyShard >= 0) deps.shardLoads.add(args.keyShard, busyMicros);
     else if (caller <= CALLER.batched && (!command.hasSessionHandler || command.isScript || command.runsTransaction)) {
-      for (let i = 0; i < this.commandShards.count; i++) deps.shardLoads.add(this.commandShards.ids[i], busyMicros);
+      for (let i = 0; i < shards.count; i++) deps.shardLoads.add(shards.ids[i], busyMicros);
       if (!isBatched) this.recordHold(command, ownMs, exact);
     }
     // As in Redis, a script is charged as a whole to the keys that it declares.
@@ -456,13 +455,11 @@ export class CommandTiming {
 }
 
 // ---- samples for slots and hot keys
-
-/**
- * Attributes the cost of timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS). The shard load in INFO
- * is derived from the same timings. Untimed commands incur no overhead here.
- *
- * Invariant: a sample is weighted by the number of calls that it represents, so the sums are unbiased estimates.
- */
+//
+// Attributes the cost of timed commands to their slots (CLUSTER SLOT-STATS) and keys (HOTKEYS). The shard load in INFO
+// is derived from the same timings. Untimed commands incur no overhead here.
+//
+// Invariant: a sample is weighted by the number of calls that it represents, so the sums are unbiased estimates.
 
 /** A call that takes at least this long per argument is always recorded, because that adds less than 1 % overhead. */
 const LONG_MICROS = 15;

@@ -293,8 +293,8 @@ export function isPlainSession(session: Session): boolean {
 }
 
 /**
- * Returns true if a plain session may run this data command in the state `bits`, provided that no memory limit is
- * reached.
+ * Returns true if a plain session may run this MULTI, EXEC or keyed data command in the state `bits`, provided that no
+ * memory limit is reached.
  */
 export function passesGate(session: Session, command: Command, args: Args, bits: number): boolean {
   return (
@@ -318,8 +318,8 @@ export function stateAllowsAttachedRead(bits: number): boolean {
 }
 
 // ---- the flags of a script
-
-/** Derives the command flags that the gate checks from the flags in a script's shebang line. */
+//
+// Derives the command flags that the gate checks from the flags in a script's shebang line.
 
 const NO_WRITES = 'no-writes';
 
@@ -347,8 +347,8 @@ function declaresNoWrites(runtime: ScriptRuntime, { spec }: CommandInfo, args: A
 }
 
 // ---- the scripts of an EXEC
-
-/** The server state in which an EXEC was admitted (rule "admitted as a whole"). */
+//
+// The server state in which an EXEC was admitted (rule "admitted as a whole").
 
 /** The state against which the scripts of an EXEC are checked, instead of the current state. */
 export interface ExecAdmission extends GateFacts {

@@ -2,8 +2,9 @@
  * Finds the *route* of a command: its shards (`ctx.commandShards`), and the hash and shard of each key argument. No
  * other code changes a route.
  *
- * A pipeline batch routes its commands before it acquires its latches, so that no key is hashed under them. A
- * single-key command keeps its route in its Args, and the routes of multi-key commands are saved here:
+ * A pipeline batch routes its commands before it acquires its latches, so that only the multi-key commands of its
+ * transactions hash keys under them. A single-key command keeps its route in its Args, and the routes of multi-key
+ * commands are saved here:
  *
  *   saved, for each command:   number of shards │ shards │ hash and shard of argument 1, 2, …
  */
@@ -253,14 +254,12 @@ export class ShardRouter {
 }
 
 // ---- the keys of scripts
-
-/**
- * Caches the hash and shard of keys that scripts have used recently. A script declares a key and then uses it several
- * times, and the scripts of a job queue use the same keys for every job. Comparing a key is faster than computing its
- * hash and slot.
- *
- *   an entry, Int32:   length │ hash │ shard │ the last four bytes │ the bytes before them, in words
- */
+//
+// Caches the hash and shard of keys that scripts have used recently. A script declares a key and then uses it several
+// times, and the scripts of a job queue use the same keys for every job. Comparing a key is faster than computing its
+// hash and slot.
+//
+//   an entry, Int32:   length │ hash │ shard │ the last four bytes │ the bytes before them, in words
 
 const INDEX_BITS = 6;
 const ENTRY_WORDS = 16;

@@ -617,8 +617,8 @@ export class Scripts implements ScriptHost {
 }
 
 // ---- redis.log
-
-/** Writes the output of `redis.log` to the server log. */
+//
+// Writes the output of `redis.log` to the server log.
 
 /** The log levels, indexed by the level argument of `redis.log`. The setting `loglevel` uses the same order. */
 const LEVELS = ['debug', 'verbose', 'notice', 'warning'] as const;

@@ -234,13 +234,17 @@ export class Transactions {
     return exec;
   }
 
-  /** Runs and publishes the commands between a MULTI and its EXEC, under the latches of a pipeline batch. */
-  runParsed(session: Session, { commands, args }: ParsedCommands, multi: number, exec: number): void {
+  /**
+   * Runs and publishes the commands between a MULTI and its EXEC, under the latches of a pipeline batch. Returns true
+   * if they have changed data.
+   */
+  runParsed(session: Session, { commands, args }: ParsedCommands, multi: number, exec: number): boolean {
     const { executor, atomicBatch, reply } = this.deps;
     const mark = reply.pos;
     atomicBatch.enter(reply);
     this.runAll(session, commands, args, multi + 1, exec, null, null);
     if (atomicBatch.publish(reply, commands[exec]!, mark)) executor.batch.written.addElements(mark, this.changed);
+    return atomicBatch.hasChanged;
   }
 
   private collect(session: Session, transaction: Transaction): void {
@@ -357,18 +361,16 @@ export class Transactions {
 }
 
 // ---- interactive transactions
-
-/**
- * Runs the EXEC of a session that has a `transactionBody` (open-transaction.ts): an atomic batch with an undo log.
- *
- *   all latches ──► capture ──► body: call, call, … ─┬─ true ───────────► keep, publish   +OK
- *                                                    ├─ false ──────────► undo            null
- *                                                    └─ after `abort` ──► undo            -TXABORT reason
- *
- * Invariant 1: nothing leaves the transaction before its commit. Records, keyspace events, invalidations and published
- *              messages stay staged, and blocked clients are served only afterwards.
- * Invariant 2: as in EXEC, no command waits, and all commands see the same time.
- */
+//
+// Runs the EXEC of a session that has a `transactionBody` (open-transaction.ts): an atomic batch with an undo log.
+//
+//   all latches ──► capture ──► body: call, call, … ─┬─ true ───────────► keep, publish   +OK
+//                                                    ├─ false ──────────► undo            null
+//                                                    └─ after `abort` ──► undo            -TXABORT reason
+//
+// Invariant 1: nothing leaves the transaction before its commit. Records, keyspace events, invalidations and published
+//              messages stay staged, and blocked clients are served only afterwards.
+// Invariant 2: as in EXEC, no command waits, and all commands see the same time.
 
 const FIRST_REPLY_BYTES = 4096;
 const NO_DATABASE = 'ERR DB index is out of range';

@@ -255,8 +255,8 @@ export class KeySampler {
 }
 
 // ---- the eviction pool
-
-/** Candidates for eviction. */
+//
+// Candidates for eviction.
 
 const CANDIDATES = 16;
 const FIRST_KEY_BYTES = 64;

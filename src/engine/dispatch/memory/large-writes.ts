@@ -71,12 +71,10 @@ function longValueArgs(command: Command, args: Args): number[] {
 }
 
 // ---- huge values
-
-/**
- * Limits the write of a huge value to three copies in memory: the request, the new value, and either the old value or,
- * later, the journal record. Without these steps a fourth copy would remain, in free pages that are too fragmented to
- * reuse or in a snapshot.
- */
+//
+// Limits the write of a huge value to three copies in memory: the request, the new value, and either the old value or,
+// later, the journal record. Without these steps a fourth copy would remain, in free pages that are too fragmented to
+// reuse or in a snapshot.
 
 /** Smaller values get no special handling: an extra copy is negligible compared with the process's base memory. */
 const MIN_HUGE_VALUE_BYTES = 16 * 2 ** 20;

@@ -123,11 +123,9 @@ export class MemoryBudget implements MemoryLimit {
 }
 
 // ---- memory rules
-
-/**
- * Checks the limits of the setting memory-rule against the memory that each rule's keys use across all shards. There is
- * one instance per thread.
- */
+//
+// Checks the limits of the setting memory-rule against the memory that each rule's keys use across all shards. There is
+// one instance per thread.
 
 /** The limit of one rule. `maxBytes` 0 means none. The used bytes include the indexes, and are read without latches. */
 export class RuleLimit implements MemoryLimit {

@@ -156,15 +156,13 @@ export class ClientViews implements ReadViewOpener {
 }
 
 // ---- CLIENT SNAPSHOT ON
-
-/**
- * CLIENT SNAPSHOT ON: reads the old block versions of every shard (native-free-shm/snapshots/block-versions.ts).
- *
- *   the key has not changed ──► the handler reads it in its shard
- *   it has changed ──► find its old entry ──► copy the value (value-copy.ts) ──► the handler reads the copy (old-copies.ts)
- *
- * Invariant 1: a shard's old blocks are read only after `hasEnded` returned false during the same latch acquisition.
- */
+//
+// CLIENT SNAPSHOT ON: reads the old block versions of every shard (native-free-shm/snapshots/block-versions.ts).
+//
+//   the key has not changed ──► the handler reads it in its shard
+//   it has changed ──► find its old entry ──► copy the value (value-copy.ts) ──► the handler reads the copy (old-copies.ts)
+//
+// Invariant 1: a shard's old blocks are read only after `hasEnded` returned false during the same latch acquisition.
 
 export const ENDED = 'SNAPSHOT The snapshot has ended: it exceeded snapshot-memory, or the data set was reloaded';
 /** The number of copy steps that run immediately. A value that needs more steps is copied between commands. */
@@ -352,11 +350,9 @@ export class ClientSnapshot implements ReadView {
 }
 
 // ---- CLIENT SNAPSHOT AT
-
-/**
- * CLIENT SNAPSHOT AT: reads past values from the histories of keys (src/engine/api/records/key-history.ts). Unlike
- * CLIENT SNAPSHOT ON, it retains nothing in the shards.
- */
+//
+// CLIENT SNAPSHOT AT: reads past values from the histories of keys (src/engine/api/records/key-history.ts). Unlike
+// CLIENT SNAPSHOT ON, it retains nothing in the shards.
 
 const NO_RULE = 'NOHISTORY No history-rule matches the key';
 const TOO_EARLY = 'NOHISTORY The history of the key does not reach back to that time';

@@ -10,7 +10,8 @@
  *                 exclusive   commands that are known to be slow, and commands      other threads give up on a holder,
  *                             on a shard with blocked clients                       and only a holder may add latches
  *   order         sorted by shard if nobody can tell, otherwise program order and the reason for it
- *   publication   once for each latch hold if nothing observes the single commands, otherwise after each command
+ *   publication   once for each latch hold if nothing observes the single commands, otherwise after each command.
+ *                 With a ReplyLedger, only the writes that the placement joins are published once
  */
 
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';

@@ -1,7 +1,8 @@
 /**
  * Runs a *pipeline batch*: consecutive commands of one client, under one acquisition of the latches of all their
  * shards. When a latch moves to another core, the shard's cache lines move as well, so a batch should contain many
- * commands without keeping other workers waiting. batch-plan.ts decides everything; this file follows the plan.
+ * commands without keeping other workers waiting. batch-plan.ts plans the batch; this file runs it, and stops early if
+ * it must.
  *
  *   acquire ──► for each command: run and publish (executor.ts), account ──► release
  *
@@ -32,7 +33,7 @@ import type { Session } from '../../api/session/session.ts';
 import { DONE, NEEDS_LATCHES, WROTE } from '../../api/session/verdict.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
-import { type CallStatistics, isErrorReply } from '../account/call-statistics.ts';
+import type { CallStatistics } from '../account/call-statistics.ts';
 import { CALLER, LARGE_CALL_BYTES, UNTIMED } from '../account/command-timing.ts';
 import { FIRST_ATTEMPT } from '../acquire/attempt.ts';
 import type { Transactions } from '../atomic/transactions.ts';
@@ -68,6 +69,15 @@ const COUNTER_OF_ORDER: Record<Exclude<Order, 'unsorted'>, number> = {
   waiters: COUNTER.orderedForWaiters,
 };
 
+/** A call that is recorded after the latches are released. `ms` is NaN for a large call that was not timed. */
+interface KeptCall {
+  command: Command;
+  args: Args;
+  ms: number;
+  isExact: boolean;
+  replyBytes: number;
+}
+
 export interface PipelineBatchDeps {
   executor: Executor;
   reply: ReplyWriter;
@@ -102,6 +112,11 @@ export class PipelineBatch {
   private maxTimedMs = 0;
   /** The start time of the last command if it has yet to copy large values, otherwise NO_OPEN_CALL. */
   private openCallBegan = NO_OPEN_CALL;
+  /** True if the last transaction has changed data. */
+  private hasChanged = false;
+  /** The timed and the large calls of the batch, in the first `keptCount` elements. */
+  private readonly kept: KeptCall[] = [];
+  private keptCount = 0;
   /** True if the last call was timed, so that the next call can reuse the clock reading as its start time. */
   private followsTimed = false;
   /** The batch measures its holds if this is 0. */
@@ -245,9 +260,8 @@ export class PipelineBatch {
         return i;
       }
       i++;
-      const isUsual = reply.pos - start < LARGE_CALL_BYTES && !isErrorReply(reply, start);
-      if (!this.tryEndCall(session, command, args, began)) return i;
-      if (i === end || !isUsual || reply.pos > stopAt || this.mustStop || this.mustYield()) return i;
+      if (!this.endInOrder(session, command, args, began)) return i;
+      if (i === end || reply.pos > stopAt || this.mustStop || this.mustYield()) return i;
     }
   }
 
@@ -260,9 +274,9 @@ export class PipelineBatch {
       const exec = transactions.skipQueue(session, pipeline, multi);
       const began = this.calls.beginCall(session, commands[exec]!, args[exec]);
       this.lastReplyAt = reply.pos;
-      transactions.runParsed(session, pipeline, multi, exec);
+      this.hasChanged = transactions.runParsed(session, pipeline, multi, exec);
       multi = exec + 1;
-      if (!this.tryEndCall(session, commands[exec]!, args[exec], began)) return multi;
+      if (!this.endInOrder(session, commands[exec]!, args[exec], began)) return multi;
       if (multi === this.plan.end || reply.pos > stopAt || this.mustStop) return multi;
       // Each transaction is admitted as a whole, so the next one must not start beyond a memory limit.
       if (memory.isLimited && (memory.isExceeded() || memory.rules.hasFullLimit())) return multi;
@@ -292,29 +306,30 @@ export class PipelineBatch {
     const { queue } = this.executor.latching;
     this.runs.begin(this.plan, pipeline);
     if (this.sender !== null) this.sender.runAll(session, pipeline);
-    else
-      for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next())
-        this.runAndRelease(session, pipeline, shard);
+    else for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next()) this.runAndRelease(pipeline, shard);
     return this.runs.end;
   }
 
   /** Executes the run of a shard whose ticket is served, and releases the latch. */
-  runAndRelease(session: Session, pipeline: PipelineReader, shard: number): void {
+  runAndRelease(pipeline: PipelineReader, shard: number): void {
     this.executor.latched.add(shard);
-    this.runShard(session, pipeline, shard);
+    this.runShard(pipeline, shard);
     this.executor.latched.release();
   }
 
-  /** Executes the plan as the run of a shard whose latch is borrowed from another worker, after `ctx.begin`. */
-  runBorrowed(client: SlowLogClient, pipeline: PipelineReader, shard: number, gateBits: number): void {
+  /**
+   * Executes the plan as the run of a shard whose latch is borrowed from another worker, after `ctx.begin`.
+   * `recordCalls` must follow.
+   */
+  runBorrowed(pipeline: PipelineReader, shard: number, gateBits: number): void {
     this.gateBits = gateBits;
     this.plan.decide(null, pipeline);
     this.begin();
     this.runs.begin(this.plan, pipeline);
-    this.runShard(client, pipeline, shard);
+    this.runShard(pipeline, shard);
   }
 
-  private runShard(client: SlowLogClient, { commands, args: all }: PipelineReader, shard: number): void {
+  private runShard({ commands, args: all }: PipelineReader, shard: number): void {
     const { reply, runs, calls } = this;
     const { memory } = this.executor;
     const { arena } = this.ctx.spaces[shard];
@@ -328,8 +343,7 @@ export class PipelineBatch {
       const admittedBit = runs.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED;
       const replyBytes = runs.addLast(i, this.runCommand(command, args, i, admittedBit) === WROTE);
       if (memory.isLimited) runs.grownBytes = arena.liveBytes() - liveBefore;
-      calls.countReply(command, reply, start);
-      this.addDuration(command, began, calls.timing.end(command, args, began, client, replyBytes, BATCHED));
+      this.endCall(command, args, start, replyBytes, began);
       if (i > runs.latest) runs.latest = i;
       if (runs.bytes > MAX_SORTED_REPLY_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
         runs.end = runs.latest + 1;
@@ -357,31 +371,61 @@ export class PipelineBatch {
       // The duration of the last command includes copying its large values.
       this.openCallBegan = NO_OPEN_CALL;
       if (executor.large.active)
-        executor.finishLarge(reply, this.lastReplyAt, last, plan.hasTransactions ? plan.writes : last.isWrite);
-      this.endCall(session, last, args[next - 1], openCallBegan);
+        executor.finishLarge(reply, this.lastReplyAt, last, plan.hasTransactions ? this.hasChanged : last.isWrite);
+      this.endInOrder(session, last, args[next - 1], openCallBegan);
     }
+    this.recordCalls(session);
     if (next > plan.from && !plan.hasTransactions) this.calls.countProcessed(session, next - plan.from, last);
   }
 
-  /** Returns false, and leaves the call to `finish`, if the command has large values to copy after the release. */
-  private tryEndCall(session: Session, command: Command, args: Args, began: number): boolean {
-    if (this.executor.large.active) this.openCallBegan = began;
-    else this.endCall(session, command, args, began);
-    return this.openCallBegan === NO_OPEN_CALL;
+  /**
+   * Completes the last command of a batch in program order. Returns false if the batch must stop: the reply is an error
+   * or large, or the command has large values to copy after the release, in which case `finish` completes the command.
+   */
+  private endInOrder(session: Session, command: Command, args: Args, began: number): boolean {
+    const { executor, reply, lastReplyAt } = this;
+    if (executor.large.active && executor.latched.shards.count > 0) {
+      this.openCallBegan = began;
+      return false;
+    }
+    executor.batch.ledger?.add(session, lastReplyAt, reply.pos, args.keyShard, args, null);
+    return this.endCall(command, args, lastReplyAt, reply.pos - lastReplyAt, began);
   }
 
-  /** Accounts for the last command of a batch in program order. */
-  private endCall(session: Session, command: Command, args: Args, began: number): void {
-    const { reply, lastReplyAt } = this;
-    this.executor.batch.ledger?.add(session, lastReplyAt, reply.pos, args.keyShard, args, null);
-    this.addDuration(command, began, this.calls.endCall(session, command, args, reply, lastReplyAt, began, BATCHED));
-  }
-
-  private addDuration({ id }: Command, began: number, ms: number): void {
+  /**
+   * Counts a call and stops its timing. Everything else waits for `recordCalls`, so that other workers wait less.
+   * Returns false if the reply is an error or large.
+   */
+  private endCall(command: Command, args: Args, start: number, replyBytes: number, began: number): boolean {
+    const failed = this.calls.countReply(command, this.reply, start);
     this.followsTimed = began !== UNTIMED;
-    if (!this.followsTimed) return;
-    this.timedMs += ms;
-    if (this.calls.timing.isExact(id)) this.exactMs += ms;
+    if (began !== UNTIMED || replyBytes >= LARGE_CALL_BYTES) this.keep(command, args, replyBytes, began);
+    return !failed && replyBytes < LARGE_CALL_BYTES;
+  }
+
+  private keep(command: Command, args: Args, replyBytes: number, began: number): void {
+    const { timing } = this.calls;
+    const call = (this.kept[this.keptCount++] ??= { command, args, ms: Number.NaN, isExact: false, replyBytes });
+    call.command = command;
+    call.args = args;
+    call.replyBytes = replyBytes;
+    call.ms = began === UNTIMED ? Number.NaN : timing.stop(began);
+    if (began === UNTIMED) return;
+    call.isExact = timing.isExact(command.id);
+    this.timedMs += call.ms;
+    if (call.isExact) this.exactMs += call.ms;
+  }
+
+  /** Records the timed and the large calls of the batch. Their arguments must still be valid. */
+  recordCalls(client: SlowLogClient): void {
+    const { timing } = this.calls;
+    for (let i = 0; i < this.keptCount; i++) {
+      const { command, args, ms, isExact, replyBytes } = this.kept[i];
+      if (Number.isNaN(ms)) timing.end(command, args, UNTIMED, client, replyBytes, BATCHED);
+      // The time of a cross-shard command counts for all shards of its batch.
+      else timing.record(command, args, ms, isExact, client, replyBytes, BATCHED, this.plan.shards);
+    }
+    this.keptCount = 0;
   }
 
   /**

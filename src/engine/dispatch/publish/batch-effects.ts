@@ -80,17 +80,15 @@ export class BatchEffects {
 }
 
 // ---- replies that acknowledge a change
-
-/**
- * Tracks the offsets in the reply buffer of replies that acknowledge a change. If the disk fails, the records of these
- * changes exist only in memory and would be lost if the process exited, so the outbox (src/server/net/outbox.ts)
- * replaces these replies with an error. Replies to reads are sent unchanged.
- *
- *   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     ascending by buffer position
- *                                            ^ the next entries are elements of EXEC's reply; only these are replaced
- *
- * Invariant: `add` runs for every write, so it costs only one comparison and one store.
- */
+//
+// Tracks the offsets in the reply buffer of replies that acknowledge a change. If the disk fails, the records of these
+// changes exist only in memory and would be lost if the process exited, so the outbox (src/server/net/outbox.ts)
+// replaces these replies with an error. Replies to reads are sent unchanged.
+//
+//   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     ascending by buffer position
+//                                            ^ the next entries are elements of EXEC's reply; only these are replaced
+//
+// Invariant: `add` runs for every write, so it costs only one comparison and one store.
 
 const INITIAL_CAPACITY = 1024;
 const ELEMENTS = -1;

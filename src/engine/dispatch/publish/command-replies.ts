@@ -41,14 +41,9 @@ export class CommandReplies {
   }
 
   /** Like `finish`, but first counts the call. For a command whose duration was not measured on this thread. */
-  countAndFinish(
-    session: Session,
-    command: CommandInfo,
-    start: number,
-    late: LateReply | null = null,
-  ): typeof ANSWERED {
+  countAndFinish(session: Session, command: CommandInfo, start: number): typeof ANSWERED {
     this.calls.countReply(command, this.reply, start);
-    return this.finish(session, command, start, null, late);
+    return this.finish(session, command, start);
   }
 
   /** Applies CLIENT REPLY to the reply of a command that has run and is counted. See `ReplyLedger.add` for the rest. */

@@ -5,6 +5,7 @@
  *
  *   beginBatch ──► for each request: use … ──► beforePublish ──► add ──► endBatch
  *
+ * Writes that publish together (`Placement.joinsWrites`) are added first, and share one `beforePublish`.
  * A request that has waited has no `beginBatch`, and no `endBatch` if its client has left.
  */
 import type { Args } from '../../../resp/args.ts';

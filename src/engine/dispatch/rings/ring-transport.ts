@@ -130,21 +130,19 @@ export class RingTransport {
 }
 
 // ---- the messages
-
-/**
- * Messages between workers, sent as bytes through rings (native-free-shm/sync/ring.ts).
- *
- *   RUN       the commands of one shard in a sorted batch, for the shard's owner (run-sender.ts). See `RUN`
- *   RESULT    their replies. See `RESULT`
- *   SERVED    f64 session id | i32 ticket | u32 kind | i32 shard whose request was dropped, -1: none | u32 count,
- *             bit 31: the command changed data | f64 ms that the command ran | f64 record end | i32 record shard |
- *             u32 shards[count] | reply bytes
- *
- * SERVED unblocks a blocked client (rule "serve before release"). The sender has already taken the client's claim word.
- *
- * A RESULT or SERVED names the shards whose changes the replies reflect. The client receives them once the journals of
- * those shards are as durable as their policies require (rule "durable before visible"). All numbers are little-endian.
- */
+//
+// Messages between workers, sent as bytes through rings (native-free-shm/sync/ring.ts).
+//
+//   RUN       the commands of one shard in a sorted batch, for the shard's owner (run-sender.ts). See `RUN`
+//   RESULT    their replies. See `RESULT`
+//   SERVED    f64 session id | i32 ticket | u32 kind | i32 shard whose request was dropped, -1: none | u32 count,
+//             bit 31: the command changed data | f64 ms that the command ran | f64 record end | i32 record shard |
+//             u32 shards[count] | reply bytes
+//
+// SERVED unblocks a blocked client (rule "serve before release"). The sender has already taken the client's claim word.
+//
+// A RESULT or SERVED names the shards whose changes the replies reflect. The client receives them once the journals of
+// those shards are as durable as their policies require (rule "durable before visible"). All numbers are little-endian.
 
 export const MESSAGE = { run: 1, result: 2, served: 3 } as const;
 

@@ -81,7 +81,7 @@ export class RunSender {
       transport.publish();
       receiveRuns();
       if (ready.count > 0) {
-        batch.runAndRelease(session, pipeline, ready.ids[--ready.count]);
+        batch.runAndRelease(pipeline, ready.ids[--ready.count]);
         this.takeBackMs = 0;
       } else if (this.offerCount > 0) this.awaitResults();
       else if (queue.hasTickets) this.sendOrKeep(session, pipeline, queue.next());

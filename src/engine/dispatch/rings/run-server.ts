@@ -114,9 +114,11 @@ export class RunServer {
     // The duration of a large call that is not timed is estimated from the last clock reading.
     this.calls.timing.tick(this.calls.server.uptimeMs());
     executor.latched.beginBorrowing(shard);
-    this.batch.runBorrowed(this.client, pipeline, shard, ctx.process[PROCESS.state]);
+    this.batch.runBorrowed(pipeline, shard, ctx.process[PROCESS.state]);
     this.answer(sender, shard);
     executor.latched.endBorrowing();
+    // A client that has its replies must find its commands in SLOWLOG.
+    this.batch.recordCalls(this.client);
     this.transport.publish();
   }
 
@@ -173,8 +175,8 @@ export class RunServer {
 }
 
 // ---- receiving
-
-/** Receives the messages of the other workers, and passes each to the component for its kind (ring-transport.ts). */
+//
+// Receives the messages of the other workers, and passes each to the component for its kind (ring-transport.ts).
 
 export interface RingInboxDeps {
   server: ServerContext;

@@ -244,9 +244,12 @@ export class AtomicBatch {
     const { executor } = this;
     const journalled = this.publish(reply, command, mark);
     this.latched.release();
-    if (executor.large.active)
-      executor.finishLarge(reply, mark, command, this.ctx.counters[COUNTER.changes] !== this.changesBefore);
+    if (executor.large.active) executor.finishLarge(reply, mark, command, this.hasChanged);
     return journalled;
+  }
+
+  get hasChanged(): boolean {
+    return this.ctx.counters[COUNTER.changes] !== this.changesBefore;
   }
 
   /** Ends a batch whose changes were undone and that will not be retried. */
@@ -273,8 +276,8 @@ export class AtomicBatch {
 }
 
 // ---- undo
-
-/** Rolls back an atomic batch while it still holds its latches: restores the shards and discards the staged records. */
+//
+// Rolls back an atomic batch while it still holds its latches: restores the shards and discards the staged records.
 
 /**
  * Keeps an undo log for each latched shard of an AtomicBatch. After `begin`, the caller must call `keep` or `undo`

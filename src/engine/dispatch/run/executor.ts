@@ -10,7 +10,7 @@
  * Invariant 1: `execute` returns with no latch held, even if the handler throws.
  * Invariant 2: if a handler throws after its first change, the shard is unusable and the process terminates
  *              (rule "half a change ends the process").
- * Invariant 3: `publish` is the only place that publishes the records of an operation.
+ * Invariant 3: `publish` is the only place that publishes the records of a command.
  */
 
 import { READ_ONLY_ARENA } from '../../../../native-free-shm/memory/arena.ts';

@@ -101,11 +101,9 @@ export class RecordApplier {
 }
 
 // ---- records that fail
-
-/**
- * Formats the error for a record of a journal or a durability provider's log that cannot be applied. Startup, followers
- * and `skein check` all use this format.
- */
+//
+// Formats the error for a record of a journal or a durability provider's log that cannot be applied. Startup, followers
+// and `skein check` all use this format.
 
 /** Names and errors can contain client-supplied bytes, so they are truncated to this length and escaped for the log. */
 const MAX_SHOWN_BYTES = 200;

@@ -492,8 +492,8 @@ export class BlockedClients implements WaitingClients {
 }
 
 // ---- deadlines
-
-/** A priority queue by deadline. */
+//
+// A priority queue by deadline.
 
 export interface Due {
   /** The deadline, in monotonic ms. */

@@ -136,11 +136,9 @@ export class StepRun {
 }
 
 // ---- long payloads
-
-/**
- * A command with a long payload, such as RESTORE, waits while its value is built, one step per attempt
- * (src/storage/keyspace/rdb/payload-build.ts).
- */
+//
+// A command with a long payload, such as RESTORE, waits while its value is built, one step per attempt
+// (src/storage/keyspace/rdb/payload-build.ts).
 
 /** Returns true if the command has a payload of the right form that is long enough to be built in steps. */
 export function hasLongPayload({ payloadArg, spec }: Command, args: Args): boolean {

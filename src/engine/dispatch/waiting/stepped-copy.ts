@@ -270,8 +270,8 @@ export class CopyRun {
 }
 
 // ---- the copy in the journal
-
-/** Writes the value of a stepped copy to the destination's journal (rule "parts count only with their end"). */
+//
+// Writes the value of a stepped copy to the destination's journal (rule "parts count only with their end").
 
 /** No part is added while this many bytes are unwritten, because later writes of other clients wait for them. */
 const MAX_UNWRITTEN_BYTES = 2 ** 20;
@@ -325,13 +325,11 @@ export class JournalledParts {
 }
 
 // ---- one copy at a time
-
-/**
- * Decides which cross-shard RENAME and COPY commands run in steps (stepped-copy.ts), and queues them.
- *
- * Invariant 1: one stepped copy runs at a time in the process. This bounds the memory that `maxmemory` does not count,
- *              and gives each journal a single stepped sequence of parts.
- */
+//
+// Decides which cross-shard RENAME and COPY commands run in steps, and queues them.
+//
+// Invariant 1: one stepped copy runs at a time in the process. This bounds the memory that `maxmemory` does not count,
+//              and gives each journal a single stepped sequence of parts.
 
 /** Runs the cross-shard commands with CommandSpec.copiesValue of one worker. */
 export class SteppedCopies {

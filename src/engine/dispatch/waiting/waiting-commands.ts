@@ -363,12 +363,10 @@ export class WaitingCommands {
 }
 
 // ---- paused commands
-
-/**
- * Commands that have not started yet because they wait for the end of CLIENT PAUSE, a brief load or a shutdown, or for
- * snapshot memory (rule "announce before changing"). Afterwards they are dispatched again in arrival order, as if newly
- * received.
- */
+//
+// Commands that have not started yet because they wait for the end of CLIENT PAUSE, a brief load or a shutdown, or for
+// snapshot memory (rule "announce before changing"). Afterwards they are dispatched again in arrival order, as if newly
+// received.
 
 interface Paused {
   session: Session;
