@@ -80,11 +80,10 @@ export class ValueReader {
     const { buf, pos } = payloadOf(ks, entry, false);
     knobs.refusesBuffer = refusesBuffer;
     const expiresAt = ks.expiryOf(entry) === NO_EXPIRY ? Number.POSITIVE_INFINITY : ks.expiryOf(entry);
-    // A payload ends with its CRC-64.
-    const checksum = buf.toString('latin1', pos - 8, pos);
-    let values = this.known.get(checksum);
-    if (values === undefined) this.known.set(checksum, (values = []));
-    const found = values.find((value) => value.expiresAt === expiresAt && value.payload.length === pos);
-    return found ?? values[values.push({ payload: buf.toString('latin1', 0, pos), expiresAt }) - 1];
+    // The CRC-64 of a payload cannot stand for its bytes: a history contains payloads, whose own checksums cancel out.
+    const payload = buf.toString('latin1', 0, pos);
+    let values = this.known.get(payload);
+    if (values === undefined) this.known.set(payload, (values = []));
+    return values.find((value) => value.expiresAt === expiresAt) ?? values[values.push({ payload, expiresAt }) - 1];
   }
 }
