@@ -76,13 +76,18 @@ export function stateOfKey(server: InProcess, key: string, leftOut = LEFT_OUT): 
   return stateFrom(facts, leftOut);
 }
 
+/** Returns true for a hash whose fields have all expired. As in Redis, reading the fields removes such a key. */
+function isExpiredHash(server: InProcess, key: string): boolean {
+  return must(server, 'TYPE', key) === 'hash' && (must(server, 'HKEYS', key) as string[]).length === 0;
+}
+
 /** The state of every key: `db key` → state. */
 export function stateOf(server: InProcess, leftOut = LEFT_OUT): Map<string, string> {
   const states = new Map<string, string>();
   for (let db = 0; db < server.shared.databases; db++) {
     must(server, 'SELECT', db);
     for (const key of (must(server, 'KEYS', '*') as string[]).sort())
-      states.set(`${db} ${key}`, stateOfKey(server, key, leftOut));
+      if (!isExpiredHash(server, key)) states.set(`${db} ${key}`, stateOfKey(server, key, leftOut));
   }
   must(server, 'SELECT', 0);
   return states;
