@@ -33,3 +33,11 @@ test("the first member's rules apply to all: `everysec` needs no majority, `none
   const alone = await group.restart(first);
   expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));
 });
+
+test('a joining member receives a rule with a non-ASCII pattern unchanged', async () => {
+  const first = await group.add({ 'durability-rule': ['café:*', 'none'] });
+  const second = await group.add();
+  await group.untilVoters(2);
+  const rule = await ask(first, 'CONFIG', 'GET', 'durability-rule');
+  expect(await ask(second, 'CONFIG', 'GET', 'durability-rule')).toEqual(rule);
+});

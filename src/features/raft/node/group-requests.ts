@@ -27,6 +27,12 @@ export function finished(begin: (done: Done) => void): Promise<void> {
   return new Promise((resolve, reject) => begin((error) => (error === null ? resolve() : reject(error))));
 }
 
+/** Returns a bulk reply, as a byte string, that holds the value as JSON in UTF-8. */
+function jsonReply(value: MemberPeer | Invitation): string {
+  const json = Buffer.from(JSON.stringify(value)).toString('latin1');
+  return `$${json.length}\r\n${json}\r\n`;
+}
+
 /** Runs on the Raft thread. Forwards requests that only the leader of region 0 can execute to that leader. */
 export class GroupRequests {
   private readonly thread: RaftThread;
@@ -69,9 +75,7 @@ export class GroupRequests {
     const peers = listedPeers(this.thread.settings).map(endpointOf);
     const isNew = lastIndex === 1 && snapshotIndex === 0;
     const answer: MemberPeer = { kind: 'member', group, members, term, leader: this.leader, peers, isNew };
-    const text = JSON.stringify(answer);
-    const json = Buffer.from(text).toString('latin1');
-    return `$${json.length}\r\n${json}\r\n`;
+    return jsonReply(answer);
   }
 
   private invite(): string {
@@ -79,12 +83,7 @@ export class GroupRequests {
     if (leader === undefined) return `-CLUSTERDOWN ${REFUSALS['no-leader']}\r\n`;
     const isAlone = this.first.status.members.nodes.length === 1 && leader.id === this.thread.id;
     const mayLackAddress = isAlone && this.thread.settings.text('cluster-announce-ip') === '';
-    const json = JSON.stringify({
-      group: this.thread.data.identity.group,
-      leader,
-      mayLackAddress,
-    } satisfies Invitation);
-    return `$${json.length}\r\n${json}\r\n`;
+    return jsonReply({ group: this.thread.data.identity.group, leader, mayLackAddress });
   }
 
   /** Saves a snapshot of each region, one after the other, because the process writes one snapshot at a time. */
