@@ -34,8 +34,7 @@ import type { Transport } from './transport.ts';
 
 /** The outbox's interface to a connection, through which it sends the connection's output. */
 export interface OutputSink {
-  /** The session of a client connection. */
-  readonly session?: Session;
+  readonly session: Session;
   /** Writes buf[start, end) to the socket. Returns true if the buffer may be reused. */
   send(buf: Buffer, start: number, end: number): boolean;
   /** The total size of the connection's staged and held outputs. */
@@ -210,7 +209,7 @@ export class Outbox {
     const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
     const mayWait = positions !== NO_POSITIONS || sink.owedBytes > 0;
     const ledgerEntries =
-      batch.ledger?.endBatch(sink.session!, reply.buf, start, reply.pos, mayWait) ?? NO_LEDGER_ENTRIES;
+      batch.ledger?.endBatch(sink.session, reply.buf, start, reply.pos, mayWait) ?? NO_LEDGER_ENTRIES;
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
     const free = mayLeave && this.drainsNeeded === 0 && positions === NO_POSITIONS && sink.heldOutputs.length === 0;

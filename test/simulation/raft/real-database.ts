@@ -86,7 +86,8 @@ class RealDatabase implements Database {
       answer(this.replyOf(request, buf.toString('latin1', from, to)));
       return true;
     };
-    this.outbox.endBatch({ send, owedBytes: 0, heldOutputs: [], closed: false, close() {}, released() {} }, start);
+    const sink = { session, send, owedBytes: 0, heldOutputs: [], closed: false, close() {}, released() {} };
+    this.outbox.endBatch(sink, start);
     if (request.kind !== 'get') this.process.regions.wake();
   }
 

@@ -23,6 +23,8 @@ import { waitUntil } from '../../../support/wait-until.ts';
 import { MemoryFiles } from '../../storage/journal/memory-files.ts';
 
 class Sink implements OutputSink {
+  /** The outbox passes the session only to a ReplyLedger, and these tests have none. */
+  declare readonly session: OutputSink['session'];
   sent = '';
   owedBytes = 0;
   readonly heldOutputs: HeldOutput[] = [];
