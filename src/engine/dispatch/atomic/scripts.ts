@@ -38,7 +38,6 @@ import type { DeferredReports } from '../account/deferred-reports.ts';
 import type { Attempt } from '../acquire/attempt.ts';
 import { type ExecAdmission, type GateFacts, refuseByFlags, refuseStale } from '../admit/gate.ts';
 import { refuseInScript, type ScriptRights, snapshotRights } from '../admit/rights.ts';
-import { RecentKeys } from '../admit/shard-router.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
 import { type AtomicBatch, BatchUndo } from '../run/atomic-batch.ts';
 import { runNestedSessionCommand } from '../run/command-failures.ts';
@@ -103,7 +102,6 @@ export class Scripts implements ScriptHost {
   private readonly scriptLog: ScriptLog;
   private readonly shasByDigits = new RecentNames(lowerCaseName);
   private readonly shasBySource = new RecentNames(scriptSha);
-  private readonly recentKeys: RecentKeys;
 
   /** A hook that is called repeatedly while a script runs. */
   whileRunning: () => void = () => {};
@@ -144,7 +142,6 @@ export class Scripts implements ScriptHost {
     this.counters = parts.counters;
     this.calls = parts.calls;
     this.scriptCalls = new ScriptCalls(parts.calls, parts.server);
-    this.recentKeys = new RecentKeys(parts.executor.router);
     this.batchUndo = new BatchUndo(parts.executor.ctx, parts.executor.latched);
   }
 
@@ -243,7 +240,7 @@ export class Scripts implements ScriptHost {
     let collected = 0;
     let isWide = false;
     for (let i = 0; i < keys && collected < shards && !isWide; i++) {
-      const shard = this.recentKeys.locate(args, FIRST_KEY + i);
+      const shard = this.executor.router.locateAhead(args, FIRST_KEY + i);
       if (shard < 0 || atomicBatch.collected.has(shard)) continue;
       atomicBatch.collected.add(shard);
       collected++;
@@ -465,7 +462,6 @@ export class Scripts implements ScriptHost {
     const session = this.session!;
     if (ctx.reads !== null && ctx.reads.readerWorker >= 0 && (command.flagBits & FLAG.readonly) !== 0)
       this.reads = true;
-    if (command.firstKey > 0 && command.firstKey < args.count) this.recentKeys.locate(args, command.firstKey);
     // Inside EXEC, the replies of earlier commands may have pinned large values that must not be copied yet.
     const { pinned } = executor.large;
     // SCAN chooses its shards by their key counts, so a second attempt can need even more latches.
