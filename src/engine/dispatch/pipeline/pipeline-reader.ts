@@ -22,8 +22,6 @@ export const MAX_PIPELINE_COMMANDS = 128;
 const MAX_UNBATCHED_COMMANDS = 32;
 /** The initial capacity of each Args. Arrays of up to 64 bytes are stored inside their objects. */
 const FEW_ARGUMENTS = 16;
-/** Longer keys are not compared with the previous key, because hashing them costs no more than comparing them. */
-const MAX_COMPARED_BYTES = 64;
 /**
  * `expect` skips longer input: it is either a pipeline, which does its own prefetching, or a large value, for which the
  * key lookup is a minor cost.
@@ -200,30 +198,8 @@ export class PipelineReader {
     const command = this.commands[i];
     if (command === null || !command.oneKey) return;
     const args = this.args[i];
-    if (i > 0 && this.repeatsKey(args, command.firstKey, this.args[i - 1])) return;
     const shard = this.executor.router.locateAhead(args, command.firstKey);
     if (shard >= 0 && this.executor.runSender?.isRemote(shard) !== true)
       this.prefetcher.add(this.executor.ctx.spaces[shard], db, args.keyHash);
-  }
-
-  /**
-   * Copies hash and shard from the previous command and returns true if the key is the same, as is common in pipelines.
-   */
-  private repeatsKey(args: Args, arg: number, before: Args): boolean {
-    const at = before.located;
-    if (at === 0 || arg >= args.count) return false;
-    const start = args.starts[arg];
-    const length = args.ends[arg] - start;
-    const from = before.starts[at];
-    if (before.ends[at] - from !== length || length > MAX_COMPARED_BYTES) return false;
-    const { buf } = args;
-    const beforeBuf = before.buf;
-    // Compare backwards, because keys usually differ in their last bytes.
-    for (let i = length - 1; i >= 0; i--) if (buf[start + i] !== beforeBuf[from + i]) return false;
-    args.keyHash = before.keyHash;
-    args.keyShard = before.keyShard;
-    args.keySlot = before.keySlot;
-    args.located = arg;
-    return true;
   }
 }
