@@ -32,7 +32,7 @@ import { ERR } from '../../engine/api/errors.ts';
 import type { Peer, Session } from '../../engine/api/session/session.ts';
 import { ANSWERED, LATER } from '../../engine/api/session/verdict.ts';
 import { isBlockingPop } from '../../engine/dispatch/admit/gate.ts';
-import { NOT_EXPECTED, type PipelineReader } from '../../engine/dispatch/pipeline/pipeline-reader.ts';
+import type { PipelineReader } from '../../engine/dispatch/pipeline/pipeline-reader.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
@@ -87,8 +87,6 @@ export class Connection implements Peer, OutputOwner {
   /** The worker that the connection is to move to, or STAYS. */
   private destination = NO_DESTINATION;
   private hasLoggedIn = false;
-  /** The last result of PipelineReader.expect. */
-  private expected = NOT_EXPECTED;
 
   constructor(socket: ClientSocket | LocalSocket, session: Session, thread: ConnectionThread, isFixed: boolean) {
     this.isFixed = isFixed;
@@ -136,11 +134,6 @@ export class Connection implements Peer, OutputOwner {
     }
     this.endIfDone();
     return this.acceptsInput;
-  }
-
-  lookAhead(buf: Buffer, start: number, end: number): void {
-    if (this.input.buf === null && !this.isAnonymous)
-      this.expected = this.thread.pipeline.expect(buf, start, end, this.session.db);
   }
 
   /** True if input is buffered: a partial frame, or commands that wait. */
@@ -286,7 +279,7 @@ export class Connection implements Peer, OutputOwner {
     while (pos < end) {
       let next: number;
       try {
-        next = pipeline.read(reader, buf, pos, end, session.db, this.expected);
+        next = pipeline.read(reader, buf, pos, end, session.db);
       } catch (error) {
         this.refuseInput(error, true);
         return end;

@@ -4,7 +4,7 @@
  *   socket read ──► short: copied and queued ──► turn, after all reads of the iteration ──► tasks: replies are sent
  *               └─► long: runs immediately, after the queued reads
  *
- * The commands of one event loop turn run without system calls in between, and their keys are prefetched together. If
+ * The commands of one event loop turn run without system calls in between, and share one clock reading. If
  * only one client is active, there are no other reads to wait for, so its commands run inside its read callback.
  *
  * Invariant: a socket has at most one queued read, and its later bytes, its EOF and its close reach the sink after that
@@ -118,7 +118,6 @@ export class NodeTransport implements Transport {
   deliver(): void {
     const { waiting, waitingCount, gathered } = this;
     if (waitingCount === 0) return;
-    if (waitingCount > 1) for (let i = 0; i < waitingCount; i++) waiting[i]!.announce(gathered);
     this.listener.beginTurn();
     for (let i = 0; i < waitingCount; i++) {
       waiting[i]!.passOn(gathered);
@@ -173,10 +172,6 @@ class GatheringSocket extends ClientSocket implements ByteSink {
     if (this.hasRead) this.transport.deliver();
     this.transport.forget(this);
     this.sink.onClose();
-  }
-
-  announce(gathered: Buffer): void {
-    if (this.hasRead) this.sink.lookAhead?.(gathered, this.readStart, this.readEnd);
   }
 
   passOn(gathered: Buffer): void {

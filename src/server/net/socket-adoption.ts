@@ -19,8 +19,6 @@ export interface ByteSink {
    * bytes that were already received may still be delivered.
    */
   onBytes(buf: Buffer, start: number, end: number, freeFrom?: number): boolean;
-  /** Previews bytes that will probably be passed to `onBytes` shortly, for prefetching. Must not consume them. */
-  lookAhead?(buf: Buffer, start: number, end: number): void;
   onEnd(): void;
   onClose(): void;
 }

@@ -11,10 +11,7 @@ import { SocketWriter } from './socket-writer.ts';
 import { TlsWriter } from './tls/tls-writer.ts';
 
 export interface TurnListener {
-  /**
-   * Called after the ByteSink.lookAhead calls of a turn. All input delivered until `endTurn` has already arrived at
-   * this point.
-   */
+  /** All input that is delivered until `endTurn` has already arrived at this point. */
   beginTurn(): void;
   /** Ends the period opened by `beginTurn`. May be called more than once per turn. */
   endTurn(): void;

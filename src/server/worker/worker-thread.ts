@@ -40,7 +40,7 @@ import { SyncPacing } from '../net/sync-pacing.ts';
 import { SslServer } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
-import type { ReleasedSocket, Transport, TurnListener } from '../net/transport.ts';
+import type { ReleasedSocket, Transport } from '../net/transport.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { endIdleMode, IdleMode } from '../threads/idle-mode.ts';
 import { handleMessage, type MessageHandlers } from '../threads/message-handlers.ts';
@@ -69,7 +69,7 @@ const BRIEF_TIMER_MS = 100;
  * Creates and connects all components of one worker thread, and drives them when the thread is woken or receives a
  * message.
  */
-export class WorkerThread implements ConnectionThread, TurnListener {
+export class WorkerThread implements ConnectionThread {
   readonly host: Host;
   readonly transport: Transport;
   readonly start: ThreadStart;
@@ -206,7 +206,7 @@ export class WorkerThread implements ConnectionThread, TurnListener {
     this.executor = executor;
     this.pipeline = pipeline;
     this.batchClock = new BatchClock(() => this.readClock(), uptimeMs);
-    transport.listener = this;
+    transport.listener = this.batchClock;
     this.blocked = blocked;
     this.server = server;
     this.timing = timing;
@@ -349,18 +349,6 @@ export class WorkerThread implements ConnectionThread, TurnListener {
    */
   markAllChanges(): void {
     Atomics.or(this.access.process, PROCESS.notify, NOTIFY.keyspaceEvents);
-  }
-
-  // ---- TurnListener
-
-  beginTurn(): void {
-    this.pipeline.prefetchExpected();
-    this.batchClock.beginTurn();
-  }
-
-  endTurn(): void {
-    this.pipeline.forgetExpected();
-    this.batchClock.endTurn();
   }
 
   // ---- ConnectionThread

@@ -7,8 +7,7 @@
  */
 
 import { Args } from '../../../resp/args.ts';
-import { STAR } from '../../../resp/ascii.ts';
-import { RequestReader } from '../../../resp/request-reader.ts';
+import type { RequestReader } from '../../../resp/request-reader.ts';
 import { Prefetcher } from '../../../storage/keyspace/prefetcher.ts';
 import type { Command, CommandTable } from '../../api/command.ts';
 import type { Executor } from '../run/executor.ts';
@@ -22,22 +21,6 @@ export const MAX_PIPELINE_COMMANDS = 128;
 const MAX_UNBATCHED_COMMANDS = 32;
 /** The initial capacity of each Args. Arrays of up to 64 bytes are stored inside their objects. */
 const FEW_ARGUMENTS = 16;
-/**
- * `expect` skips longer input: it is either a pipeline, which does its own prefetching, or a large value, for which the
- * key lookup is a minor cost.
- */
-const MAX_EXPECTED_BYTES = 256;
-/** The maximum number of commands that `expect` parses ahead in one event loop turn. */
-const MAX_EXPECTED = 64;
-export const NOT_EXPECTED = MAX_EXPECTED;
-
-/** A command that `expect` has parsed ahead of its execution, from the range [start, end) of `args.buf`. */
-interface Expected {
-  args: Args;
-  command: Command | null;
-  start: number;
-  end: number;
-}
 
 /** Stores the parsed commands of one batch. Acquire it with `take`, and return it with `release`. */
 export class PipelineReader {
@@ -53,9 +36,6 @@ export class PipelineReader {
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
-  private readonly expectedReader = new RequestReader();
-  private readonly expected: Expected[] = [];
-  private expectedCount = 0;
   private inUse = false;
   private spare: PipelineReader | null = null;
 
@@ -89,7 +69,6 @@ export class PipelineReader {
   /** Drops the references to large buffers of commands that have run. See Args.dropLongBuffer. */
   dropLongBuffers(): void {
     for (const args of this.args) args.dropLongBuffer();
-    for (const { args } of this.expected) args.dropLongBuffer();
     this.spare?.dropLongBuffers();
   }
 
@@ -105,71 +84,19 @@ export class PipelineReader {
 
   /**
    * Parses the first command in buf[pos, end) and, if it is complete, as many further commands as fit. `db` is the
-   * client's database. Returns the result of RequestReader.read for the first command. `expected` is the last index
-   * that `expect` returned for this client, and may be stale.
+   * client's database. Returns the result of RequestReader.read for the first command.
    */
-  read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number, expected = NOT_EXPECTED): number {
+  read(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): number {
     const { args, commands, ends, table } = this;
     this.count = 1;
     this.start = pos;
     this.nextBatchAt = 0;
-    if (expected >= this.expectedCount || !reader.authenticated || !this.takeExpected(expected, buf, pos)) {
-      args[0].located = 0;
-      ends[0] = reader.read(buf, pos, end, args[0]);
-      if (ends[0] < 0) return ends[0];
-      commands[0] = args[0].count === 0 ? null : table.lookup(args[0]);
-    }
-    const next = ends[0];
+    args[0].located = 0;
+    const next = (ends[0] = reader.read(buf, pos, end, args[0]));
+    if (next < 0) return next;
+    commands[0] = args[0].count === 0 ? null : table.lookup(args[0]);
     if (next < end && reader.authenticated) this.readOthers(reader, buf, next, end, db);
     return next;
-  }
-
-  /**
-   * Uses the pre-parsed command at `index` as the first command, if it was parsed from buf[pos]. Else returns false.
-   */
-  private takeExpected(index: number, buf: Buffer, pos: number): boolean {
-    const expected = this.expected[index];
-    const { args } = expected;
-    if (expected.start !== pos || args.buf !== buf) return false;
-    expected.start = -1;
-    expected.args = this.args[0];
-    this.args[0] = args;
-    this.commands[0] = expected.command;
-    this.ends[0] = expected.end;
-    return true;
-  }
-
-  /**
-   * Pre-parses a command in buf[start, end) that will run in this event loop turn, and queues its key for
-   * `prefetchExpected`. The bytes may be invalid, but must not change until the command has run or `forgetExpected` is
-   * called. Returns the index to pass to `read`, or NOT_EXPECTED.
-   */
-  expect(buf: Buffer, start: number, end: number, db: number): number {
-    const { expectedReader: reader, expectedCount: index, executor } = this;
-    if (end - start > MAX_EXPECTED_BYTES || buf[start] !== STAR || index === MAX_EXPECTED) return NOT_EXPECTED;
-    if (index === this.expected.length) this.expected.push({ args: new Args(), command: null, start: -1, end: 0 });
-    const expected = this.expected[index];
-    const { args } = expected;
-    args.located = 0;
-    expected.end = reader.read(buf, start, end, args);
-    if (expected.end < 0) {
-      reader.forget();
-      return NOT_EXPECTED;
-    }
-    expected.start = start;
-    const command = (expected.command = args.count === 0 ? null : this.table.lookup(args));
-    const shard = command?.oneKey === true ? executor.router.locateAhead(args, command.firstKey) : -1;
-    if (shard >= 0) this.prefetcher.add(executor.ctx.spaces[shard], db, args.keyHash);
-    return this.expectedCount++;
-  }
-
-  /** Prefetches the keys of all pre-parsed commands in one pass, even though they belong to different clients. */
-  prefetchExpected(): void {
-    if (this.expectedCount > 0) this.prefetcher.run();
-  }
-
-  forgetExpected(): void {
-    this.expectedCount = 0;
   }
 
   private readOthers(reader: RequestReader, buf: Buffer, pos: number, end: number, db: number): void {

@@ -245,20 +245,6 @@ export class UringQueue {
   }
 
   /**
-   * If there are several arrivals, lets their connections preview them (ByteSink.lookAhead) before any command runs.
-   */
-  announce(): void {
-    const { arrivals, first, end } = this;
-    if (end - first < 2 * ARRIVAL_WORDS) return;
-    for (let at = first; at < end; at += ARRIVAL_WORDS) {
-      const start = arrivals[at + BUFFER] * RECEIVE_BUFFER_BYTES;
-      if (start < 0) continue;
-      const { sink } = this.sockets[arrivals[at + TAG] >> OPERATION_BITS]!;
-      sink!.lookAhead?.(this.ring.received, start, start + arrivals[at + RESULT]);
-    }
-  }
-
-  /**
    * Delivers the current arrivals to their connections, which run the commands. Arrivals added meanwhile wait for the
    * next call.
    */

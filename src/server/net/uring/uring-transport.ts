@@ -176,7 +176,6 @@ export class UringTransport implements Transport {
     if (this.mayWait) this.waitForInput();
     if (queue.hasArrivals) {
       this.hadInput = true;
-      queue.announce();
       this.listener.beginTurn();
       queue.deliver();
       this.listener.endTurn();

@@ -1,6 +1,6 @@
 /** Checks that parsing commands ahead of their execution changes neither the commands nor how they are handled. */
 import fc from 'fast-check';
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
 import { PipelineReader } from '../../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
 import { type Args, Args as OwnArgs } from '../../../../../src/resp/args.ts';
@@ -122,48 +122,6 @@ describe('reading ahead', () => {
     expect(look.count).toBe(1);
     expect(look.read(reader, input, next, input.length, 0)).toBe(NEED_MORE);
   });
-});
-
-test('the key of an expected command is prefetched, whatever bytes were expected before it', () => {
-  const { executor } = new InProcess({ shards: 3 }).parts();
-  const look = new PipelineReader(executor);
-  const get = OwnArgs.of('GET', 'k');
-  const shard = executor.router.locateAhead(get, 1);
-  const add = vi.spyOn(Prefetcher.prototype, 'add');
-  fc.assert(
-    fc.property(fc.array(command, { maxLength: 3 }), fc.nat(20), fc.nat(20), (parts, head, tail) => {
-      const other = Buffer.from(parts.join(''));
-      look.expect(other, Math.min(head, other.length), Math.max(other.length - tail, 0), 0);
-      add.mockClear();
-      const input = Buffer.from(frame(['GET', 'k']));
-      look.expect(input, 0, input.length, 2);
-      expect(add.mock.calls.map(([ks, ...rest]) => [ks === executor.ctx.spaces[shard], ...rest])).toEqual([
-        [true, 2, get.keyHash],
-      ]);
-      look.prefetchExpected();
-      look.forgetExpected();
-    }),
-  );
-  add.mockRestore();
-});
-
-test('a command that was parsed ahead is reused once, only for the same bytes and in the same turn', () => {
-  const look = new PipelineReader(new InProcess({ shards: 3 }).parts().executor);
-  const reader = new RequestReader();
-  const parse = vi.spyOn(reader, 'read');
-  const [first, second] = [frame(['GET', 'a']), frame(['DEL', 'b'])];
-  const input = Buffer.from(first + second);
-  const read = (buf: Buffer, start: number, expected: number): string => {
-    parse.mockClear();
-    const next = look.read(reader, buf, start, start + first.length, 0, expected);
-    return `${look.commands[0]!.fullName} ${wordsOf(look.args[0])[1]} ${next} ${parse.mock.calls.length} parsed`;
-  };
-  const numbers = [0, 20].map((start) => look.expect(input, start, start + 20, 0));
-  expect(read(input, 20, numbers[0])).toBe('del b 40 1 parsed');
-  expect(read(Buffer.from(second), 0, numbers[0])).toBe('del b 20 1 parsed');
-  expect([read(input, 0, numbers[0]), read(input, 0, numbers[0])]).toEqual(['get a 20 0 parsed', 'get a 20 1 parsed']);
-  look.forgetExpected();
-  expect(read(input, 20, numbers[1])).toBe('del b 40 1 parsed');
 });
 
 test('prefetching is safe even if other threads have overwritten the memory', () => {
