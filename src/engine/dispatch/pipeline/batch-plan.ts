@@ -189,9 +189,7 @@ export class BatchPlan {
       this.isSlow = isSlow;
       return true;
     }
-    let end = to;
-    if (this.isCrossShard) end = endOfSameReach(pipeline, from, to);
-    else if (mayShare && this.shards.count === 1) end = startOfReads(pipeline, from, to);
+    const end = this.isCrossShard ? endOfSameReach(pipeline, from, to) : to;
     if (end < to) this.collect(pipeline, from, end, 'queued');
     return true;
   }
@@ -322,15 +320,6 @@ const isQueued = (latch: Latch): boolean => latch.isQueued;
 function onlyShardOf({ args }: PipelineReader, from: number, end: number): number {
   for (let i = from + 1; i < end; i++) if (args[i].keyShard !== args[from].keyShard) return SEVERAL_SHARDS;
   return args[from].keyShard;
-}
-
-/** Returns the index at which the first long run of reads after `from` begins, or `to`. */
-function startOfReads({ commands }: PipelineReader, from: number, to: number): number {
-  for (let i = from + 1, reads = 0; i < to; i++) {
-    reads = commands[i]!.readsOnlyKeys ? reads + 1 : 0;
-    if (reads === MIN_OWN_BATCH) return i + 1 - reads;
-  }
-  return to;
 }
 
 /** Returns the index that separates the first long run of single-shard commands, which can be sorted, from the rest. */

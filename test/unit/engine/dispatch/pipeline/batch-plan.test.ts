@@ -45,10 +45,10 @@ describe('reads', () => {
     expect(plan(commands)).toEqual(['sorted 0,1: 42']);
   });
 
-  test('of one shard get a shared batch between writes if there are at least 16', () => {
-    const around = (reads: number) => [['INCR', LEFT], ...repeat(reads, 'GET', LEFT), ...repeat(2, 'INCR', LEFT)];
-    expect(plan(around(16))).toEqual(['queued 0: 1', 'shared 0: 16', 'queued 0: 2']);
-    expect(plan(around(15))).toEqual(['queued 0: 18']);
+  test('of one shard get a shared batch in front of writes if there are at least 16', () => {
+    const before = (reads: number) => [...repeat(reads, 'GET', LEFT), ...repeat(2, 'INCR', LEFT)];
+    expect(plan(before(16))).toEqual(['shared 0: 16', 'queued 0: 2']);
+    expect(plan(before(15))).toEqual(['queued 0: 17']);
   });
 
   test.each<[string, Command[], string]>([
