@@ -27,7 +27,7 @@ export async function runDirectly(running: () => WorkerThread, commands: Iterabl
       running().readClock();
     }
   }
-  thread.dispatcher.publish();
+  thread.dispatcher.notifyThreads();
 }
 
 export interface DirectCommand {

@@ -346,7 +346,7 @@ export class LocalRunner implements CommandRunner {
   /** Wakes the blocked clients that the command has served, and notifies subscribers and replicas. */
   private publish(): void {
     try {
-      this.worker.dispatcher.publish();
+      this.worker.dispatcher.notifyThreads();
     } catch (error) {
       throw this.failure(error);
     }

@@ -122,7 +122,7 @@ export class Dispatcher {
   readonly scripts: Scripts;
   readonly copies: SteppedCopies;
   readonly strategies: CommandStrategies;
-  readonly batch: PipelineBatch;
+  readonly pipelineBatch: PipelineBatch;
   readonly calls: CallStatistics;
   readonly transactions: Transactions;
   readonly replies: CommandReplies;
@@ -157,7 +157,7 @@ export class Dispatcher {
     const transport = (this.transport = new RingTransport(deps.rings));
     const parts = { ...deps, modes, scripts, transactions, replies, transport, cleanup, uptimeMs };
     const strategies = (this.strategies = new CommandStrategies(parts));
-    const batch = (this.batch = new PipelineBatch(parts));
+    const batch = (this.pipelineBatch = new PipelineBatch(parts));
     this.inbox = new RingInbox({ ...parts, onResult: (ring, start) => this.sender.onResult(ring, start) });
     this.sender = new RunSender({ ...parts, batch, ownerOf: deps.owners.ofShard, receiveRuns: this.inbox.receive });
     this.paused = new PausedCommands(deps.counters);
@@ -404,7 +404,7 @@ export class Dispatcher {
    * command to `dispatchCommand`.
    */
   dispatchBatch(session: Session, pipeline: PipelineReader, from: number, stopAt: number): number {
-    const { batch } = this;
+    const batch = this.pipelineBatch;
     const { plan } = batch;
     const { ctx } = this.executor;
     if (from < pipeline.nextBatchAt || !plan.isWorthBatch(pipeline, from) || !isPlainSession(session)) return 0;
@@ -439,7 +439,7 @@ export class Dispatcher {
 
   /** Applies the setting `cross-shard`: with `ring`, the owner of a shard executes its runs of pipeline batches. */
   useRings(isOn: boolean): void {
-    this.batch.sender = this.executor.runSender = isOn ? this.sender : null;
+    this.pipelineBatch.sender = this.executor.runSender = isOn ? this.sender : null;
     this.executor.latching.queue.whileSpinning = isOn ? this.inbox.receive : null;
   }
 
@@ -490,7 +490,7 @@ export class Dispatcher {
   }
 
   /** Sends messages and wakes other threads. Call it at the end of a batch. */
-  publish(): void {
+  notifyThreads(): void {
     this.notifyServed();
     if (this.deps.readyKeys.isUnsettled) this.transport.pollAgain();
     this.deps.server.pushes.log.wakeListeners();
@@ -526,7 +526,7 @@ export class Dispatcher {
     if (!this.executor.ctx.inScript) this.placement?.poll();
     this.waiting.retry();
     this.paused.resume(this.deps.facts.stateBits(), this.dispatchAgain);
-    this.publish();
+    this.notifyThreads();
     // A client that has resumed meanwhile may have read further SERVED messages during a batch.
     return this.transport.hasMore() || this.inbox.served.length > 0;
   }

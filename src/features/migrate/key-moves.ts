@@ -126,6 +126,6 @@ export class KeyMoves {
     if (!move.isInExec) dispatcher.replies.countAndFinish(session, command, start);
     session.spliced?.expectDeferred();
     dispatcher.replies.complete(session, start);
-    dispatcher.publish();
+    dispatcher.notifyThreads();
   }
 }

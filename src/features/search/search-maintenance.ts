@@ -207,7 +207,7 @@ class IndexMaintenance {
     const { dispatcher, durability } = this.worker;
     const reply = tryInternalCommand(this.worker, Args.of('FT.DROPINDEX', name), 0, bits);
     if (reply?.kind === 'error') this.warn(`The index ${JSON.stringify(shown(name))} cannot be dropped: ${reply.text}`);
-    dispatcher.publish();
+    dispatcher.notifyThreads();
     durability.drainAll();
   }
 }

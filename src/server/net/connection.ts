@@ -254,7 +254,7 @@ export class Connection implements Peer, OutputOwner {
       this.closeOverInput();
     const isPipeline = pipeline.count > 1;
     this.endBatch(start);
-    thread.dispatcher.publish();
+    thread.dispatcher.notifyThreads();
     if (thread.outbox.limitDelay(isPipeline, thread.batchClock.uptimeMs)) thread.batchClock.expire();
   }
 

@@ -18,7 +18,7 @@ const reply = new ReplyWriter(256);
  * command may run.
  *
  * Returns the reply, which may be an error. Returns null, without any effect, if a latch is busy or the state has
- * changed. After its last command the caller must call `dispatcher.publish`.
+ * changed. After its last command the caller must call `dispatcher.notifyThreads`.
  */
 export function tryInternalCommand(worker: WorkerThread, args: Args, db: number, stateBits: number): Reply | null {
   const { executor } = worker;

@@ -85,7 +85,7 @@ export class ShardSteps {
       });
       if (count === 0) return 0;
       durability.drainAll();
-      dispatcher.publish();
+      dispatcher.notifyThreads();
       if (count !== null) return count;
     }
   }

@@ -70,7 +70,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     const beganMs = host.clock.uptimeMs();
     const hasMore = latency.time('expire-cycle', () => {
       const more = shards.tick(executor.time.batchClockMs);
-      dispatcher.publish();
+      dispatcher.notifyThreads();
       return more;
     });
     durability.drainAll();

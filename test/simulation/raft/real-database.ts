@@ -117,7 +117,7 @@ class RealDatabase implements Database {
     this.reader.read(frame, 0, frame.length, this.args);
     executor.time.batchClockMs = this.data.rig.nowMs;
     if (dispatcher.dispatch(session, this.args) !== ANSWERED) throw new Error(`${line} waits`);
-    dispatcher.publish();
+    dispatcher.notifyThreads();
   }
 
   private replyOf({ key }: Request, text: string): Reply {

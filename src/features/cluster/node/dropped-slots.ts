@@ -43,7 +43,7 @@ async function flush(worker: WorkerThread): Promise<void> {
   for (const args of [Args.of('FLUSHALL'), Args.of('FUNCTION', 'FLUSH')])
     while (!tryCommand(worker, args)) await worker.host.pause(RETRY_MS);
   worker.durability.drainAll();
-  worker.dispatcher.publish();
+  worker.dispatcher.notifyThreads();
 }
 
 function tryCommand(worker: WorkerThread, args: Args): boolean {

@@ -60,7 +60,7 @@ export class RecordRunner {
 
   private endTurn(): void {
     this.worker.durability.drainAll();
-    this.worker.dispatcher.publish();
+    this.worker.dispatcher.notifyThreads();
   }
 
   private async waitFor(event: Promise<void>): Promise<void> {

@@ -74,7 +74,7 @@ export class EntryQueue {
     changes.eventBits = eventBits;
     worker.counters[COUNTER.changes] += counters[COUNTER.changes];
     counters[COUNTER.changes] = 0;
-    worker.dispatcher.publish();
+    worker.dispatcher.notifyThreads();
   }
 
   /**

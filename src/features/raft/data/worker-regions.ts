@@ -70,5 +70,5 @@ async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Pro
     if (first === 0) scripting.store.flushGlobals();
   };
   await underAllLatchesSoon(access, () => executor.runUnderAllLatches({ first, end }, flush));
-  worker.dispatcher.publish();
+  worker.dispatcher.notifyThreads();
 }

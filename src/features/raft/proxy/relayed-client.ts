@@ -180,7 +180,7 @@ export class RelayedClient implements Relayed {
     this.isParked = this.session.parked = false;
     dispatcher.dispatchAgain(this.session, this.parked!);
     if (!this.isParked) this.parked = null;
-    dispatcher.publish();
+    dispatcher.notifyThreads();
   }
 
   private releaseHeld(reply: Buffer): void {

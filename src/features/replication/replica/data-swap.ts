@@ -30,7 +30,7 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
     executor.runUnderAllLatches({ first: 0, end: access.spaces.length }, swapDatabases);
   });
   executor.batch.clear();
-  worker.dispatcher.publish();
+  worker.dispatcher.notifyThreads();
   worker.control.send({ kind: 'data-swapped' });
 }
 

@@ -54,7 +54,7 @@ export class MasterClient {
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
       executor,
-      batch: dispatcher.batch,
+      batch: dispatcher.pipelineBatch,
       copies: dispatcher.copies,
       strategies: dispatcher.strategies,
       calls: dispatcher.calls,
@@ -155,7 +155,7 @@ export class MasterClient {
     if (durability.journals.some(({ shard }) => durability.isAlways(shard))) durability.control.requestSync();
     clientRecords.touch(record, nowMs, lastCommand, db);
     clientRecords.countCommands(record, this.session.takeNewCommands());
-    dispatcher.publish();
+    dispatcher.notifyThreads();
     // Report progress only while still a replica: after a promotion, the offset belongs to a different replication
     // history.
     if (replication.follows) replication.link.notifier.recordApplied(replication.headNow());

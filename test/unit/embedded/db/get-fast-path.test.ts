@@ -108,7 +108,7 @@ test('the deletion of a key that a read finds expired is propagated to a replica
   db.set('key', 'text', { px: 600_000 });
   await waitUntil('the replica has the key', () => replica.db.dbsize() === 1);
   await server.clock.advance(600_001);
-  const publish = vi.spyOn(server['running'].dispatcher, 'publish');
+  const publish = vi.spyOn(server['running'].dispatcher, 'notifyThreads');
   expect([db.strlen('key'), publish.mock.calls.length > 0]).toEqual([0, true]);
   await waitUntil('the replica has lost the key', () => replica.db.dbsize() === 0);
 });

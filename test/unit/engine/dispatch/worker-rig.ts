@@ -341,7 +341,7 @@ export class RigWorker {
     this.executor.time.batchClockMs = this.rig.nowMs;
     this.access.usage.advance(this.rig.nowMs);
     const outcome = this.dispatcher.dispatch(client.session, this.args);
-    this.dispatcher.publish();
+    this.dispatcher.notifyThreads();
     // Overwrite the request, as a connection does when it reuses its read buffer for the next batch.
     frame.fill(0);
     if (outcome !== ANSWERED) {

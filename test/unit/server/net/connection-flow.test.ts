@@ -119,7 +119,7 @@ class World {
         dispatchCommand: (_: Session, __: unknown, args: Args) => this.dispatch(args, reply),
         // Each command runs separately.
         dispatchBatch: () => 0,
-        publish() {},
+        notifyThreads() {},
       } as unknown as Dispatcher,
       outbox,
       reply,
