@@ -46,9 +46,9 @@ describe('reads', () => {
   });
 
   test('of one shard get a shared batch in front of writes if there are at least 16', () => {
-    const before = (reads: number) => [...repeat(reads, 'GET', LEFT), ...repeat(2, 'INCR', LEFT)];
-    expect(plan(before(16))).toEqual(['shared 0: 16', 'queued 0: 2']);
-    expect(plan(before(15))).toEqual(['queued 0: 17']);
+    const afterReads = (reads: number) => [...repeat(reads, 'GET', LEFT), ...repeat(2, 'INCR', LEFT)];
+    expect(plan(afterReads(16))).toEqual(['shared 0: 16', 'queued 0: 2']);
+    expect(plan(afterReads(15))).toEqual(['queued 0: 17']);
   });
 
   test.each<[string, Command[], string]>([
