@@ -183,7 +183,9 @@ export function outcomeOf({ replies, unit }: Request): Outcome {
   if (last === undefined) return 'unknown';
   const text = last.toString('latin1');
   if (UNCERTAIN.test(text)) return 'unknown';
-  if (!text.startsWith('-')) return hasOnlyRefusedCalls(text) ? 'refused' : 'acknowledged';
+  if (hasOnlyRefusedCalls(text)) return 'refused';
+  if (mayHaveRunNoHandler(text)) return 'unknown';
+  if (!text.startsWith('-')) return 'acknowledged';
   return REFUSAL.test(text) || text.startsWith('-EXECABORT') ? 'refused' : 'acknowledged';
 }
 
@@ -202,6 +204,15 @@ function hasOnlyRefusedCalls(reply: string): boolean {
 }
 
 /**
+ * Returns true for the reply of a script that does not reveal whether a handler has run: besides the refused calls,
+ * the script may only have called SELECT, or a command with the wrong number of arguments.
+ */
+function mayHaveRunNoHandler(reply: string): boolean {
+  if (reply.startsWith('-ERR halfway, after an error')) return true;
+  return /^\*\d+\r\n((\+OK|-.*)\r\n)+$/.test(reply) && REFUSAL.test(reply);
+}
+
+/**
  * Returns the execution whose reply the client got, or may have got. The request's other executions must have left no
  * trace, because nothing runs twice.
  */
@@ -211,7 +222,8 @@ export function finalExecution(request: Request): Execution | undefined {
   const mayCount = (seq: number): boolean => seq < answeredSeq || outcomeOf(request) === 'unknown';
   const candidates = executions.filter(({ seq, isUndone }) => !isUndone && mayCount(seq));
   // A paused leader may still run its copy of a request that a later leader has run, but cannot commit it.
-  return candidates.findLast(({ term }) => candidates.every((other) => other.term <= term));
+  // The term is not known for an execution whose handlers named no key.
+  return candidates.findLast(({ term }) => term === 0 || candidates.every((other) => other.term <= term));
 }
 
 /** Returns what the oracles may assume about an execution's changes: they must, may or must not last. */

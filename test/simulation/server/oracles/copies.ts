@@ -3,6 +3,7 @@ import { inspect } from 'node:util';
 import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { type Reply, ReplyError } from '../../../support/reply-reader.ts';
+import type { Request } from '../history.ts';
 import type { Run } from '../run.ts';
 import type { Server } from '../server.ts';
 import { callAll } from '../workload/connection.ts';
@@ -90,9 +91,10 @@ function foundKeys(reply: Reply): string[] | null {
 /** SKIPINITIALSCAN applies only on the server that has received it, and until a restart (docs/guide/search.md). */
 function maySkipKeys({ history }: Run, index: string): boolean {
   const skips = (words: Words) => words[1] === index && words.some((word) => /^SKIPINITIALSCAN$/i.test(word));
-  return history.executions.some(
-    ({ request }) => request?.unit.lines.some(skips) && !request.replies?.[request.unit.resultAt].includes('-ERR'),
-  );
+  // In a transaction, the error may be the reply to another call.
+  const hasFailed = ({ unit, replies }: Request) =>
+    unit.lines.length === 1 && replies?.[unit.resultAt].includes('-ERR');
+  return history.executions.some(({ request }) => request?.unit.lines.some(skips) && !hasFailed(request));
 }
 
 /** In a Raft group, a key with the policy `none` exists only on the leader. */

@@ -146,7 +146,9 @@ export function checkWholeTransactions(history: History): void {
     if (firstChangeAt === Infinity || request.unit.lines.length < 2 || request.unit.hasOwnRules) continue;
     const replies = request.replies === null ? null : decodeReply(request.replies[request.unit.resultAt]);
     const isRefusal = (reply: Reply) => reply instanceof ReplyError && REFUSED_BY_STATE.test(reply.message);
-    const refusal = Array.isArray(replies) ? replies.slice(firstChangeAt + 1).find(isRefusal) : undefined;
+    // If the first write was refused as well, the reply belongs to a later attempt, which has reached no handler.
+    if (!Array.isArray(replies) || isRefusal(replies[firstChangeAt])) continue;
+    const refusal = replies.slice(firstChangeAt + 1).find(isRefusal);
     if (refusal instanceof ReplyError)
       history.fail('atomicity', `request #${request.id} was stopped after a write: ${refusal.message}`);
   }
