@@ -4,8 +4,13 @@
  * two-phase locking with queued requests, as in Calvin (Thomson et al., SIGMOD 2012) and VLL (Ren et al., VLDB 2013).
  * Operations overlap like the stages of a pipeline: one uses latch 1 while the next already uses latch 0.
  *
- *   take ──► awaitFirst ──► next, use, release … ──► end      the latches one at a time, in any order
- *        └─► awaitAll ────► use, release all ──────► end      the latches together
+ *   take ──► awaitAll ──────────► use, release all ───────────────────────► end   the latches together
+ *        ├─► awaitFirst ────────► next, use, release … ───────────────────► end   one at a time, in any order
+ *        └─► awaitFirst(true) ──► next, use, release … ──► awaitLastStage ──► end   the same, with a last stage
+ *
+ * In the *last stage*, an operation appends its output to logs that must show the order of the operations. It keeps its
+ * tickets until then, and only passes each latch on to the next such operation. This is controlled lock violation
+ * (Graefe et al., SIGMOD 2013). Operations without a common latch commute, so they do not wait for each other.
  *
  * Layout (Int32Array words, LATCH_QUEUE_WORDS in total; `index` is the first word, a multiple of 16). The tickets
  * themselves are in the latch words (latch.ts).
@@ -26,6 +31,8 @@
  *              at the end of an operation, because two threads on one core would otherwise alternate at every latch.
  * Invariant 6: a thread that stops spinning marks the queues as stalled, and no ticket is issued until they are empty.
  *              So threads do not pile up behind a thread that is slow or has lost its core.
+ * Invariant 7: a last stage begins once all tickets of its operation are served, and so after the last stages of all
+ *              operations whose changes it may have seen. No other thread sees a change before its last stage has ended.
  */
 
 import { type Latch, SPINS_PER_STEP } from './latch.ts';
@@ -51,9 +58,15 @@ export class LatchQueue {
   private readonly index: number;
   private readonly latches: readonly Latch[];
   private readonly spinLimits: SpinLimits;
-  /** The latches whose ticket has not been used yet, in the first `count` elements. */
+  /**
+   * The latches whose ticket has not been used yet, in the first `count` elements. They are followed by the latches of
+   * the `keptCount` tickets that have been used and are kept for the last stage.
+   */
   private readonly pending: Int32Array;
   private count = 0;
+  private keptCount = 0;
+  /** True from `awaitFirst` until `awaitLastStage`, if the operation has a last stage. */
+  private keepsTickets = false;
   /** The value of the lock for which this thread's last wait timed out. */
   private slowLock = 0;
 
@@ -111,8 +124,12 @@ export class LatchQueue {
     return (seen + 1) | 0;
   }
 
-  /** Waits until some ticket is served. Returns false, without any ticket, if the queues do not advance. */
-  awaitFirst(): boolean {
+  /**
+   * Waits until some latch can be used. Returns false, without any ticket, if the queues do not advance. Otherwise an
+   * operation that `hasLastStage` must call `awaitLastStage` after it has used all its latches.
+   */
+  awaitFirst(hasLastStage = false): boolean {
+    this.keepsTickets = hasLastStage;
     return this.isAnyServed() || this.spinUntil(this.isAnyServed) || this.giveUp();
   }
 
@@ -127,7 +144,7 @@ export class LatchQueue {
   }
 
   /**
-   * Returns a latch whose ticket is served, or NO_LATCH if all tickets have been used. The caller then holds that
+   * Returns a latch that can be used, or NO_LATCH if all tickets have been used. The caller then holds that
    * latch, and releases it before `end`. Blocks the thread for as long as older operations need the latches.
    */
   next(): number {
@@ -142,8 +159,20 @@ export class LatchQueue {
     const at = this.findServed();
     if (at < 0) return NO_LATCH;
     const id = this.remove(at);
-    this.latches[id].useTicket();
+    if (this.keepsTickets) {
+      this.pending[this.count] = id;
+      this.keptCount++;
+    }
+    this.latches[id].useTicket(this.keepsTickets);
     return id;
+  }
+
+  /** Blocks the thread until the older operations on the same latches have ended. The last stage lasts until `end`. */
+  awaitLastStage(): void {
+    this.keepsTickets = false;
+    this.count = this.keptCount;
+    if (!this.areAllServed() && !this.spinUntil(this.areAllServed)) this.sleepUntil(this.areAllServed);
+    this.count = 0;
   }
 
   /** True while some ticket has not been used. */
@@ -154,6 +183,7 @@ export class LatchQueue {
   /** Ends an operation whose latches have all been released, and wakes the threads that sleep. */
   end(): void {
     const { words, index } = this;
+    while (this.keptCount > 0) this.latches[this.pending[--this.keptCount]].endTicket();
     if (loadAfterWrite(words, index + SLEEPERS) === 0) return;
     Atomics.add(words, index + WAKE_UPS, 1);
     Atomics.notify(words, index + WAKE_UPS);
@@ -168,16 +198,22 @@ export class LatchQueue {
     return id;
   }
 
-  /** Returns the position in `pending` of the first ticket that is served, or -1. */
+  /** Returns the number of tickets for which this thread must wait at the latch pending[at]. */
+  private ahead(at: number): number {
+    const latch = this.latches[this.pending[at]];
+    return this.keepsTickets ? latch.usersAhead() : latch.ticketsAhead();
+  }
+
+  /** Returns the position in `pending` of the first latch that can be used, or -1. */
   private findServed(): number {
-    for (let i = 0; i < this.count; i++) if (this.latches[this.pending[i]].ticketsAhead() === 0) return i;
+    for (let i = 0; i < this.count; i++) if (this.ahead(i) === 0) return i;
     return -1;
   }
 
   private readonly isAnyServed = (): boolean => this.findServed() >= 0;
 
   private readonly areAllServed = (): boolean => {
-    for (let i = 0; i < this.count; i++) if (this.latches[this.pending[i]].ticketsAhead() !== 0) return false;
+    for (let i = 0; i < this.count; i++) if (this.ahead(i) !== 0) return false;
     return true;
   };
 
@@ -189,6 +225,7 @@ export class LatchQueue {
 
   /** Cancels all tickets. Sleeps if a later operation, which cannot give up any more, is queued behind one of them. */
   private giveUp(): false {
+    this.keepsTickets = false;
     if (!this.cancelTickets()) this.sleepUntil(this.cancelTickets);
     this.end();
     return false;
@@ -204,7 +241,7 @@ export class LatchQueue {
     while (!hasSucceeded && nowMs < endMs) {
       const before = ahead;
       ahead = 0;
-      for (let i = 0; i < this.count; i++) ahead += this.latches[this.pending[i]].ticketsAhead();
+      for (let i = 0; i < this.count; i++) ahead += this.ahead(i);
       if (ahead < before) endMs = nowMs + this.spinLimits.queueSpinMs;
       for (let spins = 0; spins < SPINS_PER_STEP && !hasSucceeded; spins++) {
         spinPause();

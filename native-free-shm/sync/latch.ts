@@ -14,10 +14,14 @@
  * thread whose ticket is served has the rights of a holder. A thread without a ticket can follow the queue: it enters
  * its number as the holder, which stops further tickets, and holds the latch once the last ticket has ended.
  *
+ * An operation with a last stage *passes* the latch on before it ends its ticket. The next ticket may then use the latch
+ * early, if its operation has a last stage too. For all other threads, the ticket counts until it ends.
+ *
  * Layout (Int32Array words, LATCH_WORDS per latch; `index` is the first word, a multiple of 16):
  *
  *   word 0  0 = free. Bits 0..5 holder's thread number (1..63) | bit 8 WAITERS |   all threads, by compare-exchange
- *           bit 9 STALLED | bits 16..21 number of tickets | 24..29 served ticket
+ *           bit 9 STALLED | bits 10..15 tickets that have passed the latch on |
+ *           bits 16..21 number of tickets | 24..29 served ticket
  *   word 1  waiting set, threads 0..31                                             waiters: or; releaser: exchange 0
  *   word 2  waiting set, threads 32..63
  *   word 3  wanted: the thread with latch priority, if it wants this latch         that thread (latch-priority.ts)
@@ -54,6 +58,7 @@
  *              that follows it is next. A thread that gives up on the queue sets STALLED until its last ticket ends.
  * Invariant 11: the thread that takes the first ticket waits for the sharers before another ticket is issued. So while
  *              there are tickets, only their threads use the memory.
+ * Invariant 12: the tickets that have passed the latch on are the first of the queue, and they end in order.
  *
  * Atomic access to word 0 orders plain access to the protected memory: a release's exchange synchronises with the next
  * acquirer's compare-exchange that reads it.
@@ -76,6 +81,9 @@ const STALLED = 0x200;
 const CLOSING_BITS = 0x33f;
 /** Tickets count modulo 64, which suffices because a thread has at most one. */
 const TICKET_MASK = 0x3f;
+const PASSED_SHIFT = 10;
+const ONE_PASSED = 1 << 10;
+const PASSED = 0x3f << 10;
 const COUNT_SHIFT = 16;
 const ONE_TICKET = 1 << 16;
 const TICKETS = 0x3f << 16;
@@ -113,6 +121,8 @@ export class Latch {
   private ticket = NO_TICKET;
   /** True from `useTicket` until `release`. */
   private isUsingTicket = false;
+  /** True from `useTicket` until `endTicket` if `release` only passes the latch on. */
+  private keepsTicket = false;
   /** The last known number of tickets before this thread's ticket. */
   private ahead = 0;
   /** The value that this thread stored in its flag for its latest shared acquisition. */
@@ -248,7 +258,7 @@ export class Latch {
    */
   release(): void {
     if (this.isSharing) return this.stopSharing();
-    if (this.isUsingTicket) return this.endTicket();
+    if (this.isUsingTicket) return this.keepsTicket ? this.passOn() : this.endTicket();
     const word = Atomics.exchange(this.words, this.index, 0);
     if (word !== this.me) this.releaseSlow(word);
   }
@@ -555,20 +565,38 @@ export class Latch {
     return (this.ahead = (this.ticket - (Atomics.load(this.words, this.index) >> SERVED_SHIFT)) & TICKET_MASK);
   }
 
-  /** Begins to use the latch once the ticket is served. `release` ends the ticket. */
-  useTicket(): void {
+  /** Works like `ticketsAhead` without the tickets that have passed the latch on. This thread must not have done so. */
+  usersAhead(): number {
+    if (this.ahead === 0) return 0;
+    const word = Atomics.load(this.words, this.index);
+    this.ahead = (this.ticket - (word >> SERVED_SHIFT)) & TICKET_MASK;
+    return this.ahead - ((word & PASSED) >> PASSED_SHIFT);
+  }
+
+  /**
+   * Begins to use the latch once the ticket is served. `release` ends the ticket. With `keepsTicket`, it suffices that
+   * no users are ahead, `release` passes the latch on, and `endTicket` must follow once the ticket is served.
+   */
+  useTicket(keepsTicket = false): void {
     this.isUsingTicket = true;
+    this.keepsTicket = keepsTicket;
     this.memory?.follow();
   }
 
+  private passOn(): void {
+    this.isUsingTicket = false;
+    Atomics.add(this.words, this.index, ONE_PASSED);
+  }
+
   /** Ends the served ticket. The next ticket is served, or else the thread that follows the queue holds the latch. */
-  private endTicket(): void {
+  endTicket(): void {
     const { words, index } = this;
     const served = ((this.ticket + 1) & TICKET_MASK) << SERVED_SHIFT;
-    this.isUsingTicket = false;
+    const ended = this.keepsTicket ? ONE_TICKET + ONE_PASSED : ONE_TICKET;
+    this.isUsingTicket = this.keepsTicket = false;
     this.setTicket(NO_TICKET);
     for (let word = words[index]; ; ) {
-      let next = ((word & ~SERVED) - ONE_TICKET) | served;
+      let next = ((word & ~SERVED) - ended) | served;
       if ((next & TICKETS) === 0) next = (word & HOLDER_MASK) === 0 ? 0 : word & (HOLDER_MASK | WAITERS);
       const seen = Atomics.compareExchange(words, index, word, next);
       if (seen === word) return next === 0 && (word & WAITERS) !== 0 ? this.wakeWaiting() : undefined;

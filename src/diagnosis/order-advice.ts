@@ -8,18 +8,6 @@ export const ORDER_ADVICE = {
     cause: 'the consensus log needs one order of all writes',
     nextStep: `${ONE_TAG} Or divide the data among several groups of servers.`,
   },
-  replication: {
-    cause: 'the writes are streamed in one order, to other servers or to the change feed',
-    nextStep: `${ONE_TAG} Or divide the data among several masters, each with its own stream.`,
-  },
-  events: {
-    cause: 'keyspace events are enabled',
-    nextStep: `Set notify-keyspace-events to "" if no client needs the events. ${ONE_TAG}`,
-  },
-  tracking: {
-    cause: 'clients use CLIENT TRACKING',
-    nextStep: `Turn client-side caching off, or move the cached keys to another server. ${ONE_TAG}`,
-  },
   blocked_clients: {
     cause: 'clients are blocked on keys of their shards',
     nextStep:

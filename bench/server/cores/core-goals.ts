@@ -27,6 +27,11 @@ function forBoth(load: string, baseline: Rival, usual?: number, sixteen?: number
   return { load, baseline, usual: ['default', usual], sixteen: ['16 shards', sixteen] };
 }
 
+function latchGoal(load: string, maxShare: number): Goal {
+  const figure = 'share of the time that one busy worker holds the busiest latch';
+  return { load, baseline: null, figure, sixteen: ['one worker, 16 shards', maxShare] };
+}
+
 export const RING_GOALS: readonly Goal[] = ['GET -P 128', 'SET -P 128'].map((load) => ({
   load,
   baseline: 'default',
@@ -38,14 +43,11 @@ export const RING_GOALS: readonly Goal[] = ['GET -P 128', 'SET -P 128'].map((loa
 export const WRITE_GOALS: readonly Goal[] = [
   forBoth('SET -P 128', 'processes', 0.85, 0.75),
   forBoth('SET -P 128', 'one worker'),
-  {
-    load: 'SET -P 128',
-    baseline: null,
-    figure: 'share of the time that one busy worker holds the busiest latch',
-    sixteen: ['one worker, 16 shards', 0.05],
-  },
-  forBoth('SET -P 16', 'one worker', 1.15, 0.95),
-  forBoth('MSET of 5 -P 16', 'one worker', 0.95, 0.95),
+  latchGoal('SET -P 128', 0.05),
+  forBoth('SET with a replica that only receives -P 128', 'one worker'),
+  forBoth('SET with keyspace events -P 128', 'one worker', 1.25, 1.25),
+  forBoth('SET beside a tracking client -P 128', 'one worker', 1.25, 1.25),
+  ...['SET with a replica that only receives -P 128', 'MSET of 5 -P 16'].map((load) => latchGoal(load, 0.08)),
   forBoth('SET and GET 1:10, Zipf keys -P 128', 'processes', 0.85, 0.75),
   ...RING_GOALS,
   { load: MEMTIER_TITLE, baseline: 'peer', usual: ['default', 1] },

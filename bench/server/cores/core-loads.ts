@@ -20,6 +20,8 @@ export interface CoreLoad {
   readonly hasOwnKeys?: boolean;
   readonly options?: Options;
   readonly hasReplica?: boolean;
+  /** The commands of a client that then only receives, and discards what it receives. */
+  readonly observer?: readonly Words[];
   /** True if each client sends only the keys of its node. The key must be the first argument. */
   readonly isSlotAware?: boolean;
   /** The minimum throughput ratio of the default settings to each baseline. core-goals.ts has the goals for writes. */
@@ -83,6 +85,16 @@ export const LOADS: readonly CoreLoad[] = [
   { ...ON_STRINGS, title: 'SET', draw: set },
   { ...ON_STRINGS, title: 'SET without AOF', draw: set, options: { appendonly: 'no' }, goal: SCALES },
   { ...ON_STRINGS, title: 'SET with a replica', draw: set, hasReplica: true, goal: LOSES_NOTHING },
+  {
+    ...ON_STRINGS,
+    title: 'SET with a replica that only receives',
+    draw: set,
+    observer: [['SYNC']],
+    options: { 'repl-diskless-sync-delay': 0 },
+  },
+  { ...ON_STRINGS, title: 'SET with keyspace events', draw: set, options: { 'notify-keyspace-events': 'KEA' } },
+  { ...ON_STRINGS, title: 'SET beside a tracking client', draw: set, observer: [['CLIENT', 'TRACKING', 'ON']] },
+  { ...ON_STRINGS, title: 'SET', pipeline: 1, draw: set },
   { ...ON_STRINGS, title: 'GET', pipeline: 16, draw: get, goal: LOSES_NOTHING },
   { ...ON_STRINGS, title: 'SET', pipeline: 16, draw: set },
   {

@@ -1,6 +1,7 @@
 /** Starts the servers of cores.ts, and measures them under a load in alternating rounds. */
 
 import { execFileSync } from 'node:child_process';
+import { connect } from 'node:net';
 import { availableParallelism } from 'node:os';
 import { allowedWorkers, evidenceBetween } from '../../../src/diagnosis/evidence.ts';
 import type { ServerSample } from '../../../src/diagnosis/interval.ts';
@@ -40,6 +41,8 @@ const WARM_MS = 1500;
 /** memtier_benchmark has no settling time, so its runs are this many times as long as the others. */
 const MEMTIER_RUN_FACTOR = 4;
 const MEMTIER_THREADS = 2;
+/** The size of one read of an observer. */
+const DISCARDED_BYTES = 4 * 2 ** 20;
 /** While the other servers warm up, an idle worker would exit and lose its optimized code. */
 const KEEP_WORKERS = { 'worker-idle-time': 3600 };
 
@@ -63,6 +66,14 @@ async function awaitReplica(server: ServerProcess): Promise<void> {
   await client.must('SET', 'last', 'write');
   if ((await client.must('WAIT', 1, 60_000)) !== 1) throw new Error('the replica has not caught up');
   client.close();
+}
+
+/** Sends the commands on a connection that lasts as long as the server, and discards all that the server sends. */
+function observe({ port }: ServerProcess, commands: readonly string[][]): void {
+  const socket = connect({ port, onread: { buffer: Buffer.alloc(DISCARDED_BYTES), callback: () => true } });
+  // The connection is reset when the server is killed.
+  socket.on('error', () => socket.destroy());
+  socket.write(commands.map((words) => frameText(words)).join(''));
 }
 
 /** Reads CLUSTER SLOTS. Returns the ports of the nodes that have slots, and the index of each slot's port. */
@@ -144,6 +155,7 @@ export class CoreRuns {
     const server = await group.start({ ...defaultStart(contender, options), port });
     const input = Array.from(data, (words) => frameText(words)).join('');
     execFileSync('redis-cli', ['-p', String(server.port), '--pipe'], { input });
+    if (load.observer !== undefined) observe(server, load.observer);
     if (load.hasReplica) {
       await group.start(defaultStart({ command: contender.command }, { replicaof: ['127.0.0.1', server.port] }));
       await awaitReplica(server);

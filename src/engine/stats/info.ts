@@ -350,9 +350,6 @@ function latches({ counters }: InfoSource, fields: InfoFields): void {
   fields.add('latch_turns', counters.sum('latchTurns'));
   fields.add('batches_sorted', counters.sum('sortedBatches'));
   fields.add('batches_in_order_consensus', counters.sum('orderedForConsensus'));
-  fields.add('batches_in_order_replication', counters.sum('orderedForStream'));
-  fields.add('batches_in_order_events', counters.sum('orderedForEvents'));
-  fields.add('batches_in_order_tracking', counters.sum('orderedForTracking'));
   fields.add('batches_in_order_blocked_clients', counters.sum('orderedForWaiters'));
   fields.add('batches_in_order_cross_shard', counters.sum('orderedForCrossShard'));
   fields.add('batches_in_order_long_commands', counters.sum('orderedForLongCommands'));

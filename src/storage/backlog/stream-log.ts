@@ -1,6 +1,6 @@
 /**
  * The replication stream: a single log of the changes in all shards, as RESP commands. Each operation appends its
- * records before it releases its latches, so the stream is in the same order as the changes.
+ * records before it releases its latches or ends its tickets, so the stream is a serial history of the changes.
  *
  *      start                cursor of the slowest replica          head
  *   ─────┬──────────────────────────┬───────────────────────────────┬──────

@@ -1,6 +1,6 @@
 /**
- * Runs the order checker (pipeline-order.ts) with saved files, and with the clients that make a server run its batches
- * in program order. Each test has its own server, because such a client changes how all pipelines run.
+ * Runs the order checker (pipeline-order.ts) with saved files, and with the clients that make a server defer its
+ * pushes or keep program order. Each test has its own server, because such a client changes how all pipelines run.
  */
 import { afterEach, beforeEach, describe, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
@@ -32,11 +32,11 @@ describe.each(['auto', 'ring'])('with 8 workers, 16 shards and cross-shard %s', 
   });
 
   test('keyspace events arrive in the order of the pipeline', async () => {
-    await race([await eventReader(server)], 'in_order_events');
+    await race([await eventReader(server)], 'sorted');
   });
 
   test('a replica shows no flag before its data', async () => {
-    await race(await replicaReaders(servers, server), 'in_order_replication');
+    await race(await replicaReaders(servers, server), 'sorted');
   });
 
   test('no reader sees a flag before its data while a client is blocked', async () => {
@@ -48,6 +48,6 @@ describe.each(['auto', 'ring'])('with 8 workers, 16 shards and cross-shard %s', 
 
   test('no reader sees a flag before its data while a client tracks keys', async () => {
     await (await server.connect(3)).must('CLIENT', 'TRACKING', 'ON');
-    await race(await otherClients(), 'in_order_tracking');
+    await race(await otherClients(), 'sorted');
   });
 });

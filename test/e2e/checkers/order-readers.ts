@@ -5,8 +5,9 @@ import type { Reply } from '../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import type { ServerGroup, ServerProcess } from '../../support/server-process.ts';
+import { currentPosition, readFeed } from '../replication/feed-pages.ts';
 import { untilShown } from '../replication/info-waits.ts';
-import type { Chain, Observation, Reader } from './pipeline-order.ts';
+import { type Chain, MANY_WORKERS, type Observation, type Reader } from './pipeline-order.ts';
 
 /** With `connection-routing even`, the connections of a kind of reader are on different workers. */
 const CONNECTIONS = 4;
@@ -110,15 +111,50 @@ export function commandReaders(server: ServerProcess, kinds: readonly ReadKind[]
   return Promise.all(Array.from({ length: CONNECTIONS }, (_, i) => open(kinds[i % kinds.length])));
 }
 
-/** Starts a replica of `master`, and returns readers of the replica. */
-export async function replicaReaders(servers: ServerGroup, master: ServerProcess): Promise<Reader[]> {
+/** Starts a replica of `master`, and waits until it is in sync. */
+export async function startReplica(servers: ServerGroup, master: ServerProcess, command = SKEIN) {
   const replica = await servers.start({
-    command: SKEIN,
-    options: { replicaof: ['127.0.0.1', master.port] },
-    skeinOptions: { workers: 2, shards: 16, 'connection-routing': 'even' },
+    command,
+    options: { replicaof: ['127.0.0.1', master.port], 'repl-diskless-sync-delay': 0 },
+    skeinOptions: { ...MANY_WORKERS, workers: 2 },
   });
   await untilShown(await replica.connect(), /master_link_status:up/);
-  return commandReaders(replica, ['MGET', 'a pipeline of reads']);
+  return replica;
+}
+
+/** Starts a replica of `master`, and returns readers of the replica. */
+export async function replicaReaders(servers: ServerGroup, master: ServerProcess): Promise<Reader[]> {
+  return commandReaders(await startReplica(servers, master), ['MGET', 'a pipeline of reads']);
+}
+
+/** Returns a reader that makes `replica` load a new snapshot of `master` before each read. */
+export async function resyncReader(replica: ServerProcess, master: ServerProcess): Promise<Reader> {
+  const client = await replica.connect();
+  const read = async (chains: readonly Chain[]): Promise<Observation[]> => {
+    await client.must('REPLICAOF', 'NO', 'ONE');
+    await client.must('REPLICAOF', '127.0.0.1', master.port);
+    await untilShown(client, /master_link_status:up/);
+    return readEach(client, 'MGET', chains);
+  };
+  return { isAtomic: true, changes: CHANGES_IN_FILES, read, close: () => client.close() };
+}
+
+/** Returns a reader that applies the entries of the change feed to a map. The feed must be enabled. */
+export async function feedReader(server: ServerProcess): Promise<Reader> {
+  const client = await server.connect();
+  let position = await currentPosition(client);
+  const values = new Map<string, number>();
+  const read = async (chains: readonly Chain[]): Promise<Observation[]> => {
+    const [next, entries] = await readFeed(client, position, 'MATCH', 'race*');
+    position = next;
+    return entries.flatMap(([, changes]) => {
+      for (const [, , [name, ...pairs]] of changes)
+        for (let i = 0; name.endsWith('SET') && i < pairs.length; i += 2) values.set(pairs[i], Number(pairs[i + 1]));
+      const changed = chains.filter((chain) => chain.includes(changes[0][1][0]));
+      return changed.map((chain) => ({ chain, values: chain.map((key) => values.get(key) ?? 0) }));
+    });
+  };
+  return { isAtomic: true, changes: CHANGES_IN_EVENTS, read, close: () => client.close() };
 }
 
 /** Enables keyspace events, and returns a reader that derives each key's value from the number of its `set` events. */

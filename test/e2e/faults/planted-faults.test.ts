@@ -42,7 +42,8 @@ const LATCH_NOT_TAKEN: Plant[] = [
     replacement: 'true',
   },
   { file: LATCHES, text: 'if (this.hasReadEffects)', replacement: 'if (true)' },
-  { file: LATCH, text: 'if (this.ahead === 0) return 0;', replacement: 'return 0;' },
+  { file: LATCH, text: 'ticketsAhead(): number {', replacement: 'ticketsAhead(): number { if (this) return 0;' },
+  { file: LATCH, text: 'usersAhead(): number {', replacement: 'usersAhead(): number { if (this) return 0;' },
 ];
 const RELEASED_TOO_EARLY: Plant[] = [
   SLOW_LOOKUP,

@@ -2,11 +2,22 @@
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
-import { commandReaders, eventReader, READ_KINDS, replicaReaders, savedFileReader } from '../checkers/order-readers.ts';
+import {
+  commandReaders,
+  eventReader,
+  READ_KINDS,
+  replicaReaders,
+  savedFileReader,
+  startReplica,
+} from '../checkers/order-readers.ts';
 import { MANY_WORKERS, pipelineOrderRace, type Reader } from '../checkers/pipeline-order.ts';
+import { DependentWrites, listsOf } from '../checkers/stream-order.ts';
+import { eventually } from '../replication/info-waits.ts';
 
 const MAX_RACES = 50;
-const PLAN = 'src/engine/dispatch/pipeline/batch-plan.ts';
+const LAST_STAGE = 'src/engine/dispatch/pipeline/last-stage.ts';
+/** The number of writes after which a master and its replica are compared. */
+const WRITES_PER_RACE = 100_000;
 
 /**
  * A sorted batch returns its tickets, and takes each shard's ticket only when that shard's run begins. It sleeps
@@ -23,8 +34,22 @@ const WITHOUT_TICKETS: Plant = {
     while (!this.take(ids, 1, () => true));
     const id = this.nextServed();`,
 };
-const IGNORES_REPLICAS: Plant = { file: PLAN, text: "return 'stream';", replacement: ';' };
-const IGNORES_EVENTS: Plant = { file: PLAN, text: "return 'events';", replacement: ';' };
+const UNDEFERRED_STREAM: Plant = { file: LAST_STAGE, text: 'records.isStreaming ?', replacement: 'false ?' };
+const UNDEFERRED_EVENTS: Plant = { file: LAST_STAGE, text: 'this.changes.eventBits !== 0 ||', replacement: '' };
+/** The faults that only the writes of different clients show. */
+const STREAM_FAULTS: Record<string, Plant> = {
+  'a last stage that does not wait for older batches': {
+    file: LAST_STAGE,
+    text: `this.queue.awaitLastStage();
+    this.stream?.appendDeferred(this.ctx.db, from, end);`,
+    replacement: 'this.stream?.appendDeferred(this.ctx.db, from, end); this.queue.awaitLastStage();',
+  },
+  'a latch that is free before the last stage': {
+    file: LAST_STAGE,
+    text: 'this.queue.awaitLastStage();',
+    replacement: 'this.queue.awaitLastStage(); this.queue.end();',
+  },
+};
 const UNORDERED_REPLIES: Plant = {
   file: 'src/engine/dispatch/pipeline/sorted-runs.ts',
   text: 'this.permute(copy, from, end);',
@@ -62,14 +87,28 @@ describe('sorting without tickets', () => {
   });
 });
 
-test('sorting in spite of a replica is detected', async () => {
-  const server = await start(IGNORES_REPLICAS);
+test('a stream in the order of the runs is detected', async () => {
+  const server = await start(UNDEFERRED_STREAM);
   expect(await hunt(server, () => replicaReaders(servers, server))).toMatch(/^out of order/);
 });
 
-test('sorting in spite of keyspace events is detected', async () => {
-  const server = await start(IGNORES_EVENTS);
+test('keyspace events in the order of the runs are detected', async () => {
+  const server = await start(UNDEFERRED_EVENTS);
   expect(await hunt(server, async () => [await eventReader(server)])).toMatch(/^out of order/);
+});
+
+test.each(Object.keys(STREAM_FAULTS))('%s is detected', async (name) => {
+  const master = await start(STREAM_FAULTS[name]);
+  const replica = await startReplica(servers, master);
+  let differs = false;
+  for (let race = 0; race < MAX_RACES && !differs; race++) {
+    const writes = new DependentWrites(master);
+    await eventually('the clients have written', () => writes.acknowledged > WRITES_PER_RACE);
+    await writes.stop();
+    const [own, copy] = await listsOf(master, [replica]);
+    differs = own.join() !== copy.join();
+  }
+  expect(differs).toBe(true);
 });
 
 test('replies that stay in the order of the shards are detected', async () => {

@@ -1,4 +1,7 @@
-/** Writes the records of each operation to the replication stream, as a transaction if there are several. */
+/**
+ * Writes the records of each operation to the replication stream, as a transaction if there are several. The records of
+ * a sorted batch are *deferred*: they stay staged until its last stage (rule "the stream is the last stage").
+ */
 
 import { canAllocateBuffers } from '../../../../native-free-shm/available-memory.ts';
 import type { Args } from '../../../resp/args.ts';
@@ -22,6 +25,14 @@ const COPIED_BYTES = 2 ** 20;
 /** Up to this many staged bytes, `hasCapacity` does not check the available system memory. */
 const MAX_UNCHECKED_BYTES = 4 * 2 ** 20;
 
+/** The records of one command of a sorted batch: its own frame, or else the staged records [first, end). */
+interface DeferredCommand {
+  only: Args | null;
+  first: number;
+  end: number;
+  isTransaction: boolean;
+}
+
 /**
  * Stages the records of an operation in the dialect of the stream, and appends them to the replication stream at
  * `publish`.
@@ -36,6 +47,11 @@ export class StreamSink extends RecordSink implements RecordWriter {
    * without a staged copy.
    */
   private only: Args | null = null;
+  /** The first staged record of the running operation. The records before it are deferred. */
+  private first = 0;
+  private isDeferring = false;
+  /** By the index of the command in its pipeline. */
+  private readonly deferred: DeferredCommand[] = [];
   // These fields describe the record that is being written.
   private ks: Keyspace | null = null;
   private name = '';
@@ -77,7 +93,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     }
     // Skip the staged copy only outside EXEC and scripts (where `mayBlock` is false), because those reuse the argument
     // buffer before they publish.
-    if (ctx.mayBlock && this.staged.count === 0 && !ctx.owesHistory) this.only = args;
+    if (ctx.mayBlock && this.staged.count === this.first && !ctx.owesHistory) this.only = args;
     else this.staged.start(db).raw(args.buf, args.frameStart, args.frameEnd);
   }
 
@@ -93,8 +109,9 @@ export class StreamSink extends RecordSink implements RecordWriter {
 
   /** Appends the records to the stream. It always returns false, because replicas do not delay replies. */
   override publish(ctx: Operation): false {
-    const { log, only } = this;
-    if (only === null && this.staged.count === 0) {
+    if (this.isDeferring) return false;
+    const { log, only, staged } = this;
+    if (only === null && staged.count === 0) {
       if (log.follows) log.appendPendingCommand();
       return false;
     }
@@ -102,30 +119,40 @@ export class StreamSink extends RecordSink implements RecordWriter {
     if (only !== null) {
       log.select(ctx.db);
       log.put(only.buf, only.frameStart, only.frameEnd);
-    } else if (log.isRecording) {
-      // Use MULTI/EXEC only for writes and batches. The deletions of expired keys by a read or by maintenance are
-      // independent of each other.
-      this.putStaged(this.staged.count > 1 && (ctx.writes || ctx.isBatch));
-    }
-    log.commit();
-    this.discard();
+    } else if (log.isRecording) this.putStaged(0, staged.count, this.isTransaction(ctx));
+    this.commit();
     return false;
   }
 
-  private putStaged(isTransaction: boolean): void {
+  /**
+   * Returns true if the running operation needs MULTI and EXEC. The deletions of expired keys by a read or by
+   * maintenance are independent of each other.
+   */
+  private isTransaction(ctx: Operation): boolean {
+    return this.staged.count - this.first > 1 && (ctx.writes || ctx.isBatch);
+  }
+
+  private putStaged(first: number, end: number, isTransaction: boolean): void {
     const { log, staged } = this;
-    if (staged.wrapped > 0) log.markWrapped(staged.wrapped);
-    log.select(staged.databaseOf(0));
+    log.select(staged.databaseOf(first));
     if (isTransaction) log.put(MULTI, 0, MULTI.length);
-    for (let i = 0; i < staged.count; i++) {
+    for (let i = first; i < end; i++) {
       log.select(staged.databaseOf(i));
       staged.putInto(log, i);
     }
     if (isTransaction) log.put(EXEC, 0, EXEC.length);
   }
 
+  private commit(): void {
+    const { log, staged } = this;
+    if (staged.wrapped > 0 && log.isRecording) log.markWrapped(staged.wrapped);
+    log.commit();
+    this.discard();
+  }
+
   override discard(): void {
     this.only = null;
+    this.first = 0;
     if (this.staged.count > 0) this.staged.clear();
   }
 
@@ -138,14 +165,62 @@ export class StreamSink extends RecordSink implements RecordWriter {
    * oldest bytes.
    */
   override hasCapacity(_shard: number, bytes: number, isEstimate: boolean): boolean {
-    if (this.staged.out.pos + bytes <= MAX_UNCHECKED_BYTES || !this.wants()) return true;
+    if (this.stagedBytes + bytes <= MAX_UNCHECKED_BYTES || !this.wants()) return true;
     // Reserve the staging buffer only for EXEC and scripts, whose records are always staged. A single command is often
     // not staged at all.
-    return isEstimate ? this.staged.reserve(bytes) : canAllocateBuffers(2 * bytes);
+    return isEstimate ? this.staged.reserve(bytes) : canAllocateBuffers(2 * (this.stagedBytes + bytes));
   }
 
   override isBehind(): boolean {
     return this.log.holdsWrites;
+  }
+
+  // ---- the records of a sorted batch
+
+  get stagedBytes(): number {
+    return this.staged.out.pos;
+  }
+
+  /** Reserves space for `bytes` of staged records. Returns false if there is no memory. */
+  reserve(bytes: number): boolean {
+    return this.staged.reserve(bytes);
+  }
+
+  /** Defers the records of the following commands until `appendDeferred`. Their arguments must stay valid. */
+  defer(): void {
+    this.isDeferring = true;
+  }
+
+  /** Assigns the records since the last call to the command that has just run, whose index is `index`. */
+  endDeferred(ctx: Operation, index: number): void {
+    const command = (this.deferred[index] ??= { only: null, first: 0, end: 0, isTransaction: false });
+    command.only = this.only;
+    command.isTransaction = this.isTransaction(ctx);
+    command.first = this.first;
+    command.end = this.first = this.staged.count;
+    this.only = null;
+  }
+
+  /** Appends the records of the commands [from, end) in the order of their indexes. They have run in database `db`. */
+  appendDeferred(db: number, from: number, end: number): void {
+    const { log, deferred } = this;
+    this.isDeferring = false;
+    let i = from;
+    while (i < end && deferred[i].only === null && deferred[i].first === deferred[i].end) i++;
+    if (i === end) return;
+    log.begin();
+    while (i < end) {
+      const command = deferred[i++];
+      const { only } = command;
+      if (only !== null) {
+        // Consecutive commands are adjacent in the input, so one copy takes all of them.
+        let { frameEnd } = only;
+        while (i < end && deferred[i].only?.frameStart === frameEnd) frameEnd = deferred[i++].only!.frameEnd;
+        log.select(db);
+        log.put(only.buf, only.frameStart, frameEnd);
+      } else if (command.first < command.end) this.putStaged(command.first, command.end, command.isTransaction);
+    }
+    this.commit();
   }
 
   // ---- RecordWriter

@@ -173,10 +173,10 @@ export class CommandLatches {
 
   /**
    * Waits until one ticket is served, or with `needsAll` until the wanted latches are held. Returns false, without any
-   * ticket, if the queues do not advance.
+   * ticket, if the queues do not advance. See `LatchQueue.awaitFirst` for `hasLastStage`.
    */
-  awaitTickets(wanted: ReadonlyShardList, needsAll: boolean): boolean {
-    if (!(needsAll ? this.queue.awaitAll() : this.queue.awaitFirst())) return false;
+  awaitTickets(wanted: ReadonlyShardList, needsAll: boolean, hasLastStage: boolean): boolean {
+    if (!(needsAll ? this.queue.awaitAll() : this.queue.awaitFirst(hasLastStage))) return false;
     for (let i = 0; needsAll && i < wanted.count; i++) this.latched.add(wanted.ids[i]);
     this.ctx.counters[LATCH_HOLDS]++;
     return true;

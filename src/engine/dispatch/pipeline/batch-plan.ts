@@ -9,7 +9,8 @@
  *                             that have a queue
  *                 exclusive   commands that are known to be slow, and commands      other threads give up on a holder,
  *                             on a shard with blocked clients                       and only a holder may add latches
- *   order         sorted by shard if nobody can tell, otherwise program order and the reason for it
+ *   order         sorted by shard, with a last stage if a stream or a push shows the order (last-stage.ts), or else
+ *                 program order and the reason for it
  *   publication   once for each latch hold if nothing observes the single commands, otherwise after each command.
  *                 With a ReplyLedger, only the writes that the placement joins are published once
  */
@@ -21,26 +22,17 @@ import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import type { Session } from '../../api/session/session.ts';
-import type { ChangePushes } from '../../pubsub/change-pushes.ts';
 import { passesGate } from '../admit/gate.ts';
 import { SEVERAL_SHARDS } from '../admit/shard-router.ts';
 import type { Executor, Publication } from '../run/executor.ts';
+import type { LastStage } from './last-stage.ts';
 import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
 
 /** `borrowed` is the mode of a run from another worker, which holds the ticket (run-server.ts). */
 export type LatchMode = 'shared' | 'queued' | 'exclusive' | 'borrowed';
 
 /** `sorted`, or the reason for program order. With `unsorted`, sorting would gain nothing. */
-export type Order =
-  | 'sorted'
-  | 'unsorted'
-  | 'consensus'
-  | 'stream'
-  | 'events'
-  | 'tracking'
-  | 'crossShard'
-  | 'longCommands'
-  | 'waiters';
+export type Order = 'sorted' | 'unsorted' | 'consensus' | 'crossShard' | 'longCommands' | 'waiters';
 
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
 const MAX_BYTES = 1024;
@@ -71,6 +63,8 @@ export class BatchPlan {
   hasTransactions = false;
   mode: LatchMode = 'queued';
   order: Order = 'unsorted';
+  /** True if the batch is sorted, and defers its records for the stream and its pushes. */
+  hasLastStage = false;
   publication: Publication = 'afterCommand';
   /** For each multi-key command, by its index in the pipeline: the result of `ShardRouter.save`. */
   readonly routes = new Int32Array(MAX_PIPELINE_COMMANDS);
@@ -82,16 +76,16 @@ export class BatchPlan {
   private readonly latches: readonly Latch[];
   private readonly headerWords: readonly Int32Array[];
   private readonly slowCalls: Uint8Array;
-  private readonly changes: Pick<ChangePushes, 'anyTracking' | 'eventBits'>;
+  private readonly lastStage: LastStage;
   private readonly collected = new ShardSet();
 
   /** See CommandTiming for `slowCalls`. */
-  constructor(executor: Executor, slowCalls: Uint8Array, changes: BatchPlan['changes']) {
+  constructor(executor: Executor, slowCalls: Uint8Array, lastStage: LastStage) {
     this.executor = executor;
     this.latches = executor.latched.latches;
     this.headerWords = executor.ctx.headerWords;
     this.slowCalls = slowCalls;
-    this.changes = changes;
+    this.lastStage = lastStage;
     this.shards = new ShardList(executor.ctx.shards);
   }
 
@@ -282,9 +276,11 @@ export class BatchPlan {
    */
   decide(session: Session | null, pipeline: PipelineReader): void {
     const { ctx, batch } = this.executor;
-    this.order = this.chooseOrder(session, pipeline);
-    // Listeners, the change stream and durability rules need each command as an operation of its own.
-    const isObserved = ctx.listening !== 0 || ctx.records.isStreaming || ctx.rules !== null;
+    const needsLastStage = this.mode === 'queued' && this.lastStage.isNeeded();
+    this.order = this.chooseOrder(session, pipeline, needsLastStage);
+    this.hasLastStage = needsLastStage && this.order === 'sorted';
+    // Listeners and durability rules need each command as an operation of its own, and so does an undeferred stream.
+    const isObserved = ctx.listening !== 0 || ctx.rules !== null || (ctx.records.isStreaming && !this.hasLastStage);
     let isJoined: boolean;
     if (isObserved || this.hasTransactions) isJoined = false;
     else if (batch.ledger !== null) isJoined = this.hasOnlyWrites(pipeline) && !!ctx.placement?.joinsWrites(session!);
@@ -293,19 +289,18 @@ export class BatchPlan {
     this.publication = this.mode === 'shared' ? 'never' : isJoined ? 'beforeRelease' : 'afterCommand';
   }
 
-  private chooseOrder(session: Session | null, pipeline: PipelineReader): Order {
+  private chooseOrder(session: Session | null, pipeline: PipelineReader, needsLastStage: boolean): Order {
     const { executor, mode, shards } = this;
     if (mode === 'borrowed') return 'sorted';
     if (mode === 'exclusive') return this.isSlow ? 'longCommands' : 'waiters';
-    const isSent = this.end - this.from > 1 && executor.runSender?.isRemote(shards.ids[0]) === true;
+    const count = this.end - this.from;
+    const isSent = count > 1 && !needsLastStage && executor.runSender?.isRemote(shards.ids[0]) === true;
     if (mode === 'shared' || (shards.count === 1 && !isSent)) return 'unsorted';
     if (executor.batch.ledger !== null) return 'consensus';
-    if (executor.ctx.records.isStreaming) return 'stream';
-    if (this.changes.eventBits !== 0) return 'events';
-    if (this.changes.anyTracking) return 'tracking';
     if (this.isCrossShard) return 'crossShard';
     // Only a batch in program order can stop after any command, which keeps long replies from piling up.
-    return session!.hasLongReplies || pipeline.hasLargeValues ? 'longCommands' : 'sorted';
+    if (session!.hasLongReplies || pipeline.hasLargeValues) return 'longCommands';
+    return !needsLastStage || this.lastStage.reserve(count, this.bytes) ? 'sorted' : 'longCommands';
   }
 
   private hasOnlyWrites({ commands }: PipelineReader): boolean {

@@ -18,7 +18,7 @@
  *              exhaust the snapshot memory, so it is checked after each command.
  * Invariant 3: all commands see the same time, which is set while the tickets are taken, so times rise with tickets.
  * Invariant 4: each command reserves memory in the arena and writes records as if it ran alone. The records are
- *              published before a latch is released.
+ *              published before a latch is released. A sorted batch appends them to the stream later (last-stage.ts).
  */
 
 import { NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
@@ -40,6 +40,7 @@ import type { Transactions } from '../atomic/transactions.ts';
 import { HAS_JOURNAL_SPACE, IS_ADMITTED } from '../memory/write-reservation.ts';
 import type { Executor } from '../run/executor.ts';
 import { BatchPlan, type Order } from './batch-plan.ts';
+import { LastStage } from './last-stage.ts';
 import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
 import { SortedRuns } from './sorted-runs.ts';
 
@@ -47,8 +48,8 @@ const WAITERS = INTEREST.waiters;
 const NEEDS_HOLDER = INTEREST.waiters | INTEREST.settling | INTEREST.locks;
 const BATCHED = CALLER.batched;
 const NO_OPEN_CALL = -1;
-/** A sorted batch stops as soon as it can once its replies exceed this size. */
-const MAX_SORTED_REPLY_BYTES = 1 << 20;
+/** A sorted batch stops as soon as it can once its replies and its deferred records exceed this size. */
+const MAX_SORTED_OUTPUT_BYTES = 1 << 20;
 /**
  * With a memory limit, a sorted batch stays admitted until it has allocated this much. Only commands such as SETBIT get
  * there, which could otherwise exceed the limit many times over.
@@ -61,9 +62,6 @@ const BATCHES_PER_SAMPLE = 7;
 const COUNTER_OF_ORDER: Record<Exclude<Order, 'unsorted'>, number> = {
   sorted: COUNTER.sortedBatches,
   consensus: COUNTER.orderedForConsensus,
-  stream: COUNTER.orderedForStream,
-  events: COUNTER.orderedForEvents,
-  tracking: COUNTER.orderedForTracking,
   crossShard: COUNTER.orderedForCrossShard,
   longCommands: COUNTER.orderedForLongCommands,
   waiters: COUNTER.orderedForWaiters,
@@ -102,6 +100,7 @@ export class PipelineBatch {
   private readonly reply: ReplyWriter;
   private readonly calls: CallStatistics;
   private readonly transactions: Transactions;
+  private readonly lastStage: LastStage;
   private gateBits = 0;
   /** The time that the batch got with its tickets. */
   private queuedMs = 0;
@@ -131,7 +130,8 @@ export class PipelineBatch {
     this.reply = reply;
     this.calls = calls;
     this.transactions = transactions;
-    this.plan = new BatchPlan(executor, calls.timing.slowCalls, calls.server.pushes.changes);
+    this.lastStage = new LastStage(executor.ctx, calls.server.pushes.changes, executor.latching.queue);
+    this.plan = new BatchPlan(executor, calls.timing.slowCalls, this.lastStage);
     this.runs = new SortedRuns(reply, executor.large, executor.batch);
   }
 
@@ -153,7 +153,7 @@ export class PipelineBatch {
     // In program order the batch may have stopped early, so extrapolate to a full batch.
     if (mode === 'queued')
       session.hasLongReplies =
-        (reply.pos - this.firstReplyAt) / (next - plan.from) > MAX_SORTED_REPLY_BYTES / MAX_PIPELINE_COMMANDS;
+        (reply.pos - this.firstReplyAt) / (next - plan.from) > MAX_SORTED_OUTPUT_BYTES / MAX_PIPELINE_COMMANDS;
     return next;
   }
 
@@ -174,7 +174,8 @@ export class PipelineBatch {
       this.ctx.begin(args, this.reply, session.db, this.queuedMs, session.noTouch, plan.shards);
     } else if (!this.acquireAsHolder(session, args)) return false;
     plan.decide(session, pipeline);
-    if (plan.mode === 'queued' && !latching.awaitTickets(plan.shards, plan.order !== 'sorted')) return false;
+    if (plan.mode === 'queued' && !latching.awaitTickets(plan.shards, plan.order !== 'sorted', plan.hasLastStage))
+      return false;
     this.begin();
     if (plan.order !== 'sorted') this.beginHold();
     return true;
@@ -303,11 +304,15 @@ export class PipelineBatch {
 
   /** Runs the commands of each shard when the shard's ticket is served. Returns the index after the last command. */
   private runSorted(session: Session, pipeline: PipelineReader): number {
+    const { plan, runs, lastStage } = this;
     const { queue } = this.executor.latching;
-    this.runs.begin(this.plan, pipeline);
-    if (this.sender !== null) this.sender.runAll(session, pipeline);
+    runs.begin(plan, pipeline);
+    if (plan.hasLastStage) lastStage.begin();
+    // A run that another worker executes could not defer its output, so only a batch without a last stage sends runs.
+    if (this.sender !== null && !plan.hasLastStage) this.sender.runAll(session, pipeline);
     else for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next()) this.runAndRelease(pipeline, shard);
-    return this.runs.end;
+    if (plan.hasLastStage) lastStage.append(plan.from, runs.end);
+    return runs.end;
   }
 
   /** Executes the run of a shard whose ticket is served, and releases the latch. */
@@ -345,7 +350,8 @@ export class PipelineBatch {
       if (memory.isLimited) runs.grownBytes = arena.liveBytes() - liveBefore;
       this.endCall(command, args, start, replyBytes, began);
       if (i > runs.latest) runs.latest = i;
-      if (runs.bytes > MAX_SORTED_REPLY_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
+      const outputBytes = runs.bytes + (this.plan.hasLastStage ? this.lastStage.endCommand(i) : 0);
+      if (outputBytes > MAX_SORTED_OUTPUT_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
         runs.end = runs.latest + 1;
     }
     if (this.plan.publication === 'beforeRelease') this.executor.publish();

@@ -219,8 +219,9 @@ export class RingInbox {
     const { server, executor, transport, newExecutor } = this.deps;
     // The run must see the sender's settings, but applying new settings can acquire latches.
     if (server.settings.needsRefresh || executor.ctx.inScript || executor.latched.shards.count > 0) return;
-    // The sender would have kept program order if it had seen that keyspace events are enabled.
-    if (executor.ctx.settings.eventBits !== 0) return;
+    // The sender would have needed a last stage if it had seen that keyspace events are enabled. And the pushes of the
+    // run must not join those that this worker's own batch defers.
+    if (executor.ctx.settings.eventBits !== 0 || server.pushes.changes.isDeferring) return;
     this.runServer ??= new RunServer({ ...this.deps, executor: newExecutor(), main: executor.ctx });
     this.runServer.onRun(transport.sender, ring, start, end);
   }

@@ -277,7 +277,7 @@ export class Executor {
     if (publication === 'afterCommand') return this.publishRequest(command, reply, start) ? WROTE : DONE;
     if (ctx.dirty === 0 && !ctx.hasExplicitEffects) return DONE;
     const { ids, count } = ctx.commandShards;
-    for (let i = 0; i < count; i++) if (ctx.records.isWanted(ids[i])) return WROTE;
+    for (let i = 0; i < count; i++) if (ctx.records.journals.isWanted(ids[i])) return WROTE;
     return DONE;
   }
 

@@ -15,6 +15,10 @@ const SCENARIOS: Scenario[] = [
   ['sorted 0 1', 'refused 0 1', 'upkeep 1'],
   ['sorted 0 1', 'upkeep 1', 'priority 0 1'],
   ['sorted 0 1', 'sorted 0 1', 'attached 0, attached 1'],
+  ['staged 0', 'staged 0', 'staged 0'],
+  ['staged 0', 'staged 0', 'sharer 0'],
+  ['staged 0', 'sorted 0', 'waiter 0'],
+  ['staged 0 1', 'staged 0 1', 'attached 0'],
   ['forever sorted 0', 'upkeep 0', 'priority 0'],
 ];
 

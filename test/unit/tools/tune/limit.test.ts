@@ -53,7 +53,7 @@ const inOrder = (reason: OrderReason, count = 30_000, sortedBatches = 0) => ({
   sortedBatches,
   orderedBatches: [{ reason, count }],
 });
-const REPLICA = inOrder('replication');
+const RAFT = inOrder('consensus');
 
 test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind'], string]>([
   ['spread writes', {}, 'cores', 'more cores'],
@@ -73,21 +73,18 @@ test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind']
   ['few writes that stop many reads', { ...HOT, changes: 10_000, spinning: 0.2 }, 'hot-shard', 'Spread the writes'],
   ['commands that wait in all shards', { ...LARGE, parked: 0.6 }, 'hot-shard', 'more shards'],
   ['a single shard with collisions', { ...HOT, shards: 1, spinning: 0.3 }, 'hot-shard', 'more shards'],
-  ['batches in the order of the Raft log', inOrder('consensus'), 'program-order', 'several groups'],
-  ['batches in the order of a replica', REPLICA, 'program-order', 'several masters'],
-  ['batches with keyspace events', inOrder('events'), 'program-order', 'notify-keyspace-events'],
-  ['batches beside tracking clients', inOrder('tracking'), 'program-order', 'client-side caching'],
+  ['batches in the order of the Raft log', RAFT, 'program-order', 'several groups'],
   ['batches beside blocked clients', inOrder('blocked_clients'), 'program-order', 'on which clients block'],
   ['batches with cross-shard commands', inOrder('cross_shard'), 'program-order', 'multi-key command'],
   ['batches with long commands', inOrder('long_commands'), 'program-order', 'connections of their own'],
-  ['ordered batches that wait', { ...REPLICA, latchUtilizations: [0.4], spinning: 0.2 }, 'program-order', 'hash tag'],
-  ['ordered batches with free latches', { ...REPLICA, latchUtilizations: [0.4] }, 'cores', 'more cores'],
-  ['ordered batches without a busy worker', { ...REPLICA, ...SPARE }, 'none', 'None on the server'],
-  ['ordered batches with one worker', { ...REPLICA, maxWorkers: 1 }, 'cores', 'more cores'],
-  ['ordered batches of one client', { ...REPLICA, clients: 1 }, 'clients', 'more connections'],
-  ['ordered batches beside a hot shard', { ...REPLICA, ...HOT }, 'hot-shard', 'Spread the writes'],
+  ['ordered batches that wait', { ...RAFT, latchUtilizations: [0.4], spinning: 0.2 }, 'program-order', 'hash tag'],
+  ['ordered batches with free latches', { ...RAFT, latchUtilizations: [0.4] }, 'cores', 'more cores'],
+  ['ordered batches without a busy worker', { ...RAFT, ...SPARE }, 'none', 'None on the server'],
+  ['ordered batches with one worker', { ...RAFT, maxWorkers: 1 }, 'cores', 'more cores'],
+  ['ordered batches of one client', { ...RAFT, clients: 1 }, 'clients', 'more connections'],
+  ['ordered batches beside a hot shard', { ...RAFT, ...HOT }, 'hot-shard', 'Spread the writes'],
   ['mostly sorted batches', inOrder('cross_shard', 10_000, 20_000), 'cores', 'more cores'],
-  ['a few ordered batches among scripts', { ...inOrder('events', 5), spinning: 0.2 }, 'hot-shard', 'more shards'],
+  ['a few ordered batches among scripts', { ...inOrder('consensus', 5), spinning: 0.2 }, 'hot-shard', 'more shards'],
   ['replies that wait for syncs', { diskWaits: { always: 0.6 }, serverCores: 1 }, 'disk', 'share an fsync'],
   ['syncs that fall behind', { ...SPARE, diskWaits: { fsync: 0.97 } }, 'disk', 'faster disk'],
   ['slow syncs in the background', { ...SPARE, diskWaits: { fsync: 0.6 } }, 'none', 'None on the server'],
@@ -132,9 +129,12 @@ test.each<[string, Partial<Evidence> & { generatorBusy?: number }, Limit['kind']
 });
 
 test('the diagnosis of ordered batches names their most frequent reason and the busiest latch', () => {
-  const orderedBatches = [...inOrder('events', 20_000).orderedBatches, ...inOrder('tracking', 10_000).orderedBatches];
+  const orderedBatches = [
+    ...inOrder('consensus', 20_000).orderedBatches,
+    ...inOrder('cross_shard', 10_000).orderedBatches,
+  ];
   expect(limitOf({ ...BUSY, ...FULL_LATCHES, sortedBatches: 10_000, orderedBatches }, 0).reason).toMatch(
-    /^75 % .* keyspace events are enabled \(batches_in_order_events in INFO\).* held 80 % .* about 1\.7 busy workers/,
+    /^75 % .* one order of all writes \(batches_in_order_consensus in INFO\).* held 80 % .* about 1\.7 busy workers/,
   );
 });
 
@@ -148,9 +148,9 @@ test('the number of allowed workers is the busy workers that do not wait, divide
 });
 
 test('the evidence lists the utilization of each latch, and the batches by their order', () => {
-  const text = evidenceLines({ ...BUSY, orderedBatches: [{ reason: 'events', count: 1200 }] }).join('\n');
+  const text = evidenceLines({ ...BUSY, orderedBatches: [{ reason: 'consensus', count: 1200 }] }).join('\n');
   expect(text).toContain('Lock utilization by shard: 25 %, 20 %. The busiest lock');
-  expect(text).toContain('30,000 sorted by shard. In program order: 1,200 (events).');
+  expect(text).toContain('30,000 sorted by shard. In program order: 1,200 (consensus).');
 });
 
 test('a key cannot send escape sequences to the terminal', () => {
@@ -193,8 +193,8 @@ test('the evidence is computed from the differences between two INFO readings', 
         `latch_holds:${10 * n}`,
         `latch_commands:${80 * n}`,
         `batches_sorted:${7 * n}`,
-        `batches_in_order_events:${2 * n}`,
-        'batches_in_order_tracking:9',
+        `batches_in_order_consensus:${2 * n}`,
+        'batches_in_order_long_commands:9',
         `batches_in_order_cross_shard:${3 * n}`,
         `shard0:keys=1,busy_usec=${9e6 + 4e5 * n},latch_held_usec=${9e6 + 2e5 * n},owner=0`,
         `shard1:keys=1,busy_usec=${12e5 * n},latch_held_usec=${1e6 * n},owner=1`,
@@ -218,7 +218,7 @@ test('the evidence is computed from the differences between two INFO readings', 
     sortedBatches: 7,
     orderedBatches: [
       { reason: 'cross_shard', count: 3 },
-      { reason: 'events', count: 2 },
+      { reason: 'consensus', count: 2 },
     ],
   });
 });

@@ -47,7 +47,14 @@ const pipeline = fc.oneof(
   fc.array(read, { maxLength: 40, size: 'max' }),
 );
 
-const FEATURES: Record<string, (server: InProcess) => unknown> = {
+const FEATURES: Record<string, (server: InProcess, pipelines: Pipelines) => unknown> = {
+  events: (_, pipelines) => pipelines.subscribeToEvents(),
+  prefixes: (server) => server.runAs(server.connect(), 'CLIENT', 'TRACKING', 'ON', 'BCAST', 'PREFIX', '{'),
+  tracking: (server) => {
+    const client = server.connect();
+    server.runAs(client, 'CLIENT', 'TRACKING', 'ON');
+    server.runAs(client, 'EXISTS', 'a', 'b', 'c', 'large');
+  },
   resp3: (server) => server.run('HELLO', '3'),
   watch: (server) => server.runAs(server.connect(), 'WATCH', 'a', 'c'),
   durabilityRules: ({ access }) => setRulesText(access.process, DURABILITY_RULES, '{?}1 none c none'),
@@ -59,10 +66,10 @@ const FEATURES: Record<string, (server: InProcess) => unknown> = {
 };
 
 function newServer(shards: number, features: readonly string[]): Pipelines {
-  const pipelines = new Pipelines({ shards, databases: 4, settings: WITH_DEBUG });
+  const pipelines = new Pipelines({ shards, databases: 4, settings: WITH_DEBUG, replicates: true });
   pipelines.server.run('SET', 'large', LARGE);
   pipelines.server.run('HSET', 'fields', 'x', LARGE, '1', '1');
-  for (const feature of features) FEATURES[feature](pipelines.server);
+  for (const feature of features) FEATURES[feature](pipelines.server, pipelines);
   return pipelines;
 }
 
@@ -78,27 +85,34 @@ function outcomeOf({ server }: Pipelines) {
 }
 
 test.each([1, 2, 16])(
-  'on %i shards, pipelines have the same replies, journals, statistics and data as single commands',
+  'on %i shards, pipelines have the same replies, journals, stream, pushes, statistics and data as single commands',
   (shards) => {
     const modes = new Set<string>();
     const property = fc.property(
       fc.subarray(Object.keys(FEATURES)),
       fc.array(pipeline, { minLength: 2, maxLength: 5 }),
-      (features, pipelines) => {
+      fc.boolean(),
+      (features, pipelines, isStreaming) => {
         const [batched, single] = [newServer(shards, features), newServer(shards, features)];
+        const streams = isStreaming ? [batched.readStream(), single.readStream()] : null;
+        const pushes = [batched.recordPushes(), single.recordPushes()];
         for (const commands of pipelines) {
           const replies = commands.map((command) => single.send([command]));
           expect(shorten(batched.send(commands))).toBe(shorten(replies.join('')));
+          if (streams !== null) expect(shorten(streams[0]())).toBe(shorten(streams[1]()));
+          expect(pushes[0].splice(0)).toEqual(pushes[1].splice(0));
           if (batched.batched > 0) modes.add('batched');
           for (const { server } of [batched, single]) server.nowMs += 2;
         }
         expect(outcomeOf(batched)).toEqual(outcomeOf(single));
         const { counters } = batched.server.server;
-        if (counters.sum('sortedBatches') > 0) modes.add('sorted');
+        if (counters.sum('sortedBatches') > 0) modes.add(isStreaming ? 'sorted with a stream' : 'sorted');
         if (counters.sum('orderedForCrossShard') > 0) modes.add('cross-shard');
       },
     );
     fc.assert(property, { numRuns: Number(process.env['PIPELINE_RUNS'] ?? 25) });
-    expect([...modes].sort()).toEqual(shards === 1 ? ['batched'] : ['batched', 'cross-shard', 'sorted']);
+    expect([...modes].sort()).toEqual(
+      shards === 1 ? ['batched'] : ['batched', 'cross-shard', 'sorted', 'sorted with a stream'],
+    );
   },
 );

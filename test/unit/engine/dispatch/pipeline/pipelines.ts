@@ -10,10 +10,11 @@ import type { Session } from '../../../../../src/engine/api/session/session.ts';
 import type { Dispatcher } from '../../../../../src/engine/dispatch/dispatcher.ts';
 import { PipelineReader } from '../../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
 import type { Executor } from '../../../../../src/engine/dispatch/run/executor.ts';
+import { eventBitsOf } from '../../../../../src/engine/pubsub/key-event-records.ts';
 import { systemPlatform } from '../../../../../src/env/process-host.ts';
 import { RequestReader } from '../../../../../src/resp/request-reader.ts';
 import { ShardAccess } from '../../../../../src/storage/shard/shard-access.ts';
-import { ACCEPTOR, FIRST_WORKER } from '../../../../../src/storage/shard/shared-memory.ts';
+import { ACCEPTOR, FIRST_WORKER, NOTIFY, PROCESS } from '../../../../../src/storage/shard/shared-memory.ts';
 import { frame } from '../../../../support/resp-client.ts';
 import { InProcess, type InProcessOptions } from '../../../commands/in-process.ts';
 
@@ -157,6 +158,42 @@ export class Pipelines {
     }
   }
 
+  /** Opens the stream of a server that `replicates`. Returns a function that takes the stream's new bytes. */
+  readStream(): () => string {
+    const log = this.server.server.replication;
+    log.backlogBytes = Number.POSITIVE_INFINITY;
+    let position = log.cut([]);
+    this.server.access.process[PROCESS.notify] |= NOTIFY.stream;
+    return () => {
+      const bytes = Buffer.alloc(log.headNow() - position);
+      expect(log.read(position, bytes)).toBe(bytes.length);
+      position += bytes.length;
+      return bytes.toString('latin1');
+    };
+  }
+
+  /** Enables keyspace events of all classes but misses, and subscribes to them. */
+  subscribeToEvents(): void {
+    const { server } = this;
+    server.server.pushes.changes.eventBits = eventBitsOf('KEAnoc');
+    server.access.process[PROCESS.notify] |= NOTIFY.keyspaceEvents;
+    server.parts().executor.ctx.signalNewKeys(true);
+    server.runAs(server.connect(), 'PSUBSCRIBE', '__key*');
+  }
+
+  /** Returns a list that receives each record of the event log: its fields, and then its key. */
+  recordPushes(): string[] {
+    const { log } = this.server.server.pushes;
+    const pushes: string[] = [];
+    const append = log.append.bind(log);
+    log.append = (...record) => {
+      const [kind, shard, , extra, key, start, end] = record;
+      pushes.push(`${kind} ${shard} ${extra} ${key.toString('latin1', start, end)}`);
+      return append(...record);
+    };
+    return pushes;
+  }
+
   /** Returns the `batches_…` fields of INFO that are not 0. */
   batchCounts(): Record<string, number> {
     const fields = this.server.run('INFO', 'stats').matchAll(/^batches_(\w+):([1-9]\d*)/gm);
@@ -181,6 +218,18 @@ export class OtherThread {
 
   takeTickets(...shards: number[]): void {
     expect(this.access.latchQueue.take(Int32Array.from(shards), shards.length, () => true)).toBe(true);
+  }
+
+  /** Uses all tickets as a batch with a last stage does, and passes the latches on. `endLastStage` must follow. */
+  passLatchesOn(): void {
+    const { latchQueue } = this.access;
+    expect(latchQueue.awaitFirst(true)).toBe(true);
+    while (latchQueue.hasTickets) this.latches[latchQueue.next()].release();
+  }
+
+  endLastStage(): void {
+    this.access.latchQueue.awaitLastStage();
+    this.access.latchQueue.end();
   }
 
   /** Uses and ends all tickets, which must be served. */

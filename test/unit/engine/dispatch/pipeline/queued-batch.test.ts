@@ -9,12 +9,9 @@ import { heldByMe } from '../../../../../native-free-shm/sync/latch-watch.ts';
 import { CALLS_AFTER_SLOW } from '../../../../../src/engine/dispatch/account/command-timing.ts';
 import { withErrors } from '../../../../../src/engine/dispatch/publish/batch-effects.ts';
 import type { ReplyLedger } from '../../../../../src/engine/dispatch/publish/reply-ledger.ts';
-import { eventBitsOf } from '../../../../../src/engine/pubsub/key-event-records.ts';
 import {
   FIRST_WORKER,
   INTEREST,
-  NOTIFY,
-  PROCESS,
   SHARD,
   SHARD_F64,
   STATE,
@@ -517,33 +514,20 @@ describe('a sorted batch that stops early has run a prefix of the pipeline', () 
 
 describe('a batch keeps program order, and INFO counts why', () => {
   const ledger: ReplyLedger = { beginBatch() {}, use() {}, beforePublish() {}, add() {}, endBatch: () => null };
-  const OBSERVERS: [string, string, (pipelines: Pipelines) => unknown][] = [
-    ['under Raft', 'consensus', ({ server }) => (server.parts().executor.batch.ledger = ledger)],
-    ['with a replica', 'replication', ({ server }) => (server.access.process[PROCESS.notify] |= NOTIFY.stream)],
-    [
-      'with keyspace events',
-      'events',
-      ({ server }) => {
-        server.server.pushes.changes.eventBits = eventBitsOf('KA');
-        server.access.process[PROCESS.notify] |= NOTIFY.keyspaceEvents;
-      },
-    ],
-    [
-      'while a client tracks keys',
-      'tracking',
-      ({ server }) => server.runAs(server.connect(), 'CLIENT', 'TRACKING', 'ON', 'BCAST'),
-    ],
-  ];
 
-  test.each(OBSERVERS)('%s', (_, reason, observe) => {
-    const pipelines = new Pipelines({ shards: 2, replicates: true });
-    observe(pipelines);
+  test('under Raft', () => {
+    const pipelines = twoShards();
+    pipelines.server.parts().executor.batch.ledger = ledger;
     expect(pipelines.send(zigzag(4, 'INCR'))).toBe(integers(1, 1, 2, 2));
     expect(recordedShards(pipelines)).toEqual([0, 1, 0, 1]);
-    expect(pipelines.batchCounts()).toEqual({ [`in_order_${reason}`]: 1 });
+    expect(pipelines.batchCounts()).toEqual({ in_order_consensus: 1 });
   });
 
-  test.each(OBSERVERS)('%s, it publishes each command separately even within one shard', (_, _reason, observe) => {
+  test.each<[string, (pipelines: Pipelines) => unknown]>([
+    ['under Raft', ({ server }) => (server.parts().executor.batch.ledger = ledger)],
+    ['with a replica', (pipelines) => pipelines.readStream()],
+    ['with keyspace events', (pipelines) => pipelines.subscribeToEvents()],
+  ])('within one shard, where it publishes each command separately %s', (_, observe) => {
     const pipelines = new Pipelines({ shards: 2, replicates: true });
     observe(pipelines);
     using publish = vi.spyOn(pipelines.server.server.journals[0], 'publish');

@@ -2,9 +2,10 @@
  * Explores every interleaving of three threads that run the source code of Latch, LatchQueue, LatchPriority, Doorbell
  * and ReaderFlags. Each deadline may pass at any check, or never. The properties are:
  *
- *   mutual exclusion     a writer is alone under its latch (latch-observer.ts, like the next three)
+ *   mutual exclusion     a writer is alone under its latch (latch-observer.ts, like the next four)
  *   serializability      all latches agree on one order of the operations, so no thread sees a part of one
  *   FIFO order           that order is the order in which the tickets were taken, and the order of each thread
+ *   stream order         a change is appended before the changes that follow it, and before anybody else sees it
  *   priority             no operation that begins after a latch is wanted uses it before the thread with priority
  *   bounded overtaking   a closed queue issues no ticket, and stays closed until it is empty
  *   no lost wake-up      the unfinished threads never all sleep, on the futex or on their doorbells (state-space.ts)

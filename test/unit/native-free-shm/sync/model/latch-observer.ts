@@ -5,8 +5,10 @@
 import type { Memory } from './memories.ts';
 import type { Replay } from './replay.ts';
 
-type Mode = 'ticket' | 'exclusive' | 'shared' | 'flag';
+/** `deferring` is the use of a ticket by an operation with a last stage. */
+type Mode = 'ticket' | 'deferring' | 'exclusive' | 'shared' | 'flag';
 
+const THREADS = [0, 1, 2];
 const OPERATIONS_PER_THREAD = 2;
 const OPERATIONS = [0, 1, 2, 3, 4, 5];
 /** The set of latches for which a thread has priority. */
@@ -83,12 +85,29 @@ export class Observer {
     this.replay.perform({ name: `end the use of ${ids}`, isVisible: true, apply });
   }
 
+  /** The last stage: appends the output that the operation has deferred under these latches. */
+  append(ids: readonly number[]): void {
+    const self = 1 << this.thread;
+    const apply = (memory: Memory): number => {
+      if (memory.get(`appends after ${this.thread}`) !== 0) throw new Error('the stream is out of order');
+      const sets = [...ids.map((id) => `deferred ${id}`), ...THREADS.map((thread) => `appends after ${thread}`)];
+      for (const set of sets) memory.set(set, memory.get(set) & ~self);
+      return 0;
+    };
+    this.replay.perform({ name: 'append', isVisible: true, apply });
+  }
+
   private enter(memory: Memory, id: number, mode: Mode): void {
-    const writes = mode === 'ticket' || mode === 'exclusive';
+    const hasTicket = mode === 'ticket' || mode === 'deferring';
+    const writes = hasTicket || mode === 'exclusive';
     if (memory.get(writes ? `users ${id}` : `writers ${id}`) !== 0) throw new Error('no mutual exclusion');
     add(memory, `users ${id}`, 1 << this.thread);
     if (writes) add(memory, `writers ${id}`, 1 << this.thread);
-    if (mode !== 'ticket') add(memory, `without ticket ${id}`, 1 << this.thread);
+    if (!hasTicket) add(memory, `without ticket ${id}`, 1 << this.thread);
+    if (mode === 'deferring') {
+      add(memory, `appends after ${this.thread}`, memory.get(`deferred ${id}`));
+      add(memory, `deferred ${id}`, 1 << this.thread);
+    } else if (memory.get(`deferred ${id}`) !== 0) throw new Error('a change is visible before it is in the stream');
     if (!this.isRecorded) return;
     orderAfter(memory, this.operation, memory.get(writes ? `used ${id}` : `written ${id}`));
     add(memory, `used ${id}`, 1 << this.operation);

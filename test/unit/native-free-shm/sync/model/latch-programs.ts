@@ -16,6 +16,7 @@ import type { Observer } from './latch-observer.ts';
 
 type Kind =
   | 'sorted'
+  | 'staged'
   | 'together'
   | 'refused'
   | 'holder'
@@ -81,6 +82,16 @@ export class LatchThread {
     const { queue } = this;
     if (!this.take(ids, true) || !queue.awaitFirst()) return;
     for (let id = queue.next(); id !== NO_LATCH; id = queue.next()) this.useAndRelease([id], 'ticket');
+    queue.end();
+  }
+
+  /** A sorted batch with a last stage. */
+  staged(ids: number[]): void {
+    const { queue } = this;
+    if (!this.take(ids, true) || !queue.awaitFirst(true)) return;
+    for (let id = queue.next(); id !== NO_LATCH; id = queue.next()) this.useAndRelease([id], 'deferring');
+    queue.awaitLastStage();
+    this.observer.append(ids);
     queue.end();
   }
 
