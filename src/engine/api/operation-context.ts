@@ -19,6 +19,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import { NO_EPOCH } from '../../storage/journal/epochs.ts';
 import { type KeyEvent, LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
@@ -128,6 +129,8 @@ export class OperationContext implements RecordingOperation {
   nowMs = 0;
   /** The monotonic time of the current batch in ms, used to measure the age of unsynced records. */
   monotonicMs = 0;
+  /** The epoch that a batch has entered with its tickets (epochs.ts). With NO_EPOCH, each publication enters its own. */
+  epoch = NO_EPOCH;
   db = 0;
   args: Args;
   reply: ReplyWriter;

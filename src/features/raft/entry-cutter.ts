@@ -110,9 +110,9 @@ export class EntryCutter {
   private captureHeads(): void {
     const { i32 } = this.words[0];
     for (let tries = 1; ; tries++) {
-      const ended = Atomics.load(i32, GLOBAL.txEnded);
+      const ended = Atomics.load(i32, GLOBAL.epochLeft);
       this.readHeads();
-      if (!this.readHeads() && Atomics.load(i32, GLOBAL.txBegun) === ended) return;
+      if (!this.readHeads() && Atomics.load(i32, GLOBAL.epochEntered) === ended) return;
       if (tries % TRIES_PER_NAP === 0) this.control.nap();
     }
   }

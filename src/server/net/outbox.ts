@@ -167,8 +167,8 @@ export class Outbox {
   /** True if some staged range must be durable before it is sent. */
   private waitingStaged = false;
   /**
-   * Per shard, the journal position that must be written before the staged ranges are sent, used while another thread
-   * is writing that journal. -1 if it has not been determined yet.
+   * Per shard, the journal position that must be written before the staged ranges are sent, or -1 if it has not been
+   * determined yet.
    */
   private readonly drainTo: Float64Array;
   /** Connections with held outputs. */
@@ -428,36 +428,27 @@ export class Outbox {
   }
 
   /**
-   * Drains the journals that the staged outputs depend on. Returns the number of a shard whose journal is still being
-   * written by another thread. Returns -1 if all journals are written, or if the disk has failed, which `mayLeave`
-   * handles.
+   * Drains the journals that the staged outputs depend on. Returns the number of a shard whose records wait for another
+   * thread. Returns -1 if all journals are written, or if the disk has failed, which `mayLeave` handles.
    */
   private drain(): number {
-    let busy = -1;
-    if (this.drainsNeeded === 0) return busy;
-    for (let shard = 0; shard < this.drainNeeded.length; shard++) {
-      if (this.drainNeeded[shard] === 0) continue;
-      const journal = this.journals[shard];
-      if (this.isWritten(journal, shard) || (journal.isRefused() && this.durability.diskBroken())) {
-        this.drainNeeded[shard] = 0;
-        this.drainsNeeded--;
-      } else busy = shard;
+    if (this.drainsNeeded === 0) return -1;
+    const { drainNeeded, drainTo, journals } = this;
+    // All positions are fixed before the first write. Otherwise each shard could need another flush, for records that
+    // other workers have published meanwhile.
+    for (let shard = 0; shard < drainNeeded.length; shard++)
+      if (drainNeeded[shard] !== 0 && drainTo[shard] < 0) drainTo[shard] = journals[shard].head();
+    for (let shard = 0; shard < drainNeeded.length; shard++) {
+      if (drainNeeded[shard] === 0) continue;
+      const journal = journals[shard];
+      if (!journal.drain(drainTo[shard]) && !(journal.isRefused() && this.durability.diskBroken())) return shard;
+      drainNeeded[shard] = 0;
+      this.drainsNeeded--;
     }
-    return busy;
+    return -1;
   }
 
-  /**
-   * Tries to drain a journal, and returns true on success. Also returns true if another thread has written everything
-   * that the journal contained at the first attempt, because a busy journal might never become empty.
-   */
-  private isWritten(journal: Journal, shard: number): boolean {
-    if (this.drainTo[shard] >= 0 && journal.written() >= this.drainTo[shard]) return true;
-    if (journal.drain()) return true;
-    if (this.drainTo[shard] < 0) this.drainTo[shard] = journal.head();
-    return journal.written() >= this.drainTo[shard];
-  }
-
-  /** Schedules a flush for when the thread that is writing this shard's journal has finished. */
+  /** Schedules a flush for when the thread that this shard's records wait for has finished. */
   private flushAfter(shard: number): void {
     const free = this.journals[shard].whenDrainFree(this.deps.scheduler);
     if (free === null) return this.scheduleFlush();

@@ -7,7 +7,6 @@
  */
 
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import type { Files } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { Journal } from '../../storage/journal/journal.ts';
@@ -60,21 +59,23 @@ function journalChanges(
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, host.files));
   const files = new DiskWaits(memory, host.realClock).measuredFiles('admin', host.files);
+  let records = 0;
   for (const journal of journals) {
     if (!journal.enabled) continue;
     const writer = new LiveSink(journal, control, host.realClock.monotonicMs());
     dumpChanged(access.spaces[journal.shard], writer, before, after);
-    if (!writer.finish(files)) return false;
+    if (!writer.finish()) return false;
+    records += writer.records;
   }
-  return true;
+  return records === 0 || control.syncFiles(files);
 }
 
 /** Appends records to an open journal, and writes them to its file on this thread. The shard's latch must be held. */
 class LiveSink implements RecordSink {
   readonly journal: Journal;
+  records = 0;
   private readonly control: JournalControl;
   private readonly nowMs: number;
-  private records = 0;
   private failed = false;
 
   constructor(journal: Journal, control: JournalControl, nowMs: number) {
@@ -99,10 +100,9 @@ class LiveSink implements RecordSink {
     }
   }
 
-  /** Writes the remaining records and syncs the file. Returns false on a disk error. */
-  finish(files: Files): boolean {
-    if (this.records === 0) return true;
-    this.drain();
-    return !this.failed && this.control.syncFile(this.journal.shard, files);
+  /** Writes the remaining records. Returns false on a disk error. */
+  finish(): boolean {
+    if (this.records > 0) this.drain();
+    return !this.failed;
   }
 }

@@ -99,19 +99,25 @@ export class WorkerDurability implements Durability {
   }
 
   /**
-   * Writes the published records of all journals to their files, such as records from maintenance. Skips journals that
-   * another thread has locked.
+   * Writes the published records of all journals to their files, such as records from maintenance. Returns false if
+   * another thread is publishing or writing, or the disk has failed.
    */
-  drainAll(): void {
-    for (const journal of this.journals) if (journal.enabled && journal.undrained()) journal.drain();
+  drainAll(): boolean {
+    return this.drainToHeads(this.captureHeads());
   }
 
-  /** Works like `drainAll`, but blocks while another thread has the locks. Gives up if the disk is broken. */
+  /** Works like `drainAll`, but blocks while other threads are in the way. Gives up if the disk is broken. */
   drainAllBlocking(): void {
-    for (const journal of this.journals) {
-      if (!journal.enabled) continue;
-      const head = journal.head();
-      while (journal.written() < head && !journal.drain() && !this.diskBroken()) this.control.nap();
-    }
+    const heads = this.captureHeads();
+    while (!this.drainToHeads(heads) && !this.diskBroken()) this.control.nap();
+  }
+
+  /** Returns the head of each journal, or 0 if the journal has nothing to write. */
+  private captureHeads(): number[] {
+    return this.journals.map((journal) => (journal.enabled && journal.undrained() ? journal.head() : 0));
+  }
+
+  private drainToHeads(heads: readonly number[]): boolean {
+    return heads.every((head, shard) => head === 0 || this.journals[shard].drain(head));
   }
 }

@@ -4,9 +4,10 @@
  * docs/internals/formats.md.
  */
 import { crc32 } from 'node:zlib';
+import type { BatchLink } from '../journal/batch-header.ts';
 
 /** The version of the file format. Increment it whenever the meaning of any byte changes. */
-const FORMAT_VERSION = 2;
+const FORMAT_VERSION = 3;
 export const MAX_FILE_LINE_BYTES = 128;
 
 /** The first line of a journal file. */
@@ -52,10 +53,10 @@ const MARK_WORD = '#SKEIN-TX ';
 
 /**
  * Parses the mark lines at the start of `bytes`: one or more lines `#SKEIN-TX <start> <shard>:<end> …` with the same
- * `start`. Returns the flat list [shard, end, shard, end, …], or null if the lines are malformed.
+ * `start`. Returns their links, or null if the lines are malformed.
  */
-export function parseMarks(bytes: Buffer, start: number): number[] | null {
-  const parts: number[] = [];
+export function parseMarks(bytes: Buffer, start: number): BatchLink[] | null {
+  const links: BatchLink[] = [];
   let at = 0;
   while (bytes.toString('latin1', at, at + MARK_WORD.length) === MARK_WORD) {
     const end = bytes.indexOf('\r\n', at, 'latin1');
@@ -65,9 +66,9 @@ export function parseMarks(bytes: Buffer, start: number): number[] | null {
     for (const field of fields.slice(1)) {
       const match = /^(\d{1,4}):(\d{1,16})$/.exec(field);
       if (match === null) return null;
-      parts.push(Number(match[1]), Number(match[2]));
+      links.push({ shard: Number(match[1]), end: Number(match[2]) });
     }
     at = end + 2;
   }
-  return parts.length === 0 ? null : parts;
+  return links.length === 0 ? null : links;
 }

@@ -1,35 +1,56 @@
 /**
- * Computes the greatest consistent cut for recovery: the latest position in each shard such that every cross-shard
- * transaction is kept or dropped as a whole (rule "consistent cut"). The functions do no I/O.
+ * Computes the greatest consistent cut for recovery: the latest position in each shard such that no kept batch has a
+ * link to a batch that is missing or dropped (rule "consistent cut"). The functions do no I/O.
  */
 import { ADVICE_FOR_DIRECTORIES } from './damage.ts';
-import type { ScanResult } from './scan.ts';
+import type { LinkedRange, ScanResult } from './scan.ts';
 
 /** Thrown if the data set must not be loaded, because the cut would drop durable data. */
 export class LostDurableDataError extends Error {}
 
+/** Where the shards end. */
+export interface Cut {
+  positions: number[];
+  /** For each shard: its first batch that is dropped because of a link, or null. */
+  dropped: (LinkedRange | null)[];
+}
+
 /**
- * Returns the position at which each shard must be truncated. It iterates to a fixed point: if a kept part belongs to a
- * transaction that extends past another shard's cut, the shard is cut before that part. Since it cuts only where a
- * transaction forces it, the result is the greatest consistent cut.
+ * Returns where each shard must be truncated. It iterates to a fixed point: if a kept batch links to a position past
+ * another shard's cut, the shard is cut before that batch. Since it cuts only where a link forces it, the result is the
+ * greatest consistent cut. `split` returns the single batches of a range.
  */
-export function greatestCut(scans: readonly ScanResult[]): number[] {
-  const cut = scans.map((scan) => scan.end);
+export function greatestCut(
+  scans: readonly ScanResult[],
+  split: (scan: ScanResult, range: LinkedRange) => readonly LinkedRange[],
+): Cut {
+  const positions = scans.map((scan) => scan.end);
+  const dropped: Cut['dropped'] = scans.map(() => null);
+  // The ranges of each shard up to its cut. The last range has been replaced by its batches, so it is split only once.
+  const candidates = scans.map((scan) => scan.ranges);
   for (let changed = true; changed; ) {
     changed = false;
-    for (const { shard, parts } of scans) {
-      const straddling = parts.find(({ start, ends }) => start < cut[shard] && reachesBeyond(ends, cut));
-      if (straddling === undefined) continue;
-      cut[shard] = straddling.start;
+    for (const scan of scans) {
+      const { shard } = scan;
+      const isBroken = ({ start, required }: LinkedRange): boolean =>
+        start < positions[shard] && reachesBeyond(required, positions);
+      let index = candidates[shard].findIndex(isBroken);
+      if (index < 0) continue;
+      if (scan.ranges[index] === candidates[shard][index]) {
+        candidates[shard] = [...scan.ranges.slice(0, index), ...split(scan, scan.ranges[index])];
+        index = candidates[shard].findIndex(isBroken);
+      }
+      const batch = candidates[shard][index];
+      dropped[shard] = batch;
+      positions[shard] = batch.start;
       changed = true;
     }
   }
-  return cut;
+  return { positions, dropped };
 }
 
-function reachesBeyond(ends: readonly number[], cut: readonly number[]): boolean {
-  for (let i = 0; i < ends.length; i += 2) if (ends[i + 1] > cut[ends[i]]) return true;
-  return false;
+function reachesBeyond(required: readonly number[], positions: readonly number[]): boolean {
+  return required.some((end, shard) => end > positions[shard]);
 }
 
 /** Throws LostDurableDataError if the cut is before a durable position that a file records. */
@@ -43,7 +64,7 @@ export function checkSafe(scans: readonly ScanResult[], cut: readonly number[]):
     scan.required.forEach((end, other) => {
       if (end > cut[other])
         throw new LostDurableDataError(
-          `shard ${other} ends at position ${cut[other]}, but a transaction on stable storage ends at ${end}: ${lastPath(scans[other])}.${causeText(scans, cut, other)} ${ADVICE_FOR_DIRECTORIES}`,
+          `shard ${other} ends at position ${cut[other]}, but records on stable storage depend on position ${end}: ${lastPath(scans[other])}.${causeText(scans, cut, other)} ${ADVICE_FOR_DIRECTORIES}`,
         );
     });
   }
@@ -55,10 +76,9 @@ export function checkSafe(scans: readonly ScanResult[], cut: readonly number[]):
  */
 function causeText(scans: readonly ScanResult[], cut: readonly number[], shard: number): string {
   if (cut[shard] === scans[shard].end) return '';
-  const paths = new Set<string>();
-  for (const { ends } of scans.flatMap(({ parts }) => parts))
-    for (let i = 0; i < ends.length; i += 2) if (ends[i + 1] > scans[ends[i]].end) paths.add(lastPath(scans[ends[i]]));
-  return ` Parts of transactions are missing in ${[...paths].join(', ')}.`;
+  const ranges = scans.flatMap((scan) => scan.ranges);
+  const short = scans.filter(({ shard, end }) => ranges.some(({ required }) => required[shard] > end));
+  return ` Earlier records are missing in ${short.map(lastPath).join(', ')}.`;
 }
 
 function lastPath(scan: ScanResult): string {

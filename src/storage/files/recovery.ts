@@ -7,8 +7,8 @@
  *   0 commit log          restores bytes that the files lost in a power failure (commit-log-file.ts)
  *   1 scan, cut, checks   modifies nothing; if startup is aborted, the files are as after step 0
  *   2 truncate and sync   file by file, each shard's last file first. The removed bytes belong to no kept
- *                         transaction. The previous increment and the shard's directory are synced as well, because
- *                         an interrupted rewrite may not have synced them
+ *                         epoch. The previous increment and the shard's directory are synced as well, because an
+ *                         interrupted rewrite may not have synced them
  *   3 replay              by the caller (replay.ts), each shard on any thread
  *   4 append              only after step 2 has finished for all shards
  */
@@ -17,9 +17,9 @@ import type { JournalStart, Policy } from '../journal/journal-memory.ts';
 import { applyCommitLog, commitLogPath } from './commit-log-file.ts';
 import { DamageError } from './damage.ts';
 import { type DataSet, type DataSetLocation, readShardManifest, shardDirectory, shardFiles } from './data-set.ts';
-import { checkSafe, greatestCut } from './greatest-cut.ts';
+import { type Cut, checkSafe, greatestCut } from './greatest-cut.ts';
 import { beginIncrement, upgradeFileLine } from './journal-file.ts';
-import { type ScanResult, type ShardFile, scanShard } from './scan.ts';
+import { batchesOf, type ScanResult, type ShardFile, scanShard } from './scan.ts';
 
 export interface RecoveryOptions {
   /** The aof-load-truncated setting. If true, a torn tail is truncated; otherwise recovery throws TruncatedError. */
@@ -67,13 +67,13 @@ export function recoverShards(location: DataSetLocation, dataSet: DataSet, optio
  */
 export function filesToReplay(location: DataSetLocation, dataSet: DataSet): RecoveredShard['files'][] {
   const scans = scanAll(location, dataSet);
-  const cut = safeCut(scans);
-  return scans.map((scan, shard) => replayRanges(scan, cutPosition(scan, cut[shard])));
+  const cut = safeCut(location.files, scans);
+  return scans.map((scan) => replayRanges(scan, cutPosition(scan, cut)));
 }
 
-function safeCut(scans: readonly ScanResult[]): number[] {
-  const cut = greatestCut(scans);
-  checkSafe(scans, cut);
+function safeCut(files: Files, scans: readonly ScanResult[]): Cut {
+  const cut = greatestCut(scans, (scan, range) => batchesOf(files, scan, range));
+  checkSafe(scans, cut.positions);
   return cut;
 }
 
@@ -108,19 +108,19 @@ export function cutShards(
   scans: readonly ScanResult[],
   options: RecoveryOptions,
 ): RecoveredShard[] {
-  const cut = safeCut(scans);
-  const cutPositions = scans.map((scan) => cutPosition(scan, cut[scan.shard]));
+  const cut = safeCut(location.files, scans);
+  const cutPositions = scans.map((scan) => cutPosition(scan, cut));
   scans.forEach((scan, shard) => {
     const bytes = bytesCut(scan, cutPositions[shard]);
     if (bytes === 0) return;
-    const text = cutText(scan, cutPositions[shard], cut[shard]);
+    const text = cutText(scan, cutPositions[shard], cut.positions[shard]);
     if (!options.loadTruncated)
       throw new TruncatedError(
         `${text}: aof-load-truncated is no, so nothing was truncated. Set it to yes to discard these bytes and start`,
       );
     options.warn(text);
   });
-  return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut[shard], cutPositions[shard]));
+  return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut.positions[shard], cutPositions[shard]));
 }
 
 /** The location of a cut: at byte `end` of the file with index `file`, whose current size is `size`. */
@@ -130,17 +130,17 @@ interface CutPosition {
   size: number;
 }
 
-function cutPosition(scan: ScanResult, cut: number): CutPosition {
+function cutPosition(scan: ScanResult, cut: Cut): CutPosition {
   const size = (file: number): number => scan.fileBytes[file];
-  if (cut === scan.end) return { file: scan.endFile, end: scan.endOffset, size: size(scan.endFile) };
-  const part = scan.parts.find(({ start }) => start === cut);
-  if (part === undefined || part.file < scan.files.length - 2)
+  const batch = cut.dropped[scan.shard];
+  if (batch === null) return { file: scan.endFile, end: scan.endOffset, size: size(scan.endFile) };
+  if (batch.file < scan.files.length - 2)
     throw new DamageError(
       lastFile(scan).path,
       0,
-      `recovery would have to truncate the shard at position ${cut}, which is in an earlier file`,
+      `recovery would have to truncate the shard at position ${batch.start}, which is in an earlier file`,
     );
-  return { file: part.file, end: part.offset, size: size(part.file) };
+  return { file: batch.file, end: batch.offset, size: size(batch.file) };
 }
 
 /** Returns the number of bytes in a shard's files after the cut. */
@@ -154,7 +154,7 @@ function cutText(scan: ScanResult, { file, end, size }: CutPosition, position: n
   const why: string[] = [];
   if (scan.tornBytes > 0) why.push(`${scan.tornBytes} bytes are a torn write`);
   if (file === scan.endFile && end < scan.endOffset)
-    why.push(`${scan.endOffset - end} bytes follow a transaction that is incomplete in another shard`);
+    why.push(`${scan.endOffset - end} bytes depend on records that are missing in another shard`);
   if (file < last) why.push(`all ${scan.fileBytes[last]} bytes of ${scan.files[last].path} are dropped too`);
   return `${scan.files[file].path}: truncated from ${size} to ${end} bytes, position ${position} (${why.join(', ')})`;
 }

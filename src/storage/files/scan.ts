@@ -1,7 +1,7 @@
 /**
  * Verifies the journal files of a shard without interpreting any command. It determines whether the files are intact,
- * where they end, and which cross-shard transactions follow the last recorded durable position. The result depends only
- * on the file contents, so shards can be scanned in any order on any thread.
+ * where they end, and which other shards the batches depend on. The result depends only on the file
+ * contents, so shards can be scanned in any order on any thread.
  *
  * The position and checksum of every batch are verified. An invalid batch is one of:
  *   corruption  in any file but the last two, before a valid batch, or before a recorded durable position ⇒ DamageError
@@ -14,7 +14,7 @@
  *   its end or all its content. The last increment is then ignored.
  */
 import { crc32 } from 'node:zlib';
-import { type Files, OPEN } from '../../env/files.ts';
+import { type Files, OPEN, withFile } from '../../env/files.ts';
 import { runToEnd } from '../../env/pauses.ts';
 import { type BatchHeader, HEADER_WORD, headerCrc, MAX_HEADER_BYTES, parseHeader } from '../journal/batch-header.ts';
 import { MAX_FILE_LINE_BYTES, parseFileLine, parseMarks } from './aof-lines.ts';
@@ -24,6 +24,11 @@ import { checkRdbFile } from './rdb/rdb-check.ts';
 import { isRdbFile } from './rdb/rdb-file-reader.ts';
 
 const MARK_BYTES = 64 * 1024;
+/**
+ * Without syncs, any batch of a file may have to be dropped. The scan keeps one summary for this many batches, so that
+ * its memory stays a small fraction of the file's size.
+ */
+const BATCHES_PER_RANGE = 256;
 const SECTOR_BYTES = 512;
 const ZEROS = Buffer.alloc(SECTOR_BYTES);
 
@@ -32,16 +37,16 @@ export interface ShardFile {
   isBase: boolean;
 }
 
-/** A batch that contains parts of cross-shard transactions and is after the shard's recorded durable position. */
-export interface ScannedPart {
+/** Consecutive batches of one file, of which the first has links to other shards. */
+export interface LinkedRange {
+  /** The range covers the positions [start, end). */
   start: number;
-  /** The index of the file that contains the batch, and the batch's offset in that file. */
+  end: number;
+  /** The index of the file that contains the batches, and the first batch's offset in that file. */
   file: number;
   offset: number;
-  /**
-   * The positions that the journals must reach for the batch to be kept, as a flat list [shard, end, shard, end, …].
-   */
-  ends: number[];
+  /** For each shard, the position that it must reach for all batches of the range to be kept. */
+  required: number[];
 }
 
 /** The result of scanning one shard. Can be posted to another thread. */
@@ -55,10 +60,10 @@ export interface ScanResult {
   salt: number;
   /** The greatest durable position that the files record. */
   safe: number;
-  /** For each shard, the position that it must reach because a transaction before `safe` ends there. */
+  /** For each shard, the position that it must reach because a batch before `safe` links to it. */
   required: number[];
-  /** The transaction parts after `safe`, in ascending order. */
-  parts: ScannedPart[];
+  /** The batches with links that are not covered by `required`, in ascending order. */
+  ranges: LinkedRange[];
   /** The number of invalid bytes after `endOffset` in the file `endFile`. */
   tornBytes: number;
   /** The size of each file in bytes, or 0 for an RDB file. */
@@ -91,7 +96,7 @@ export function* scanSteps(
     salt: 0,
     safe: 0,
     required: new Array<number>(shards).fill(0),
-    parts: [],
+    ranges: [],
     tornBytes: 0,
     fileBytes: [],
     unbegun: false,
@@ -112,6 +117,37 @@ export function* scanSteps(
   return result;
 }
 
+/** Reads the headers of a range that `scanShard` has verified again, and returns each of its batches as a range. */
+export function batchesOf(files: Files, scan: ScanResult, range: LinkedRange): LinkedRange[] {
+  const { path } = scan.files[range.file];
+  return withFile(files, path, OPEN.read, (fd) => {
+    const window = new ByteWindow(files, fd);
+    const batches: LinkedRange[] = [];
+    for (let { start, offset } = range; start < range.end; ) {
+      const header = parseHeader(window.view(offset, MAX_HEADER_BYTES), 0, MAX_HEADER_BYTES);
+      const required = range.required.map(() => 0);
+      if (header === null || !addLinks(required, window, offset, header))
+        throw new DamageError(path, offset, 'the file was modified after it was verified');
+      batches.push({ start, end: header.end, file: range.file, offset, required });
+      start = header.end;
+      offset += header.lineBytes + header.bytes;
+    }
+    return batches;
+  });
+}
+
+/** Raises `required` to the links of the batch at `offset`. Returns false if a link is invalid. */
+function addLinks(required: number[], window: ByteWindow, offset: number, header: BatchHeader): boolean {
+  const { mark, bytes, lineBytes } = header;
+  const links =
+    mark < 0
+      ? header.links
+      : parseMarks(window.view(offset + lineBytes + mark, Math.min(MARK_BYTES, bytes - mark)), header.end - bytes);
+  if (links === null || links.some(({ shard }) => shard >= required.length)) return false;
+  for (const { shard, end } of links) required[shard] = Math.max(required[shard], end);
+  return true;
+}
+
 class FileScan {
   private readonly window: ByteWindow;
   private readonly file: ShardFile;
@@ -126,6 +162,8 @@ class FileScan {
   private position = 0;
   private offset = 0;
   private sealed = false;
+  /** How many more batches the last range of the result can take. */
+  private rangeSpace = 0;
 
   constructor(files: Files, fd: number, index: number, result: ScanResult, shards: number) {
     this.window = new ByteWindow(files, fd);
@@ -260,37 +298,40 @@ class FileScan {
     const dataOffset = this.offset + header.lineBytes;
     if (!this.file.isBase) {
       if (header.safe > result.safe) this.raiseSafe(header.safe);
-      if (header.link !== null || header.mark >= 0) this.takePart(dataOffset, header);
+      this.takeLinks(header);
     }
     this.sealed = header.bytes === 0 && header.safe === header.end;
     this.position = header.end;
     this.offset = dataOffset + header.bytes;
   }
 
-  private takePart(dataOffset: number, { link, mark, bytes }: BatchHeader): void {
-    const ends =
-      link === null
-        ? parseMarks(this.window.view(dataOffset + mark, Math.min(MARK_BYTES, bytes - mark)), this.position)
-        : [link.shard, link.end];
-    if (ends === null || ends.some((value, i) => (i & 1) === 0 && value >= this.shards))
+  /** Adds the batch to the last range, or begins a range if the batch has links. */
+  private takeLinks(header: BatchHeader): void {
+    const { ranges } = this.result;
+    if (this.rangeSpace === 0 || ranges.length === 0) {
+      if (header.links.length === 0 && header.mark < 0) return;
+      const required = new Array<number>(this.shards).fill(0);
+      ranges.push({ start: this.position, end: header.end, file: this.index, offset: this.offset, required });
+      this.rangeSpace = BATCHES_PER_RANGE;
+    }
+    const range = ranges[ranges.length - 1];
+    if (!addLinks(range.required, this.window, this.offset, header))
       throw this.damage('a batch has an invalid reference to another shard');
-    this.result.parts.push({ start: this.position, file: this.index, offset: this.offset, ends });
+    range.end = header.end;
+    this.rangeSpace--;
   }
 
   /**
-   * Advances `safe`, and folds the parts before it into `required`. Transactions before a durable position must be
-   * complete in every shard, so only their end positions are needed.
+   * Advances `safe`, and folds the ranges before it into `required`. Batches before a durable position are never
+   * dropped, so only their links are needed.
    */
   private raiseSafe(safe: number): void {
-    const { result } = this;
-    result.safe = safe;
+    const { ranges, required } = this.result;
+    this.result.safe = safe;
     let folded = 0;
-    while (folded < result.parts.length && result.parts[folded].start < safe) {
-      const { ends } = result.parts[folded++];
-      for (let i = 0; i < ends.length; i += 2)
-        result.required[ends[i]] = Math.max(result.required[ends[i]], ends[i + 1]);
-    }
-    if (folded > 0) result.parts.splice(0, folded);
+    for (; folded < ranges.length && ranges[folded].end <= safe; folded++)
+      for (const [shard, end] of ranges[folded].required.entries()) required[shard] = Math.max(required[shard], end);
+    if (folded > 0) ranges.splice(0, folded);
   }
 
   /** Returns true if the invalid batch at `offset` is the torn end of the last write. */

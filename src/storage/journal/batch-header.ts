@@ -2,25 +2,25 @@
  * The header line that precedes every batch of records in a journal file (docs/internals/formats.md). Redis ignores
  * lines that begin with #.
  *
- *   #SKEIN <shard> <end> <bytes> <safe> <link|-> <crc>\r\n
+ *   #SKEIN <shard> <end> <bytes> <safe> <links|-> <crc>\r\n
  *
  *   end     the position after the batch
  *   bytes   the number of record bytes that follow the line
  *   safe    the shard's durable position when the batch was written
- *   link    `<shard>:<end>` of the next batch of the same joint flush (joint-flush.ts), or `-` if written alone.
+ *   links   `<shard>:<end>` of one or two batches that this batch depends on (joint-flush.ts), separated by a comma.
  *           Format 1 had a number here, `mark`: the offset of the mark lines of one transaction
  *   crc     CRC-32 as 8 lower-case hex digits, seeded with the file's salt. It covers the line up to and including
  *           the space before this field, then the record bytes
  */
 
 import { crc32 } from 'node:zlib';
-import { COLON, CR, LF, MINUS, SPACE } from '../../resp/ascii.ts';
+import { COLON, COMMA, CR, LF, MINUS, SPACE } from '../../resp/ascii.ts';
 import { writeInteger } from '../../resp/numbers.ts';
 
 export const HEADER_WORD = '#SKEIN ';
 const WORD_BYTES = Buffer.from(HEADER_WORD, 'latin1');
 /**
- * An upper bound for a header's length: the keyword, two shard numbers, four 16-digit numbers, spaces and the checksum.
+ * An upper bound for a header's length: the keyword, 3 shard numbers, 5 numbers of 16 digits, spaces and the checksum.
  */
 export const MAX_HEADER_BYTES = 128;
 /** The length of the checksum field and the CRLF after it. */
@@ -40,6 +40,7 @@ export function writeHeaderFields(
   length: number,
   safe: number,
   link: BatchLink | null,
+  secondLink: BatchLink | null,
 ): number {
   for (let i = 0; i < WORD_BYTES.length; i++) bytes[i] = WORD_BYTES[i];
   let at = writeInteger(bytes, WORD_BYTES.length, shard);
@@ -49,15 +50,19 @@ export function writeHeaderFields(
   at = writeInteger(bytes, at + 1, length);
   bytes[at] = SPACE;
   at = writeInteger(bytes, at + 1, safe);
+  bytes[at++] = SPACE;
+  if (link !== null) at = writeLink(bytes, at, link);
+  if (link !== null && secondLink !== null) bytes[at++] = COMMA;
+  if (secondLink !== null) at = writeLink(bytes, at, secondLink);
+  if (link === null && secondLink === null) bytes[at++] = MINUS;
   bytes[at] = SPACE;
-  if (link === null) bytes[++at] = MINUS;
-  else {
-    at = writeInteger(bytes, at + 1, link.shard);
-    bytes[at] = COLON;
-    at = writeInteger(bytes, at + 1, link.end) - 1;
-  }
-  bytes[at + 1] = SPACE;
-  return at + 2;
+  return at + 1;
+}
+
+function writeLink(bytes: Buffer, at: number, { shard, end }: BatchLink): number {
+  const colon = writeInteger(bytes, at, shard);
+  bytes[colon] = COLON;
+  return writeInteger(bytes, colon + 1, end);
 }
 
 /** Writes a 32-bit number as 8 lower-case hexadecimal digits. Returns the index after the last digit. */
@@ -87,7 +92,7 @@ export interface BatchHeader {
   end: number;
   bytes: number;
   safe: number;
-  link: BatchLink | null;
+  links: BatchLink[];
   /** The offset of the mark lines of format 1, or -1 if there are none. */
   mark: number;
   crc: number;
@@ -100,7 +105,7 @@ export interface BatchHeader {
 }
 
 const HEADER_SHAPE =
-  /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (?:-|(\d{1,16})|(\d{1,4}):(\d{1,16})) ([0-9a-f]{8})\r\n/;
+  /^#SKEIN (\d{1,4}) (\d{1,16}) (\d{1,16}) (\d{1,16}) (?:-|(\d{1,16})|(\d{1,4}):(\d{1,16})(?:,(\d{1,4}):(\d{1,16}))?) ([0-9a-f]{8})\r\n/;
 
 /**
  * Parses the header at `start`. Returns null if it is malformed. Unless the file ends earlier, `bytes` must contain
@@ -109,15 +114,18 @@ const HEADER_SHAPE =
 export function parseHeader(bytes: Buffer, start: number, limit: number): BatchHeader | null {
   const match = HEADER_SHAPE.exec(bytes.toString('latin1', start, Math.min(limit, start + MAX_HEADER_BYTES)));
   if (match === null) return null;
-  for (let i = 1; i <= 7; i++) if (match[i]?.length > 1 && match[i][0] === '0') return null;
+  for (let i = 1; i <= 9; i++) if (match[i]?.length > 1 && match[i][0] === '0') return null;
+  const links: BatchLink[] = [];
+  for (let i = 6; i < 10 && match[i] !== undefined; i += 2)
+    links.push({ shard: Number(match[i]), end: Number(match[i + 1]) });
   const header = {
     shard: Number(match[1]),
     end: Number(match[2]),
     bytes: Number(match[3]),
     safe: Number(match[4]),
-    link: match[6] === undefined ? null : { shard: Number(match[6]), end: Number(match[7]) },
+    links,
     mark: Number(match[5] ?? -1),
-    crc: Number.parseInt(match[8], 16),
+    crc: Number.parseInt(match[10], 16),
     lineBytes: match[0].length,
     fieldsBytes: match[0].length - CRC_FIELD_BYTES,
   };

@@ -2,9 +2,9 @@
  * Appends batches of records to the file of one shard. Writing and committing are separate phases, so that a joint
  * flush can append to several files atomically.
  *
- *   tryLock ─► set `end` ─► write ─► commit, or rollBack ─► unlock
+ *   set `end` ─► write ─► commit, or rollBack          each step on any thread, while GLOBAL.flush is held
  *
- * Invariant 1: only the thread that holds the shard's `drain` lock writes to the file and advances `written`.
+ * Invariant 1: only one thread at a time writes to the file and advances `written`.
  * Invariant 2: the first `fileBytes` bytes of the file are complete batches, and every write starts right after them.
  */
 import { crc32 } from 'node:zlib';
@@ -19,7 +19,7 @@ import {
   writeHeaderCrc,
   writeHeaderFields,
 } from './batch-header.ts';
-import { GLOBAL, JOURNAL_STATE, type JournalMemory, type JournalWords, releaseWord } from './journal-memory.ts';
+import { GLOBAL, JOURNAL_STATE, type JournalMemory, type JournalWords } from './journal-memory.ts';
 
 /** Batches up to this size are copied into one buffer with their header, which is cheaper than a vectored write. */
 const SMALL_BATCH_BYTES = 16 * 1024;
@@ -37,13 +37,8 @@ const smallMemory = small.buffer;
 export class BatchWriter implements BatchLink {
   readonly shard: number;
   readonly words: JournalWords;
-  /** The next batch covers the positions [start, end). `tryLock` sets both to the written position. */
-  start = 0;
-  end = 0;
   private readonly chain: ChainReader;
   private readonly bell: Doorbell;
-  /** The size of the last batch in the file, with its header. */
-  private batchBytes = 0;
 
   constructor(memory: JournalMemory, words: JournalWords) {
     this.shard = memory.firstShard + words.shard;
@@ -57,47 +52,52 @@ export class BatchWriter implements BatchLink {
     return this.words.i32[this.words.writeError];
   }
 
-  /** Tries to acquire the shard's `drain` lock. Returns false if another thread holds it. */
-  tryLock(): boolean {
-    const { words } = this;
-    if (Atomics.compareExchange(words.i32, words.drain, 0, 1) !== 0) return false;
-    this.start = this.end = words.loadPosition(words.written);
-    return true;
+  /** The next batch covers the positions [start, end). */
+  get start(): number {
+    return this.words.loadPosition(this.words.written);
   }
 
-  unlock(): void {
-    releaseWord(this.words.i32, this.words.drain);
+  get end(): number {
+    return this.words.f64[this.words.batchEnd];
+  }
+
+  set end(position: number) {
+    this.words.f64[this.words.batchEnd] = position;
   }
 
   /**
-   * Writes the batch; see batch-header.ts for `link` and `safe`. Returns false if the file is closed, or if the write
-   * failed and was rolled back.
+   * Writes the batch; see batch-header.ts for the links and `safe`. Returns 0, or the system's error number if the
+   * write failed and was rolled back.
    */
-  write(files: Files, link: BatchLink | null, safe = this.words.loadPosition(this.words.synced)): boolean {
-    const { i32, f64, fd, fileBytes } = this.words;
-    if (i32[fd] < 0) return false;
-    const length = this.end - this.start;
-    const fieldsEnd = writeHeaderFields(small, this.shard, this.end, length, safe, link);
-    this.batchBytes = fieldsEnd + CRC_FIELD_BYTES + length;
+  write(
+    files: Files,
+    link: BatchLink | null,
+    secondLink: BatchLink | null,
+    safe = this.words.loadPosition(this.words.synced),
+  ): number {
+    const { i32, f64, fd, fileBytes, batchBytes } = this.words;
+    const { start, end } = this;
+    const fieldsEnd = writeHeaderFields(small, this.shard, end, end - start, safe, link, secondLink);
+    f64[batchBytes] = fieldsEnd + CRC_FIELD_BYTES + end - start;
     try {
-      if (length <= SMALL_BATCH_BYTES) this.writeCopy(files, i32[fd], f64[fileBytes], fieldsEnd);
-      else this.writeRanges(files, i32[fd], f64[fileBytes], fieldsEnd);
-      return true;
+      if (end - start <= SMALL_BATCH_BYTES) this.writeCopy(files, i32[fd], f64[fileBytes], start, fieldsEnd);
+      else this.writeRanges(files, i32[fd], f64[fileBytes], start, fieldsEnd);
+      return 0;
     } catch (error) {
       this.rollBack(files);
       Atomics.store(i32, GLOBAL.errno, errnoOf(error));
       Atomics.store(i32, GLOBAL.brokenShard, this.shard);
       this.reportFailure(errnoOf(error));
-      return false;
+      return errnoOf(error);
     }
   }
 
-  private writeCopy(files: Files, fd: number, fileBytes: number, fieldsEnd: number): void {
-    const { i32, salt } = this.words;
-    const bytes = this.batchBytes;
+  private writeCopy(files: Files, fd: number, fileBytes: number, start: number, fieldsEnd: number): void {
+    const { i32, f64, salt, batchBytes } = this.words;
+    const bytes = f64[batchBytes] | 0;
     // Temporarily moves the header fields directly in front of the records, so that one crc32 call covers both.
     small.copyWithin(CRC_FIELD_BYTES, 0, fieldsEnd);
-    this.chain.copyOut(this.start, this.end, small, fieldsEnd + CRC_FIELD_BYTES);
+    this.chain.copyOut(start, this.end, small, fieldsEnd + CRC_FIELD_BYTES);
     const crc = crc32(new Uint8Array(smallMemory, CRC_FIELD_BYTES, bytes - CRC_FIELD_BYTES), i32[salt] >>> 0);
     small.copyWithin(0, CRC_FIELD_BYTES, fieldsEnd + CRC_FIELD_BYTES);
     writeHeaderCrc(small, fieldsEnd, crc);
@@ -105,8 +105,8 @@ export class BatchWriter implements BatchLink {
     if (written < bytes) writeAllParts(files, fd, [small.subarray(written, bytes)], fileBytes + written);
   }
 
-  private writeRanges(files: Files, fd: number, offset: number, fieldsEnd: number): void {
-    const ranges = this.chain.ranges(this.start, this.end);
+  private writeRanges(files: Files, fd: number, offset: number, start: number, fieldsEnd: number): void {
+    const ranges = this.chain.ranges(start, this.end);
     let crc = headerCrc(small, 0, fieldsEnd, this.words.i32[this.words.salt]);
     for (const range of ranges) crc = crc32(range, crc);
     ranges.unshift(small.subarray(0, writeHeaderCrc(small, fieldsEnd, crc)));
@@ -121,7 +121,7 @@ export class BatchWriter implements BatchLink {
   /** Advances the written position past the batch, which allows the replies that wait for it to be sent. */
   commit(): void {
     const { words } = this;
-    words.f64[words.fileBytes] += this.batchBytes;
+    words.f64[words.fileBytes] += words.f64[words.batchBytes];
     words.f64[words.batches]++;
     words.storeWritten(this.end);
     // The error is cleared only if no later records are waiting. Those need another flush, and until then only the

@@ -123,7 +123,7 @@ export class DiskWaits {
     };
   }
 
-  /** Begins a write to a shard's file. Shards are written in parallel; the caller holds the shard's `drain` lock. */
+  /** Begins a write to a shard's file. Shards are written in parallel, but each by one thread at a time. */
   beginWrite(shard: JournalWords): void {
     this.i32[shard.writeStart] = this.timestamp();
   }

@@ -11,14 +11,15 @@
  * - the policy is `always`, or
  * - a second has passed, and the policy is `everysec` or a durability rule requires syncs, or
  * - a thread has requested it (requestSyncOf), or
- * - a cross-shard transaction has written to the shard since that sync, and any shard requires syncs.
+ * - a file that the round syncs may have links to those records (joint-flush.ts). With one policy for all shards, that
+ *   applies to every shard.
  *
  * Except in the once-per-second round, it syncs the commit log instead of these files, if there is a log and the new
  * bytes fit (commit-log.ts). A round that syncs files also syncs every file that has entries in the log.
  *
- * Invariant 1: the positions captured by a round never split a joint flush. A shard that is skipped has not taken part
- *              in a joint flush since its last sync. So after a power loss, recovery finds a cut that includes all
- *              durable positions (rule "consistent cut").
+ * Invariant 1: the positions captured by a round never split an epoch, and no synced batch depends on a shard that is
+ *              skipped. So after a power loss, recovery finds a cut that includes all durable positions
+ *              (rule "consistent cut").
  * Invariant 2: durable positions advance only after all syncs of the round have succeeded.
  * Invariant 3: after a failed fsync, no fsync is retried and no durable position advances
  *              (rule "a failed fsync is final").
@@ -47,6 +48,11 @@ const FAST_SYNC_MS = 1;
  */
 const SLOW_ROUND_MS = 500;
 const LOCK_POLL_MS = 0.05;
+/**
+ * A round waits this many naps for the threads that are publishing or writing. It then syncs what has been written,
+ * which includes every acknowledged record, so that one stalled thread does not delay that.
+ */
+const MAX_DRAIN_NAPS = 20;
 
 export interface GroupCommitDeps {
   memory: JournalMemory;
@@ -70,7 +76,7 @@ export class GroupCommit {
   private readonly lanes: SyncLanes;
   private readonly commitLog: CommitLog;
   private readonly heads: Float64Array;
-  /** The positions that the round makes durable. They are at or after `heads`. */
+  /** The positions that the round makes durable. They are before `heads` only if another thread has stalled. */
   private readonly cut: Float64Array;
   /** The size of each shard's file, read after `cut` was captured, so it includes all records before the cut. */
   private readonly ends: Float64Array;
@@ -170,15 +176,19 @@ export class GroupCommit {
     this.moveAges();
     this.takeRequests();
     for (const words of this.words) this.heads[words.shard] = words.loadHead();
-    for (let shard = 0; shard < this.journals.length; shard++) if (!this.drainToHead(shard)) return false;
+    if (!this.drainToHeads(all ? Number.POSITIVE_INFINITY : MAX_DRAIN_NAPS)) return false;
     this.control.captureWritten(this.cut);
+    this.repeatUnmetRequests();
     const dirty = this.dirtyShards(due, all);
     if (dirty.length === 0 && !due && !all) return true;
+    this.addLinkedShards(dirty);
     const isLogged = !due && !all && this.commitLog.append(dirty, this.ends, this.deps.clock.monotonicMs());
     // The commit log is rewound after a round that syncs files, so every shard that still depends on the log must be
     // synced in this round.
-    if (!isLogged)
+    if (!isLogged) {
       for (const words of this.words) if (isOnlyLogged(words) && !dirty.includes(words.shard)) dirty.push(words.shard);
+      this.addLinkedShards(dirty);
+    }
     if (!this.sync(dirty, isLogged ? [this.commitLog.fd] : undefined)) return false;
     if (!isLogged) this.commitLog.rewind();
     if (!isLogged && dirty.length > 1 && (!due || this.lastSyncMs() > SLOW_ROUND_MS)) this.lanes.request();
@@ -189,12 +199,32 @@ export class GroupCommit {
   /** Returns the shards that need a sync, and stores the current size of every file in `ends`. */
   private dirtyShards(due: boolean, all: boolean): number[] {
     const dirty: number[] = [];
-    const isAnySyncRequired = this.isAnySyncRequired();
     for (const { f64, fileBytes, shard } of this.words) {
       this.ends[shard] = f64[fileBytes];
-      if (this.needsSync(shard, due, all, isAnySyncRequired)) dirty.push(shard);
+      if (this.needsSync(shard, due, all)) dirty.push(shard);
     }
     return dirty;
+  }
+
+  /**
+   * Adds the shards that the unsynced batches of the `dirty` shards may have links to, directly or indirectly. A batch
+   * links only to batches of at least its own level (joint-flush.ts, Invariant 3).
+   */
+  private addLinkedShards(dirty: number[]): void {
+    let floor: number = POLICY.always + 1;
+    for (let i = 0; i < dirty.length; i++) {
+      const lowest = lowestUndurableLevel(this.words[dirty[i]], POLICY.no);
+      if (lowest >= floor) continue;
+      floor = lowest;
+      for (const words of this.words) {
+        const isLinked = this.hasNewRecords(words) && lowestUndurableLevel(words, floor) <= POLICY.always;
+        if (isLinked && !dirty.includes(words.shard)) dirty.push(words.shard);
+      }
+    }
+  }
+
+  private hasNewRecords(words: JournalWords): boolean {
+    return this.cut[words.shard] > words.loadPosition(words.durable) && words.i32[words.fd] >= 0;
   }
 
   /**
@@ -218,41 +248,46 @@ export class GroupCommit {
   }
 
   /**
-   * Writes all records before the captured head to the shard's file, or waits for the thread that is writing them.
-   * Returns false if a write failed.
+   * Writes all records before the captured heads to the files, or waits up to `maxNaps` for the threads that are
+   * publishing or writing. Returns false if a write failed.
    */
-  private drainToHead(shard: number): boolean {
-    const journal = this.journals[shard];
-    const words = this.words[shard];
-    while (journal.written() < this.heads[shard]) {
-      if (words.i32[words.fd] < 0) return true;
-      if (journal.drain()) continue;
-      if (words.i32[words.writeError] !== 0) return false;
-      this.control.nap();
+  private drainToHeads(maxNaps: number): boolean {
+    let naps = 0;
+    for (const { i32, fd, writeError, shard } of this.words) {
+      while (i32[fd] >= 0 && !this.journals[shard].drain(this.heads[shard])) {
+        if (i32[writeError] !== 0) return false;
+        if (++naps > maxNaps) return true;
+        this.control.nap();
+      }
     }
     return true;
   }
 
-  private isAnySyncRequired(): boolean {
-    if (this.i32[GLOBAL.rulesRequireSync] !== 0 || this.requested.includes(1)) return true;
-    for (const { i32, policy } of this.words) if (i32[policy] >= POLICY.everysec) return true;
-    return this.words.some(isOnlyLogged);
+  /** Passes the requests for records that have not been written yet on to the next round. */
+  private repeatUnmetRequests(): void {
+    for (const { i32, fd, shard } of this.words) {
+      if (this.requested[shard] === 0 || this.cut[shard] >= this.heads[shard] || i32[fd] < 0) continue;
+      this.control.requestSyncOf(shard);
+      this.control.requestSync();
+    }
   }
 
-  private needsSync(shard: number, due: boolean, all: boolean, isAnySyncRequired: boolean): boolean {
+  private needsSync(shard: number, due: boolean, all: boolean): boolean {
     const words = this.words[shard];
-    const syncedTo = words.loadPosition(words.durable);
-    if (this.cut[shard] <= syncedTo) {
-      // Clears the timestamp, because an earlier round has already made the records that it refers to durable.
-      words.f64[words.syncingSince] = 0;
+    if (!this.hasNewRecords(words)) {
+      // An earlier round has already made the records that the timestamp refers to durable.
+      this.clearAge(words);
       return false;
     }
-    if (words.i32[words.fd] < 0) return false;
     if (all || this.requested[shard] !== 0) return true;
     const policy = words.i32[words.policy];
     const inSeconds = policy === POLICY.everysec || this.i32[GLOBAL.rulesRequireSync] !== 0;
-    if (policy === POLICY.always || (inSeconds && due)) return true;
-    return isAnySyncRequired && words.f64[words.jointEnd] > syncedTo;
+    return policy === POLICY.always || (inSeconds && due);
+  }
+
+  /** Clears the timestamp of the oldest unsynced record, unless the round had to leave records unwritten. */
+  private clearAge({ f64, syncingSince, shard }: JournalWords): void {
+    if (this.cut[shard] >= this.heads[shard]) f64[syncingSince] = 0;
   }
 
   /**
@@ -293,7 +328,7 @@ export class GroupCommit {
 
   private publish(shard: number, isLogged: boolean): void {
     const words = this.words[shard];
-    words.f64[words.syncingSince] = 0;
+    this.clearAge(words);
     words.f64[words.durableBytes] = this.ends[shard];
     words.storePosition(words.durable, this.cut[shard]);
     if (!isLogged) words.storePosition(words.synced, this.cut[shard]);
@@ -310,6 +345,13 @@ export class GroupCommit {
   private statistic(word: number, add: number): void {
     this.f64[GLOBAL.statistics + word] += add;
   }
+}
+
+/** Returns the lowest level from `level` on with a batch that is not durable, or a level above POLICY.always. */
+function lowestUndurableLevel(words: JournalWords, level: number): number {
+  const durable = words.loadPosition(words.durable);
+  while (level <= POLICY.always && words.f64[words.levelEnd + level] <= durable) level++;
+  return level;
 }
 
 /** Returns true if some durable records of a shard are on stable storage only in the commit log. */

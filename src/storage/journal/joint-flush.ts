@@ -1,45 +1,58 @@
 /**
- * A *joint flush* writes one epoch of cross-shard transactions (transaction-epochs.ts). It writes one batch for each
- * shard that has parts of the epoch, regardless of the number of transactions. Other shards are not involved.
+ * A *joint flush* writes one epoch (epochs.ts): one batch to the file of each *member*, a shard with records of the
+ * epoch. All records reach their files this way. The thread that acquires GLOBAL.flush plans the batches. Every thread
+ * that needs a flush meanwhile writes some of them, and the thread that finishes last commits and releases the lock.
  *
- * Each batch has a *link* to the end of the next batch, and the last batch links to the first. Recovery drops a batch
- * whose link points to missing data, so it keeps either all batches of the cycle or none.
+ * A batch has *links* to the ends of other batches. Recovery drops a batch whose link points to missing data, and all
+ * later batches of its shard. The links form a *ring* through the members, so an epoch is kept or dropped as a whole.
+ * The ring's first member, the *anchor*, also links to the previous anchor, so recovery keeps a prefix of the epochs:
  *
- * Invariant 1: the batches contain all parts of the closed epoch and none of the open epoch, so their ends never split
- *              a transaction (rule "consistent cut").
+ *   epoch 7   shard 0 ─► shard 2 ─► shard 3 ─► (shard 0)
+ *                ▲
+ *   epoch 8   shard 1 ─► shard 4 ─► (shard 1)
+ *
+ * If the shards have different fsync policies, a power loss in a weaker shard must not cost data of a stronger one. The
+ * ring then has only the members with the strongest policy. The other members link to the anchor, which is written
+ * after them, so a killed process still leaves whole epochs. A transaction lowers the ring to its weakest shard.
+ *
+ * Invariant 1: the batches contain all records of the closed epoch and none of the open epoch, so their ends are a
+ *              prefix of the history (rule "consistent cut").
  * Invariant 2: no written position advances until all batches are in their files. After a failure the epoch stays
  *              closed, and the next attempt writes it again.
- * Invariant 3: a flush acquires its locks only with try-lock, first GLOBAL.flush and then `drain` of each member. It
- *              never waits.
+ * Invariant 3: each batch has a *level*, which is a policy, and links only to batches of at least that level. A group
+ *              commit finds the files that a sync depends on by their levels (`levelEnd`).
+ * Invariant 4: a flush never waits.
  */
 import { beginChange, endChange } from '../../../native-free-shm/sync/memory-order.ts';
+import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { Files } from '../../env/files.ts';
 import { BatchWriter } from './batch-writer.ts';
 import type { DiskWaits } from './disk-waits.ts';
-import { GLOBAL, type JournalMemory, JournalWords, NO_PART, releaseWord } from './journal-memory.ts';
-import { closeEpoch, retireEpoch, STILL_PUBLISHING } from './transaction-epochs.ts';
-
-/**
- * The JournalDrain that triggered a joint flush. Its shard is not necessarily a member of the flush, because it may
- * have parts only in the open epoch.
- */
-export interface FlushRequester {
-  readonly writer: BatchWriter;
-  readonly files: Files;
-  readonly waits: DiskWaits | null;
-  /** If the flush does not complete, this is set to the Int32 index of the lock that the requester should wait for. */
-  busyLock: number;
-}
+import { closeEpoch, retireEpoch, STILL_PUBLISHING, whenPublisherLeaves } from './epochs.ts';
+import {
+  FLUSH_MEMBERS_BYTE,
+  GLOBAL,
+  GLOBAL_F64,
+  type JournalMemory,
+  JournalWords,
+  NO_ANCHOR,
+  NO_RECORDS,
+  POLICY,
+  releaseWord,
+} from './journal-memory.ts';
 
 const flushes = new WeakMap<JournalMemory, JointFlush>();
 
-/** Runs joint flushes on one thread. */
+/** Takes part in joint flushes on one thread. Writes block the thread. Failures are recorded, not thrown. */
 export class JointFlush {
   private readonly i32: Int32Array;
+  private readonly f64: Float64Array;
   private readonly writers: readonly BatchWriter[];
-  /** The first `count` elements are the writers that the running flush has locked. */
-  private readonly members: BatchWriter[];
-  private count = 0;
+  /** The members of the running flush, in shared memory: the anchor, the rest of the ring, and the weaker members. */
+  private readonly members: Uint8Array;
+  /** The policy of each shard as `plan` has read it, because a policy can change at any time. */
+  private readonly policies: Uint8Array;
+  private readonly previousAnchor = { shard: 0, end: 0 };
 
   /**
    * Returns this thread's instance for `memory`. All journals of the thread share it, because it contains a writer for
@@ -51,81 +64,211 @@ export class JointFlush {
   }
 
   private constructor(memory: JournalMemory) {
-    this.i32 = new Int32Array(memory.control);
-    this.writers = Array.from(
-      { length: memory.shards },
-      (_, i) => new BatchWriter(memory, new JournalWords(memory, i)),
-    );
-    this.members = this.writers.slice();
+    const { control, shards } = memory;
+    this.i32 = new Int32Array(control);
+    this.f64 = new Float64Array(control);
+    this.writers = Array.from({ length: shards }, (_, i) => new BatchWriter(memory, new JournalWords(memory, i)));
+    this.members = new Uint8Array(control, FLUSH_MEMBERS_BYTE, shards);
+    this.policies = new Uint8Array(shards);
   }
 
   /**
-   * Writes the oldest unwritten epoch. Returns false if another thread holds a required lock or is still publishing, or
-   * if a write failed; a write error is then also recorded for the requester's shard. A previously failed write is
-   * attempted again only with `retry`.
+   * Writes the oldest unwritten epoch, or helps the thread that has begun to. Returns true if this thread has completed
+   * the epoch. Returns false if other threads are still publishing or writing, or if a write has failed. A failed write
+   * is attempted again only with `retry`.
    */
-  run(requester: FlushRequester, retry: boolean): boolean {
-    const { i32, members } = this;
-    requester.busyLock = GLOBAL.flush;
-    if (Atomics.compareExchange(i32, GLOBAL.flush, 0, 1) !== 0) return false;
-    const epoch = closeEpoch(i32);
-    const isWritten = epoch !== STILL_PUBLISHING && this.lockMembers(epoch, requester) && this.write(requester, retry);
-    if (isWritten) this.commit(epoch);
-    while (this.count > 0) members[--this.count].unlock();
+  run(files: Files, waits: DiskWaits | null, retry: boolean): boolean {
+    const { i32 } = this;
+    if (this.tryLock()) {
+      const epoch = closeEpoch(i32);
+      if (epoch === STILL_PUBLISHING || (!retry && this.refusesAfterFailure())) {
+        releaseWord(i32, GLOBAL.flush);
+        return false;
+      }
+      const sharedCount = this.plan(epoch);
+      if (sharedCount === 0) return this.finish(files, waits);
+      i32[GLOBAL.flushUnfinished] = sharedCount;
+      Atomics.store(i32, GLOBAL.flushUnclaimed, sharedCount);
+    }
+    for (let index = this.claim(); index >= 0; index = this.claim()) {
+      this.write(index, files, waits);
+      if (Atomics.sub(i32, GLOBAL.flushUnfinished, 1) === 1) return this.finish(files, waits);
+    }
+    return false;
+  }
+
+  /** Returns a promise that resolves when `run` may get further, or null if that is so already. */
+  whenFree(scheduler: Pick<Scheduler, 'waitAsync'>): Promise<unknown> | null {
+    const { i32 } = this;
+    if (!this.tryLock())
+      return Atomics.compareExchange(i32, GLOBAL.flush, 1, 2) === 0 ? null : scheduler.waitAsync(i32, GLOBAL.flush, 2);
+    const left = whenPublisherLeaves(i32, scheduler);
     releaseWord(i32, GLOBAL.flush);
+    return left;
+  }
+
+  /** Appends an empty batch with the durable position `safe` to one file. Returns false if that is not possible now. */
+  seal(shard: number, files: Files, safe: number): boolean {
+    if (!this.tryLock()) return false;
+    const writer = this.writers[shard];
+    writer.end = writer.start;
+    const isWritten = writer.errno === 0 && writer.write(files, null, null, safe) === 0;
+    if (isWritten) writer.commit();
+    releaseWord(this.i32, GLOBAL.flush);
     return isWritten;
   }
 
-  /** Locks the shards with parts of the epoch, and sets the ends of their batches. Returns false if a lock is busy. */
-  private lockMembers(epoch: number, requester: FlushRequester): boolean {
-    for (const writer of this.writers) {
-      const { words } = writer;
-      if (words.f64[words.firstPart + epoch] === NO_PART) continue;
-      if (!writer.tryLock()) {
-        requester.busyLock = words.drain;
-        return false;
-      }
-      this.members[this.count++] = writer;
-      // The head must be loaded before `firstPart`, because a publisher stores them in the opposite order.
-      const head = words.loadHead(writer.start);
-      const openPart = words.f64[words.firstPart + (epoch ^ 1)];
-      writer.end = openPart === NO_PART ? head : Math.min(head, openPart);
-    }
-    return true;
+  private tryLock(): boolean {
+    return Atomics.compareExchange(this.i32, GLOBAL.flush, 0, 1) === 0;
   }
 
-  /** Writes the batches of all members, or none. */
-  private write({ writer, files, waits }: FlushRequester, retry: boolean): boolean {
-    const { members, count } = this;
-    if (count === 0) return true;
-    waits?.beginWrite(members[0].words);
-    let done = 0;
-    for (; done < count; done++) {
-      const member = members[done];
-      if (member.errno !== 0 && !retry) break;
-      if (!member.write(files, members[(done + 1) % count])) break;
+  // ---- planning
+
+  /**
+   * Selects the members, and the ends of their batches. Returns the number of members that any thread may write, which
+   * are the last ones. `finish` writes the anchor if it is not among them.
+   */
+  private plan(epoch: number): number {
+    const { i32, members, policies } = this;
+    const level = this.ringLevel(epoch);
+    let ringCount = 0;
+    let count = 0;
+    let followsAnchor = i32[GLOBAL.anchorShard] === NO_ANCHOR || i32[GLOBAL.anchorLevel] < level;
+    for (const writer of this.writers) {
+      const { words } = writer;
+      if (!words.isMember(epoch)) continue;
+      const { f64, shard } = words;
+      // The head must be loaded before `firstRecord`, because a publisher stores them in the opposite order.
+      const head = words.loadHead();
+      const openRecord = f64[words.firstRecord + (epoch ^ 1)];
+      writer.end = openRecord === NO_RECORDS ? head : Math.min(head, openRecord);
+      f64[words.levelEnd + Math.min(policies[shard], level)] = writer.end;
+      members[count++] = shard;
+      if (policies[shard] < level) continue;
+      members[count - 1] = members[ringCount];
+      members[ringCount++] = shard;
+      // A batch depends on the earlier batches of its shard without a link.
+      if (shard === i32[GLOBAL.anchorShard]) followsAnchor = true;
     }
-    waits?.endWrite(members[0].words);
-    if (done === count) return true;
-    for (let i = 0; i < done; i++) members[i].rollBack(files);
-    if (members[done].errno !== 0) writer.reportFailure(members[done].errno);
-    return false;
+    i32[GLOBAL.flushEpoch] = epoch;
+    i32[GLOBAL.flushLevel] = level;
+    i32[GLOBAL.flushCount] = count;
+    i32[GLOBAL.flushRingCount] = ringCount;
+    i32[GLOBAL.flushLinksAnchor] = followsAnchor ? 0 : 1;
+    i32[GLOBAL.flushErrno] = 0;
+    return count > ringCount ? count - 1 : count;
+  }
+
+  /**
+   * Reads the policies, and returns the weakest policy that belongs to the ring. If all shards have the same policy,
+   * that is the lowest level, at which a batch may depend on any other.
+   */
+  private ringLevel(epoch: number): number {
+    const { policies } = this;
+    let isUniform = true;
+    let strongest: number = POLICY.no;
+    let weakestInTransaction: number = POLICY.always;
+    for (const { words } of this.writers) {
+      const policy = (policies[words.shard] = Math.max(words.i32[words.policy], POLICY.no));
+      if (policy !== policies[0]) isUniform = false;
+      if (!words.isMember(epoch)) continue;
+      strongest = Math.max(strongest, policy);
+      if (words.i32[words.hasTransaction + epoch] !== 0) weakestInTransaction = Math.min(weakestInTransaction, policy);
+    }
+    return isUniform ? POLICY.no : Math.min(strongest, weakestInTransaction);
+  }
+
+  // ---- writing
+
+  /** Returns the index of a member that this thread must write, or -1 if none is left. */
+  private claim(): number {
+    const { i32 } = this;
+    for (let unclaimed = Atomics.load(i32, GLOBAL.flushUnclaimed); unclaimed > 0; ) {
+      const seen = Atomics.compareExchange(i32, GLOBAL.flushUnclaimed, unclaimed, unclaimed - 1);
+      if (seen === unclaimed) return this.hasWeakerMembers ? unclaimed : unclaimed - 1;
+      unclaimed = seen;
+    }
+    return -1;
+  }
+
+  private get hasWeakerMembers(): boolean {
+    return this.i32[GLOBAL.flushCount] > this.i32[GLOBAL.flushRingCount];
+  }
+
+  /** Writes the batch of the member at `index`, unless another write of this flush has failed. */
+  private write(index: number, files: Files, waits: DiskWaits | null): void {
+    const { i32, members, writers, previousAnchor } = this;
+    if (i32[GLOBAL.flushErrno] !== 0) return;
+    const writer = writers[members[index]];
+    const next = index + 1 < i32[GLOBAL.flushRingCount] ? index + 1 : 0;
+    const linksAnchor = index === 0 && i32[GLOBAL.flushLinksAnchor] !== 0;
+    if (linksAnchor) {
+      previousAnchor.shard = writers[i32[GLOBAL.anchorShard]].shard;
+      previousAnchor.end = this.f64[GLOBAL_F64.anchorEnd];
+    }
+    waits?.beginWrite(writer.words);
+    const errno = writer.write(
+      files,
+      next === index ? null : writers[members[next]],
+      linksAnchor ? previousAnchor : null,
+    );
+    waits?.endWrite(writer.words);
+    if (errno !== 0) i32[GLOBAL.flushErrno] = errno;
+  }
+
+  /** Commits or rolls back all batches, and releases the lock. Returns true if the epoch has been written. */
+  private finish(files: Files, waits: DiskWaits | null): boolean {
+    const { i32 } = this;
+    if (this.hasWeakerMembers) this.write(0, files, waits);
+    const errno = i32[GLOBAL.flushErrno];
+    if (errno === 0) this.commit();
+    else {
+      for (let i = 0; i < i32[GLOBAL.flushCount]; i++) this.writers[this.members[i]].rollBack(files);
+      this.refuse(errno);
+    }
+    releaseWord(i32, GLOBAL.flush);
+    return errno === 0;
   }
 
   /**
    * Advances the written positions of all members inside a seqlock, so that JournalControl.captureWritten sees all of
    * the updates or none.
    */
-  private commit(epoch: number): void {
-    beginChange(this.i32, GLOBAL.flushVersion);
-    for (let i = 0; i < this.count; i++) {
-      const member = this.members[i];
-      const { f64, firstPart, jointEnd } = member.words;
-      f64[firstPart + epoch] = NO_PART;
-      f64[jointEnd] = member.end;
-      member.commit();
+  private commit(): void {
+    const { i32, f64, members, writers } = this;
+    const epoch = i32[GLOBAL.flushEpoch];
+    const count = i32[GLOBAL.flushCount];
+    beginChange(i32, GLOBAL.flushVersion);
+    for (let i = 0; i < count; i++) {
+      const writer = writers[members[i]];
+      f64[writer.words.firstRecord + epoch] = NO_RECORDS;
+      i32[writer.words.hasTransaction + epoch] = 0;
+      writer.commit();
     }
-    endChange(this.i32, GLOBAL.flushVersion);
-    retireEpoch(this.i32);
+    endChange(i32, GLOBAL.flushVersion);
+    if (count > 0) {
+      i32[GLOBAL.anchorShard] = members[0];
+      i32[GLOBAL.anchorLevel] = i32[GLOBAL.flushLevel];
+      f64[GLOBAL_F64.anchorEnd] = writers[members[0]].end;
+    }
+    retireEpoch(i32);
+  }
+
+  // ---- failures
+
+  /** Returns true if a write has failed, and the journal thread has not repeated it yet. */
+  private refusesAfterFailure(): boolean {
+    for (const { errno } of this.writers) {
+      if (errno === 0) continue;
+      this.refuse(errno);
+      return true;
+    }
+    return false;
+  }
+
+  /** Records the error for every shard with unwritten records, because none may be written before the failed ones. */
+  private refuse(errno: number): void {
+    for (const writer of this.writers)
+      if (writer.words.isMember(0) || writer.words.isMember(1)) writer.reportFailure(errno);
   }
 }

@@ -124,8 +124,8 @@ export class JournalControl {
       }
     }
     let closed = false;
-    exclusively(this.words, () => {
-      if (this.state !== 0 || !this.words.every((words, shard) => this.syncNow(words, shard, files))) return;
+    exclusively(this.i32, () => {
+      if (!this.syncFiles(files)) return;
       for (const words of this.words) closeJournal(words, files);
       Atomics.store(this.i32, GLOBAL.commitLog, -1);
       closed = true;
@@ -210,7 +210,7 @@ export class JournalControl {
 
   /**
    * Completes the rotation started by rotateJournals, and allows group commits again. Everything before `heads` must be
-   * on stable storage. The heads never split a transaction, and become the durable positions. Pass null if a sync
+   * on stable storage. The heads are a consistent cut, and become the durable positions. Pass null if a sync
    * failed and has been reported.
    */
   endRotation(heads: readonly number[] | null): void {
@@ -224,11 +224,11 @@ export class JournalControl {
   }
 
   /**
-   * Syncs the file of a shard, without advancing its durable position. The caller must hold the shard's latch. Returns
-   * false on a disk error, and records a failed fsync in `state`.
+   * Syncs all files, without advancing their durable positions. The caller must hold all latches. Returns false on a
+   * disk error, and records a failed fsync in `state`.
    */
-  syncFile(shard: number, files: Files): boolean {
-    return this.state === 0 && this.syncNow(this.words[shard], shard, files);
+  syncFiles(files: Files): boolean {
+    return this.state === 0 && this.words.every((words, shard) => this.syncNow(words, shard, files));
   }
 
   private syncNow(words: JournalWords, shard: number, files: Files): boolean {
@@ -318,7 +318,7 @@ export class JournalControl {
   }
 
   /**
-   * Reads a consistent set of written positions, one that splits no transaction, into `positions`. Retries while a
+   * Reads a consistent set of written positions, one that splits no epoch, into `positions`. Retries while a
    * joint flush is updating them, which takes microseconds unless that thread has been descheduled.
    */
   captureWritten(positions: Float64Array): void {

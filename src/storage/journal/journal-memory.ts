@@ -18,8 +18,8 @@
  *              commit log. All four positions only increase while the journal is open.
  * Invariant 2: all four positions are operation boundaries, so no reader sees an incomplete record or operation.
  * Invariant 3: the blocks of [written, head) are neither reused nor changed.
- * Invariant 4: the words of the appender and of the chain are used only under the shard's latch, except headLow and
- *              firstPart.
+ * Invariant 4: the words of the appender and of the chain are used only under the shard's latch, except headLow,
+ *              firstRecord and hasTransaction.
  * Invariant 5: head − written is less than 2^32, so the low 32 bits of the head (headLow) are enough for readers.
  */
 
@@ -38,21 +38,36 @@ const DATA_OFFSET = 1024;
 /** Int32 words of the global area. */
 export const GLOBAL = {
   /**
-   * Counters of the cross-shard transactions whose publication has begun and ended. `txEnded` has one word for each of
-   * the two epochs (transaction-epochs.ts). With a durability provider, epoch 0 is never closed, and equal counters
-   * mean that no transaction is partly published.
+   * Counters of the operations that have entered and left an epoch (epochs.ts). `epochLeft` has one word for each of the
+   * two epochs. With a durability provider, only cross-shard transactions enter, and epoch 0 is never closed, so equal
+   * counters mean that no transaction is partly published.
    */
-  txBegun: 0,
-  txEnded: 1,
+  epochEntered: 0,
+  epochLeft: 1,
   /**
-   * The lock for joint flushes. It has the same values as a shard's `drain` lock, and protects the next three words.
+   * The lock for writing files: 0 if free, 1 if held, 2 if held while a thread waits. It protects the words up to
+   * `flushErrno`, the members of the flush, and the shards' words for their files.
    */
   flush: 16,
-  /** 1 while a closed epoch has not been written. `closedTxBegun` is the final value of `txBegun` in that epoch. */
+  /** 1 while a closed epoch has not been written. `closedEntered` is the final value of `epochEntered` in that epoch. */
   hasClosedEpoch: 17,
-  closedTxBegun: 18,
+  closedEntered: 18,
   /** A seqlock counter that is odd while a joint flush updates the written positions. */
   flushVersion: 19,
+  /** The shard and the level of the last written anchor (joint-flush.ts), or NO_ANCHOR. Its end is in GLOBAL_F64. */
+  anchorShard: 20,
+  anchorLevel: 21,
+  /** The plan of the running flush. `flushLinksAnchor` is 1 if its anchor must link to the previous one. */
+  flushEpoch: 24,
+  flushLevel: 25,
+  flushCount: 26,
+  flushRingCount: 27,
+  flushLinksAnchor: 28,
+  /** The numbers of batches that no thread has begun to write, and that have not been written yet. */
+  flushUnclaimed: 29,
+  flushUnfinished: 30,
+  /** The system's error number if a write of the running flush has failed, or 0. */
+  flushErrno: 31,
   /** Bits of JOURNAL_STATE: the disk errors because of which writes are rejected. */
   state: 32,
   /** The system's error number for `state`, and the shard in which it occurred. */
@@ -100,7 +115,9 @@ export const GLOBAL = {
   diskWaits: 768,
 } as const;
 /** Float64 words of the global area. */
-export const GLOBAL_F64 = { commitLogEnd: 104 } as const;
+export const GLOBAL_F64 = { anchorEnd: 11, commitLogEnd: 104 } as const;
+/** The byte offset of the members of the running flush in the global area, one byte for each of up to 256 shards. */
+export const FLUSH_MEMBERS_BYTE = 512;
 export const LANE_WORDS = 32;
 const MAX_LANES = 16;
 
@@ -142,19 +159,19 @@ const SHARD_BYTE = {
   head: 8,
   unsyncedSince: 16,
   generation: 28,
-  // For each of the two epochs, the position of its first transaction part in this shard, or NO_PART. The joint flush
-  // that writes the epoch resets the word.
-  firstPart: 32,
+  // For each of the two epochs: the position of its first record in this shard, or NO_RECORDS, and 1 if one of its
+  // records belongs to a cross-shard transaction. The joint flush that writes the epoch resets the words.
+  firstRecord: 32,
+  hasTransaction: 48,
   // Used by the block chain, under the latch.
   floorBlock: 64,
   topBlock: 72,
-  // Used by the thread that writes the file. `drain` is its lock: 0 free, 1 held, 2 held with a waiting thread.
-  drain: 128,
+  // Used by joint flushes.
   writtenLow: 132,
   written: 136,
   fileBytes: 144,
-  // The end of the last batch that a joint flush has written.
-  jointEnd: 152,
+  // The end position of the batch that is being written.
+  batchEnd: 152,
   batches: 160,
   fd: 168,
   salt: 172,
@@ -171,10 +188,15 @@ const SHARD_BYTE = {
   policy: 256,
   // 1 if the next group commit must sync this shard, even with the policy `everysec` or `no`.
   syncRequested: 320,
+  // Used by joint flushes: the size of the batch that is being written, with its header, and for each POLICY the end of
+  // the last batch of that level.
+  batchBytes: 384,
+  levelEnd: 392,
 } as const;
 
-/** The value of `firstPart` if the epoch has no unwritten part in the shard. */
-export const NO_PART = -1;
+/** The value of `firstRecord` if the epoch has no unwritten record in the shard. */
+export const NO_RECORDS = -1;
+export const NO_ANCHOR = -1;
 
 export interface JournalMemory {
   control: SharedArrayBuffer;
@@ -259,7 +281,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
   for (let shard = 0; shard < shards; shard++) {
     const words = new JournalWords(memory, shard);
     words.i32[words.fd] = -1;
-    words.f64.fill(NO_PART, words.firstPart, words.firstPart + 2);
+    words.f64.fill(NO_RECORDS, words.firstRecord, words.firstRecord + 2);
     initChain(words);
     if (hasDurabilityProvider)
       setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
@@ -285,7 +307,7 @@ export class JournalWords implements ChainWords {
   readonly headLow: number;
   readonly db: number;
   readonly generation: number;
-  readonly drain: number;
+  readonly hasTransaction: number;
   readonly writtenLow: number;
   readonly fd: number;
   readonly salt: number;
@@ -305,8 +327,10 @@ export class JournalWords implements ChainWords {
   readonly durableBytes: number;
   readonly syncs: number;
   readonly syncMs: number;
-  readonly firstPart: number;
-  readonly jointEnd: number;
+  readonly firstRecord: number;
+  readonly batchEnd: number;
+  readonly batchBytes: number;
+  readonly levelEnd: number;
   // BigInt64
   readonly written: number;
   readonly durable: number;
@@ -324,7 +348,7 @@ export class JournalWords implements ChainWords {
     this.headLow = word(SHARD_BYTE.headLow);
     this.db = word(SHARD_BYTE.db);
     this.generation = word(SHARD_BYTE.generation);
-    this.drain = word(SHARD_BYTE.drain);
+    this.hasTransaction = word(SHARD_BYTE.hasTransaction);
     this.writtenLow = word(SHARD_BYTE.writtenLow);
     this.fd = word(SHARD_BYTE.fd);
     this.salt = word(SHARD_BYTE.salt);
@@ -343,9 +367,11 @@ export class JournalWords implements ChainWords {
     this.durableBytes = long(SHARD_BYTE.durableBytes);
     this.syncs = long(SHARD_BYTE.syncs);
     this.syncMs = long(SHARD_BYTE.syncMs);
-    this.firstPart = long(SHARD_BYTE.firstPart);
+    this.firstRecord = long(SHARD_BYTE.firstRecord);
     this.written = long(SHARD_BYTE.written);
-    this.jointEnd = long(SHARD_BYTE.jointEnd);
+    this.batchEnd = long(SHARD_BYTE.batchEnd);
+    this.batchBytes = long(SHARD_BYTE.batchBytes);
+    this.levelEnd = long(SHARD_BYTE.levelEnd);
     this.durable = long(SHARD_BYTE.durable);
     this.synced = long(SHARD_BYTE.synced);
   }
@@ -364,9 +390,9 @@ export class JournalWords implements ChainWords {
     return since === 0 ? 0 : nowMs - since;
   }
 
-  /** Returns true if the journal contains unwritten parts of cross-shard transactions. */
-  hasParts(): boolean {
-    return this.f64[this.firstPart] !== NO_PART || this.f64[this.firstPart + 1] !== NO_PART;
+  /** Returns true if the joint flush of `epoch` must write to this shard's file. */
+  isMember(epoch: number): boolean {
+    return this.f64[this.firstRecord + epoch] !== NO_RECORDS && this.i32[this.fd] >= 0;
   }
 
   /** Advances the written, durable or synced position. Only one thread at a time may advance each of them. */
@@ -428,12 +454,11 @@ export interface JournalStart {
 }
 
 /**
- * Runs `change` while holding the group commit lock, the joint flush lock and the `drain` locks of these shards. Blocks
- * until it has acquired them, at most for the duration of an fsync.
+ * Runs `change` while holding the group commit lock and the joint flush lock. Blocks until it has acquired them, at
+ * most for the duration of an fsync. `i32` is the array that GLOBAL indexes.
  */
-export function exclusively(shards: readonly JournalWords[], change: () => void): void {
-  const { i32 } = shards[0];
-  const words = [GLOBAL.round, GLOBAL.flush, ...shards.map(({ drain }) => drain)];
+export function exclusively(i32: Int32Array, change: () => void): void {
+  const words = [GLOBAL.round, GLOBAL.flush];
   for (const word of words)
     while (Atomics.compareExchange(i32, word, 0, 1) !== 0) {
       Atomics.wait(i32, GLOBAL.napping, 0, 0.05);
@@ -445,9 +470,7 @@ export function exclusively(shards: readonly JournalWords[], change: () => void)
   }
 }
 
-/**
- * Releases a shard's `drain` lock or a lock in GLOBAL, and wakes the threads waiting for it (Journal.whenDrainFree).
- */
+/** Releases a lock in GLOBAL, and wakes the threads waiting for it (Journal.whenDrainFree). */
 export function releaseWord(i32: Int32Array, word: number): void {
   if (Atomics.exchange(i32, word, 0) === 2) Atomics.notify(i32, word);
 }
@@ -459,16 +482,16 @@ export function releaseWord(i32: Int32Array, word: number): void {
  */
 export function openJournal(memory: JournalMemory, shard: number, start: JournalStart): void {
   const words = new JournalWords(memory, shard);
-  exclusively([words], () => setStart(memory, words, start));
+  exclusively(words.i32, () => setStart(memory, words, start));
 }
 
 /**
  * Works like `openJournal` for all shards atomically, and discards their unwritten records. If the shards were reopened
- * one by one, a joint flush in between could write some parts of a transaction whose other parts were discarded.
+ * one by one, a joint flush in between could write some records of an epoch whose other records were discarded.
  */
 export function reopenJournals(memory: JournalMemory, starts: readonly JournalStart[]): void {
   const shards = starts.map((_, shard) => new JournalWords(memory, shard));
-  exclusively(shards, () => {
+  exclusively(shards[0].i32, () => {
     for (const words of shards) setStart(memory, words, starts[words.shard]);
   });
 }
@@ -488,8 +511,10 @@ function setStart(memory: JournalMemory, words: JournalWords, start: JournalStar
   // Stops using the commit log, because the new file may be in another directory.
   Atomics.store(i32, GLOBAL.commitLog, 0);
   i32[words.policy] = start.policy;
-  f64[words.firstPart] = f64[words.firstPart + 1] = NO_PART;
-  f64[words.jointEnd] = 0;
+  f64.fill(NO_RECORDS, words.firstRecord, words.firstRecord + 2);
+  i32.fill(0, words.hasTransaction, words.hasTransaction + 2);
+  f64.fill(0, words.levelEnd, words.levelEnd + POLICY_NAMES.length);
+  i32[GLOBAL.anchorShard] = NO_ANCHOR;
   words.resetDurable(start.position);
   Atomics.store(words.i64, words.written, BigInt(start.position));
   Atomics.store(i32, words.writtenLow, start.position | 0);

@@ -10,24 +10,27 @@
  * Invariant 1: begin, append and publish neither wait nor run out of pages (rule "nothing fails under a latch").
  * Invariant 2: publish stores the low word of the head with Atomics.store after all bytes of the records. Readers load
  *              it atomically (JournalWords.loadHead) and see every byte before the head.
- * Invariant 3: the records of a cross-shard transaction in one shard are a *part*. All parts are published in one
- *              epoch, and `firstPart` is stored before the head. So a thread that has loaded a head can determine
- *              whether there are parts before it (rule "consistent cut").
+ * Invariant 3: all records of an operation are published in one epoch (epochs.ts), and `firstRecord` is stored before
+ *              the head. So a thread that has loaded a head can determine the epoch of every record before it
+ *              (rule "consistent cut").
  * Invariant 4: after a publication, `unsyncedSince` stays non-zero until a group commit reads the heads. The group
  *              commit clears the word *before* it reads the heads; publish reads the word *after* it has stored the
  *              head. So at least one of the two sees the other's update.
+ * Invariant 5: everything before the written position survives a kill of the process, because it is in the page cache,
+ *              as are the records of all earlier operations in all shards.
  */
 
+import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { errnoText, type Files } from '../../env/files.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { ChangeTable } from './change-table.ts';
 import type { DiskWaits } from './disk-waits.ts';
-import { JournalDrain } from './journal-drain.ts';
-import { type JournalMemory, JournalWords, NO_PART, POLICY, type Policy } from './journal-memory.ts';
+import { enterEpoch, leaveEpoch, NO_EPOCH, openEpoch } from './epochs.ts';
+import { JointFlush } from './joint-flush.ts';
+import { GLOBAL, type JournalMemory, JournalWords, NO_RECORDS, POLICY, type Policy } from './journal-memory.ts';
 import { RecordLog } from './record-log.ts';
-import { enterEpoch, leaveEpoch } from './transaction-epochs.ts';
 
 /**
  * The fraction of the chain that a transaction may reserve. The rest is headroom for records that turn out longer than
@@ -65,7 +68,10 @@ export class Journal extends RecordLog {
   /** The size of the chain in bytes. */
   private readonly capacityBytes: number;
   private readonly backlogBytes: number;
-  private readonly drainer: JournalDrain;
+  private readonly flush: JointFlush;
+  private readonly files: Files;
+  private readonly waits: DiskWaits | null;
+  private readonly bell: Doorbell;
   private generation = -1;
   /** The monotonic time of the operation whose records are appended. */
   private nowMs = 0;
@@ -87,7 +93,10 @@ export class Journal extends RecordLog {
     this.f64 = words.f64;
     this.capacityBytes = memory.blocks * memory.blockBytes;
     this.backlogBytes = memory.backlogBytes;
-    this.drainer = new JournalDrain(memory, words, files, waits);
+    this.flush = JointFlush.of(memory);
+    this.files = files;
+    this.waits = waits;
+    this.bell = new Doorbell(words.i32, GLOBAL.bell);
   }
 
   protected override keptFrom(): number {
@@ -140,14 +149,27 @@ export class Journal extends RecordLog {
     return this.f64[this.words.head];
   }
 
-  /** Makes all appended records visible at once. */
+  /** Makes all appended records visible at once, as an operation that has no records in other shards. */
   publish(): void {
+    if (this.hasDurabilityProvider) return this.publishPart(NO_EPOCH, false);
+    const epoch = enterEpoch(this.i32);
+    this.publishPart(epoch, false);
+    leaveEpoch(this.i32, epoch);
+  }
+
+  /** Works like `publish` for an operation that has entered `epoch`. See `publishTransaction`. */
+  publishPart(epoch: number, isCrossShard: boolean): void {
     this.endRecords();
     if (this.hasDurabilityProvider && this.db !== 0) this.select(0);
     const { f64, i32, words } = this;
     const head = this.end();
     if (ASSERTS_LATCHES) this.assertSoleAppender(head);
     if (head === f64[words.head]) return;
+    if (epoch !== NO_EPOCH) {
+      if (ASSERTS_LATCHES) this.assertEpochOrder(epoch);
+      if (f64[words.firstRecord + epoch] === NO_RECORDS) f64[words.firstRecord + epoch] = f64[words.head];
+      if (isCrossShard) i32[words.hasTransaction + epoch] = 1;
+    }
     f64[words.head] = head;
     i32[words.db] = this.db;
     Atomics.store(i32, words.headLow, head | 0);
@@ -160,6 +182,14 @@ export class Journal extends RecordLog {
     if (this.latchedHead() !== this.stagedAfter || head < this.stagedAfter)
       throw new Error(`Journal invariant violated: records of shard ${this.shard} were appended without its latch`);
     this.stagedAfter = head;
+  }
+
+  /** Asserts that no record of the closed epoch follows a record of the open epoch. */
+  private assertEpochOrder(epoch: number): void {
+    if (openEpoch(this.i32) !== epoch && this.words.isMember(epoch ^ 1))
+      throw new Error(
+        `Journal invariant violated: records of shard ${this.shard} are not in the order of their epochs`,
+      );
   }
 
   /**
@@ -229,25 +259,39 @@ export class Journal extends RecordLog {
   }
 
   /**
-   * Writes the records published so far to the file (page cache), together with the other parts of their transactions.
-   * Returns false if another thread is writing or a write failed; call it again in the next event loop iteration.
-   * `written()` returns how far it got, and JournalControl.state shows whether the disk has failed.
+   * Writes the records before `position` to the file (page cache), together with all records of their epochs in other
+   * shards. Any thread can do this, usually the worker whose replies wait for the records (rule "written before the
+   * reply"). Returns false if another thread is publishing or writing, or a write failed; call it again after
+   * `whenDrainFree`. `written()` returns how far it got, and JournalControl.state shows whether the disk has failed.
+   *
+   * With a durability provider, it only wakes the provider's thread, which copies the records into a log entry.
    */
-  drain(): boolean {
-    return this.hasDurabilityProvider ? this.drainer.requestEntry() : this.drainer.drain();
-  }
-
-  /**
-   * Returns a promise that resolves when the other thread has finished writing, or null if it has already. Call it
-   * after drain() returned false.
-   */
-  whenDrainFree(scheduler: Pick<Scheduler, 'waitAsync'>): Promise<unknown> | null {
-    return this.drainer.whenFree(scheduler);
+  drain(position = -1): boolean {
+    if (this.hasDurabilityProvider) {
+      this.bell.ring();
+      return true;
+    }
+    return !this.undrained() || this.flushTo(position < 0 ? this.head() : position, false);
   }
 
   /** Works like `drain`, but also tries again after a failed write. The journal thread calls it. */
   retryDrain(): boolean {
-    return this.drainer.drain(true);
+    return this.flushTo(this.head(), true);
+  }
+
+  private flushTo(position: number, retry: boolean): boolean {
+    while (this.written() < position)
+      if (this.i32[this.words.fd] < 0 || !this.flush.run(this.files, this.waits, retry))
+        return this.written() >= position;
+    return true;
+  }
+
+  /**
+   * Returns a promise that resolves when the thread for which `drain` had to wait has finished, or null if it has
+   * already.
+   */
+  whenDrainFree(scheduler: Pick<Scheduler, 'waitAsync'>): Promise<unknown> | null {
+    return this.flush.whenFree(scheduler);
   }
 
   /**
@@ -255,12 +299,12 @@ export class Journal extends RecordLog {
    * batch from a torn tail.
    */
   seal(): boolean {
-    return this.drainer.seal(this.words.loadPosition(this.words.synced));
+    return this.sealAs(this.words.loadPosition(this.words.synced));
   }
 
   /** Works like `seal` with a given durable position, for files that are synced before they are used. */
   sealAs(durable: number): boolean {
-    return this.drainer.seal(durable);
+    return this.i32[this.words.fd] >= 0 && this.flush.seal(this.words.shard, this.files, durable);
   }
 
   /** Returns the system's error message for the last write, or '' if it succeeded. */
@@ -299,24 +343,17 @@ export class Journal extends RecordLog {
   batches(): number {
     return this.f64[this.words.batches];
   }
-
-  /** Works like `publish` for a part of a transaction in `epoch`. Only publishTransaction calls it. */
-  publishPart(epoch: number): void {
-    const { f64, words } = this;
-    if (f64[words.firstPart + epoch] === NO_PART) f64[words.firstPart + epoch] = f64[words.head];
-    this.publish();
-  }
 }
 
 /**
  * Publishes the records in the first `count` journals as one transaction, so that recovery keeps all of them or none.
- * The caller must hold the latches of all these shards.
+ * The caller must hold the latches of all these shards, and passes the epoch that it has entered, if any.
  */
-export function publishTransaction(journals: readonly Journal[], count = journals.length): void {
-  if (count === 1) journals[0].publish();
-  if (count <= 1) return;
+export function publishTransaction(journals: readonly Journal[], count = journals.length, entered = NO_EPOCH): void {
+  if (count === 0) return;
+  if (count === 1 && entered === NO_EPOCH) return journals[0].publish();
   const { i32 } = journals[0];
-  const epoch = enterEpoch(i32);
-  for (let i = 0; i < count; i++) journals[i].publishPart(epoch);
-  leaveEpoch(i32, epoch);
+  const epoch = entered === NO_EPOCH ? enterEpoch(i32) : entered;
+  for (let i = 0; i < count; i++) journals[i].publishPart(epoch, count > 1);
+  if (entered === NO_EPOCH) leaveEpoch(i32, epoch);
 }

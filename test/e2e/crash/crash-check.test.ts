@@ -26,10 +26,15 @@ describe('single commands', () => {
     ],
     2,
   );
-  test('any prefix of a shard is allowed if nothing must be durable', () => {
-    const allowed: Record<string, string>[] = [{}, { a: '1' }, { b: '1' }, { a: '2' }, { a: '2', b: '1' }];
-    for (const found of allowed) {
-      expect(check(run, found)).not.toThrow();
+  test('any prefix is allowed if nothing must be durable', () => {
+    const allowed: Record<string, string>[] = [{}, { a: '1' }, { a: '1', b: '1' }, { a: '2', b: '1' }];
+    for (const found of allowed) expect(check(run, found)).not.toThrow();
+  });
+  test('a command without an earlier one of another shard is allowed only with different policies', () => {
+    const holes: Record<string, string>[] = [{ b: '1' }, { a: '2' }];
+    for (const found of holes) {
+      expect(check(run, found)).toThrow(/no prefix/);
+      checkRecovered(run, new Map(Object.entries(found)), { shards: 2, durable: NOTHING, hasPrefixPerShard: true });
     }
   });
   test('acknowledged writes must be present, and unacknowledged ones may be', () => {

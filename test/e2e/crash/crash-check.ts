@@ -1,7 +1,7 @@
 /**
- * Checks the data recovered after a crash. For each client, the keys of each shard must match some prefix of its
- * commands that includes all durable ones. A command that changed several shards must be present in all of them or in
- * none.
+ * Checks the data recovered after a crash. The keys of each client must match one prefix of its commands that includes
+ * all durable ones. After a power loss with different fsync policies, each shard may have its own prefix, but a command
+ * that changed several shards must be present in all of them or in none.
  */
 import { shardOfSlot, slotOf } from '../../../src/storage/keyspace/slot.ts';
 import type { ClientHistory, KeyValues } from './crash-load.ts';
@@ -9,6 +9,8 @@ import { recordChecked } from './fault-tally.ts';
 
 export interface Durability {
   readonly shards: number;
+  /** True after a power loss with different fsync policies. */
+  readonly hasPrefixPerShard?: boolean;
   /** Returns the length of the prefix of the client's commands that must have survived on `shard`. */
   readonly durable: (history: ClientHistory, shard: number) => number;
 }
@@ -57,8 +59,17 @@ export function checkRecovered(history: ClientHistory, found: KeyValues, promise
     if (fits.length === 0) throw lost(history, shard, min, runs[s], found, keys);
     return fits.reverse(); // Latest run first.
   });
-  if (!choose(runs, fitting, [])) throw new Error(torn(history, shards, runs, fitting));
-  recordChecked(Math.max(0, ...shards.map((shard) => promise.durable(history, shard))));
+  if (!choose(runs, fitting, []))
+    throw new Error(
+      `client ${history.client}: a command over several shards came back in part: ${reached(shards, runs, fitting)}`,
+    );
+  const durable = Math.max(0, ...shards.map((shard) => promise.durable(history, shard)));
+  const isPrefix = history.states.findLastIndex((state) => areSame(state, found, history.keys)) >= durable;
+  if (!isPrefix && !promise.hasPrefixPerShard)
+    throw new Error(
+      `client ${history.client}: the data is no prefix of the commands: ${reached(shards, runs, fitting)}`,
+    );
+  recordChecked(durable);
 }
 
 /**
@@ -103,9 +114,8 @@ function lost(
   );
 }
 
-function torn(history: ClientHistory, shards: readonly number[], runs: readonly Run[][], fitting: readonly number[][]) {
-  const reached = shards.map((shard, s) => `shard ${shard} after command ${runs[s][fitting[s][0]].first}`).join(', ');
-  return `client ${history.client}: a command over several shards came back in part: ${reached}`;
+function reached(shards: readonly number[], runs: readonly Run[][], fitting: readonly number[][]): string {
+  return shards.map((shard, s) => `shard ${shard} after command ${runs[s][fitting[s][0]].first}`).join(', ');
 }
 
 /** Requires every acknowledged command to be durable. */

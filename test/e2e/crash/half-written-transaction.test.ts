@@ -17,8 +17,8 @@ const SECOND = 'a';
 /** Delays the write to the second shard's file, while the first file already has its part. */
 const SLOW_SECOND_FILE: Plant = {
   file: 'src/storage/journal/batch-writer.ts',
-  text: 'const length = this.end - this.start;',
-  replacement: `if (this.shard === 1) ${busy(300_000)} const length = this.end - this.start;`,
+  text: 'const { start, end } = this;',
+  replacement: `if (this.shard === 1) ${busy(300_000)} const { start, end } = this;`,
 };
 
 const servers = new ServerGroup();

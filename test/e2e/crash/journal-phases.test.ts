@@ -53,10 +53,10 @@ const PHASES: readonly Phase[] = [
   phase(
     'one part of a transaction is published',
     JOURNAL,
-    'for (let i = 0; i < count; i++) journals[i].publishPart(epoch);',
-    `for (let i = 0; i < count; i++) { journals[i].publishPart(epoch); if (i === 0) ${KILL} }`,
+    'for (let i = 0; i < count; i++) journals[i].publishPart(epoch, count > 1);',
+    `for (let i = 0; i < count; i++) { journals[i].publishPart(epoch, count > 1); if (i === 0) ${KILL} }`,
   ),
-  phase('published, not written', DRAIN, 'const length = this.end - this.start;'),
+  phase('published, not written', DRAIN, 'const { start, end } = this;'),
   phase(
     'half written',
     DRAIN,
@@ -68,8 +68,8 @@ const PHASES: readonly Phase[] = [
   phase(
     'a joint flush has written one file',
     JOINT_FLUSH,
-    'const member = members[done];',
-    `if (done === 1) ${KILL} const member = members[done];`,
+    'waits?.endWrite(writer.words);',
+    `if (i32[GLOBAL.flushUnfinished] > 1) ${KILL} waits?.endWrite(writer.words);`,
   ),
   phase('written, not synced', SYNC_ROUND, 'const failed = this.lanes.sync('),
   phase(

@@ -1,6 +1,6 @@
 /**
  * Runs kill -9 at random moments under load, repeatedly on the same data. Nothing acknowledged may be lost under any
- * policy, because the page cache survives the process. Cross-shard commands must be recovered entirely or not at all.
+ * policy, because the page cache survives the process. The data must be a prefix of each client's commands.
  *
  *   CRASH_ROUNDS=100 npx vitest run test/e2e/crash/kill-under-load      longer
  *   CRASH_SEED=…                                                    the same commands again (the timing still varies)

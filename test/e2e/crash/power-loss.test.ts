@@ -1,7 +1,7 @@
 /**
  * Simulates power loss by dropping bytes that no fsync has covered. Nothing acknowledged may be lost under `always`,
- * and cross-shard commands must be recovered entirely or not at all under every policy. These are the cases that need
- * real threads, or settings that the simulator (test/simulation/server) does not draw.
+ * and the rest must be a prefix, or with different policies tear no transaction. These are the cases that need real
+ * threads, or settings that the simulator (test/simulation/server) does not draw.
  *
  *   POWER_ROUNDS=50 npx vitest run test/e2e/crash/power-loss      longer
  */
@@ -16,7 +16,7 @@ import { type Options, ServerGroup, ServerProcess } from '../../support/server-p
 import { waitUntil } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { ACKNOWLEDGED, acknowledgedBefore, checkRecovered, type Durability, NOTHING } from './crash-check.ts';
-import { type KeyValues, readBack, runLoad } from './crash-load.ts';
+import { BULK, type KeyValues, type Mix, readBack, runLoad } from './crash-load.ts';
 import { describeSkein } from './data-files.ts';
 import { recordChecked } from './fault-tally.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
@@ -32,6 +32,8 @@ interface Run {
   readonly options: Options;
   readonly rounds: number;
   readonly clients?: number;
+  readonly mix?: Mix;
+  readonly maxDepth?: number;
   /** Only kill the process, which keeps the page cache. */
   readonly keepsPower?: boolean;
   readonly plants?: readonly Plant[];
@@ -60,7 +62,7 @@ async function crashAgainAndAgain(run: Run): Promise<void> {
   directories.push(directory);
   const skeinOptions = { workers: 2, shards: SHARDS, ...run.options };
   const { shards } = skeinOptions;
-  const { clients = CLIENTS } = run;
+  const { clients = CLIENTS, mix, maxDepth = 30 } = run;
   const start = { directory, options: { appendonly: 'yes' }, skeinOptions, ...withNotedSyncs(directory, run.plants) };
   let server = await servers.start(start);
   let contents: KeyValues[] = [];
@@ -73,15 +75,16 @@ async function crashAgainAndAgain(run: Run): Promise<void> {
       killedAtMs = performance.now();
       server.signal('SIGKILL');
     };
-    const load = { clients, seed: SEED + round, pipelines: Infinity, maxDepth: 30, onAnswer };
+    const load = { clients, mix, seed: SEED + round, pipelines: Infinity, maxDepth, onAnswer };
     const rewriter = run.rewrites ? keepRewriting(server) : Promise.resolve();
     const histories = await runLoad(server, load, contents);
     await rewriter;
     await server.exit();
     if (!run.keepsPower) losePower(directory, shards, roll);
     server = servers.add(await ServerProcess.start(start));
-    contents = await readBack(server, clients);
-    const durability = { shards, durable: run.durable(killedAtMs) };
+    contents = await readBack(server, clients, mix);
+    const hasPrefixPerShard = !run.keepsPower && 'shard-appendfsync' in run.options;
+    const durability = { shards, hasPrefixPerShard, durable: run.durable(killedAtMs) };
     for (const history of histories) checkRecovered(history, contents[history.client], durability);
   }
 }
@@ -137,29 +140,42 @@ describeSkein(`power loss (seed ${SEED})`, () => {
     maxAnswers: 6000,
     durable: () => (history, shard) => (ALWAYS_SHARDS.includes(shard) ? ACKNOWLEDGED(history) : 0),
   };
-  const UNLINKED_BATCHES: Plant = {
-    file: 'src/storage/journal/joint-flush.ts',
-    text: 'members[(done + 1) % count]',
-    replacement: 'null',
+  const uniform: Run = {
+    ...large,
+    options: { shards: 16, workers: 8, 'connection-routing': 'even', appendfsync: 'everysec' },
+    mix: BULK,
+    durable: () => NOTHING,
   };
+  const JOINT_FLUSH = 'src/storage/journal/joint-flush.ts';
+  const UNLINKED_BATCHES: Plant = { file: JOINT_FLUSH, text: 'next === index ? null', replacement: 'true ? null' };
   const INCONSISTENT_CUT: Plant = {
-    file: 'src/storage/journal/joint-flush.ts',
-    text: 'const head = words.loadHead(writer.start);',
+    file: JOINT_FLUSH,
+    text: 'const openRecord = f64[words.firstRecord + (epoch ^ 1)];',
     // Other workers publish between the reads of the heads, and the batches take parts of the open epoch.
-    replacement: `${busy(500)} const head = words.loadHead(writer.start); writer.end = head; continue;`,
+    replacement: `${busy(500)} const openRecord = NO_RECORDS;`,
   };
+  const UNLINKED_EPOCHS: Plant = { file: JOINT_FLUSH, text: 'followsAnchor ? 0 : 1', replacement: '0' };
+  const BATCH_IN_SEVERAL_EPOCHS: Plant = {
+    file: 'src/engine/dispatch/pipeline/pipeline-batch.ts',
+    text: 'executor.enterEpoch(this.plan.shards);',
+    replacement: '',
+  };
+  const killed = { keepsPower: true, durable: () => ACKNOWLEDGED };
 
   describe.each<[string, Run, Plant]>([
-    ['kills', { ...large, keepsPower: true, durable: () => ACKNOWLEDGED }, INCONSISTENT_CUT],
-    ['power losses', large, UNLINKED_BATCHES],
-  ])('%s with 16 shards, 8 workers and mixed policies', (_, run, plant) => {
-    test('lose nothing acknowledged and tear no transaction', async () => {
+    ['kills with mixed policies', { ...large, ...killed }, INCONSISTENT_CUT],
+    ['power losses with mixed policies', large, UNLINKED_BATCHES],
+    ['kills during sorted batches', { ...uniform, ...killed }, BATCH_IN_SEVERAL_EPOCHS],
+    ['power losses during sorted batches', uniform, UNLINKED_BATCHES],
+    ['power losses between single commands', { ...uniform, clients: 2, maxDepth: 1, maxAnswers: 50 }, UNLINKED_EPOCHS],
+  ])('%s, 16 shards and 8 workers', (_, run, plant) => {
+    test('lose nothing acknowledged, tear no transaction and keep the order', async () => {
       await crashAgainAndAgain(run);
     });
 
     if (!WITH_HUNTS) return;
-    test('detect a planted inconsistent cut', { timeout: 900_000 }, async () => {
-      await expect(crashAgainAndAgain({ ...run, rounds: 60, plants: [plant] })).rejects.toThrow(/in part/);
+    test('detect a planted fault', { timeout: 900_000 }, async () => {
+      await expect(crashAgainAndAgain({ ...run, rounds: 60, plants: [plant] })).rejects.toThrow(/in part|no prefix/);
     });
   });
 

@@ -29,7 +29,7 @@ function startingBelow(limit: number) {
       before(
         'storage/journal/journal-memory',
         'initChain(words);',
-        `words.i32[GLOBAL.txBegun] = words.i32[GLOBAL.txEnded] = ${limit - 20}`,
+        `words.i32[GLOBAL.epochEntered] = words.i32[GLOBAL.epochLeft] = ${limit - 20}`,
       ),
       plant(
         'engine/pubsub/event-log',

@@ -71,7 +71,7 @@ export const KNOB_PLANTS: readonly Plant[] = [
   before(
     'src/storage/journal/journal-memory.ts',
     'initChain(words);',
-    'words.i32[GLOBAL.txBegun] = words.i32[GLOBAL.txEnded] = knobs.firstCount',
+    'words.i32[GLOBAL.epochEntered] = words.i32[GLOBAL.epochLeft] = knobs.firstCount & ~3',
   ),
   before(
     'src/storage/backlog/replication-memory.ts',

@@ -19,8 +19,8 @@ const REPLY_BEFORE_SYNC: Plant = {
 };
 const RECOVERY_WITHOUT_CUT: Plant = {
   file: 'src/storage/files/recovery.ts',
-  text: 'const cut = greatestCut(scans);',
-  replacement: 'const cut = scans.map((scan) => scan.end);',
+  text: 'greatestCut(scans, ',
+  replacement: 'greatestCut(scans.map((scan) => ({ ...scan, ranges: [] })), ',
 };
 const NO_STREAM_RECORD: Plant = {
   file: 'src/commands/strings/string-multi.ts',

@@ -113,8 +113,8 @@ export class JournalSink extends RecordSink {
     }
     this.openCount = 0;
     this.openShards.clear();
-    if (ctx.changes === null) publishTransaction(this.open, count);
-    else ctx.changes.publish(this.open, count, ctx.rules?.hasAlways === true);
+    if (ctx.changes === null) publishTransaction(this.open, count, ctx.epoch);
+    else ctx.changes.publish(this.open, count, ctx.epoch, ctx.rules?.hasAlways === true);
     if (this.holding.length > 0) this.releaseHeld();
     return true;
   }

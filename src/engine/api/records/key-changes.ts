@@ -67,10 +67,10 @@ export class KeyChanges {
    * whose policy is `always`. If `isRuled` is true, a durability rule can delay replies in any shard, so all change
    * tables are updated.
    */
-  publish(journals: readonly Journal[], count: number, isRuled: boolean): void {
+  publish(journals: readonly Journal[], count: number, epoch: number, isRuled: boolean): void {
     const { starts } = this;
     for (let i = 0; i < count; i++) starts[i] = journals[i].latchedHead();
-    publishTransaction(journals, count);
+    publishTransaction(journals, count, epoch);
     for (let i = 0; i < count; i++)
       if (isRuled || journals[i].policy === POLICY.always) this.enter(journals[i], starts[i]);
   }

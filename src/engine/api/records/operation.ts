@@ -23,6 +23,7 @@ export interface Operation {
   // ---- time
   readonly nowMs: number;
   readonly monotonicMs: number;
+  readonly epoch: number;
 
   // ---- the running command and its keys
   readonly args: Args;

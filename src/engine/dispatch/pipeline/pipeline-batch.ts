@@ -19,6 +19,7 @@
  * Invariant 3: all commands see the same time, which is set while the tickets are taken, so times rise with tickets.
  * Invariant 4: each command reserves memory in the arena and writes records as if it ran alone. The records are
  *              published before a latch is released. A sorted batch appends them to the stream later (last-stage.ts).
+ * Invariant 5: a batch with tickets publishes all its records in one epoch, so a crash keeps all of them or none.
  */
 
 import { NO_LATCH } from '../../../../native-free-shm/sync/latch-queue.ts';
@@ -174,21 +175,25 @@ export class PipelineBatch {
       this.ctx.begin(args, this.reply, session.db, this.queuedMs, session.noTouch, plan.shards);
     } else if (!this.acquireAsHolder(session, args)) return false;
     plan.decide(session, pipeline);
-    if (plan.mode === 'queued' && !latching.awaitTickets(plan.shards, plan.order !== 'sorted', plan.hasLastStage))
+    if (plan.mode === 'queued' && !latching.awaitTickets(plan.shards, plan.order !== 'sorted', plan.hasLastStage)) {
+      executor.leaveEpoch();
       return false;
+    }
     this.begin();
     if (plan.order !== 'sorted') this.beginHold();
     return true;
   }
 
-  /** Checks the conditions of invariant 2 while the tickets are taken, and sets the time of the batch. */
+  /** Checks the conditions of invariant 2 while the tickets are taken, and sets the batch's time and epoch. */
   private readonly admitsTickets = (): boolean => {
     const { executor, ctx } = this;
     const { ids, count } = this.plan.shards;
     if (!executor.latching.isStateUnchanged(this.gateBits)) return false;
     for (let i = 0; i < count; i++) if ((ctx.headerWords[ids[i]][SHARD.interest] & NEEDS_HOLDER) !== 0) return false;
     this.queuedMs = executor.time.enterQueued(this.plan.shards);
-    return !executor.time.isOperationAhead;
+    if (executor.time.isOperationAhead) return false;
+    executor.enterEpoch(this.plan.shards);
+    return true;
   };
 
   private acquireAsHolder({ db, noTouch }: Session, args: Args): boolean {
@@ -311,6 +316,7 @@ export class PipelineBatch {
     // A run that another worker executes could not defer its output, so only a batch without a last stage sends runs.
     if (this.sender !== null && !plan.hasLastStage) this.sender.runAll(session, pipeline);
     else for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next()) this.runAndRelease(pipeline, shard);
+    this.executor.leaveEpoch();
     if (plan.hasLastStage) lastStage.append(plan.from, runs.end);
     return runs.end;
   }
@@ -367,6 +373,7 @@ export class PipelineBatch {
     if (plan.order !== 'sorted') {
       if (plan.publication === 'beforeRelease')
         executor.publishRequest(last, reply, this.lastReplyAt, this.firstReplyAt);
+      executor.leaveEpoch();
       if (plan.mode !== 'shared') this.countHold();
       executor.latched.release();
     }

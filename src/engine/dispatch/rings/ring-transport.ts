@@ -150,11 +150,12 @@ export const MESSAGE = { run: 1, result: 2, served: 3 } as const;
 export const RUN = {
   /** i32: the value of SHARD.offeredRun while the run can be claimed. */
   offer: 0,
-  /** i32 each: the shard, the client's database, RESP_BITS | NO_TOUCH, and the client's shared record. */
+  /** i32 each: the shard, the client's database, RESP_BITS | NO_TOUCH, the client's shared record, and the epoch. */
   shard: 4,
   db: 8,
   flags: 12,
   record: 16,
+  epoch: 20,
   /** f64 each: the time of the batch in unix ms, and the client's remaining output capacity. */
   nowMs: 24,
   maxReplyBytes: 32,

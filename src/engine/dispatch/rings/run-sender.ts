@@ -121,6 +121,7 @@ export class RunSender {
     view.setInt32(start + RUN.db, session.db, true);
     view.setInt32(start + RUN.flags, reply.resp | (session.noTouch ? NO_TOUCH : 0), true);
     view.setInt32(start + RUN.record, session.record, true);
+    view.setInt32(start + RUN.epoch, executor.ctx.epoch, true);
     view.setFloat64(start + RUN.nowMs, executor.ctx.nowMs, true);
     view.setFloat64(start + RUN.maxReplyBytes, reply.max - reply.pos, true);
     for (let i = firsts[shard], at = start + RUN.commands; i < end; i = successors[i]) {

@@ -106,6 +106,7 @@ export class RunServer {
     this.parse(ring, start + RUN.commands, end, db);
     reply.resp = (flags & RESP_BITS) as 2 | 3;
     reply.max = view.getFloat64(start + RUN.maxReplyBytes, true);
+    ctx.epoch = view.getInt32(start + RUN.epoch, true);
     ctx.monotonicMs = this.main.monotonicMs;
     ctx.keyChanges.isOn = this.main.keyChanges.isOn;
     executor.router.selectShard(shard);

@@ -19,6 +19,8 @@ import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphas
 import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { enterEpoch, leaveEpoch, NO_EPOCH } from '../../../storage/journal/epochs.ts';
+import type { Journal } from '../../../storage/journal/journal.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import type { LatchSet } from '../../../storage/shard/latch-set.ts';
 import { type ReadonlyShardList, ShardList } from '../../../storage/shard/shard-list.ts';
@@ -88,6 +90,7 @@ export class Executor {
   readonly memory: MemoryBudget;
   readonly reservation: WriteReservation;
   private readonly largeWrites: LargeWrites;
+  private readonly journals: readonly Journal[];
   private readonly fail: (error: unknown) => never;
   private readonly oneShard = new ShardList(1);
   /** The result of `mutations` when the running handler began, or -1 outside of handlers. */
@@ -113,6 +116,7 @@ export class Executor {
     this.time = new ShardTime(deps);
     this.reservation = new WriteReservation(ctx, deps.memory, deps.journals, this.router);
     this.largeWrites = new LargeWrites(deps, this.latching);
+    this.journals = deps.journals;
     this.fail = deps.fail;
   }
 
@@ -394,6 +398,25 @@ export class Executor {
   /** Returns true if an exception thrown now would terminate the process (rule "half a change ends the process"). */
   readonly mustFinish = (): boolean =>
     this.mutationsBefore < 0 ? heldByMe(this.latched.latches) >= 0 : this.hasHandlerChanged;
+
+  /**
+   * Puts all publications until `leaveEpoch` into one epoch (epochs.ts), if one of the shards has a file. Call it while
+   * the tickets are taken. Even a read may publish, when it deletes an expired key.
+   */
+  enterEpoch({ ids, count }: ReadonlyShardList): void {
+    for (let i = 0; i < count; i++) {
+      const journal = this.journals[ids[i]];
+      if (!journal?.enabled || journal.hasDurabilityProvider) continue;
+      this.ctx.epoch = enterEpoch(journal.i32);
+      return;
+    }
+  }
+
+  leaveEpoch(): void {
+    const { ctx } = this;
+    if (ctx.epoch !== NO_EPOCH) leaveEpoch(this.journals[0].i32, ctx.epoch);
+    ctx.epoch = NO_EPOCH;
+  }
 
   /** Publishes the staged effects and notifies clients of changed keys. Returns false if no effects were staged. */
   publish(): boolean {

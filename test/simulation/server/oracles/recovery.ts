@@ -1,14 +1,13 @@
 /**
- * The durability oracle for a server's own files (docs/guide/server.md, "Guarantees in detail"). After a restart, each
- * shard must be as it was at one point of the previous process, its *cut*. The cuts split no transaction, and no cut is
- * before a change that a client has seen and that the fsync policy protects. A snapshot has one cut for all shards.
+ * The durability oracle for a server's own files (docs/guide/server.md, "Guarantees in detail"). After a restart, the
+ * data must be as it was at one point of the previous process, the *cut*. The cut splits no transaction and keeps the
+ * order of each pipeline. It is not before a change that a client has seen and that the fsync policy protects.
  */
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { MINUS } from '../../../../src/resp/ascii.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
-import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
-import { type Execution, fateOf, type History } from '../history.ts';
+import { type Execution, fateOf, type History, type Request } from '../history.ts';
 import type { Settings } from '../plan.ts';
 import type { Life } from '../server.ts';
 import type { Twin } from './twin.ts';
@@ -79,8 +78,8 @@ class Recovery {
   private readonly twin: Twin;
   private readonly hasAof: boolean;
   private readonly executions: Execution[];
-  /** The changes of each shard, in order. */
-  private readonly changes: Change[][];
+  /** The changes of all shards, in order. */
+  private readonly changes: Change[] = [];
 
   constructor(life: Life, next: Life, hasLostPower: boolean, history: History, twin: Twin) {
     this.life = life;
@@ -89,32 +88,21 @@ class Recovery {
     this.twin = twin;
     this.hasAof = life.periods[0].settings['appendonly'] === 'yes';
     this.executions = history.executions.filter((execution) => execution.life === life && !execution.isUndone);
-    this.changes = life.acceptor!.access.spaces.map(() => []);
     for (const execution of this.executions)
       for (const [id, { seq, before, after }] of execution.accesses)
-        if (before !== after && this.isChecked(id))
-          this.changes[this.shardOf(id)].push({ seq, id, value: after, execution });
-    for (const changes of this.changes) changes.sort((a, b) => a.seq - b.seq);
+        if (before !== after && this.isChecked(id)) this.changes.push({ seq, id, value: after, execution });
+    this.changes.sort((a, b) => a.seq - b.seq);
   }
 
   check(): Violation | null {
     // What the process has loaded may itself not have been synced.
     const mayPrecedeLoad =
       this.hasLostPower && this.life.previous !== null && this.life.previous.ending?.how !== 'power loss';
-    const floors = this.floors();
-    const cuts: number[][] = [];
-    for (const shard of this.changes.keys()) {
-      const found = this.possibleCuts(shard, floors[shard]);
-      if (Array.isArray(found)) cuts.push(found);
-      else if (floors[shard] > 0 || !mayPrecedeLoad) return found;
-      else cuts.push([0]);
-    }
-    return this.findSplit(cuts);
-  }
-
-  private shardOf(id: string): number {
-    const key = Buffer.from(parseKeyId(id).key, 'latin1');
-    return this.hasAof ? this.life.acceptor!.access.shardOfSlot[slotOf(key, 0, key.length)] : 0;
+    const floor = this.floor();
+    const cuts = this.possibleCuts(floor);
+    if (!Array.isArray(cuts)) return floor > 0 || !mayPrecedeLoad ? cuts : null;
+    const violations = cuts.map((cut) => this.findSplit(cut));
+    return violations.includes(null) ? null : violations.at(-1)!;
   }
 
   private isChecked(id: string): boolean {
@@ -122,12 +110,12 @@ class Recovery {
     return !this.hasAof || this.life.periods.every(({ settings }) => policyOf(settings, id) !== POLICY.none);
   }
 
-  /** Returns for each shard how many of its changes must have survived. */
-  private floors(): number[] {
+  /** Returns how many of the changes must have survived. */
+  private floor(): number {
     const { life } = this;
     const isSaved = life.ending?.how === 'exit' && life.ending.code === 0 && !this.hasLostPower;
-    const floors = this.changes.map(() => 0);
-    if (!this.hasAof && !(isSaved && life.periods.every(({ settings }) => settings['save'] !== ''))) return floors;
+    let floor = 0;
+    if (!this.hasAof && !(isSaved && life.periods.every(({ settings }) => settings['save'] !== ''))) return floor;
     for (const execution of this.executions) {
       if (fateOf(execution) !== 'lasts') continue;
       // UNSAVED replaces neither an error nor a reply with removed data, as that of LPOP, so these prove no write.
@@ -139,12 +127,10 @@ class Recovery {
           ? !this.twin.isSame(before, after, execution.serverMs)
           : isNamed || before !== after;
         if (!isProved || !this.isChecked(id) || !this.isProtected(execution, id)) continue;
-        const shard = this.shardOf(id);
-        const count = 1 + this.changes[shard].findLastIndex((change) => change.id === id && change.seq <= seq);
-        floors[shard] = Math.max(floors[shard], count);
+        floor = Math.max(floor, 1 + this.changes.findLastIndex((change) => change.id === id && change.seq <= seq));
       }
     }
-    return floors;
+    return floor;
   }
 
   private isProtected({ request }: Execution, id: string): boolean {
@@ -158,14 +144,14 @@ class Recovery {
     return isOld && life.periods.every(({ settings }) => policyOf(settings, id) !== POLICY.no);
   }
 
-  /** Returns the numbers of changes, from `floor` on, after which the shard equals its recovered data. */
-  private possibleCuts(shard: number, floor: number): number[] | Violation {
+  /** Returns the numbers of changes, from `floor` on, after which the data equals the recovered data. */
+  private possibleCuts(floor: number): number[] | Violation {
     const { state: recovered, horizonMs } = this.next.loaded!;
     const state = new Map(this.life.loaded!.state);
     const matches = (id: string): boolean =>
       this.twin.isSame(state.get(id) ?? ABSENT, recovered.get(id) ?? ABSENT, horizonMs);
-    const ids = [...state.keys(), ...recovered.keys()].filter((id) => this.isChecked(id) && this.shardOf(id) === shard);
-    const changes = this.changes[shard];
+    const ids = [...state.keys(), ...recovered.keys()].filter((id) => this.isChecked(id));
+    const { changes } = this;
     for (const { id, value } of changes.slice(0, floor)) state.set(id, value);
     const differing = new Set([...ids, ...changes.map(({ id }) => id)].filter((id) => !matches(id)));
     const cuts: number[] = [];
@@ -186,30 +172,30 @@ class Recovery {
       this.twin.visibleAt(value, horizonMs).slice(0, 400),
     );
     const after = floor === 0 ? 'the start' : `request #${changes[floor - 1].execution.request?.id}`;
-    const text = `shard ${shard} is in no state that it had since ${after}. In the closest one, ${closest.id} is\n  ${want}\nbut it is\n  ${have}`;
+    const text = `the data is in no state that it had since ${after}. In the closest one, ${closest.id} is\n  ${want}\nbut it is\n  ${have}`;
     return { text, keys: [closest.id] };
   }
 
-  /** Lowers the cuts until none splits an execution. Returns a violation if that is impossible. */
-  private findSplit(cuts: number[][]): Violation | null {
-    const parts = new Map<Execution, { shard: number; index: number }[]>();
-    for (const [shard, changes] of this.changes.entries())
-      for (const [index, { execution }] of changes.entries())
-        parts.set(execution, [...(parts.get(execution) ?? []), { shard, index }]);
-    for (let hasChanged = true; hasChanged; ) {
-      hasChanged = false;
-      for (const [execution, list] of parts) {
-        const kept = list.filter(({ shard, index }) => index < cuts[shard].at(-1)!);
-        if (kept.length === 0 || kept.length === list.length) continue;
-        hasChanged = true;
-        for (const { shard, index } of kept) while (cuts[shard].at(-1)! > index) cuts[shard].pop();
-        if (cuts.some((possible) => possible.length === 0))
-          return {
-            text: `only a part of request #${execution.request?.id} has survived`,
-            keys: [...execution.accesses.keys()],
-          };
-      }
+  /**
+   * Returns a violation if the cut splits an execution, or keeps a command without an earlier one of its pipeline. The
+   * changes of a sorted batch are not in program order.
+   */
+  private findSplit(cut: number): Violation | null {
+    const task = this.changes[cut]?.execution.task;
+    const inTask = (changes: Change[]) =>
+      changes.flatMap(({ execution }) => (execution.task === task ? [execution] : []));
+    const kept = inTask(this.changes.slice(0, cut));
+    for (const lost of inTask(this.changes.slice(cut))) {
+      const keys = [...lost.accesses.keys()];
+      if (kept.includes(lost)) return { text: `only a part of request #${lost.request?.id} has survived`, keys };
+      const later = kept.find(({ request }) => request !== null && follows(request, lost.request));
+      if (later !== undefined)
+        return { text: `request #${later.request!.id} has survived without #${lost.request!.id}`, keys };
     }
     return null;
   }
+}
+
+function follows(request: Request, other: Request | null): boolean {
+  return other !== null && request.endpoint === other.endpoint && request.id > other.id;
 }

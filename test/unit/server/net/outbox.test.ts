@@ -12,6 +12,7 @@ import { Journal, publishTransaction } from '../../../../src/storage/journal/jou
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
 import {
   createJournalMemory,
+  GLOBAL,
   type JournalMemory,
   JournalWords,
   openJournal,
@@ -145,21 +146,21 @@ class World {
   }
 }
 
-test('without undrained transactions, only the touched journals are checked', async () => {
+test('only the touched journals are checked, and their flush writes the whole epoch', async () => {
   const world = new World(4);
   const [one, other] = [new Sink(), new Sink()];
   world.write(1);
   world.write(3);
   world.batch(one, 'reads 0', 0);
   await waitUntil('the turn of the loop ends', () => one.sent === '+reads 0\r\n');
+  expect([world.strangersAsked, world.journals[1].written()]).toEqual([0, 0]);
   world.batch(other, 'wrote 1', 1);
   expect(other.sent).toBe('');
   expect(other.owedBytes).toBe('+wrote 1\r\n'.length);
   await waitUntil('the journal is written', () => other.sent === '+wrote 1\r\n');
   expect(other.owedBytes).toBe(0);
-  expect(world.strangersAsked).toBe(0);
   expect(world.journals[1].written()).toBe(world.journals[1].head());
-  expect(world.journals[3].written()).toBe(0);
+  expect(world.journals[3].written()).toBe(world.journals[3].head());
 });
 
 test('if a transaction is not yet in all its files, all its parts are written first', async () => {
@@ -290,14 +291,14 @@ test('long outputs, or many bytes in total, are sent before the end of the turn'
 test('this thread sleeps while another one writes the journal, and then continues', async () => {
   const world = new World(1);
   const sink = new Sink();
-  const { i32, drain } = new JournalWords(world.memory, 0);
+  const { i32 } = new JournalWords(world.memory, 0);
   world.write(0);
-  expect(Atomics.compareExchange(i32, drain, 0, 1)).toBe(0);
+  expect(Atomics.compareExchange(i32, GLOBAL.flush, 0, 1)).toBe(0);
   world.batch(sink, 'wrote', 0);
   for (let i = 0; i < 200; i++) await new Promise(setImmediate);
   expect(sink.sent).toBe('');
   expect(world.turns).toBeLessThan(5);
-  releaseWord(i32, drain);
+  releaseWord(i32, GLOBAL.flush);
   await waitUntil('the output', () => sink.sent === '+wrote\r\n');
   expect(world.turns).toBeLessThan(5);
 });

@@ -13,6 +13,7 @@ import { writeOutJournals } from '../../../../src/server/persistence/journal-wri
 import { Journal } from '../../../../src/storage/journal/journal.ts';
 import {
   createJournalMemory,
+  GLOBAL,
   JournalWords,
   openJournal,
   POLICY,
@@ -41,12 +42,11 @@ test('writeOutJournals writes the pending records of every shard', () => {
   for (let shard = 0; shard < 2; shard++) expect(new Journal(memory, shard, systemFiles).undrained()).toBe(false);
 });
 
-test('waits a limited time for a thread that is writing, and still writes the other shards', () => {
+test('waits a limited time for a thread that is writing', () => {
   const { memory, words } = setUp();
-  Atomics.store(words.i32, words.drain, 1);
+  Atomics.store(words.i32, GLOBAL.flush, 1);
   const begun = performance.now();
   expect(writeOutJournals(processHost, memory)).toBe(false);
   const tookMs = performance.now() - begun;
   expect(tookMs).toBeGreaterThan(900);
-  expect(new Journal(memory, 1, systemFiles).undrained()).toBe(false);
 });

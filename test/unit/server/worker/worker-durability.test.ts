@@ -39,9 +39,9 @@ test('drainAllBlocking writes the records after another thread has released the 
   journal.command(0, 1);
   journal.argText('PING');
   journal.publish();
-  const { i32, drain } = new JournalWords(memory, 0);
-  i32[drain] = 1;
-  durability.control.nap = () => releaseWord(i32, drain);
+  const { i32 } = new JournalWords(memory, 0);
+  i32[GLOBAL.flush] = 1;
+  durability.control.nap = () => releaseWord(i32, GLOBAL.flush);
   durability.drainAllBlocking();
   expect(journal.undrained()).toBe(false);
 });

@@ -35,12 +35,12 @@ test('a transaction that is torn in one file is dropped from both', () => {
   expect(recover([FILES[0], FILES[1].slice(0, -1)]).replayed).toEqual([[SET], []]);
 });
 
-test('new batches are appended to a format 1 file, and its header is upgraded to format 2', () => {
+test('new batches are appended to a format 1 file, and its header is upgraded to format 3', () => {
   const world = recover(FILES);
   world.unit([0, 1], 'new', 'v');
   world.tick();
   const files = world.files.afterPowerLoss(() => 0);
-  expect(files.content(incrementPath(1)).toString()).toMatch(/^#SKEIN-AOF 2 /);
+  expect(files.content(incrementPath(1)).toString()).toMatch(/^#SKEIN-AOF 3 /);
   const both = ['12 DEL ', '0 SET new v'];
   expect(new JournalWorld(files, 2).replayed).toEqual([[SET, ...both], both]);
 });

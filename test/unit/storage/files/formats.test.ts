@@ -45,7 +45,9 @@ describe('golden bytes (docs/internals/formats.md; any change needs a new format
 
   test('the first line of a journal file is written and parsed as specified', () => {
     const line = { shard: 1, shards: 4, start: 9007199254740991, salt: 0xdeadbeef };
-    const text = '#SKEIN-AOF 2 1 4 9007199254740991 deadbeef 9a7a6cfe\r\n';
+    const text = '#SKEIN-AOF 3 1 4 9007199254740991 deadbeef 6ba06954\r\n';
+    const format2 = '#SKEIN-AOF 2 1 4 9007199254740991 deadbeef 9a7a6cfe\r\n';
+    expect(parseFileLine(Buffer.from(format2))).toEqual({ line, bytes: format2.length });
     expect(formatFileLine(line).toString()).toBe(text);
     expect(parseFileLine(Buffer.from(`${text}more`))).toEqual({ line, bytes: text.length });
     expect(text.length).toBeLessThan(MAX_FILE_LINE_BYTES);
@@ -121,6 +123,8 @@ describe('lines', () => {
     '#SKEIN 0 10 11 0 - 01234567\r\n',
     '#SKEIN 0 10 5 0 1: 01234567\r\n',
     '#SKEIN 0 10 5 0 1:07 01234567\r\n',
+    '#SKEIN 0 10 5 0 1:7, 01234567\r\n',
+    '#SKEIN 0 10 5 0 1:7,2:7,3:7 01234567\r\n',
     '#SKEIN 0 10 5 0 5 01234567\r\n',
     '#SKEIN 0 10 5 0 01234567\r\n',
     '#SKEIN 0 10 5 0 - 01234567\n',
@@ -131,7 +135,8 @@ describe('lines', () => {
   });
 
   test('consecutive mark lines with the same start are parsed, and malformed ones are rejected', () => {
-    const parse = (text: string): number[] | null => parseMarks(Buffer.from(text, 'latin1'), 7);
+    const parse = (text: string) =>
+      parseMarks(Buffer.from(text, 'latin1'), 7)?.flatMap(({ shard, end }) => [shard, end]) ?? null;
     expect(parse('#SKEIN-TX 7 0:10 3:12\r\n#SKEIN-TX 7 4:1\r\n*1\r\n')).toEqual([0, 10, 3, 12, 4, 1]);
     expect(parse('#SKEIN-TX 8 0:10\r\n')).toBe(null);
     expect(parse('#SKEIN-TX 7\r\n')).toBe(null);

@@ -9,7 +9,7 @@ import {
 } from '../../../../src/storage/files/data-set.ts';
 import { greatestCut, LostDurableDataError } from '../../../../src/storage/files/greatest-cut.ts';
 import { TruncatedError } from '../../../../src/storage/files/recovery.ts';
-import type { ScanResult } from '../../../../src/storage/files/scan.ts';
+import type { LinkedRange, ScanResult } from '../../../../src/storage/files/scan.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { recordFaults } from '../../../e2e/crash/fault-tally.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
@@ -352,40 +352,10 @@ describe('recovery of one shard', () => {
   });
 });
 
-interface ModelUnit {
-  start: number;
-  end: number;
-  /** Identifies the unit across all shards. */
-  id: number;
-}
-
-/** Finds, by brute force, the greatest combination of unit boundaries that splits no unit. */
-function bruteForceCut(shards: ModelUnit[][], available: number[], start: number): number[] {
-  const best = available.map(() => start);
-  const members = new Map<number, number[]>();
-  shards.forEach((units, shard) => {
-    for (const { id } of units) members.set(id, [...(members.get(id) ?? []), shard]);
-  });
-  const choose = (shard: number, cut: number[]): void => {
-    if (shard === shards.length) {
-      const keeps = (s: number, id: number): boolean => shards[s].some((unit) => unit.id === id && unit.end <= cut[s]);
-      for (const [id, of] of members) if (new Set(of.map((s) => keeps(s, id))).size > 1) return;
-      cut.forEach((position, s) => {
-        best[s] = Math.max(best[s], position);
-      });
-      return;
-    }
-    for (const position of [start, ...shards[shard].map(({ end }) => end)])
-      if (position <= available[shard]) choose(shard + 1, [...cut, position]);
-  };
-  choose(0, []);
-  return best;
-}
-
 describe('recovery of several shards to a consistent cut', () => {
   const unitArbitrary = fc.uniqueArray(fc.integer({ min: 0, max: 2 }), { minLength: 1, maxLength: 3 });
 
-  test('property: after any truncation, recovery finds the same latest consistent cut as brute force', () => {
+  test('property: after any truncation, recovery keeps the longest prefix of complete flushes', () => {
     fc.assert(
       fc.property(
         fc.array(unitArbitrary, { maxLength: 12 }),
@@ -393,18 +363,11 @@ describe('recovery of several shards to a consistent cut', () => {
         fc.array(fc.boolean(), { minLength: 12, maxLength: 12 }),
         (units, kept, drains) => {
           const world = new JournalWorld(new MemoryFiles(), 3, POLICY.no);
-          const model: ModelUnit[][] = [[], [], []];
           const records: { text: string; end: number }[][] = [[], [], []];
-          let flushes = 0;
-          // Recovery keeps or drops whole flushes.
+          const cuts = [[0, 0, 0]];
           const flush = (shard: number): void => {
-            const starts = world.journals.map((journal) => journal.written());
             world.journals[shard].drain();
-            world.journals.forEach((journal, i) => {
-              if (journal.written() > starts[i])
-                model[i].push({ start: starts[i], end: journal.written(), id: flushes });
-            });
-            flushes++;
+            cuts.push(world.journals.map((journal) => journal.written()));
           };
           units.forEach((shards, id) => {
             world.unit(shards, `k${id}`, 'v');
@@ -421,7 +384,7 @@ describe('recovery of several shards to a consistent cut', () => {
             files.setContent(incrementPath(shard), content.subarray(0, length));
             return positionAt(content, length);
           });
-          const expected = bruteForceCut(model, available, 0);
+          const expected = cuts.findLast((cut) => cut.every((position, shard) => position <= available[shard]))!;
           const truncated = files.clone();
           const again = new JournalWorld(files, 3);
           expect(again.journals.map((journal) => journal.head())).toEqual(expected);
@@ -530,7 +493,7 @@ describe('recovery of several shards to a consistent cut', () => {
   });
 
   test('a lost transaction rolls back the transactions that depend on it, shard by shard', () => {
-    const scan = (shard: number, end: number, parts: ScanResult['parts']): ScanResult => ({
+    const scan = (shard: number, end: number, ranges: LinkedRange[]): ScanResult => ({
       shard,
       files: [{ path: `f${shard}`, isBase: false }],
       end,
@@ -539,26 +502,27 @@ describe('recovery of several shards to a consistent cut', () => {
       salt: 0,
       safe: 0,
       required: [0, 0, 0],
-      parts,
+      ranges,
       tornBytes: 0,
       fileBytes: [end],
       unbegun: false,
     });
-    const first = [0, 10, 1, 10];
-    const second = [1, 20, 2, 10];
-    const third = [2, 20, 0, 20];
-    const part = (start: number, ends: number[]): ScanResult['parts'][number] => ({
+    const first = [10, 10, 0];
+    const second = [0, 20, 10];
+    const third = [20, 0, 20];
+    const part = (start: number, required: number[]): LinkedRange => ({
       start,
+      end: start + 10,
       file: 0,
       offset: start,
-      ends,
+      required,
     });
     const scans = [
       scan(0, 0, []),
       scan(1, 20, [part(0, first), part(10, second)]),
       scan(2, 20, [part(0, second), part(10, third)]),
     ];
-    expect(greatestCut(scans)).toEqual([0, 0, 0]);
+    expect(greatestCut(scans, (_, range) => [range]).positions).toEqual([0, 0, 0]);
   });
 });
 
