@@ -348,6 +348,7 @@ function latches({ counters }: InfoSource, fields: InfoFields): void {
   fields.add('latch_waits', counters.sum('latchWaits'));
   fields.add('latch_wait_usec', Math.round(counters.sum('latchWaitMs') * 1000));
   fields.add('latch_turns', counters.sum('latchTurns'));
+  fields.add('master_commands_in_parallel', counters.sum('parallelMasterCommands'));
   fields.add('batches_sorted', counters.sum('sortedBatches'));
   fields.add('batches_in_order_consensus', counters.sum('orderedForConsensus'));
   fields.add('batches_in_order_blocked_clients', counters.sum('orderedForWaiters'));

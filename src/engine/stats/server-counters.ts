@@ -92,6 +92,7 @@ export const COUNTER_NAMES = [
   'refusedPartialSyncs',
   'replicationInputBytes',
   'failedMasterCommands',
+  'parallelMasterCommands',
   'dialectOmissions',
   'cachedLinks',
   'localExpiries',

@@ -8,6 +8,7 @@ import { FEED_COMMANDS } from './feed/feed-commands.ts';
 import type { FeedReaders } from './feed/feed-readers.ts';
 import { replication } from './info-replication.ts';
 import type { ReplicaFeeds } from './master/replica-feeds.ts';
+import { createChunkMemory } from './replica/chunk-queue.ts';
 import { REPLICA_HEALTH } from './replica-health.ts';
 import { REPLICATION_COMMANDS } from './replication-commands.ts';
 import type { ReplicationMain } from './replication-main.ts';
@@ -27,6 +28,9 @@ declare module '../../engine/api/session/acceptor-requests.ts' {
 }
 
 declare module '../../server/threads/thread-messages.ts' {
+  interface FeatureMemory {
+    replication?: SharedArrayBuffer;
+  }
   interface FeatureMessagesToWorker {
     replication: SyncToWorker;
   }
@@ -48,6 +52,9 @@ export const REPLICATION: Feature = {
   commands: [...REPLICATION_COMMANDS, ...FEED_COMMANDS],
   info: [{ name: 'replication', title: 'Replication', write: replication, isDefault: true, after: 'stats' }],
   health: REPLICA_HEALTH,
-  main: async () => ({ createPart: (await import('./replication-main.ts')).replicationMainPart }),
+  main: async () => ({
+    createMemory: () => ({ replication: createChunkMemory() }),
+    createPart: (await import('./replication-main.ts')).replicationMainPart,
+  }),
   worker: async (worker) => (await import('./replication-worker.ts')).replicationWorkerPart(worker),
 };

@@ -1,6 +1,6 @@
 /**
- * Replication on a worker: the feeds of the replicas connected to it, its change feed readers, and, on worker 0, the
- * link to the master.
+ * Replication on a worker: the feeds of the replicas connected to it, its change feed readers, its part in applying
+ * the master's stream, and, on worker 0, the link to the master.
  */
 
 import { NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
@@ -16,8 +16,10 @@ import { switchFeed } from './feed/feed-switch.ts';
 import { hasFewReplicas } from './master/good-replicas.ts';
 import { ReplicaFeeds } from './master/replica-feeds.ts';
 import { applyDialectSetting } from './master/stream-dialect.ts';
+import { ChunkQueue } from './replica/chunk-queue.ts';
 import { swapData } from './replica/data-swap.ts';
 import { MasterLink } from './replica/master-link.ts';
+import { ParallelApply } from './replica/parallel-apply.ts';
 import { switchRole } from './replica/role-switch.ts';
 import { syncLoadSteps } from './replica/sync-load.ts';
 import type { SyncLoadRequest, SyncToWorker } from './sync-messages.ts';
@@ -39,7 +41,10 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
     counters,
   });
   const readers = new FeedReaders(worker.blocked, executor.batch, start.worker);
-  const masterLink = start.worker === 0 ? new MasterLink(worker) : null;
+  const chunks = new ChunkQueue(start.features.replication!, executor.latching.spinLimits);
+  let applier: ParallelApply | undefined;
+  const parallel = (): ParallelApply => (applier ??= new ParallelApply(worker, chunks));
+  const masterLink = start.worker === 0 ? new MasterLink(worker, parallel) : null;
   worker.server.features.replication = { feeds, readers };
   settings.onChange(() => copySettings(worker));
   return {
@@ -52,6 +57,7 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
       { name: 'acknowledge to the master, notice its silence', everyMs: 1000, run: () => masterLink?.sweep() },
     ],
     onWake() {
+      if (chunks.hasChunks) parallel().work();
       feeds.continue();
       masterLink?.continue();
       readers.continue();

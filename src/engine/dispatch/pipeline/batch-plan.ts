@@ -34,6 +34,14 @@ export type LatchMode = 'shared' | 'queued' | 'exclusive' | 'borrowed';
 /** `sorted`, or the reason for program order. With `unsorted`, sorting would gain nothing. */
 export type Order = 'sorted' | 'unsorted' | 'consensus' | 'crossShard' | 'longCommands' | 'waiters';
 
+/** The source of a *chunk*: a batch of commands that another server has already run, and so may not stop early. */
+export interface Upstream {
+  /** Called under the latch if the reply to the command at `index` is an error or large. */
+  checkReply(index: number, replyAt: number): void;
+  /** Called in the last stage, in the order in which the chunks have taken their tickets. */
+  append(): void;
+}
+
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
 const MAX_BYTES = 1024;
 /** The maximum length of a shared or exclusive batch, which must end while other threads still spin for its latches. */
@@ -66,6 +74,8 @@ export class BatchPlan {
   /** True if the batch is sorted, and defers its records for the stream and its pushes. */
   hasLastStage = false;
   publication: Publication = 'afterCommand';
+  /** Null unless the batch is a chunk. */
+  upstream: Upstream | null = null;
   /** For each multi-key command, by its index in the pipeline: the result of `ShardRouter.save`. */
   readonly routes = new Int32Array(MAX_PIPELINE_COMMANDS);
   /** True if some command uses several shards. */
@@ -224,6 +234,16 @@ export class BatchPlan {
     this.collect(pipeline, from, end, mode);
   }
 
+  /** Selects the first `count` commands, which must have one key each, as a chunk. Returns false if one is slow. */
+  selectChunk(pipeline: PipelineReader, count: number, upstream: Upstream): boolean {
+    this.collect(pipeline, 0, count, 'queued');
+    // All chunks have a latch in common, which orders their last stages.
+    this.collected.add(0);
+    this.shards.copySet(this.collected);
+    this.upstream = upstream;
+    return !this.isSlow;
+  }
+
   /** Returns the index of the first single-shard command in [from, to) whose shard has blocked clients, or `to`. */
   private firstWithWaiters({ args }: PipelineReader, from: number, to: number): number {
     for (let i = from; i < to; i++) if (args[i].keyShard >= 0 && this.hasWaiters(args[i].keyShard)) return i;
@@ -266,6 +286,7 @@ export class BatchPlan {
     this.isSlow = slow !== 0;
     this.hasTransactions = commands[from]!.opensTransaction;
     this.mode = mode;
+    this.upstream = null;
   }
 
   // ---- its order and its publication
@@ -276,7 +297,7 @@ export class BatchPlan {
    */
   decide(session: Session | null, pipeline: PipelineReader): void {
     const { ctx, batch } = this.executor;
-    const needsLastStage = this.mode === 'queued' && this.lastStage.isNeeded();
+    const needsLastStage = this.mode === 'queued' && (this.lastStage.isNeeded() || this.upstream !== null);
     this.order = this.chooseOrder(session, pipeline, needsLastStage);
     this.hasLastStage = needsLastStage && this.order === 'sorted';
     // Listeners and durability rules need each command as an operation of its own, and so does an undeferred stream.
@@ -295,7 +316,7 @@ export class BatchPlan {
     if (mode === 'exclusive') return this.isSlow ? 'longCommands' : 'waiters';
     const count = this.end - this.from;
     const isSent = count > 1 && !needsLastStage && executor.runSender?.isRemote(shards.ids[0]) === true;
-    if (mode === 'shared' || (shards.count === 1 && !isSent)) return 'unsorted';
+    if (mode === 'shared' || (shards.count === 1 && !isSent && this.upstream === null)) return 'unsorted';
     if (executor.batch.ledger !== null) return 'consensus';
     if (this.isCrossShard) return 'crossShard';
     // Only a batch in program order can stop after any command, which keeps long replies from piling up.

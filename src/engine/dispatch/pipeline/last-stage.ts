@@ -75,8 +75,9 @@ export class LastStage {
    * Waits for the older batches, and appends the output of the commands [from, end). The stream comes first, so that a
    * subscriber finds the change of an event in the feed.
    */
-  append(from: number, end: number): void {
+  append(from: number, end: number, upstream: { append(): void } | null): void {
     this.queue.awaitLastStage();
+    upstream?.append();
     this.stream?.appendDeferred(this.ctx.db, from, end);
     if (this.hasPushes) this.changes.appendDeferred(from, end);
   }

@@ -308,7 +308,7 @@ export class PipelineBatch {
   }
 
   /** Runs the commands of each shard when the shard's ticket is served. Returns the index after the last command. */
-  private runSorted(session: Session, pipeline: PipelineReader): number {
+  runSorted(session: Session, pipeline: PipelineReader): number {
     const { plan, runs, lastStage } = this;
     const { queue } = this.executor.latching;
     runs.begin(plan, pipeline);
@@ -317,7 +317,7 @@ export class PipelineBatch {
     if (this.sender !== null && !plan.hasLastStage) this.sender.runAll(session, pipeline);
     else for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next()) this.runAndRelease(pipeline, shard);
     this.executor.leaveEpoch();
-    if (plan.hasLastStage) lastStage.append(plan.from, runs.end);
+    if (plan.hasLastStage) lastStage.append(plan.from, runs.end, plan.upstream);
     return runs.end;
   }
 
@@ -344,6 +344,7 @@ export class PipelineBatch {
     const { reply, runs, calls } = this;
     const { memory } = this.executor;
     const { arena } = this.ctx.spaces[shard];
+    const { upstream } = this.plan;
     this.beginHold();
     const liveBefore = memory.isLimited ? arena.liveBytes() - runs.grownBytes : 0;
     for (let i = runs.firsts[shard]; i < runs.end; i = runs.successors[i]) {
@@ -354,9 +355,10 @@ export class PipelineBatch {
       const admittedBit = runs.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED;
       const replyBytes = runs.addLast(i, this.runCommand(command, args, i, admittedBit) === WROTE);
       if (memory.isLimited) runs.grownBytes = arena.liveBytes() - liveBefore;
-      this.endCall(command, args, start, replyBytes, began);
+      if (!this.endCall(command, args, start, replyBytes, began)) upstream?.checkReply(i, start);
       if (i > runs.latest) runs.latest = i;
       const outputBytes = runs.bytes + (this.plan.hasLastStage ? this.lastStage.endCommand(i) : 0);
+      if (upstream !== null) continue;
       if (outputBytes > MAX_SORTED_OUTPUT_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
         runs.end = runs.latest + 1;
     }

@@ -17,9 +17,12 @@ import type { ApplyErrors } from './apply-errors.ts';
 import { MasterCommands, STOP } from './master-commands.ts';
 import type { MasterError } from './master-errors.ts';
 import { LinkError, type MasterSocket } from './master-socket.ts';
+import type { ParallelApply } from './parallel-apply.ts';
 
 /** The time slice: the master's commands run for this long before other clients are served. */
 const TURN_MS = 4;
+/** Another worker is requested if commands that several workers can apply have taken this much of a second. */
+const BUSY_MS = 750;
 
 /**
  * Occupies an entry in the client table until `close`. The constructor throws LinkError if there are too many clients.
@@ -35,6 +38,8 @@ export class MasterClient {
   /** The stream offset of the first byte of the input. */
   private offset: number;
   private spentMs = 0;
+  /** The time since `requestWorkers` that was spent on commands which several workers can apply. */
+  private busyMs = 0;
   /**
    * `asked` is the offset at the last REPLCONF GETACK, and `reportedSynced` is the last FACK offset sent. Both are
    * initially -1.
@@ -43,7 +48,13 @@ export class MasterClient {
   private reportedSynced = -1;
 
   /** `resume` must cause another call of `apply`. */
-  constructor(worker: WorkerThread, socket: MasterSocket, applyErrors: ApplyErrors, resume: () => void) {
+  constructor(
+    worker: WorkerThread,
+    socket: MasterSocket,
+    applyErrors: ApplyErrors,
+    parallel: () => ParallelApply,
+    resume: () => void,
+  ) {
     const { executor, dispatcher, scripting, evictor, reply, replication: log, access } = worker;
     this.worker = worker;
     this.socket = socket;
@@ -67,6 +78,8 @@ export class MasterClient {
       redisVersion: log.link.redisVersion,
       stateBits: () => access.stateBits(),
       ignoresErrors: () => applyErrors.areIgnored,
+      isReadOnly: () => worker.settings.flag('replica-read-only'),
+      parallel,
       unknownTypes: new UnknownTypes(worker.settings, (text) => worker.control.logAt('warning', text)),
       failed: (error) => this.reportFailure(error),
       askedForAck: () => {
@@ -138,7 +151,9 @@ export class MasterClient {
       throw new LinkError(commands.reader.error);
     }
     // Accumulate the time across calls, because one event loop iteration can deliver many reads.
-    this.spentMs += clock.uptimeMs() - beganMs;
+    const tookMs = clock.uptimeMs() - beganMs;
+    this.spentMs += tookMs;
+    if (commands.mayRunInParallel) this.busyMs += tookMs;
     if (this.spentMs >= turnMs || commands.stop === STOP.time) worker.host.soon(this.nextTurn);
     return commands.stop === STOP.input;
   }
@@ -147,6 +162,14 @@ export class MasterClient {
     this.spentMs = 0;
     this.resume();
   };
+
+  /** Requests another worker if the workers in service hardly keep up with the master. Call it every second. */
+  requestWorkers(): void {
+    const { access, control, executor } = this.worker;
+    const workers = Math.min(access.owners.inService + 1, executor.ctx.shards);
+    if (this.busyMs > BUSY_MS) control.send({ kind: 'workers-wanted', workers });
+    this.busyMs = 0;
+  }
 
   private endBatch(): void {
     const { durability, dispatcher, clientRecords, replication } = this.worker;
@@ -196,13 +219,14 @@ export class MasterClient {
    * Logs and counts a failed command of the master. propagation-error-behavior never terminates a writable replica,
    * because its own clients can cause such errors.
    */
-  private reportFailure({ name, error: reply, isFatal }: MasterError): void {
+  private reportFailure({ name, error: reply, isFatal, needsFullSync }: MasterError): void {
     const { control, settings, counters } = this.worker;
     const error = hidesUserData(settings) ? withoutArguments(reply) : reply;
     const text = `The command '${name}' of the master has failed: ${error}`;
     counters[COUNTER.failedMasterCommands]++;
     control.logAt('warning', `== CRITICAL == ${text}`);
-    if (isFatal) this.applyErrors.report(`the command '${name}' of the master has failed: ${error}`);
+    const repair = needsFullSync ? ' (later commands were applied in parallel, so a full sync is needed)' : '';
+    if (isFatal) this.applyErrors.report(`the command '${name}' of the master has failed: ${error}${repair}`);
     if (settings.text('propagation-error-behavior') !== 'ignore' && settings.flag('replica-read-only'))
       control.die(new Error(`${text} (propagation-error-behavior)`));
   }

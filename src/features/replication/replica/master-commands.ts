@@ -7,7 +7,8 @@
  *
  * Invariant 1: before EXEC, the commands of a transaction are neither executed nor appended to the stream. If the
  *              connection is lost, the master sends them again.
- * Invariant 2: after STOP.failed, the data and the stream end before the failed command, or before its transaction.
+ * Invariant 2: after STOP.failed, the stream ends before the failed command, or before its transaction. So does the
+ *              data, unless the command was applied in parallel (parallel-apply.ts).
  */
 
 import type { Command } from '../../../engine/api/command.ts';
@@ -22,7 +23,6 @@ import type { CallStatistics } from '../../../engine/dispatch/account/call-stati
 import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import type { Evictor } from '../../../engine/dispatch/maintenance/evictor.ts';
-import { fitsBatch } from '../../../engine/dispatch/pipeline/batch-plan.ts';
 import type { PipelineBatch } from '../../../engine/dispatch/pipeline/pipeline-batch.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
 import type { Executor } from '../../../engine/dispatch/run/executor.ts';
@@ -46,11 +46,11 @@ import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
 import type { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
 import type { MasterClientState } from '../../../storage/backlog/pending-master-command.ts';
-import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import { INTEREST, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { INTEREST } from '../../../storage/shard/shared-memory.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
+import { isBatchable, mayApply, type ParallelApply } from './parallel-apply.ts';
 
 /**
  * The reason why `run` returned. `input`: no complete command is left. `time`: call again soon. `waiting`: call again
@@ -59,14 +59,10 @@ import { MasterUndo } from './master-undo.ts';
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
-const HOLDING_BITS = WAIT_BITS | STATE.loading;
-/**
- * Larger than a client's batch under exclusive latches, because one thread must apply the writes that all workers of
- * the master have accepted.
- */
+/** Larger than a client's batch under exclusive latches, because the stream has the writes of all workers. */
 const BATCH_COMMANDS = 64;
-/** Commands with longer arguments are not batched, because they hold the latches longer. */
-const MAX_BATCHED_BYTES = 4096;
+/** After this many consecutive commands that were batched, the next ones probably are batchable as well. */
+const MIN_PARALLEL_STREAK = 256;
 const QUEUE_BYTES = 64 * 1024;
 /** Represents any argument of SELECT that is not a valid database number. */
 const MAX_DATABASE = 2 ** 31 - 1;
@@ -95,6 +91,9 @@ export interface MasterCommandsDeps {
   stateBits(): number;
   /** Returns the setting replica-ignore-apply-errors. */
   ignoresErrors(): boolean;
+  /** Returns the setting replica-read-only. The writes of clients can make the master's commands fail. */
+  isReadOnly(): boolean;
+  parallel(): ParallelApply;
   readonly unknownTypes: UnknownTypes;
   /** Runs after a command has failed. No latch is held. */
   failed(error: MasterError): void;
@@ -118,6 +117,8 @@ export class MasterCommands implements MasterClientState {
   /** The raw RESP bytes of the open transaction. */
   private readonly queued = new ReplyWriter(QUEUE_BYTES);
   private attempts = 0;
+  /** The number of commands that were batched since the last command that fits no batch. */
+  private streak = 0;
   /** The result of `suspendCall` while a command waits for another attempt, else null. */
   private suspendedMs: number | null = null;
   /** The offset of the next command in the input buffer. */
@@ -164,6 +165,12 @@ export class MasterCommands implements MasterClientState {
     return this.missingDb < 0 ? this.deps.session.db : this.missingDb;
   }
 
+  /** True if the next commands may be applied on several workers. */
+  get mayRunInParallel(): boolean {
+    const { deps, errors } = this;
+    return this.streak >= MIN_PARALLEL_STREAK && !errors.areIgnored && deps.calls.allowsBatches && deps.isReadOnly();
+  }
+
   get hasFailed(): boolean {
     return this.errors.hasStopped || (this.running !== null && this.errors.isFatal(this.running, this.replyAt));
   }
@@ -174,14 +181,14 @@ export class MasterCommands implements MasterClientState {
    */
   run(input: Buffer, endMs: number): number {
     const { session, log, reply } = this.deps;
-    this.pos = 0;
     this.endMs = endMs;
-    this.applier.beginTurn(session);
     this.leavePriority();
     this.errors.areIgnored = this.deps.ignoresErrors();
+    this.pos = this.runInParallel(input);
+    this.applier.beginTurn(session);
     const mark = reply.mark();
     try {
-      this.stop = this.runInput(input);
+      this.stop = this.errors.hasStopped ? STOP.failed : this.runInput(input);
     } catch (error) {
       // The command has not run, so it must not reach the stream.
       log.pendingCommand.clear();
@@ -195,13 +202,20 @@ export class MasterCommands implements MasterClientState {
     return this.pos;
   }
 
+  /** Applies the beginning of `input` on several workers, if that is possible. Returns the number of bytes applied. */
+  private runInParallel(input: Buffer): number {
+    if (!this.mayRunInParallel || this.attempts > 0) return 0;
+    const bytes = this.deps.parallel().run(input, this.deps.session, this.errors, this.endMs);
+    if (bytes > 0) this.reader.forget();
+    return bytes;
+  }
+
   private runInput(input: Buffer): number {
     const { evictor, session, log, stateBits, calls } = this.deps;
     calls.timing.tick(session.server.uptimeMs());
     while (this.pos < input.length) {
       const bits = stateBits();
-      const isReplica = (bits & STATE.replica) !== 0 && log.link.state === LINK.connected;
-      if (!isReplica || (bits & HOLDING_BITS) !== 0) {
+      if (!mayApply(log, bits)) {
         this.deps.copies.cancel(session);
         return STOP.waiting;
       }
@@ -223,6 +237,8 @@ export class MasterCommands implements MasterClientState {
     for (let i = 0; i < count; ) {
       const mark = reply.mark();
       const next = this.suspendedMs === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
+      if (next > i) this.streak += next - i;
+      else if (commands[i]?.fitsPipelineBatch !== true) this.streak = 0;
       const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i], bits);
       reply.rewind(mark);
       if (this.errors.hasStopped) return DONE;
@@ -248,12 +264,7 @@ export class MasterCommands implements MasterClientState {
     const { commands, args, ends, count } = pipeline;
     if (session.multi !== null || !calls.allowsBatches) return from;
     let end = from;
-    while (
-      end < count &&
-      fitsBatch(commands[end], args[end], MAX_BATCHED_BYTES) &&
-      commands[end]!.arityFits(args[end].count)
-    )
-      end++;
+    while (end < count && isBatchable(commands[end], args[end])) end++;
     if (end === from) return from;
     batch.plan.selectExclusive(pipeline, from, end);
     if (!batch.acquire(session, pipeline, bits)) return from;

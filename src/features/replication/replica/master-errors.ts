@@ -20,6 +20,15 @@ export interface MasterError {
   readonly error: string;
   /** True if the error stops replication; false if the replica continues with the next command. */
   readonly isFatal: boolean;
+  /** True if later commands may have been applied, so that only a full sync can repair the data. */
+  readonly needsFullSync: boolean;
+}
+
+/** Returns the error that begins at `replyAt`, without the leading `-`, or null for any other reply. */
+export function errorAt({ buf, pos }: ReplyWriter, replyAt: number): string | null {
+  return pos > replyAt && buf[replyAt] === MINUS
+    ? buf.toString('latin1', replyAt + 1, replyEnd(buf, replyAt) - 2)
+    : null;
 }
 
 /** Collects errors until `report`. Each is fatal unless its command changes no data, or `areIgnored` is set. */
@@ -37,30 +46,25 @@ export class MasterErrors {
 
   /** Returns true if the reply that begins at `replyAt` is an error that stops replication. */
   isFatal(command: CommandInfo, replyAt: number): boolean {
-    return this.isError(replyAt) && this.stopsAt(command.fullName);
+    return errorAt(this.reply, replyAt) !== null && this.stopsAt(command.fullName);
   }
 
   /** Records the reply that begins at `replyAt`, if it is an error. */
   checkReply(command: CommandInfo, replyAt: number): void {
-    const { buf } = this.reply;
-    if (this.isError(replyAt))
-      this.add(command.fullName, buf.toString('latin1', replyAt + 1, replyEnd(buf, replyAt) - 2));
+    const error = errorAt(this.reply, replyAt);
+    if (error !== null) this.add(command.fullName, error);
   }
 
   /** Records an error. It may be called under latches, so the error is only queued until `report`. */
-  add(name: string, error: string): void {
+  add(name: string, error: string, needsFullSync = false): void {
     const isFatal = this.stopsAt(name);
     this.hasStopped ||= isFatal;
-    this.found.push({ name, error, isFatal });
+    this.found.push({ name, error, isFatal, needsFullSync });
   }
 
   /** Calls `failed` for each error recorded since the last call. The caller must hold no latch. */
   report(failed: (error: MasterError) => void): void {
     if (this.found.length > 0) for (const error of this.found.splice(0)) failed(error);
-  }
-
-  private isError(replyAt: number): boolean {
-    return this.reply.pos > replyAt && this.reply.buf[replyAt] === MINUS;
   }
 
   private stopsAt(name: string): boolean {

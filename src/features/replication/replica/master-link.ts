@@ -21,6 +21,7 @@ import { ApplyErrors } from './apply-errors.ts';
 import { MasterClient } from './master-client.ts';
 import { type Handshake, handshake, type SyncStart } from './master-handshake.ts';
 import { LinkError, MasterSocket } from './master-socket.ts';
+import type { ParallelApply } from './parallel-apply.ts';
 import { refuseStaleReads } from './role-switch.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTargets } from './snapshot-targets.ts';
@@ -56,6 +57,7 @@ export class MasterLink {
   private readonly worker: WorkerThread;
   private readonly targets: SnapshotTargets;
   private readonly applyErrors: ApplyErrors;
+  private readonly parallel: () => ParallelApply;
   /** The master's address, in the form of the setting replicaof. */
   private master = '';
   private socket: MasterSocket | null = null;
@@ -78,8 +80,9 @@ export class MasterLink {
    */
   private isHandedOver = false;
 
-  constructor(worker: WorkerThread) {
+  constructor(worker: WorkerThread, parallel: () => ParallelApply) {
     this.worker = worker;
+    this.parallel = parallel;
     this.targets = new SnapshotTargets(worker);
     this.applyErrors = new ApplyErrors(worker);
     worker.host.atExit(() => this.socket?.close());
@@ -303,7 +306,7 @@ export class MasterLink {
   }
 
   private goOnline(): void {
-    const client = new MasterClient(this.worker, this.socket!, this.applyErrors, () => this.continue());
+    const client = new MasterClient(this.worker, this.socket!, this.applyErrors, this.parallel, () => this.continue());
     this.fullSyncs = 0;
     this.enter({ name: 'online', client });
     const { replication } = this.worker;
@@ -329,7 +332,10 @@ export class MasterLink {
     // Send a newline as a keepalive during the load, because a master disconnects a replica that sends nothing for
     // repl-timeout.
     if (this.isLoading) socket.socket.write('\n');
-    if (phase.name === 'online') this.attempt(() => phase.client.acknowledge());
+    if (phase.name === 'online') {
+      phase.client.requestWorkers();
+      this.attempt(() => phase.client.acknowledge());
+    }
     const waitsForMaster = phase.name !== 'loading' && !socket.socket.isPaused();
     if (waitsForMaster && ++this.silentSeconds > settings.number('repl-timeout')) this.fail(timeoutText(phase), true);
   }
