@@ -446,11 +446,15 @@ export class OperationContext implements RecordingOperation {
   publish(): boolean {
     const isRecorded = this.records.publish(this);
     this.changes?.clear();
-    if (this.modified.count !== 0) {
-      this.listeners!.touched(this);
-      this.modified.clear();
-    }
+    this.notifyListeners();
     return isRecorded;
+  }
+
+  /** Notifies the listeners of the modified keys. Before `publish`, this is allowed only while pushes are deferred. */
+  notifyListeners(): void {
+    if (this.modified.count === 0) return;
+    this.listeners!.touched(this);
+    this.modified.clear();
   }
 
   /** Discards the staged records and modified keys after the operation has rolled back its changes. */

@@ -9,6 +9,7 @@
  * Invariant 1: no key is added while OperationContext.listening is 0.
  * Invariant 2: every key belongs to a shard that the operation holds.
  */
+import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { KeyEvent } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 
@@ -40,7 +41,7 @@ export class ModifiedKeys {
     const at = isRepeat ? this.starts[this.count - 1] : this.used;
     const until = at + end - start;
     if (until > this.bytes.length) this.grow(until);
-    if (!isRepeat) buf.copy(this.bytes, at, start, end);
+    if (!isRepeat) copyInto(this.bytes, at, buf, start, end - start);
     const i = this.count++;
     this.spaces[i] = ks;
     this.dbs[i] = db;

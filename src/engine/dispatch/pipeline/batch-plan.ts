@@ -300,8 +300,9 @@ export class BatchPlan {
     const needsLastStage = this.mode === 'queued' && (this.lastStage.isNeeded() || this.upstream !== null);
     this.order = this.chooseOrder(session, pipeline, needsLastStage);
     this.hasLastStage = needsLastStage && this.order === 'sorted';
-    // Listeners and durability rules need each command as an operation of its own, and so does an undeferred stream.
-    const isObserved = ctx.listening !== 0 || ctx.rules !== null || (ctx.records.isStreaming && !this.hasLastStage);
+    // Durability rules need each command as an operation of its own. So do listeners and the stream, unless deferred.
+    const hasListeners = ctx.listening !== 0 && !(this.hasLastStage && this.lastStage.hasPushes);
+    const isObserved = hasListeners || ctx.rules !== null || (ctx.records.isStreaming && !this.hasLastStage);
     let isJoined: boolean;
     if (isObserved || this.hasTransactions) isJoined = false;
     else if (batch.ledger !== null) isJoined = this.hasOnlyWrites(pipeline) && !!ctx.placement?.joinsWrites(session!);

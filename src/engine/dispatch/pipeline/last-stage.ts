@@ -29,7 +29,7 @@ export class LastStage {
   /** The stream, if the current batch defers its records. */
   private stream: StreamSink | null = null;
   /** True if the current batch defers its keyspace events and invalidations. */
-  private hasPushes = false;
+  hasPushes = false;
 
   constructor(ctx: OperationContext, changes: ChangePushes, queue: LatchQueue) {
     this.ctx = ctx;
@@ -65,7 +65,10 @@ export class LastStage {
   /** Must follow the command at `index` of the pipeline. Returns the size of the records staged so far, in bytes. */
   endCommand(index: number): number {
     const { stream } = this;
-    if (this.hasPushes) this.changes.endDeferred(index);
+    if (this.hasPushes) {
+      this.ctx.notifyListeners();
+      this.changes.endDeferred(index);
+    }
     if (stream === null) return 0;
     stream.endDeferred(this.ctx, index);
     return stream.stagedBytes;
