@@ -78,7 +78,7 @@ const BEFORE_MERGE = [
   'test/e2e/raft/{deposed-leader,durability-rules-in-groups,excluded-modes,failed-dump,log-compaction}.test.ts',
   'test/e2e/raft/failover/lost-replies.test.ts',
   'test/e2e/raft/{peer-connections,region-data,region-slots,uncommitted-stream,waiting-peer}.test.ts',
-  'test/e2e/replication/{failover,newer-masters,replica}.test.ts',
+  'test/e2e/replication/{failover,newer-masters,parallel-apply,replica}.test.ts',
   'test/e2e/server/{any-platform,cached-build,changed-settings,daemon,derived-rights,hostile-arguments}.test.ts',
   'test/e2e/server/{module-lines,process-start,reply-reader,server-lifecycle,shard-fsync}.test.ts',
   'test/e2e/server/{sync-threads,tuning-guide}.test.ts',

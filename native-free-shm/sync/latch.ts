@@ -14,8 +14,8 @@
  * thread whose ticket is served has the rights of a holder. A thread without a ticket can follow the queue: it enters
  * its number as the holder, which stops further tickets, and holds the latch once the last ticket has ended.
  *
- * An operation with a last stage *passes* the latch on before it ends its ticket. The next ticket may then use the latch
- * early, if its operation has a last stage too. For all other threads, the ticket counts until it ends.
+ * An operation with a last stage *passes* the latch on before it ends its ticket. The next ticket may then use the
+ * latch early, if its operation has a last stage too. For all other threads, the ticket counts until it ends.
  *
  * Layout (Int32Array words, LATCH_WORDS per latch; `index` is the first word, a multiple of 16):
  *

@@ -129,7 +129,7 @@ export class OperationContext implements RecordingOperation {
   nowMs = 0;
   /** The monotonic time of the current batch in ms, used to measure the age of unsynced records. */
   monotonicMs = 0;
-  /** The epoch that a batch has entered with its tickets (epochs.ts). With NO_EPOCH, each publication enters its own. */
+  /** The epoch that a batch has entered with its tickets (epochs.ts). With NO_EPOCH, each publication enters one. */
   epoch = NO_EPOCH;
   db = 0;
   args: Args;

@@ -1,7 +1,7 @@
 /**
  * Verifies the journal files of a shard without interpreting any command. It determines whether the files are intact,
- * where they end, and which other shards the batches depend on. The result depends only on the file
- * contents, so shards can be scanned in any order on any thread.
+ * where they end, and which other shards the batches depend on. The result depends only on the file contents, so
+ * shards can be scanned in any order on any thread.
  *
  * The position and checksum of every batch are verified. An invalid batch is one of:
  *   corruption  in any file but the last two, before a valid batch, or before a recorded durable position ⇒ DamageError

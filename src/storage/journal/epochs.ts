@@ -35,6 +35,7 @@ export function leaveEpoch(words: Int32Array, epoch: number): void {
   if ((Atomics.add(words, left, STEP) & AWAITED) !== 0) Atomics.notify(words, left);
 }
 
+/** Returns the epoch that `enterEpoch` would enter now. */
 export function openEpoch(words: Int32Array): number {
   return Atomics.load(words, GLOBAL.epochEntered) & 1;
 }

@@ -38,8 +38,8 @@ const DATA_OFFSET = 1024;
 /** Int32 words of the global area. */
 export const GLOBAL = {
   /**
-   * Counters of the operations that have entered and left an epoch (epochs.ts). `epochLeft` has one word for each of the
-   * two epochs. With a durability provider, only cross-shard transactions enter, and epoch 0 is never closed, so equal
+   * Counters of the operations that have entered and left an epoch (epochs.ts). `epochLeft` has one word for each
+   * epoch. With a durability provider, only cross-shard transactions enter, and epoch 0 is never closed, so equal
    * counters mean that no transaction is partly published.
    */
   epochEntered: 0,
@@ -49,7 +49,7 @@ export const GLOBAL = {
    * `flushErrno`, the members of the flush, and the shards' words for their files.
    */
   flush: 16,
-  /** 1 while a closed epoch has not been written. `closedEntered` is the final value of `epochEntered` in that epoch. */
+  /** 1 while a closed epoch has not been written. `closedEntered` is that epoch's final `epochEntered`. */
   hasClosedEpoch: 17,
   closedEntered: 18,
   /** A seqlock counter that is odd while a joint flush updates the written positions. */

@@ -1,7 +1,7 @@
 /**
- * The *last stage* of a sorted batch (rule "the stream is the last stage"). The batch runs shard by shard, but replicas,
- * the change feed, subscribers and client-side caches must see its commands in program order. So it defers their
- * output, and appends the output after its last run:
+ * The *last stage* of a sorted batch (rule "the stream is the last stage"). The batch runs shard by shard, but
+ * replicas, the change feed, subscribers and client-side caches must see its commands in program order. So it defers
+ * their output, and appends the output after its last run:
  *
  *   worker A   │ shard 0 │ shard 1 │ append │
  *   worker B             │ shard 0 │ shard 1 │ append │

@@ -52,7 +52,7 @@ export class ParallelApply implements Upstream {
   private readonly session: Session;
   private readonly reader = new RequestReader();
   private readonly pipeline: PipelineReader;
-  /** The number of commands of the running chunk that precede its first error, and that error with the command's name. */
+  /** The number of the running chunk's commands before its first error, and that error with the command's name. */
   private appliedCount = 0;
   private errorText = '';
 

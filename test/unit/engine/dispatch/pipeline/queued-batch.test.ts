@@ -9,13 +9,7 @@ import { heldByMe } from '../../../../../native-free-shm/sync/latch-watch.ts';
 import { CALLS_AFTER_SLOW } from '../../../../../src/engine/dispatch/account/command-timing.ts';
 import { withErrors } from '../../../../../src/engine/dispatch/publish/batch-effects.ts';
 import type { ReplyLedger } from '../../../../../src/engine/dispatch/publish/reply-ledger.ts';
-import {
-  FIRST_WORKER,
-  INTEREST,
-  SHARD,
-  SHARD_F64,
-  STATE,
-} from '../../../../../src/storage/shard/shared-memory.ts';
+import { FIRST_WORKER, INTEREST, SHARD, SHARD_F64, STATE } from '../../../../../src/storage/shard/shared-memory.ts';
 import {
   type Command,
   LEFT,
