@@ -89,6 +89,8 @@ export interface Durability {
   awaitDurable(positions: readonly number[]): void;
   /** Runs a group commit on this thread, if the disk is fast and no other thread is running one. */
   syncHere(): void;
+  /** Writes all published records. Sleeps at most `maxNaps` times for 50 µs while other threads are in the way. */
+  drainAllBlocking(maxNaps: number): void;
 }
 
 export interface OutboxDeps {
@@ -128,6 +130,12 @@ const LONG_OUTPUT_BYTES = 32 * 1024;
 const MAX_STAGED_BYTES = 128 * 1024;
 /** The reply to a single command waits this long at most for the pipelines of other clients in the same turn. */
 const MAX_DELAY_MS = 1;
+/**
+ * After this many postponed flushes, the next one blocks the thread. Otherwise a client that keeps sending could add
+ * records to the next epoch before each flush, and no output would leave.
+ */
+const MAX_POSTPONED_FLUSHES = 4;
+const MAX_NAPS = 20;
 
 /** Replaces the bytes of a held output, which then waits for no commit. The next `Outbox.release` sends it. */
 export function replaceHeld(sink: OutputSink, output: HeldOutput, bytes: Buffer): void {
@@ -155,6 +163,8 @@ export class Outbox {
   private readonly firsts: Staged[] = [];
   private firstCount = 0;
   private scheduled = false;
+  /** The number of flushes that have had to wait for another thread since the last blocking one. */
+  private postponedFlushes = 0;
   /** The uptime at which the oldest staged reply to a single command is due, or Infinity if there is none. */
   private dueMs = Number.POSITIVE_INFINITY;
   /** The shared pushes that were last copied into the reply buffer, their version, and the offset of the copy. */
@@ -362,6 +372,7 @@ export class Outbox {
     }
     this.waitingStaged = false;
     this.commitWait.announceTickets();
+    if (this.postponedFlushes >= MAX_POSTPONED_FLUSHES) this.durability.drainAllBlocking(MAX_NAPS);
     const busy = this.drain();
     if (busy >= 0) this.flushAfter(busy);
     else this.sendStaged();
@@ -401,7 +412,7 @@ export class Outbox {
     const count = this.stagedCount;
     let reusable = firsts === 0 || this.sendAll(this.firsts, firsts);
     if (!this.sendAll(this.staged, count)) reusable = false;
-    this.firstCount = this.stagedCount = 0;
+    this.firstCount = this.stagedCount = this.postponedFlushes = 0;
     this.dueMs = Number.POSITIVE_INFINITY;
     this.batch.written.clear();
     this.shared = null;
@@ -450,6 +461,7 @@ export class Outbox {
 
   /** Schedules a flush for when the thread that this shard's records wait for has finished. */
   private flushAfter(shard: number): void {
+    this.postponedFlushes = (this.postponedFlushes % MAX_POSTPONED_FLUSHES) + 1;
     const free = this.journals[shard].whenDrainFree(this.deps.scheduler);
     if (free === null) return this.scheduleFlush();
     this.scheduled = true;

@@ -107,9 +107,9 @@ export class WorkerDurability implements Durability {
   }
 
   /** Works like `drainAll`, but blocks while other threads are in the way. Gives up if the disk is broken. */
-  drainAllBlocking(): void {
+  drainAllBlocking(maxNaps = Number.POSITIVE_INFINITY): void {
     const heads = this.captureHeads();
-    while (!this.drainToHeads(heads) && !this.diskBroken()) this.control.nap();
+    for (let naps = 0; !this.drainToHeads(heads) && !this.diskBroken() && naps < maxNaps; naps++) this.control.nap();
   }
 
   /** Returns the head of each journal, or 0 if the journal has nothing to write. */

@@ -30,7 +30,8 @@ export function greatestCut(
   const candidates = scans.map((scan) => scan.ranges);
   for (let changed = true; changed; ) {
     changed = false;
-    for (const scan of scans) {
+    // Most links point to the next shard, so in descending order one pass drops a whole epoch.
+    for (const scan of scans.toReversed()) {
       const { shard } = scan;
       const isBroken = ({ start, required }: LinkedRange): boolean =>
         start < positions[shard] && reachesBeyond(required, positions);

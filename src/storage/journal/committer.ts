@@ -5,7 +5,7 @@
  * Invariant 1: clients wait for this thread only for replies under `always`, and for writes while the disk is failing
  *              or, with aof-strict-everysec, slow.
  */
-import { GroupCommit, type GroupCommitDeps } from './group-commit.ts';
+import { GroupCommit, type GroupCommitDeps, MAX_DRAIN_NAPS } from './group-commit.ts';
 import { GLOBAL, JOURNAL_STATE } from './journal-memory.ts';
 
 const TICK_MS = 1000;
@@ -89,17 +89,15 @@ export class Committer {
    * error nor an fsync error remains.
    */
   private retryWrites(): boolean {
-    let failed = false;
-    for (let shard = 0; shard < this.groupCommit.journals.length; shard++) {
-      const words = this.groupCommit.words[shard];
-      while (words.i32[words.writeError] !== 0) {
-        if (this.groupCommit.journals[shard].retryDrain()) continue;
-        if (words.i32[words.writeError] === 0) continue;
-        failed = true;
-        break;
+    const { journals, control } = this.groupCommit;
+    let naps = 0;
+    for (const { i32, writeError, shard } of this.groupCommit.words) {
+      while (i32[writeError] !== 0) {
+        const result = journals[shard].retryDrain();
+        if (result === 'busy' && ++naps <= MAX_DRAIN_NAPS) control.nap();
+        else if (result !== 'written' && i32[writeError] !== 0) return false;
       }
     }
-    if (failed) return false;
     Atomics.and(this.i32, GLOBAL.state, ~JOURNAL_STATE.writeFailed);
     // Checks again, because a write may have failed after its shard was checked above, and the previous line would then
     // have cleared its error bit.

@@ -52,7 +52,7 @@ const LOCK_POLL_MS = 0.05;
  * A round waits this many naps for the threads that are publishing or writing. It then syncs what has been written,
  * which includes every acknowledged record, so that one stalled thread does not delay that.
  */
-const MAX_DRAIN_NAPS = 20;
+export const MAX_DRAIN_NAPS = 20;
 
 export interface GroupCommitDeps {
   memory: JournalMemory;
@@ -84,6 +84,8 @@ export class GroupCommit {
   private readonly requested: Uint8Array;
   /** The number of the last round that this thread ran. */
   private ownRound = 0;
+  /** The monotonic time at which that round began. */
+  private roundBeganMs = 0;
   private readonly bits = new BigInt64Array(1);
   private readonly bitsAsFloat = new Float64Array(this.bits.buffer);
 
@@ -173,6 +175,7 @@ export class GroupCommit {
     // A sync may have failed while this thread waited for the lock.
     if ((this.control.state & JOURNAL_STATE.syncFailed) !== 0) return false;
     this.ownRound = ++this.f64[GLOBAL.statistics + SYNC_STATISTIC.rounds];
+    this.roundBeganMs = this.deps.clock.monotonicMs();
     this.moveAges();
     this.takeRequests();
     for (const words of this.words) this.heads[words.shard] = words.loadHead();
@@ -285,9 +288,12 @@ export class GroupCommit {
     return policy === POLICY.always || (inSeconds && due);
   }
 
-  /** Clears the timestamp of the oldest unsynced record, unless the round had to leave records unwritten. */
+  /**
+   * Clears the timestamp of the oldest unsynced record. Records that the round had to leave unwritten count from its
+   * start, because none of them was acknowledged before.
+   */
   private clearAge({ f64, syncingSince, shard }: JournalWords): void {
-    if (this.cut[shard] >= this.heads[shard]) f64[syncingSince] = 0;
+    f64[syncingSince] = this.cut[shard] >= this.heads[shard] ? 0 : this.roundBeganMs;
   }
 
   /**

@@ -41,6 +41,9 @@ import {
   releaseWord,
 } from './journal-memory.ts';
 
+/** `busy`: other threads are still publishing or writing. */
+export type FlushResult = 'written' | 'busy' | 'failed';
+
 const flushes = new WeakMap<JournalMemory, JointFlush>();
 
 /** Takes part in joint flushes on one thread. Writes block the thread. Failures are recorded, not thrown. */
@@ -73,17 +76,16 @@ export class JointFlush {
   }
 
   /**
-   * Writes the oldest unwritten epoch, or helps the thread that has begun to. Returns true if this thread has completed
-   * the epoch. Returns false if other threads are still publishing or writing, or if a write has failed. A failed write
-   * is attempted again only with `retry`.
+   * Writes the oldest unwritten epoch, or helps the thread that has begun to. A failed write is attempted again only
+   * with `retry`.
    */
-  run(files: Files, waits: DiskWaits | null, retry: boolean): boolean {
+  run(files: Files, waits: DiskWaits | null, retry: boolean): FlushResult {
     const { i32 } = this;
     if (this.tryLock()) {
       const epoch = closeEpoch(i32);
       if (epoch === STILL_PUBLISHING || (!retry && this.refusesAfterFailure())) {
         releaseWord(i32, GLOBAL.flush);
-        return false;
+        return epoch === STILL_PUBLISHING ? 'busy' : 'failed';
       }
       const sharedCount = this.plan(epoch);
       if (sharedCount === 0) return this.finish(files, waits);
@@ -94,7 +96,7 @@ export class JointFlush {
       this.write(index, files, waits);
       if (Atomics.sub(i32, GLOBAL.flushUnfinished, 1) === 1) return this.finish(files, waits);
     }
-    return false;
+    return 'busy';
   }
 
   /** Returns a promise that resolves when `run` may get further, or null if that is so already. */
@@ -216,8 +218,8 @@ export class JointFlush {
     if (errno !== 0) i32[GLOBAL.flushErrno] = errno;
   }
 
-  /** Commits or rolls back all batches, and releases the lock. Returns true if the epoch has been written. */
-  private finish(files: Files, waits: DiskWaits | null): boolean {
+  /** Commits or rolls back all batches, and releases the lock. */
+  private finish(files: Files, waits: DiskWaits | null): FlushResult {
     const { i32 } = this;
     if (this.hasWeakerMembers) this.write(0, files, waits);
     const errno = i32[GLOBAL.flushErrno];
@@ -227,7 +229,7 @@ export class JointFlush {
       this.refuse(errno);
     }
     releaseWord(i32, GLOBAL.flush);
-    return errno === 0;
+    return errno === 0 ? 'written' : 'failed';
   }
 
   /**

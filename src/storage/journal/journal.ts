@@ -28,7 +28,7 @@ import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { ChangeTable } from './change-table.ts';
 import type { DiskWaits } from './disk-waits.ts';
 import { enterEpoch, leaveEpoch, NO_EPOCH, openEpoch } from './epochs.ts';
-import { JointFlush } from './joint-flush.ts';
+import { type FlushResult, JointFlush } from './joint-flush.ts';
 import { GLOBAL, type JournalMemory, JournalWords, NO_RECORDS, POLICY, type Policy } from './journal-memory.ts';
 import { RecordLog } from './record-log.ts';
 
@@ -271,19 +271,19 @@ export class Journal extends RecordLog {
       this.bell.ring();
       return true;
     }
-    return !this.undrained() || this.flushTo(position < 0 ? this.head() : position, false);
+    return !this.undrained() || this.flushTo(position < 0 ? this.head() : position, false) === 'written';
   }
 
   /** Works like `drain`, but also tries again after a failed write. The journal thread calls it. */
-  retryDrain(): boolean {
+  retryDrain(): FlushResult {
     return this.flushTo(this.head(), true);
   }
 
-  private flushTo(position: number, retry: boolean): boolean {
-    while (this.written() < position)
-      if (this.i32[this.words.fd] < 0 || !this.flush.run(this.files, this.waits, retry))
-        return this.written() >= position;
-    return true;
+  private flushTo(position: number, retry: boolean): FlushResult {
+    let result: FlushResult = 'written';
+    while (result === 'written' && this.written() < position)
+      result = this.i32[this.words.fd] < 0 ? 'failed' : this.flush.run(this.files, this.waits, retry);
+    return this.written() >= position ? 'written' : result;
   }
 
   /**

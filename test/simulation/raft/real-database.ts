@@ -64,6 +64,7 @@ class RealDatabase implements Database {
         isAlways: () => true,
         awaitDurable() {},
         syncHere() {},
+        drainAllBlocking() {},
       },
       unsaved: () => Buffer.from('-MISCONF\r\n'),
       transport: { afterTurn: (run) => process.defer(run), flush() {} },

@@ -108,6 +108,7 @@ class World {
         isAlways: () => false,
         awaitDurable() {},
         syncHere() {},
+        drainAllBlocking() {},
       },
       unsaved: () => Buffer.alloc(0),
       transport: { afterTurn: (run) => setImmediate(run), flush() {} },

@@ -8,6 +8,7 @@ import { OPEN } from '../../../../src/env/files.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { type HeldOutput, Outbox, type OutputSink } from '../../../../src/server/net/outbox.ts';
 import { SYNCS_AFTER_READ, SyncPacing } from '../../../../src/server/net/sync-pacing.ts';
+import { enterEpoch, leaveEpoch } from '../../../../src/storage/journal/epochs.ts';
 import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
 import {
@@ -65,6 +66,7 @@ class World {
 
   /** Called when this thread performs the sync itself, instead of the journal thread. */
   syncHere: () => void = () => {};
+  drainAllBlocking: () => void = () => {};
 
   constructor(shards: number, policy: Policy = POLICY.no, rules: DurabilityRules | null = null) {
     this.waits = new Uint8Array(shards);
@@ -89,6 +91,7 @@ class World {
         isAlways: () => policy === POLICY.always,
         awaitDurable: (positions) => this.asked.push(...positions),
         syncHere: () => this.syncHere(),
+        drainAllBlocking: () => this.drainAllBlocking(),
       },
       unsaved: () => Buffer.from('-UNSAVED\r\n'),
       transport: {
@@ -301,6 +304,29 @@ test('this thread sleeps while another one writes the journal, and then continue
   releaseWord(i32, GLOBAL.flush);
   await waitUntil('the output', () => sink.sent === '+wrote\r\n');
   expect(world.turns).toBeLessThan(5);
+});
+
+test('a client that keeps sending does not delay a reply forever while another thread is always in a batch', async () => {
+  const world = new World(1);
+  const [single, bulk] = [new Sink(), new Sink()];
+  const { i32 } = world.journals[0];
+  let epoch = enterEpoch(i32);
+  const beginNextBatch = (): void => {
+    leaveEpoch(i32, epoch);
+    epoch = enterEpoch(i32);
+  };
+  world.drainAllBlocking = () => {
+    while (!world.journals[0].drain()) beginNextBatch();
+  };
+  world.write(0);
+  world.batch(single, 'wrote', 0);
+  await waitUntil('the reply is sent', () => {
+    beginNextBatch();
+    world.write(0);
+    world.batch(bulk, 'more', 0);
+    return single.sent !== '';
+  });
+  leaveEpoch(i32, epoch);
 });
 
 test('a batch that touched a key with an `always` rule requests a sync and is held until its shard is durable', async () => {

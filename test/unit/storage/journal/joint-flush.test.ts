@@ -1,8 +1,9 @@
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { enterEpoch, leaveEpoch } from '../../../../src/storage/journal/epochs.ts';
 import { Journal } from '../../../../src/storage/journal/journal.ts';
+import { JournalControl } from '../../../../src/storage/journal/journal-control.ts';
 import { GLOBAL, JournalWords, POLICY, releaseWord } from '../../../../src/storage/journal/journal-memory.ts';
 import { incrementPath, JournalWorld } from '../files/journal-world.ts';
 import { MemoryFiles } from './memory-files.ts';
@@ -153,6 +154,37 @@ test('after a full disk, a shard rejects writes until the retry has written the 
   world.tick();
   expect(refused).toEqual([true, true, true, true]);
   expect([journal.isRefused(), world.control.state]).toEqual([false, 0]);
+});
+
+test('the retry after a full disk waits for a batch that is running', () => {
+  const world = newWorld();
+  const [journal] = world.journals;
+  world.unit([0], 'of the closed epoch', 'v');
+  world.files.capacity = 0;
+  journal.drain();
+  world.unit([0], 'of the open epoch', 'v');
+  world.files.capacity = Infinity;
+  const epoch = enterEpoch(journal.i32);
+  const nap = vi.spyOn(JournalControl.prototype, 'nap').mockImplementationOnce(() => leaveEpoch(journal.i32, epoch));
+  onTestFinished(() => nap.mockRestore());
+  world.tick();
+  expect(world.control.state).toBe(0);
+});
+
+test('records that a stalled batch keeps unwritten do not keep the age of records that are durable', () => {
+  const world = new JournalWorld(new MemoryFiles(), SHARDS, POLICY.everysec);
+  const words = new JournalWords(world.memory, 0);
+  const ages = new Set<number>();
+  for (let second = 0; second < 3; second++) {
+    world.unit([0], 'acknowledged', 'v');
+    world.journals[0].drain();
+    const epoch = enterEpoch(words.i32);
+    world.unit([0], 'unwritten', 'v');
+    world.tick();
+    ages.add(words.f64[words.syncingSince]);
+    leaveEpoch(words.i32, epoch);
+  }
+  expect(ages.size).toBe(3);
 });
 
 test('if a durable batch of a joint flush is missing, the error names the file that lacks it', () => {

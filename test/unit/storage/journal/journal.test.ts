@@ -221,7 +221,7 @@ describe('Journal', () => {
     files.capacity = 5000;
     append();
     expect(journal.drain()).toBe(false); // only the journal thread tries again
-    expect(journal.retryDrain()).toBe(true);
+    expect(journal.retryDrain()).toBe('written');
     expect(records(files.content('shard-0'))).toBe(frame('SELECT', '0') + set.toString().repeat(3));
   });
 
