@@ -3,6 +3,7 @@
  * the master's stream, and, on worker 0, the link to the master.
  */
 
+import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import { NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
 import { shardsOf } from '../../server/persistence/loading/load-shares.ts';
 import type { LoadJob } from '../../server/persistence/loading/worker-replay.ts';
@@ -57,7 +58,7 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
       { name: 'acknowledge to the master, notice its silence', everyMs: 1000, run: () => masterLink?.sweep() },
     ],
     onWake() {
-      if (chunks.hasChunks) parallel().work();
+      if (chunks.hasChunks && tryAllocate(parallel)) parallel().work();
       feeds.continue();
       masterLink?.continue();
       readers.continue();

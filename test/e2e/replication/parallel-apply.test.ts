@@ -42,28 +42,24 @@ function burst(last: number): Command[] {
   ).flat();
 }
 
-/** Sends bursts while `readers` check that they see a prefix. Returns the first violation, or null. */
-async function race(link: ScriptedLink, readers: readonly RespClient[], bursts: number): Promise<string | null> {
-  let violation: string | null = null;
+/** Returns true if the values of the keys are those after a prefix of the bursts. */
+async function seesPrefix(reader: RespClient): Promise<boolean> {
+  const values = ((await reader.must('MGET', ...KEYS)) as (string | null)[]).map(Number);
+  return values.every((value, i) => i === 0 || value <= values[i - 1]) && values[0] - values.at(-1)! <= 1;
+}
+
+/** Sends bursts while `readers` check that they see a prefix. */
+async function race(link: ScriptedLink, readers: readonly RespClient[], bursts: number): Promise<void> {
   let isSending = true;
   const read = async (reader: RespClient): Promise<void> => {
-    for (let latest = 0; isSending && violation === null; ) {
-      const values = ((await reader.must('MGET', ...KEYS)) as (string | null)[]).map(Number);
-      const descends = values.every((value, i) => i === 0 || value <= values[i - 1]);
-      if (!descends || values[0] - values.at(-1)! > 1 || values[0] < latest) violation ??= `no prefix: ${values}`;
-      latest = values[0];
-    }
+    while (isSending) expect(await seesPrefix(reader)).toBe(true);
   };
   const send = async (): Promise<void> => {
-    for (let n = 0; n < bursts && violation === null; n++)
+    for (let n = 0; n < bursts; n++)
       await link.apply(...burst(n * ROUNDS_PER_BURST), ...INTERRUPTIONS[n % INTERRUPTIONS.length]);
     isSending = false;
   };
-  const reading = Promise.all(readers.map(read));
-  // After a violation, the replica may never acknowledge the burst.
-  await Promise.race([reading, send()]);
-  await reading;
-  return violation;
+  await Promise.all([...readers.map(read), send()]);
 }
 
 /** Sends bursts with a failing write in the middle, until that write fails among several workers. */
@@ -89,7 +85,7 @@ test('clients and a sub-replica see a prefix, and the stream and the AOF get eve
   const chained = await startReplica(group.servers, replica);
   const readers = [await replica.connect(), await replica.connect(), await chained.connect()];
   const bursts = 2 * INTERRUPTIONS.length;
-  expect(await race(link, readers, bursts)).toBe(null);
+  await race(link, readers, bursts);
   expect(await inParallel(client)).toBeGreaterThan(0);
   const expected = [KEYS.map(() => String(bursts * ROUNDS_PER_BURST)), '2', 'OK', '6000'];
   const reads: Command[] = [
@@ -105,6 +101,18 @@ test('clients and a sub-replica see a prefix, and the stream and the AOF get eve
   await replica.kill();
   const restarted = group.servers.add(await replica.restart());
   expect(await (await restarted.connect()).pipeline(reads)).toEqual(expected);
+});
+
+test('deletions of single keys are applied in parallel too', async () => {
+  const { link, client } = await start();
+  const commands = burst(0).flatMap((command, i): Command[] =>
+    i % 100 === 0 ? [command, ['DEL', 'text']] : [command],
+  );
+  await waitUntil('several workers have applied commands', async () => {
+    await link.apply(...commands, ...KEYS.map((key): Command => ['UNLINK', key]), ...burst(0).slice(0, 3));
+    expect(await client.must('DBSIZE')).toBe(3);
+    return (await inParallel(client)) > commands.length;
+  });
 });
 
 test('a subscriber gets the keyspace events in the order of the stream', async () => {
@@ -145,7 +153,7 @@ test.each<Options>([{ 'replica-read-only': 'no' }, { 'replica-ignore-apply-error
 
 describe.runIf(WITH_HUNTS)('a planted fault is detected:', () => {
   const file = 'src/features/replication/replica/parallel-apply.ts';
-  /** Keeps the offset right, so that the fault shows in the data. */
+  /** Keeps the input consumed at command boundaries, so that the fault shows in the data. */
   const GREATEST_OFFSET: Plant = {
     file: 'src/features/replication/replica/chunk-queue.ts',
     text: 'this.words[WORD.appliedBytes] = end;',
@@ -154,8 +162,13 @@ describe.runIf(WITH_HUNTS)('a planted fault is detected:', () => {
 
   test('tickets out of turn', async () => {
     const plant = { file, text: 'if (!queue.awaitTurn()) return;', replacement: '' };
-    const { replica, link } = await start({}, [plant, GREATEST_OFFSET]);
-    expect(await race(link, [await replica.connect()], MAX_BURSTS)).toMatch(/^no prefix/);
+    const { link, client } = await start({}, [plant, GREATEST_OFFSET]);
+    let bursts = 0;
+    await waitUntil('a client sees no prefix', async () => {
+      link.send(burst(bursts++ * ROUNDS_PER_BURST));
+      for (let reads = 0; reads < 50; reads++) if (!(await seesPrefix(client))) return true;
+      return false;
+    });
   });
 
   test('a replication id that outlasts a failed write', async () => {

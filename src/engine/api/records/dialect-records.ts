@@ -149,7 +149,7 @@ function wrapIfEntryIsGone({ staged, db, ks }: Rewrite): void {
   putWrapped(staged, db, staged.pop());
   // Without a preceding XADD, the record comes from a duplicate request. The replica already has that id and loses
   // nothing by ignoring the record, so do not count it as wrapped.
-  if (staged.count === 1) staged.wrapped = 0;
+  if (staged.count === staged.first + 1) staged.wrapped--;
 }
 
 /**

@@ -18,6 +18,8 @@ export class StagedRecords {
   count = 0;
   /** How many of the records are wrapped (wrapped-records.ts). */
   wrapped = 0;
+  /** The first record of the running operation. The records before it are deferred (stream-sink.ts). */
+  first = 0;
   private databases: number[] = [];
   private starts: number[] = [];
   /** Arguments that are referenced instead of copied, each with the offset in `out` at which it belongs. */
@@ -86,7 +88,7 @@ export class StagedRecords {
       this.starts = [];
     }
     if (this.borrowed.length > 0) this.borrowed = [];
-    this.count = this.wrapped = 0;
+    this.count = this.wrapped = this.first = 0;
     this.out.rewind(0);
   }
 }

@@ -47,8 +47,6 @@ export class StreamSink extends RecordSink implements RecordWriter {
    * without a staged copy.
    */
   private only: Args | null = null;
-  /** The first staged record of the running operation. The records before it are deferred. */
-  private first = 0;
   private isDeferring = false;
   /** By the index of the command in its pipeline. */
   private readonly deferred: DeferredCommand[] = [];
@@ -93,7 +91,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     }
     // Skip the staged copy only outside EXEC and scripts (where `mayBlock` is false), because those reuse the argument
     // buffer before they publish.
-    if (ctx.mayBlock && this.staged.count === this.first && !ctx.owesHistory) this.only = args;
+    if (ctx.mayBlock && this.staged.count === this.staged.first && !ctx.owesHistory) this.only = args;
     else this.staged.start(db).raw(args.buf, args.frameStart, args.frameEnd);
   }
 
@@ -129,7 +127,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
    * maintenance are independent of each other.
    */
   private isTransaction(ctx: Operation): boolean {
-    return this.staged.count - this.first > 1 && (ctx.writes || ctx.isBatch);
+    return this.staged.count - this.staged.first > 1 && (ctx.writes || ctx.isBatch);
   }
 
   private putStaged(first: number, end: number, isTransaction: boolean): void {
@@ -152,7 +150,6 @@ export class StreamSink extends RecordSink implements RecordWriter {
 
   override discard(): void {
     this.only = null;
-    this.first = 0;
     if (this.staged.count > 0) this.staged.clear();
   }
 
@@ -196,8 +193,8 @@ export class StreamSink extends RecordSink implements RecordWriter {
     const command = (this.deferred[index] ??= { only: null, first: 0, end: 0, isTransaction: false });
     command.only = this.only;
     command.isTransaction = this.isTransaction(ctx);
-    command.first = this.first;
-    command.end = this.first = this.staged.count;
+    command.first = this.staged.first;
+    command.end = this.staged.first = this.staged.count;
     this.only = null;
   }
 

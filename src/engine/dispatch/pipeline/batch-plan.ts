@@ -234,7 +234,7 @@ export class BatchPlan {
     this.collect(pipeline, from, end, mode);
   }
 
-  /** Selects the first `count` commands, which must have one key each, as a chunk. Returns false if one is slow. */
+  /** Selects the first `count` commands, each routed to one shard, as a chunk. Returns false if one is slow. */
   selectChunk(pipeline: PipelineReader, count: number, upstream: Upstream): boolean {
     this.collect(pipeline, 0, count, 'queued');
     // All chunks have a latch in common, which orders their last stages.

@@ -381,7 +381,9 @@ export class PipelineBatch {
     }
     if (plan.mode === 'queued') executor.latching.queue.end();
     if (ASSERTS_LATCHES) executor.latched.assertNone('after a pipeline batch');
-    if (plan.order === 'sorted') this.runs.restoreOrder(commands, plan.from);
+    // The replies of a chunk are discarded, but their large values must be unpinned.
+    if (plan.upstream !== null) this.runs.insertLargeValues();
+    else if (plan.order === 'sorted') this.runs.restoreOrder(commands, plan.from);
     if (openCallBegan !== NO_OPEN_CALL) {
       // The duration of the last command includes copying its large values.
       this.openCallBegan = NO_OPEN_CALL;

@@ -36,6 +36,7 @@ export class PipelineReader {
   private readonly executor: Executor;
   private readonly prefetcher: Prefetcher;
   private readonly table: Pick<CommandTable, 'lookup'>;
+  private readonly maxUnbatched: number;
   private inUse = false;
   private spare: PipelineReader | null = null;
 
@@ -43,7 +44,9 @@ export class PipelineReader {
     executor: Executor,
     table: Pick<CommandTable, 'lookup'> = executor.commands,
     max = MAX_PIPELINE_COMMANDS,
+    maxUnbatched = MAX_UNBATCHED_COMMANDS,
   ) {
+    this.maxUnbatched = maxUnbatched;
     this.args = Array.from({ length: max }, () => new Args(FEW_ARGUMENTS));
     this.commands = new Array(max).fill(null);
     this.ends = new Int32Array(max);
@@ -115,7 +118,7 @@ export class PipelineReader {
       const command = (commands[count] = own.count === 0 ? null : table.lookup(own));
       ends[count] = pos;
       this.locate(count++, db);
-      if (count >= MAX_UNBATCHED_COMMANDS && command?.fitsPipelineBatch !== true) break;
+      if (count >= this.maxUnbatched && command?.fitsPipelineBatch !== true) break;
     }
     this.count = count;
     this.prefetcher.run();

@@ -110,9 +110,10 @@ export class SortedRuns {
   /** Returns a buffer for all replies and one more word, or null if there is no memory. */
   private bufferForCopy(): Buffer | null {
     const bytes = this.bytes + WORD_BYTES;
-    if (bytes <= KEPT_BYTES) return (this.kept ??= Buffer.allocUnsafeSlow(KEPT_BYTES));
+    if (bytes <= KEPT_BYTES && this.kept !== null) return this.kept;
     let buffer: Buffer | null = null;
-    tryAllocate(() => (buffer = newBuffer(bytes)));
+    tryAllocate(() => (buffer = newBuffer(Math.max(bytes, KEPT_BYTES))));
+    if (bytes <= KEPT_BYTES) this.kept = buffer;
     return buffer;
   }
 

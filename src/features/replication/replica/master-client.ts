@@ -153,7 +153,7 @@ export class MasterClient {
     // Accumulate the time across calls, because one event loop iteration can deliver many reads.
     const tookMs = clock.uptimeMs() - beganMs;
     this.spentMs += tookMs;
-    if (commands.mayRunInParallel) this.busyMs += tookMs;
+    if (commands.gainsFromWorkers) this.busyMs += tookMs;
     if (this.spentMs >= turnMs || commands.stop === STOP.time) worker.host.soon(this.nextTurn);
     return commands.stop === STOP.input;
   }

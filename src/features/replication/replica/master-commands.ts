@@ -50,7 +50,7 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { INTEREST } from '../../../storage/shard/shared-memory.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
-import { isBatchable, mayApply, type ParallelApply } from './parallel-apply.ts';
+import { hasOneOfSeveralKeys, isBatchable, mayApply, type ParallelApply } from './parallel-apply.ts';
 
 /**
  * The reason why `run` returned. `input`: no complete command is left. `time`: call again soon. `waiting`: call again
@@ -119,6 +119,7 @@ export class MasterCommands implements MasterClientState {
   private attempts = 0;
   /** The number of commands that were batched since the last command that fits no batch. */
   private streak = 0;
+  private wasRoundFruitless = false;
   /** The result of `suspendCall` while a command waits for another attempt, else null. */
   private suspendedMs: number | null = null;
   /** The offset of the next command in the input buffer. */
@@ -165,8 +166,12 @@ export class MasterCommands implements MasterClientState {
     return this.missingDb < 0 ? this.deps.session.db : this.missingDb;
   }
 
-  /** True if the next commands may be applied on several workers. */
-  get mayRunInParallel(): boolean {
+  /** True if more workers would probably apply the stream faster. */
+  get gainsFromWorkers(): boolean {
+    return this.mayRunInParallel && !this.wasRoundFruitless;
+  }
+
+  private get mayRunInParallel(): boolean {
     const { deps, errors } = this;
     return this.streak >= MIN_PARALLEL_STREAK && !errors.areIgnored && deps.calls.allowsBatches && deps.isReadOnly();
   }
@@ -205,7 +210,9 @@ export class MasterCommands implements MasterClientState {
   /** Applies the beginning of `input` on several workers, if that is possible. Returns the number of bytes applied. */
   private runInParallel(input: Buffer): number {
     if (!this.mayRunInParallel || this.attempts > 0) return 0;
-    const bytes = this.deps.parallel().run(input, this.deps.session, this.errors, this.endMs);
+    const parallel = this.deps.parallel();
+    const bytes = parallel.run(input, this.deps.session, this.errors, this.endMs);
+    this.wasRoundFruitless = parallel.wasFruitless;
     if (bytes > 0) this.reader.forget();
     return bytes;
   }
@@ -238,7 +245,7 @@ export class MasterCommands implements MasterClientState {
       const mark = reply.mark();
       const next = this.suspendedMs === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
       if (next > i) this.streak += next - i;
-      else if (commands[i]?.fitsPipelineBatch !== true) this.streak = 0;
+      else if (commands[i]?.fitsPipelineBatch !== true && !hasOneOfSeveralKeys(commands[i], args[i])) this.streak = 0;
       const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i], bits);
       reply.rewind(mark);
       if (this.errors.hasStopped) return DONE;

@@ -15,7 +15,7 @@ import type { Command } from '../../../engine/api/command.ts';
 import { FROM_SERVER } from '../../../engine/api/origin.ts';
 import { Session } from '../../../engine/api/session/session.ts';
 import { fitsBatch, type Upstream } from '../../../engine/dispatch/pipeline/batch-plan.ts';
-import { PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
+import { MAX_PIPELINE_COMMANDS, PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
 import { RecordApplier } from '../../../engine/dispatch/run/record-applier.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
@@ -39,6 +39,11 @@ export function isBatchable(command: Command | null, args: Args): boolean {
   return fitsBatch(command, args, MAX_BATCHED_BYTES) && command!.arityFits(args.count);
 }
 
+/** Returns true for a command such as DEL with one key, as which a master sends each expiry and eviction. */
+export function hasOneOfSeveralKeys(command: Command | null, args: Args): boolean {
+  return command?.joinsPipelineBatch === true && args.count === 2 && command.arityFits(2);
+}
+
 /** Returns true if the master's commands may run in the server state `bits`. */
 export function mayApply(log: StreamLog, bits: number): boolean {
   const isReplica = (bits & STATE.replica) !== 0 && log.link.state === LINK.connected;
@@ -47,6 +52,8 @@ export function mayApply(log: StreamLog, bits: number): boolean {
 
 /** One worker's part in the rounds. Only worker 0 calls `run`. */
 export class ParallelApply implements Upstream {
+  /** True if the last call of `run` that opened a round applied nothing, for example because of blocked clients. */
+  wasFruitless = false;
   private readonly worker: WorkerThread;
   private readonly queue: ChunkQueue;
   private readonly session: Session;
@@ -62,7 +69,8 @@ export class ParallelApply implements Upstream {
     this.queue = queue;
     this.session = new Session(server, 0);
     this.session.user = server.users.server;
-    this.pipeline = new PipelineReader(executor, { lookup: (args) => executor.commands.lookupForeign(args) });
+    const table = { lookup: (args: Args) => executor.commands.lookupForeign(args) };
+    this.pipeline = new PipelineReader(executor, table, MAX_PIPELINE_COMMANDS, MAX_PIPELINE_COMMANDS);
   }
 
   /**
@@ -76,6 +84,7 @@ export class ParallelApply implements Upstream {
       this.work();
       queue.awaitEnd();
       pos += queue.appliedBytes;
+      this.wasFruitless = pos === 0;
       session.newCommands += queue.appliedCommands;
       const [, name, error] = /^(\S+) (.*)$/s.exec(queue.errorText) ?? [];
       if (name !== undefined) errors.add(name, error, true);
@@ -111,7 +120,12 @@ export class ParallelApply implements Upstream {
       const mark = reply.mark();
       session.db = queue.db;
       applier.beginTurn(session);
-      this.applyChunk(this.parseChunk());
+      try {
+        this.applyChunk(this.parseChunk());
+      } catch (error) {
+        // The other workers would wait for this chunk forever.
+        worker.control.die(error);
+      }
       applier.endTurn();
       reply.rewind(mark);
       queue.release();
@@ -119,10 +133,10 @@ export class ParallelApply implements Upstream {
     dispatcher.notifyThreads();
   }
 
-  /** Parses the claimed chunk, and returns how many of its first commands are batchable. */
+  /** Parses the claimed chunk, and returns how many of its first commands can run in a sorted batch. */
   private parseChunk(): number {
     const { queue, pipeline, reader } = this;
-    const { commands, args } = pipeline;
+    const { router } = this.worker.executor;
     try {
       reader.forget();
       if (pipeline.read(reader, queue.input, queue.start, queue.end, queue.db) < 0) return 0;
@@ -132,8 +146,21 @@ export class ParallelApply implements Upstream {
       throw error;
     }
     let count = 0;
-    while (count < pipeline.count && isBatchable(commands[count], args[count])) count++;
+    router.forgetSaved();
+    while (count < pipeline.count && this.route(count)) count++;
+    router.prefetch();
     return count;
+  }
+
+  /** Routes the command at `index` of the chunk. Returns false if it must be applied serially. */
+  private route(index: number): boolean {
+    const command = this.pipeline.commands[index];
+    const args = this.pipeline.args[index];
+    // RESTORE fails for a value that this server does not support, and a full sync would fail for that value too.
+    if (isBatchable(command, args)) return command!.payloadArg === 0;
+    if (!hasOneOfSeveralKeys(command, args)) return false;
+    const { executor, dispatcher } = this.worker;
+    return (dispatcher.pipelineBatch.plan.routes[index] = executor.router.save(command!, args, this.queue.db)) >= 0;
   }
 
   /** Runs the first `count` commands of the claimed chunk. Closes the round unless all its commands run. */
