@@ -196,6 +196,8 @@ class Recovery {
   }
 }
 
+/** A request that was sent again has left its place in the pipeline. */
 function follows(request: Request, other: Request | null): boolean {
-  return other !== null && request.endpoint === other.endpoint && request.id > other.id;
+  if (other === null || request.attempts > 1 || other.attempts > 1) return false;
+  return request.endpoint === other.endpoint && request.id > other.id;
 }

@@ -3,7 +3,6 @@ import { afterEach, expect, test, vi } from 'vitest';
 import { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import { CALLER } from '../../../../src/engine/dispatch/account/command-timing.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
-import { eventBitsOf } from '../../../../src/engine/pubsub/key-event-records.ts';
 import { createShardLoads, ShardLoads } from '../../../../src/engine/stats/shard-loads.ts';
 import { frameText } from '../../../../src/resp/request-frame.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
@@ -111,13 +110,15 @@ test.each([
 });
 
 test.each([
-  ['a sorted batch counts for each latch only while it runs that shard', 0, [70, 210]],
-  ['a batch in program order counts as a whole for each of its latches', eventBitsOf('KEA'), [280, 280]],
-])('%s', (_, eventBits, held) => {
+  ['a sorted batch counts for each latch only while it runs that shard', false, [70, 210]],
+  ['a batch in program order counts as a whole for each of its latches', true, [280, 280]],
+])('%s', (_, hasLongReplies, held) => {
   const server = new TimedServer();
-  server.server.pushes.changes.eventBits = eventBits;
   server.timing.countdown.fill(1000);
-  for (let i = 0; i < 70; i++) server.runBatched([KEY_1, KEY_0, KEY_1, KEY_1].map((key) => ['INCR', key]));
+  for (let i = 0; i < 70; i++) {
+    server.session.hasLongReplies = hasLongReplies;
+    server.runBatched([KEY_1, KEY_0, KEY_1, KEY_1].map((key) => ['INCR', key]));
+  }
   expect(server.held()).toEqual(held);
 });
 

@@ -28,7 +28,7 @@ function server(role: Role, thousands: number[], latchShare = Number.NaN): Measu
 test('each goal for writes names a load, and needs only the servers that it compares', () => {
   const titles = [...LOADS.map(titleOf), GUIDE_TITLE, MEMTIER_TITLE];
   expect(WRITE_GOALS.filter(({ load }) => !titles.includes(load))).toEqual([]);
-  expect(rolesFor(WRITE_GOALS, 'SET -P 16')).toEqual(['one worker', 'default', '16 shards']);
+  expect(rolesFor(WRITE_GOALS, 'SET with keyspace events -P 128')).toEqual(['one worker', 'default', '16 shards']);
   expect(rolesFor(WRITE_GOALS, 'GET -P 16')).toEqual([]);
 });
 
