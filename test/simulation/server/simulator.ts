@@ -93,6 +93,9 @@ export function simulate(plan: Plan): Promise<Result> {
   return new Promise((resolve) => setImmediate(() => resolve(simulateNow(plan))));
 }
 
+/** A group commit naps for a while if a thread is preempted inside an epoch. */
+const MAX_WAITS_PER_TASK = 100;
+
 function simulateNow(plan: Plan): Result {
   const run = new Run(plan, twin);
   const { scheduler, history } = run;
@@ -114,8 +117,13 @@ function simulateNow(plan: Plan): Result {
         onError(error);
       }
     });
-  // Only a lock waits without its host. No other thread could release the lock, so the simulation would hang.
-  Atomics.wait = () => abort('a thread waits for a lock');
+  // Only a lock or a nap waits without its host. No other thread runs meanwhile, so only a bounded wait can end.
+  const waits = { task: -1, count: 0 };
+  Atomics.wait = () => {
+    waits.count = waits.task === scheduler.task ? waits.count + 1 : 1;
+    waits.task = scheduler.task;
+    return waits.count > MAX_WAITS_PER_TASK ? abort('a thread waits for a lock') : 'timed-out';
+  };
   scheduler.onHang = abort;
   applyThresholds(plan.thresholds);
   knobs.journalBlockBytes = Object.keys(plan.thresholds).length > 0 ? 4096 : 256 * 1024;
