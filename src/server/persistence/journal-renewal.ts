@@ -61,7 +61,10 @@ export class JournalRenewal {
       return;
     }
     const errorText = await this.attempt();
-    if (errorText !== null && errorText !== this.lastProblem) {
+    if (errorText !== null && isHalfMoved(dataSetLocation(this.deps.settings, this.deps.host))) {
+      const loss = `the new AOF files could not be moved into place (${errorText})`;
+      this.deps.log.line('warning', `The disk has failed: ${loss}. Writes are refused until the server is restarted.`);
+    } else if (errorText !== null && errorText !== this.lastProblem) {
       this.lastProblem = errorText;
       this.deps.log.line(
         'warning',
