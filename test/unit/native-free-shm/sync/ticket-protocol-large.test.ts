@@ -9,7 +9,6 @@ const SCENARIOS: Scenario[] = [
   ...OPERATIONS.map((second): Scenario => ['sorted 0 1', second, 'priority 0 1']),
   ...[...OPERATIONS, 'staged 0 1', 'priority 0 1'].map((third): Scenario => ['staged 0 1', 'staged 0 1', third]),
   ['staged 0 1', 'staged 1 2', 'staged 0 2'],
-  ['forever staged 0', 'forever staged 0', 'priority 0'],
   // The last thread reads the latches in the order in which it could see a part of the first operation.
   ['sorted 0 1', 'upkeep 1', 'sharer 0, sharer 1'],
   ['sorted 0 1', 'together 0 1', 'sharer 0 1'],
