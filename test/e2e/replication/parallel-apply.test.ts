@@ -151,30 +151,31 @@ test.each<Options>([{ 'replica-read-only': 'no' }, { 'replica-ignore-apply-error
   },
 );
 
-describe.runIf(WITH_HUNTS)('a planted fault is detected:', () => {
-  const file = 'src/features/replication/replica/parallel-apply.ts';
-  /** Keeps the input consumed at command boundaries, so that the fault shows in the data. */
-  const GREATEST_OFFSET: Plant = {
-    file: 'src/features/replication/replica/chunk-queue.ts',
-    text: 'this.words[WORD.appliedBytes] = end;',
-    replacement: 'this.words[WORD.appliedBytes] = Math.max(end, this.appliedBytes);',
-  };
+if (WITH_HUNTS)
+  describe('a planted fault is detected:', () => {
+    const file = 'src/features/replication/replica/parallel-apply.ts';
+    /** Keeps the input consumed at command boundaries, so that the fault shows in the data. */
+    const GREATEST_OFFSET: Plant = {
+      file: 'src/features/replication/replica/chunk-queue.ts',
+      text: 'this.words[WORD.appliedBytes] = end;',
+      replacement: 'this.words[WORD.appliedBytes] = Math.max(end, this.appliedBytes);',
+    };
 
-  test('tickets out of turn', async () => {
-    const plant = { file, text: 'if (!queue.awaitTurn()) return;', replacement: '' };
-    const { link, client } = await start({}, [plant, GREATEST_OFFSET]);
-    let bursts = 0;
-    await waitUntil('a client sees no prefix', async () => {
-      link.send(burst(bursts++ * ROUNDS_PER_BURST));
-      for (let reads = 0; reads < 50; reads++) if (!(await seesPrefix(client))) return true;
-      return false;
+    test('tickets out of turn', async () => {
+      const plant = { file, text: 'if (!queue.awaitTurn()) return;', replacement: '' };
+      const { link, client } = await start({}, [plant, GREATEST_OFFSET]);
+      let bursts = 0;
+      await waitUntil('a client sees no prefix', async () => {
+        link.send(burst(bursts++ * ROUNDS_PER_BURST));
+        for (let reads = 0; reads < 50; reads++) if (!(await seesPrefix(client))) return true;
+        return false;
+      });
+    });
+
+    test('a replication id that outlasts a failed write', async () => {
+      const plant = { file, text: 'replication.resetReplicationIds(newHistoryId(host.random));', replacement: ';' };
+      const { link, client } = await start({}, [plant]);
+      (await failInParallel(link, client)).link.socket.destroy();
+      expect((await group.master.next()).request[0]).toBe(HISTORY);
     });
   });
-
-  test('a replication id that outlasts a failed write', async () => {
-    const plant = { file, text: 'replication.resetReplicationIds(newHistoryId(host.random));', replacement: ';' };
-    const { link, client } = await start({}, [plant]);
-    (await failInParallel(link, client)).link.socket.destroy();
-    expect((await group.master.next()).request[0]).toBe(HISTORY);
-  });
-});
