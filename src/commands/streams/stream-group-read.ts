@@ -7,6 +7,7 @@
  * only the streams whose shard latches are held.
  */
 
+import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { WORK_PER_STEP } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -83,7 +84,10 @@ function waitForIdle(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const waitMs = Math.max(lookMs - ctx.nowMs, 1);
   const isLast = blockMs !== 0 && waitMs >= blockMs;
   if (isLast) return waitForKeys(ctx, args, firstKey, keys, WAITER_KIND.group, blockMs, reply);
-  const rest = blockMs === 0 ? args : args.replaced(blockAt, String(blockMs - waitMs));
+  let rest = args;
+  // A failed copy must not throw, because the command may have created its consumer.
+  if (blockMs !== 0 && !tryAllocate(() => (rest = args.replaced(blockAt, String(blockMs - waitMs)))))
+    return reply.error(ERR.OOM);
   waitForKeys(ctx, rest, firstKey, keys, WAITER_KIND.group, waitMs, reply, true);
 }
 

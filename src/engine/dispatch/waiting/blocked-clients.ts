@@ -15,6 +15,7 @@
  *              shard.
  */
 
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import {
   type CleanupSteps,
   type DeferredCleanup,
@@ -142,8 +143,9 @@ export class BlockedClients implements WaitingClients {
     timeoutMs: number,
     runsAgain: boolean,
   ): boolean {
-    // Copy the arguments before the client is added to any queue, because the allocation can fail.
-    const ownArgs = args.copyOwned();
+    // A failed copy must not throw, because XREADGROUP may have created its consumer.
+    let ownArgs = args;
+    if (!tryAllocate(() => (ownArgs = args.copyOwned()))) return false;
     const ticket = this.deps.clients.newClaimTicket(session.record);
     const requests: ShardRequest[] = [];
     const who = this.requestOf(ctx, session, ticket);
