@@ -161,6 +161,8 @@ export class LeaderRequests implements LinkEvents {
   hasLostLeader = false;
   /** The value of `endedOutages` when the requests last made progress. */
   private outagesBefore = 0;
+  /** The uptime in ms when the requests last made progress. */
+  private progressMs = 0;
   private timer: Timer | null = null;
   private isScheduled = false;
   /** If the oldest request has a timeout: the uptime in ms from which that timeout counts. */
@@ -196,7 +198,7 @@ export class LeaderRequests implements LinkEvents {
   add(bits: number, region: number, extras: RequestExtras | null = null): void {
     if (this.queue.count === 0) {
       this.region = region;
-      this.outagesBefore = endedOutages(this.worker.server.features.raft!);
+      this.markProgress();
     }
     this.checkLayout();
     this.queue.add(bits, region, extras);
@@ -276,11 +278,24 @@ export class LeaderRequests implements LinkEvents {
     this.onProgress();
   };
 
-  /** True if requests have waited during an outage, and no current leader is working on them. */
+  private markProgress(): void {
+    const { server } = this.worker;
+    this.outagesBefore = endedOutages(server.features.raft!);
+    this.progressMs = server.uptimeMs();
+  }
+
+  /**
+   * True if no current leader is working on the requests, and they have waited during an outage or for longer than an
+   * election timeout. The latter happens if a leader stalls or is paused, and then transfers the leadership.
+   */
   private get isWithoutLeader(): boolean {
     const { queue, link } = this;
-    const raft = this.worker.server.features.raft!;
-    if (queue.count === 0 || !hasOutageSince(raft, this.outagesBefore)) return false;
+    const { server, settings } = this.worker;
+    const raft = server.features.raft!;
+    if (queue.count === 0) return false;
+    const mayResend = link === null || this.hasLostLeader;
+    const hasStalled = mayResend && server.uptimeMs() - this.progressMs > settings.number('raft-election-timeout');
+    if (!hasStalled && !hasOutageSince(raft, this.outagesBefore)) return false;
     return (
       link === null || link.member.id !== leaderOf(raft, this.region)?.id || (this.hasLostLeader && queue.sent === 0)
     );
@@ -417,7 +432,7 @@ export class LeaderRequests implements LinkEvents {
     const linked = this.state as Linked;
     const { link, receipts } = linked;
     linked.silentMs = NEVER;
-    if (linked.isUsed && !this.hasLostLeader) this.outagesBefore = endedOutages(this.worker.server.features.raft!);
+    if (linked.isUsed && !this.hasLostLeader) this.markProgress();
     receipts.acknowledge(link.replies);
     if (this.queue.count === 0 && linked.unacknowledgedBytes > IDLE_ACK_BYTES && !this.hasInputEnded)
       link.send(Buffer.from(this.takeAck(linked)));
