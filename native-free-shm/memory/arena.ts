@@ -192,8 +192,13 @@ export class Arena {
    */
   reserve(bytes: number, largestBytes: number = bytes): boolean {
     this.mustBeWritable();
-    if (this.ctl[CTL_SURE_PAGES] >= RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE) return true;
+    if (this.hasReserved(bytes)) return true;
     return this.setAsideFor(bytes, largestBytes) || (this.freeOrphans() && this.setAsideFor(bytes, largestBytes));
+  }
+
+  /** Returns true if `reserve(bytes)` needs no further pages. Without the arena's latch this is only a hint. */
+  hasReserved(bytes: number): boolean {
+    return this.ctl[CTL_SURE_PAGES] >= RESERVE_FIXED_PAGES + bytes * RESERVE_PAGES_PER_BYTE;
   }
 
   private setAsideFor(bytes: number, largestBytes: number): boolean {

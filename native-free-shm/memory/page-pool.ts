@@ -492,6 +492,11 @@ export class PagePool {
     return sizes;
   }
 
+  /** Like `PoolSizes.freeBytes` without the spare pages. It takes no lock, so it is an estimate. */
+  get freeDataBytes(): number {
+    return this.segments.maxDataPages * PAGE_BYTES - this.takenBytes();
+  }
+
   /**
    * Returns the bytes of all pages that are not free. It takes no lock, so pages that are concurrently moving between
    * lists may be miscounted.

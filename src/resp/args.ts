@@ -51,6 +51,8 @@ export class Args {
    * been received.
    */
   keySlot = 0;
+  /** For a multi-key command of a pipeline batch: the position at which ShardRouter has saved its route. */
+  savedRoute = 0;
 
   /** `capacity` is the number of arguments that fit without growing. */
   constructor(capacity: number = FIRST_CAPACITY) {

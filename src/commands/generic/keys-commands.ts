@@ -45,8 +45,10 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     complexity: 'O(N) for N keys, plus O(M) for each collection of M elements',
     arguments: [manyKeys],
     tips: MULTI_SHARD_SUM,
+    isQuick: true,
     freesOnly: true,
     argumentsPerKey: 1,
+    replyToParts: (reply, removed) => reply.integer(removed),
     run: del,
   }),
   command('unlink', '4.0.0', -2, ['write', 'fast'], [keysFrom(1, 'RM', 'delete')], {
@@ -56,6 +58,7 @@ export const KEYS_COMMANDS: CommandSpec[] = [
     tips: MULTI_SHARD_SUM,
     freesOnly: true,
     argumentsPerKey: 1,
+    replyToParts: (reply, removed) => reply.integer(removed),
     run: del,
   }),
   command('exists', '1.0.0', -2, ['readonly', 'fast'], [keysFrom(1, 'RO')], {

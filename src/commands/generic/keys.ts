@@ -19,7 +19,7 @@ function effectRemovals(ctx: CommandContext, args: Args): void {
     let keys = 0;
     for (let arg = 1; arg < args.count; arg++) if (removedArgs[arg] === 1 && ctx.shardOfArg[arg] === shard) keys++;
     if (keys === 0) continue;
-    const effect = ctx.effectIn(ctx.spaceOf(shard), ctx.db, 1 + keys);
+    const effect = ctx.records.journalInstead().start(ctx, ctx.spaceOf(shard), ctx.db, 1 + keys);
     effect.argText('DEL');
     for (let arg = 1; arg < args.count; arg++) {
       if (removedArgs[arg] === 1 && ctx.shardOfArg[arg] === shard)

@@ -258,7 +258,9 @@ const SETTERS: CommandSpec[] = [
   }),
   {
     ...pairSetter('mset', 'update', 'Sets several keys to strings, atomically.', 'all_succeeded', mset),
+    isQuick: true,
     argumentsPerKey: 2,
+    replyToParts: (reply) => reply.ok(),
   },
   pairSetter(
     'msetnx',

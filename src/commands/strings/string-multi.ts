@@ -74,7 +74,7 @@ function effectOfShard(ctx: CommandContext, args: Args, shard: number): void {
   const { shardOfArg } = ctx;
   let pairs = 0;
   for (let i = 1; i < args.count; i += 2) if (shardOfArg[i] === shard) pairs++;
-  const effect = ctx.effectIn(ctx.spaceOf(shard), ctx.db, 1 + 2 * pairs);
+  const effect = ctx.records.journalInstead().start(ctx, ctx.spaceOf(shard), ctx.db, 1 + 2 * pairs);
   effect.argText('MSET');
   for (let i = 1; i < args.count; i += 2) if (shardOfArg[i] === shard) copyArgPair(effect, args, i, i + 1);
 }

@@ -29,6 +29,11 @@ export interface CommandSpec extends CommandFacts {
    */
   isReady?: (ctx: CommandContext, args: Args) => boolean;
   /**
+   * Set, together with `argumentsPerKey`, if no value or key can make the command fail. A sorted batch then calls `run`
+   * once for each key, and this function writes the reply. `changes` is the total that `run` has signalled.
+   */
+  replyToParts?: (reply: ReplyWriter, changes: number) => void;
+  /**
    * Long-running work that is done in steps before `run`, which obtains the result with `resultOfSteps`. `args` remain
    * valid across the steps. The command must set `runsOnClientThread`, and must have either reach 'all' or a single
    * key. That key is routed again in each step (`ctx.hashes`, `ctx.shardOfArg`). `isLatchContended` returns true if a

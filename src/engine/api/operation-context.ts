@@ -428,11 +428,12 @@ export class OperationContext implements RecordingOperation {
 
   /**
    * Stages the command itself as a record if it changed data and emitted no explicit effects. Call it after each
-   * command.
+   * command. The record of a part (command-parts.ts) goes only to the journals.
    */
-  stageEffects(command: CommandInfo | null): void {
+  stageEffects(command: CommandInfo | null, isPart = false): void {
     this.counters[COUNTER.changes] += this.dirty;
-    if (this.dirty > 0 && !this.hasExplicitEffects && command !== null) this.records.takeCommand(this, command);
+    if (this.dirty > 0 && !this.hasExplicitEffects && command !== null)
+      (isPart ? this.records.journals : this.records).takeCommand(this, command);
     if (this.rules !== null) this.records.endCommand(this);
     // Store the history entries after each command to keep them in the order of the changes: the command may have
     // deleted or renamed the history key itself.

@@ -168,13 +168,18 @@ export class Journal extends RecordLog {
     if (epoch !== NO_EPOCH) {
       if (ASSERTS_LATCHES) this.assertEpochOrder(epoch);
       if (f64[words.firstRecord + epoch] === NO_RECORDS) f64[words.firstRecord + epoch] = f64[words.head];
-      if (isCrossShard) i32[words.hasTransaction + epoch] = 1;
+      if (isCrossShard) this.markTransaction(epoch);
     }
     f64[words.head] = head;
     i32[words.db] = this.db;
     Atomics.store(i32, words.headLow, head | 0);
     fenceAfterWrite();
     if (f64[words.unsyncedSince] === 0) f64[words.unsyncedSince] = this.nowMs;
+  }
+
+  /** Records that this journal's records in an entered `epoch` are atomic with records of other journals. */
+  markTransaction(epoch: number): void {
+    this.i32[this.words.hasTransaction + epoch] = 1;
   }
 
   /** Asserts that no other thread has published since `begin`, which the latch prevents, and that the head advances. */

@@ -41,8 +41,10 @@ const KEYS_PER_CHAIN = 8;
 const MAX_ROUNDS_PER_PIPELINE = 16;
 /** The writers up to this number also send error replies, which end a batch that runs in program order. */
 const LAST_WITH_ERRORS = 3;
-/** This writer sets two keys with MSET, so its batches hold all their latches together. */
-const WITH_MSET = 7;
+/** The writers from this number on set two keys with MSET, which a sorted batch splits into parts. */
+const FIRST_WITH_MSET = 6;
+/** This writer also sends MGET, so its batches hold all their latches together. */
+const WITH_MGET = 7;
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value\r\n';
 
 type Exchange = readonly [command: Command, reply: string];
@@ -50,11 +52,13 @@ type Exchange = readonly [command: Command, reply: string];
 /** Returns the commands that set a chain to `n`. Other commands among them make a misplaced reply visible. */
 function round(chain: Chain, writer: number, n: number): Exchange[] {
   const exchanges = chain.map((key): Exchange => [['SET', key, n], '+OK\r\n']);
-  if (writer === WITH_MSET)
+  if (writer >= FIRST_WITH_MSET)
     exchanges.splice(-2, 2, [['MSET', ...chain.slice(-2).flatMap((key) => [key, n])], '+OK\r\n']);
   const at = n % exchanges.length;
   exchanges.splice(at + 1, 0, [['GET', chain[at]], `$${String(n).length}\r\n${n}\r\n`]);
   exchanges.push([['INCR', `${chain[0]}:rounds`], `:${n}\r\n`]);
+  if (writer === WITH_MGET)
+    exchanges.push([['MGET', ...chain.slice(-2)], `*2\r\n${`$${String(n).length}\r\n${n}\r\n`.repeat(2)}`]);
   if (writer <= LAST_WITH_ERRORS && n % 5 === 0) exchanges.push([['LPUSH', chain[at], n], WRONG_TYPE]);
   return exchanges;
 }

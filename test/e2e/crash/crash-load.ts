@@ -46,10 +46,13 @@ export interface Load {
 }
 
 const FEW_KEYS: Mix = { keysPerClient: 7, nextPipeline: () => anyCommand };
-/** Each pipeline has only single-key commands, which form sorted batches, or only MSET and DEL, which share a batch. */
+/**
+ * Each pipeline has only single-key commands, or only MSET and DEL, which both form sorted batches, or also MGET, whose
+ * batches keep program order.
+ */
 export const BULK: Mix = {
   keysPerClient: 32,
-  nextPipeline: (roll) => (roll(3) === 0 ? multiKeyCommand : singleKeyCommand),
+  nextPipeline: (roll) => [singleKeyCommand, singleKeyCommand, multiKeyCommand, multiKeyWriteOrRead][roll(4)],
 };
 
 function keysOf(client: number, { keysPerClient }: Mix): string[] {
@@ -72,6 +75,10 @@ function singleKeyCommand(roll: Roll, keys: readonly string[], token: string): C
 function multiKeyCommand(roll: Roll, keys: readonly string[], token: string): Command {
   const some = [...new Set(Array.from({ length: 2 + roll(4) }, () => keys[roll(keys.length)]))];
   return roll(4) === 0 ? ['DEL', ...some] : ['MSET', ...some.flatMap((key) => [key, token])];
+}
+
+function multiKeyWriteOrRead(roll: Roll, keys: readonly string[], token: string): Command {
+  return roll(4) === 0 ? ['MGET', ...keys.slice(0, 3)] : multiKeyCommand(roll, keys, token);
 }
 
 function anyCommand(roll: Roll, keys: readonly string[], token: string): Command {

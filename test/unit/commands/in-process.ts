@@ -173,6 +173,7 @@ class RecordingJournal {
   latchedHead(): number {
     return 0;
   }
+  markTransaction(): void {}
   publishPart(): void {
     this.publish();
   }

@@ -31,7 +31,7 @@ const CROSS_REGION = -3;
 /** The number of keys of a multi-key command that are prefetched together. */
 const KEYS_AHEAD = 32;
 /** Limits the arguments of all multi-key commands of a batch, and thus the time for which it holds its latches. */
-const MAX_SAVED_ARGUMENTS = 384;
+export const MAX_SAVED_ARGUMENTS = 384;
 const WORDS_PER_ARGUMENT = 3;
 
 /** Returns the error for an outcome of `route` below SEVERAL_SHARDS. */
@@ -171,14 +171,14 @@ export class ShardRouter {
 
   /**
    * Routes a multi-key command of a pipeline batch, and sets `args.keyShard` to its only shard or to SEVERAL_SHARDS.
-   * Returns the position of the saved route, or -1 if there is no room or the command cannot be routed. Call
-   * `forgetSaved` before the first command of a batch, and `prefetch` after the last.
+   * Returns false if there is no room or the command cannot be routed. Call `forgetSaved` before the first command of
+   * a batch, and `prefetch` after the last.
    */
-  save(command: CommandInfo, args: Args, db: number): number {
+  save(command: CommandInfo, args: Args, db: number): boolean {
     const { saved, selected, ctx, savedWords: start } = this;
-    if (start + args.count * WORDS_PER_ARGUMENT > saved.length) return -1;
+    if (start + args.count * WORDS_PER_ARGUMENT > saved.length) return false;
     args.keyShard = this.routeAhead(command, args, db);
-    if (args.keyShard < SEVERAL_SHARDS) return -1;
+    if (args.keyShard < SEVERAL_SHARDS) return false;
     this.savedWords += args.count * WORDS_PER_ARGUMENT;
     let at = start;
     saved[at++] = selected.count;
@@ -187,33 +187,72 @@ export class ShardRouter {
       saved[at++] = ctx.hashes[arg];
       saved[at++] = ctx.shardOfArg[arg];
     }
-    return start;
+    args.savedRoute = start;
+    return true;
   }
 
   forgetSaved(): void {
     this.savedWords = 0;
   }
 
-  /** Adds the shards of the route that is saved at `at` to `set`. */
-  addSaved(at: number, set: ShardSet): void {
-    for (let i = 1; i <= this.saved[at]; i++) set.add(this.saved[at + i]);
+  /** Returns the number of shards of a saved route. */
+  savedShardCount({ savedRoute }: Args): number {
+    return this.saved[savedRoute];
   }
 
-  /** Works like `route` for a command that has been located, or whose route is saved at `at`. */
-  restore(command: CommandInfo, args: Args, at: number): void {
+  /** Returns shard number `i` of a saved route. */
+  savedShard({ savedRoute }: Args, i: number): number {
+    return this.saved[savedRoute + 1 + i];
+  }
+
+  /** Adds the shards of a saved route to `set`. */
+  addSaved(args: Args, set: ShardSet): void {
+    for (let i = 0; i < this.savedShardCount(args); i++) set.add(this.savedShard(args, i));
+  }
+
+  /** Works like `route` for a command whose only key has been located, or whose route is saved. */
+  restore(args: Args): void {
     const { saved, selected } = this;
     const { hashes, shardOfArg } = this.ctx;
-    if (command.oneKey) {
-      selected.setOne((shardOfArg[command.firstKey] = args.keyShard));
-      hashes[command.firstKey] = args.keyHash;
+    const { located } = args;
+    if (located !== 0) {
+      selected.setOne((shardOfArg[located] = args.keyShard));
+      hashes[located] = args.keyHash;
       return;
     }
+    let at = args.savedRoute;
     selected.count = 0;
     for (let left = saved[at++]; left > 0; left--) selected.add(saved[at++]);
     for (let arg = 1; arg < args.count; arg++) {
       hashes[arg] = saved[at++];
       shardOfArg[arg] = saved[at++];
     }
+  }
+
+  /**
+   * Fills `part` with the name of a command whose route is saved and with its keys in `shard`, and routes `part`. Each
+   * key is the first of `step` arguments.
+   */
+  restorePart(whole: Args, step: number, shard: number, part: Args): void {
+    const { saved } = this;
+    const { hashes, shardOfArg } = this.ctx;
+    const { starts, ends } = whole;
+    const base = whole.savedRoute + this.savedShardCount(whole) - 1;
+    let count = 1;
+    for (let key = 1; key < whole.count; key += step) {
+      if (saved[base + 2 * key + 1] !== shard) continue;
+      hashes[count] = saved[base + 2 * key];
+      shardOfArg[count] = shard;
+      for (let arg = key; arg < key + step; arg++) {
+        part.starts[count] = starts[arg];
+        part.ends[count++] = ends[arg];
+      }
+    }
+    part.buf = whole.buf;
+    part.starts[0] = starts[0];
+    part.ends[0] = ends[0];
+    part.count = count;
+    this.selected.setOne(shard);
   }
 
   /** Selects all shards, and also computes the hash and shard of each key. */

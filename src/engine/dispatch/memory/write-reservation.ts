@@ -27,6 +27,10 @@ const EMERGENCY_BYTES = 1 << 20;
  */
 export const HAS_JOURNAL_SPACE = 1;
 export const IS_ADMITTED = 2;
+/** The command is a part of a split command, which reserves nothing: `admitsParts` has admitted it. */
+export const IS_PART = 4;
+/** Commands are split only while this much of the pool is free, which is more than the parts of a batch can take. */
+const AMPLE_BYTES = 16 << 20;
 
 /** Checks the memory limits and reserves memory for the writes of one executor. The latches must be held. */
 export class WriteReservation {
@@ -80,6 +84,25 @@ export class WriteReservation {
     for (let i = 0; i < count; i++)
       if (spaces[ids[i]].arena.pool.isTight || !records.hasCapacity(ids[i], bytes + SLACK_BYTES, true)) return false;
     return true;
+  }
+
+  /**
+   * Returns true if commands may be split into parts in `shards`, whose latches need not be held yet. A part cannot be
+   * rejected, so the pool must be far from full. In case another thread takes the rest or the OS refuses a segment, each
+   * shard must also still have the pages that it has set aside for its last write.
+   */
+  admitsParts({ ids, count }: ReadonlyShardList): boolean {
+    const { records, spaces } = this.ctx;
+    const { pool } = spaces[ids[0]].arena;
+    if (pool.isTight || pool.freeDataBytes < AMPLE_BYTES || this.memory.isContainerFull(0)) return false;
+    for (let i = 0; i < count; i++)
+      if (!spaces[ids[i]].arena.hasReserved(SLACK_BYTES) || records.isFull(ids[i])) return false;
+    return true;
+  }
+
+  /** Renews the reservation that `admitsParts` has seen, for all parts in a latched shard, if the pool allows it. */
+  reserveForParts(shard: number): void {
+    this.ctx.spaces[shard].reserve(SLACK_BYTES + EMERGENCY_BYTES, LARGEST_OWN_BLOCK_BYTES);
   }
 
   /** Returns the error if maxmemory, the container's limit or a memory rule rejects a `denyoom` command, or null. */

@@ -19,14 +19,15 @@ import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { Args } from '../../../resp/args.ts';
 import { ShardList } from '../../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
-import { INTEREST, SHARD } from '../../../storage/shard/shared-memory.ts';
+import { INTEREST, PROCESS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
 import type { Session } from '../../api/session/session.ts';
 import { passesGate } from '../admit/gate.ts';
 import { SEVERAL_SHARDS } from '../admit/shard-router.ts';
 import type { Executor, Publication } from '../run/executor.ts';
+import { isSplittable } from './command-parts.ts';
 import type { LastStage } from './last-stage.ts';
-import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import type { PipelineReader } from './pipeline-reader.ts';
 
 /** `borrowed` is the mode of a run from another worker, which holds the ticket (run-server.ts). */
 export type LatchMode = 'shared' | 'queued' | 'exclusive' | 'borrowed';
@@ -48,6 +49,8 @@ const MAX_BYTES = 1024;
 const MAX_LATCHED_COMMANDS = 32;
 /** This many consecutive reads, or single-shard commands, are worth a latch acquisition of their own. */
 const MIN_OWN_BATCH = 16;
+/** Splitting costs up to a tenth more CPU time. With fewer shards, the latches do not limit the workers enough to pay. */
+const MIN_SPLIT_SHARDS = 3;
 const WAITERS = INTEREST.waiters;
 
 /** Returns true if a command has one key whose shard is already computed, and at most `maxBytes` of arguments. */
@@ -76,9 +79,9 @@ export class BatchPlan {
   publication: Publication = 'afterCommand';
   /** Null unless the batch is a chunk. */
   upstream: Upstream | null = null;
-  /** For each multi-key command, by its index in the pipeline: the result of `ShardRouter.save`. */
-  readonly routes = new Int32Array(MAX_PIPELINE_COMMANDS);
-  /** True if some command uses several shards. */
+  /** True if some command uses several shards, and is split into parts if the batch is sorted (command-parts.ts). */
+  hasParts = false;
+  /** True if some other command uses several shards. */
   private isCrossShard = false;
   /** True if some command is known to be slow, which may also be a command after an exclusive batch. */
   private isSlow = false;
@@ -148,7 +151,7 @@ export class BatchPlan {
       // A placement decides about several keys together, so such commands go through the dispatcher.
       const mayJoin = placement === null && command?.joinsPipelineBatch === true && isShort(args, MAX_BYTES);
       if (!mayJoin || !passesGate(session, command, args, bits)) return i;
-      if ((this.routes[i] = this.executor.router.save(command, args, session.db)) < 0) return i;
+      if (!this.executor.router.save(command, args, session.db)) return i;
     }
     return count;
   }
@@ -265,7 +268,7 @@ export class BatchPlan {
     const { collected, slowCalls } = this;
     let writes = false;
     let slow = 0;
-    this.isCrossShard = false;
+    this.isCrossShard = this.hasParts = false;
     collected.clear();
     for (let i = from; i < end; i++) {
       const command = commands[i]!;
@@ -274,8 +277,9 @@ export class BatchPlan {
       slow |= slowCalls[command.id];
       if (shard >= 0) collected.add(shard);
       else {
-        if (command.hasDataHandler) this.executor.router.addSaved(this.routes[i], collected);
-        this.isCrossShard = true;
+        if (command.hasDataHandler) this.executor.router.addSaved(args[i], collected);
+        if (isSplittable(command, args[i]) && this.maySplit) this.hasParts = true;
+        else this.isCrossShard = true;
       }
     }
     this.shards.copySet(collected);
@@ -287,6 +291,14 @@ export class BatchPlan {
     this.hasTransactions = commands[from]!.opensTransaction;
     this.mode = mode;
     this.upstream = null;
+  }
+
+  /** Durability rules and key versions need each command as one operation, and events show the order of its keys. */
+  private get maySplit(): boolean {
+    const { rules, process, shards } = this.executor.ctx;
+    return (
+      shards >= MIN_SPLIT_SHARDS && rules === null && process[PROCESS.versioning] === 0 && !this.lastStage.hasEvents
+    );
   }
 
   // ---- its order and its publication
@@ -307,7 +319,7 @@ export class BatchPlan {
     if (isObserved || this.hasTransactions) isJoined = false;
     else if (batch.ledger !== null) isJoined = this.hasOnlyWrites(pipeline) && !!ctx.placement?.joinsWrites(session!);
     // Records in several journals are published as one transaction, which only cross-shard commands are worth.
-    else isJoined = this.order === 'sorted' || this.isCrossShard || this.shards.count === 1;
+    else isJoined = this.order === 'sorted' || this.isCrossShard || this.hasParts || this.shards.count === 1;
     this.publication = this.mode === 'shared' ? 'never' : isJoined ? 'beforeRelease' : 'afterCommand';
   }
 
@@ -320,6 +332,7 @@ export class BatchPlan {
     if (mode === 'shared' || (shards.count === 1 && !isSent && this.upstream === null)) return 'unsorted';
     if (executor.batch.ledger !== null) return 'consensus';
     if (this.isCrossShard) return 'crossShard';
+    if (this.hasParts && !(this.maySplit && executor.reservation.admitsParts(shards))) return 'crossShard';
     // Only a batch in program order can stop after any command, which keeps long replies from piling up.
     if (session!.hasLongReplies || pipeline.hasLargeValues) return 'longCommands';
     return !needsLastStage || this.lastStage.reserve(count, this.bytes) ? 'sorted' : 'longCommands';

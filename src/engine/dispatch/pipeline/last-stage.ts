@@ -14,6 +14,7 @@
 import type { LatchQueue } from '../../../../native-free-shm/sync/latch-queue.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { StreamSink } from '../../api/records/stream-sink.ts';
+import type { CommandInfo } from '../../api/spec/command-info.ts';
 import type { ChangePushes } from '../../pubsub/change-pushes.ts';
 
 /** How much longer than its command a record typically is, for example because of an absolute expiry time. */
@@ -44,8 +45,13 @@ export class LastStage {
   isNeeded(): boolean {
     const { records } = this.ctx;
     this.stream = records.isStreaming ? records.stream : null;
-    this.hasPushes = this.changes.eventBits !== 0 || this.changes.anyTracking;
+    this.hasPushes = this.hasEvents || this.changes.anyTracking;
     return this.stream !== null || this.hasPushes;
+  }
+
+  /** True if keyspace events are enabled. */
+  get hasEvents(): boolean {
+    return this.changes.eventBits !== 0;
   }
 
   /**
@@ -72,6 +78,11 @@ export class LastStage {
     if (stream === null) return 0;
     stream.endDeferred(this.ctx, index);
     return stream.stagedBytes;
+  }
+
+  /** Defers the record of a whole command whose parts have changed data. `ctx.args` must be its arguments. */
+  takeWhole(command: CommandInfo): void {
+    if (this.stream?.wants() === true) this.stream.takeCommand(this.ctx, command);
   }
 
   /**

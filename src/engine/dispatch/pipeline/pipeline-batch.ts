@@ -34,13 +34,14 @@ import type { Session } from '../../api/session/session.ts';
 import { DONE, NEEDS_LATCHES, WROTE } from '../../api/session/verdict.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
-import type { CallStatistics } from '../account/call-statistics.ts';
+import { type CallStatistics, isErrorReply } from '../account/call-statistics.ts';
 import { CALLER, LARGE_CALL_BYTES, UNTIMED } from '../account/command-timing.ts';
 import { FIRST_ATTEMPT } from '../acquire/attempt.ts';
 import type { Transactions } from '../atomic/transactions.ts';
-import { HAS_JOURNAL_SPACE, IS_ADMITTED } from '../memory/write-reservation.ts';
+import { HAS_JOURNAL_SPACE, IS_ADMITTED, IS_PART } from '../memory/write-reservation.ts';
 import type { Executor } from '../run/executor.ts';
 import { BatchPlan, type Order } from './batch-plan.ts';
+import { CommandParts, type WholeCommand } from './command-parts.ts';
 import { LastStage } from './last-stage.ts';
 import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
 import { SortedRuns } from './sorted-runs.ts';
@@ -102,6 +103,9 @@ export class PipelineBatch {
   private readonly calls: CallStatistics;
   private readonly transactions: Transactions;
   private readonly lastStage: LastStage;
+  private readonly commandParts: CommandParts;
+  /** `commandParts` if the current batch is sorted and has parts, otherwise null. */
+  private parts: CommandParts | null = null;
   private gateBits = 0;
   /** The time that the batch got with its tickets. */
   private queuedMs = 0;
@@ -133,6 +137,7 @@ export class PipelineBatch {
     this.transactions = transactions;
     this.lastStage = new LastStage(executor.ctx, calls.server.pushes.changes, executor.latching.queue);
     this.plan = new BatchPlan(executor, calls.timing.slowCalls, this.lastStage);
+    this.commandParts = new CommandParts(executor.router);
     this.runs = new SortedRuns(reply, executor.large, executor.batch);
   }
 
@@ -214,8 +219,9 @@ export class PipelineBatch {
   }
 
   private begin(): void {
-    const { mode } = this.plan;
+    const { mode, order, hasParts } = this.plan;
     const { spinLimits } = this.executor.latching;
+    this.parts = hasParts && order === 'sorted' ? this.commandParts : null;
     this.maxTimedMs = mode === 'shared' || mode === 'exclusive' ? spinLimits.holderMs : spinLimits.ticketWorkMs;
     this.timedMs = 0;
     this.firstReplyAt = this.reply.pos;
@@ -237,14 +243,20 @@ export class PipelineBatch {
 
   // ---- run
 
-  /** Runs the command at `index` of the pipeline. `admittedBit` is IS_ADMITTED or 0. See `Executor.runAndPublish`. */
-  private runCommand(command: Command, args: Args, index: number, admittedBit: number): number {
+  /** Runs a command of the plan. `bits` is IS_ADMITTED, 0, or IS_PART for a routed part. See `runAndPublish`. */
+  private runCommand(command: Command, args: Args, bits: number): number {
     const { executor, ctx, plan } = this;
-    executor.router.restore(command, args, plan.routes[index]);
+    if (bits !== IS_PART) executor.router.restore(args);
     ctx.beginNext(args);
     if (ctx.rules !== null) executor.shown.touchByDurabilityRule(command, args);
-    const batchBits = admittedBit | this.journalBit;
-    return executor.runAndPublish(command, args, this.reply, NOTHING_PREPARED, plan.publication, batchBits);
+    return executor.runAndPublish(
+      command,
+      args,
+      this.reply,
+      NOTHING_PREPARED,
+      plan.publication,
+      bits | this.journalBit,
+    );
   }
 
   /**
@@ -259,7 +271,7 @@ export class PipelineBatch {
       const args = all[i];
       const start = (this.lastReplyAt = reply.pos);
       const began = calls.timing.begin(command.id, this.followsTimed);
-      const result = this.runCommand(command, args, i, 0);
+      const result = this.runCommand(command, args, 0);
       if (result === WROTE) executor.batch.markWrite(command, start);
       else if (result === NEEDS_LATCHES) {
         this.needsExclusive = true;
@@ -309,16 +321,16 @@ export class PipelineBatch {
 
   /** Runs the commands of each shard when the shard's ticket is served. Returns the index after the last command. */
   runSorted(session: Session, pipeline: PipelineReader): number {
-    const { plan, runs, lastStage } = this;
+    const { plan, runs, lastStage, parts } = this;
     const { queue } = this.executor.latching;
-    runs.begin(plan, pipeline);
+    runs.begin(plan, pipeline, parts);
     if (plan.hasLastStage) lastStage.begin();
-    // A run that another worker executes could not defer its output, so only a batch without a last stage sends runs.
-    if (this.sender !== null && !plan.hasLastStage) this.sender.runAll(session, pipeline);
+    // Another worker could neither defer the output of a run nor complete a whole command.
+    if (this.sender !== null && !plan.hasLastStage && parts === null) this.sender.runAll(session, pipeline);
     else for (let shard = queue.next(); shard !== NO_LATCH; shard = queue.next()) this.runAndRelease(pipeline, shard);
     this.executor.leaveEpoch();
     if (plan.hasLastStage) lastStage.append(plan.from, runs.end, plan.upstream);
-    return runs.end;
+    return parts === null ? runs.end : parts.indexes[runs.end - 1] + 1;
   }
 
   /** Executes the run of a shard whose ticket is served, and releases the latch. */
@@ -336,34 +348,88 @@ export class PipelineBatch {
     this.gateBits = gateBits;
     this.plan.decide(null, pipeline);
     this.begin();
-    this.runs.begin(this.plan, pipeline);
+    this.runs.begin(this.plan, pipeline, null);
     this.runShard(pipeline, shard);
   }
 
-  private runShard({ commands, args: all }: PipelineReader, shard: number): void {
-    const { reply, runs, calls } = this;
-    const { memory } = this.executor;
+  private runShard(pipeline: PipelineReader, shard: number): void {
+    const { runs, parts, executor } = this;
+    const { commands, args } = parts ?? pipeline;
+    const { memory } = executor;
     const { arena } = this.ctx.spaces[shard];
-    const { upstream } = this.plan;
     this.beginHold();
+    if (parts !== null) executor.reservation.reserveForParts(shard);
+    let hasWrittenPart = false;
     const liveBefore = memory.isLimited ? arena.liveBytes() - runs.grownBytes : 0;
     for (let i = runs.firsts[shard]; i < runs.end; i = runs.successors[i]) {
-      const command = commands[i]!;
-      const args = all[i];
-      const start = reply.pos;
-      const began = calls.timing.begin(command.id, this.followsTimed);
-      const admittedBit = runs.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED;
-      const replyBytes = runs.addLast(i, this.runCommand(command, args, i, admittedBit) === WROTE);
+      const whole = parts === null ? null : parts.wholes[i];
+      if (whole !== null) {
+        hasWrittenPart = this.runPart(commands[i]!, whole, i) || hasWrittenPart;
+        continue;
+      }
+      const outputBytes = this.runInRun(commands[i]!, args[i], i);
       if (memory.isLimited) runs.grownBytes = arena.liveBytes() - liveBefore;
-      if (!this.endCall(command, args, start, replyBytes, began)) upstream?.checkReply(i, start);
-      if (i > runs.latest) runs.latest = i;
-      const outputBytes = runs.bytes + (this.plan.hasLastStage ? this.lastStage.endCommand(i) : 0);
-      if (upstream !== null) continue;
+      if (this.plan.upstream !== null) continue;
       if (outputBytes > MAX_SORTED_OUTPUT_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
         runs.end = runs.latest + 1;
     }
-    if (this.plan.publication === 'beforeRelease') this.executor.publish();
+    if (hasWrittenPart) executor.markTransaction(shard);
+    if (this.plan.publication === 'beforeRelease') executor.publish();
     this.countHold();
+  }
+
+  /** Runs a single-shard command of a sorted batch. Returns the size of the batch's replies and deferred records. */
+  private runInRun(command: Command, args: Args, index: number): number {
+    const { runs, plan } = this;
+    const start = this.reply.pos;
+    const began = this.calls.timing.begin(command.id, this.followsTimed);
+    const admittedBit = runs.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED;
+    const replyBytes = runs.addLast(index, this.runCommand(command, args, admittedBit) === WROTE);
+    if (!this.endCall(command, args, start, replyBytes, began)) plan.upstream?.checkReply(index, start);
+    if (index > runs.latest) runs.latest = index;
+    return runs.bytes + (plan.hasLastStage ? this.lastStage.endCommand(index) : 0);
+  }
+
+  /** Runs a part, and returns true if it has written records. The part that runs last completes the whole command. */
+  private runPart(command: Command, whole: WholeCommand, entry: number): boolean {
+    const { reply, runs, commandParts } = this;
+    const { timing } = this.calls;
+    const start = reply.pos;
+    let began = UNTIMED;
+    if (whole.partsLeft === whole.parts) {
+      began = timing.begin(command.id, this.followsTimed);
+      whole.ms = began === UNTIMED ? Number.NaN : 0;
+      if (whole.entry > runs.latest) runs.latest = whole.entry;
+    } else if (!Number.isNaN(whole.ms)) began = timing.beginAttempt(command);
+    const hasWritten = this.runCommand(command, commandParts.route(entry), IS_PART) === WROTE;
+    this.followsTimed = began !== UNTIMED;
+    if (began !== UNTIMED) whole.ms += this.stopTiming(command, began);
+    if (isErrorReply(reply, start)) this.failPart(command, start);
+    reply.rewind(start);
+    runs.add(entry, 0, false);
+    if (this.plan.hasLastStage) this.lastStage.endCommand(entry);
+    whole.changes += this.ctx.dirty;
+    whole.hasWritten ||= hasWritten;
+    if (--whole.partsLeft === 0) this.completeWhole(command, commandParts.args[entry], whole);
+    return hasWritten;
+  }
+
+  private failPart({ fullName }: Command, replyAt: number): never {
+    const { buf, pos } = this.reply;
+    this.executor.poison(new Error(`${fullName} failed in one of its shards: ${buf.toString('latin1', replyAt, pos)}`));
+  }
+
+  private completeWhole(command: Command, args: Args, { entry, changes, hasWritten, ms }: WholeCommand): void {
+    const { reply, lastStage } = this;
+    const start = reply.pos;
+    command.spec.replyToParts!(reply, changes);
+    const replyBytes = this.runs.addLast(entry, hasWritten);
+    this.calls.countReply(command, reply, start);
+    if (!Number.isNaN(ms)) this.keep(command, args, replyBytes, ms);
+    if (!this.plan.hasLastStage) return;
+    this.ctx.beginNext(args);
+    if (changes > 0) lastStage.takeWhole(command);
+    lastStage.endCommand(entry);
   }
 
   // ---- release and account
@@ -383,7 +449,8 @@ export class PipelineBatch {
     if (ASSERTS_LATCHES) executor.latched.assertNone('after a pipeline batch');
     // The replies of a chunk are discarded, but their large values must be unpinned.
     if (plan.upstream !== null) this.runs.insertLargeValues();
-    else if (plan.order === 'sorted') this.runs.restoreOrder(commands, plan.from);
+    else if (plan.order === 'sorted') this.runs.restoreOrder(this.parts?.commands ?? commands, plan.from);
+    this.parts?.dropLongBuffer();
     if (openCallBegan !== NO_OPEN_CALL) {
       // The duration of the last command includes copying its large values.
       this.openCallBegan = NO_OPEN_CALL;
@@ -416,21 +483,27 @@ export class PipelineBatch {
   private endCall(command: Command, args: Args, start: number, replyBytes: number, began: number): boolean {
     const failed = this.calls.countReply(command, this.reply, start);
     this.followsTimed = began !== UNTIMED;
-    if (began !== UNTIMED || replyBytes >= LARGE_CALL_BYTES) this.keep(command, args, replyBytes, began);
+    if (began !== UNTIMED) this.keep(command, args, replyBytes, this.stopTiming(command, began));
+    else if (replyBytes >= LARGE_CALL_BYTES) this.keep(command, args, replyBytes, Number.NaN);
     return !failed && replyBytes < LARGE_CALL_BYTES;
   }
 
-  private keep(command: Command, args: Args, replyBytes: number, began: number): void {
+  /** Returns the time since `began` in ms, and adds that time to the totals of the batch. */
+  private stopTiming(command: Command, began: number): number {
     const { timing } = this.calls;
+    const ms = timing.stop(began);
+    this.timedMs += ms;
+    if (timing.isExact(command.id)) this.exactMs += ms;
+    return ms;
+  }
+
+  private keep(command: Command, args: Args, replyBytes: number, ms: number): void {
     const call = (this.kept[this.keptCount++] ??= { command, args, ms: Number.NaN, isExact: false, replyBytes });
     call.command = command;
     call.args = args;
     call.replyBytes = replyBytes;
-    call.ms = began === UNTIMED ? Number.NaN : timing.stop(began);
-    if (began === UNTIMED) return;
-    call.isExact = timing.isExact(command.id);
-    this.timedMs += call.ms;
-    if (call.isExact) this.exactMs += call.ms;
+    call.ms = ms;
+    call.isExact = this.calls.timing.isExact(command.id);
   }
 
   /** Records the timed and the large calls of the batch. Their arguments must still be valid. */

@@ -14,7 +14,8 @@ import type { LargeValues } from '../../api/large-values.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import type { BatchEffects } from '../publish/batch-effects.ts';
 import type { BatchPlan } from './batch-plan.ts';
-import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import { type CommandParts, MAX_ENTRIES } from './command-parts.ts';
+import type { PipelineReader } from './pipeline-reader.ts';
 
 /** The size of the buffer that is kept for copies of the replies. */
 const KEPT_BYTES = 64 * 1024;
@@ -22,13 +23,16 @@ const KEPT_BYTES = 64 * 1024;
 const WORD_BYTES = 8;
 const MAX_REPLIES_BYTES = 2 ** 31 - 1;
 /** Ends the list of a shard's commands. */
-const NO_COMMAND = MAX_PIPELINE_COMMANDS;
+const NO_COMMAND = MAX_ENTRIES;
 
-/** The runs and the replies of one sorted batch at a time. A command is identified by its index in the pipeline. */
+/**
+ * The runs and the replies of one sorted batch at a time. A command is identified by its index in the pipeline, or in a
+ * batch with parts by the index of its entry (command-parts.ts).
+ */
 export class SortedRuns {
   /** The commands that have not run, as a linked list for each shard: its first command, and each successor. */
   readonly firsts: Int32Array;
-  readonly successors = new Int32Array(MAX_PIPELINE_COMMANDS);
+  readonly successors = new Int32Array(MAX_ENTRIES);
   /** The index after the last command that the batch will run. */
   end = 0;
   /** The highest index of a command that has run, or that another worker may be running. */
@@ -43,10 +47,10 @@ export class SortedRuns {
   /** The offset of the first reply in the reply buffer. */
   private start = 0;
   /** The offset of each reply from `start`, and its length. They are invalid if the output is truncated. */
-  private readonly offsets = new Int32Array(MAX_PIPELINE_COMMANDS);
-  readonly lengths = new Int32Array(MAX_PIPELINE_COMMANDS);
+  private readonly offsets = new Int32Array(MAX_ENTRIES);
+  readonly lengths = new Int32Array(MAX_ENTRIES);
   /** A flag for each command: 1 if it has written records. */
-  readonly wrote = new Uint8Array(MAX_PIPELINE_COMMANDS);
+  readonly wrote = new Uint8Array(MAX_ENTRIES);
   private kept: Buffer | null = null;
   private readonly views = new LastView();
 
@@ -57,16 +61,17 @@ export class SortedRuns {
     this.firsts = newArray(Int32Array, batch.touched.length);
   }
 
-  /** Sorts the commands of the plan, which must all use a single shard. */
-  begin({ shards, from, end }: BatchPlan, { args }: PipelineReader): void {
+  /** Sorts the commands of the plan. `parts` is null if they all use a single shard. */
+  begin({ shards, from, end }: BatchPlan, pipeline: PipelineReader, parts: CommandParts | null): void {
     const { firsts, successors } = this;
+    this.end = parts === null ? end : parts.split(pipeline, from, end);
     for (let i = 0; i < shards.count; i++) firsts[shards.ids[i]] = NO_COMMAND;
-    for (let i = end - 1; i >= from; i--) {
-      const shard = args[i].keyShard;
+    for (let i = this.end - 1; i >= from; i--) {
+      const shard = parts === null ? pipeline.args[i].keyShard : parts.shards[i];
+      if (shard < 0) continue;
       successors[i] = firsts[shard];
       firsts[shard] = i;
     }
-    this.end = end;
     this.latest = from;
     this.start = this.reply.pos;
     this.bytes = this.grownBytes = 0;

@@ -132,7 +132,7 @@ export class RunServer {
     for (let i = 0; i < pipeline.count; i++) {
       const command = pipeline.commands[i]!;
       const args = pipeline.args[i];
-      if (!command.oneKey) plan.routes[i] = executor.router.save(command, args, db);
+      if (!command.oneKey) executor.router.save(command, args, db);
       else if (args.located === 0) executor.router.locateAhead(args, command.firstKey);
     }
     executor.router.prefetch();

@@ -42,7 +42,7 @@ import { ShardTime, type ShardTimeDeps } from '../acquire/shard-time.ts';
 import { ShardRouter } from '../admit/shard-router.ts';
 import { type HugeWriteDeps, LargeWrites } from '../memory/large-writes.ts';
 import type { MemoryBudget } from '../memory/memory-budget.ts';
-import { WriteReservation } from '../memory/write-reservation.ts';
+import { IS_PART, WriteReservation } from '../memory/write-reservation.ts';
 import { BatchEffects } from '../publish/batch-effects.ts';
 import { ShownKeys } from '../publish/shown-keys.ts';
 import { VersionedCommands } from './versioned-commands.ts';
@@ -296,6 +296,7 @@ export class Executor {
     const start = reply.pos;
     const signalled = ctx.modified.count;
     const pinned = large.pinned;
+    const isPart = (batchBits & IS_PART) !== 0;
     this.mutationsBefore = this.mutations();
     reply.mustFinish = this.mustFinish;
     const { changes } = ctx;
@@ -304,16 +305,15 @@ export class Executor {
     ctx.writes = command.isWrite;
     if (this.time.isOperationAhead && command.isWrite && this.time.appliesRecords) this.time.markRecord(command, args);
     try {
-      const refusal = command.isWrite
-        ? this.reservation.reserve(command, args, prepared.build !== null, batchBits)
-        : null;
+      const refusal =
+        command.isWrite && !isPart ? this.reservation.reserve(command, args, prepared.build !== null, batchBits) : null;
       if (refusal !== null) reply.error(refusal);
       else if (ctx.process[VERSIONING] !== 0) this.versioned.run(command, args, reply, prepared);
       else command.run!(ctx, args, reply, prepared);
       if (ctx.listening !== 0 && ctx.dirty !== 0 && ctx.modified.count === signalled) this.signalAllKeys(command, args);
       if (ctx.reads !== null && ctx.reads.readerWorker >= 0) this.trackReads(command, args);
       if (changes !== null) this.shown.record(command, args, changes, additions);
-      ctx.stageEffects(command);
+      ctx.stageEffects(command, isPart);
       this.mutationsBefore = -1;
     } catch (error) {
       if (this.hasHandlerChanged) this.poison(error);
@@ -410,6 +410,11 @@ export class Executor {
       this.ctx.epoch = enterEpoch(journal.i32);
       return;
     }
+  }
+
+  /** Marks the records of a latched shard in the entered epoch as a part of a cross-shard transaction. */
+  markTransaction(shard: number): void {
+    if (this.ctx.epoch !== NO_EPOCH) this.journals[shard].markTransaction(this.ctx.epoch);
   }
 
   leaveEpoch(): void {

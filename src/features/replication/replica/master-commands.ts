@@ -50,7 +50,7 @@ import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { INTEREST } from '../../../storage/shard/shared-memory.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
-import { hasOneOfSeveralKeys, isBatchable, mayApply, type ParallelApply } from './parallel-apply.ts';
+import { isBatchable, isMultiKeyWithOneKey, mayApply, type ParallelApply } from './parallel-apply.ts';
 
 /**
  * The reason why `run` returned. `input`: no complete command is left. `time`: call again soon. `waiting`: call again
@@ -245,7 +245,7 @@ export class MasterCommands implements MasterClientState {
       const mark = reply.mark();
       const next = this.suspendedMs === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
       if (next > i) this.streak += next - i;
-      else if (commands[i]?.fitsPipelineBatch !== true && !hasOneOfSeveralKeys(commands[i], args[i])) this.streak = 0;
+      else if (commands[i]?.fitsPipelineBatch !== true && !isMultiKeyWithOneKey(commands[i], args[i])) this.streak = 0;
       const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i], bits);
       reply.rewind(mark);
       if (this.errors.hasStopped) return DONE;

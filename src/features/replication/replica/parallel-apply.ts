@@ -40,7 +40,7 @@ export function isBatchable(command: Command | null, args: Args): boolean {
 }
 
 /** Returns true for a command such as DEL with one key, as which a master sends each expiry and eviction. */
-export function hasOneOfSeveralKeys(command: Command | null, args: Args): boolean {
+export function isMultiKeyWithOneKey(command: Command | null, args: Args): boolean {
   return command?.joinsPipelineBatch === true && args.count === 2 && command.arityFits(2);
 }
 
@@ -158,9 +158,8 @@ export class ParallelApply implements Upstream {
     const args = this.pipeline.args[index];
     // RESTORE fails for a value that this server does not support, and a full sync would fail for that value too.
     if (isBatchable(command, args)) return command!.payloadArg === 0;
-    if (!hasOneOfSeveralKeys(command, args)) return false;
-    const { executor, dispatcher } = this.worker;
-    return (dispatcher.pipelineBatch.plan.routes[index] = executor.router.save(command!, args, this.queue.db)) >= 0;
+    if (!isMultiKeyWithOneKey(command, args)) return false;
+    return this.worker.executor.router.save(command!, args, this.queue.db);
   }
 
   /** Runs the first `count` commands of the claimed chunk. Closes the round unless all its commands run. */

@@ -39,6 +39,8 @@ interface Part {
 }
 
 let active: Probe | null = null;
+/** For the arguments of a split command in one shard (command-parts.ts): the arguments of the whole command. */
+const WHOLE_ARGS = new WeakMap<Args, Args>();
 
 export class Probe {
   readonly values = new ValueReader();
@@ -197,10 +199,12 @@ export class Probe {
 
   /** Returns the execution that this call continues, or begins a new one. */
   private executionOf(life: Life, ctx: OperationContext, command: Command, args: Args): Execution {
-    const part = this.partOf(command, args);
+    const whole = WHOLE_ARGS.get(args);
+    const part = this.partOf(command, whole ?? args);
     if (part === undefined) return this.begin(null, life, ctx);
     const last = part.request.executions.at(-1);
-    const continues = last?.task === this.scheduler.task && !last.isUndone && !this.indexes.get(last)!.has(part.index);
+    const isRunning = last?.task === this.scheduler.task && !last.isUndone;
+    const continues = isRunning && (whole !== undefined || !this.indexes.get(last)!.has(part.index));
     const execution = continues ? last : this.begin(part.request, life, ctx);
     this.indexes.set(execution, (this.indexes.get(execution) ?? new Set<number>()).add(part.index));
     return execution;
@@ -294,6 +298,12 @@ for (const command of COMMANDS.byId) {
     active === null ? run(...call) : active.runHandler(command, run, ...call);
   Object.assign(command, { run: observed });
 }
+
+const { restorePart } = ShardRouter.prototype;
+ShardRouter.prototype.restorePart = function (this: ShardRouter, whole, step, shard, part) {
+  WHOLE_ARGS.set(part, whole);
+  restorePart.call(this, whole, step, shard, part);
+};
 
 const { prototype } = OperationContext;
 const { publish, discardEffects, signalKeyEvent } = prototype;

@@ -229,6 +229,7 @@ export class UnitGenerator {
       ];
     if (draws('queue workers', 0.1 * this.pushShare)) return [single(this.place(this.push(), choice.one(this.tags)))];
     if (draws('many keys', 0.05)) return this.manyKeys().map(single);
+    if (choice.chance(0.03)) return Array.from({ length: choice.between(2, 6) }, () => this.multiKeyWrite());
     // Only some clients block, so that the others can serve them.
     if (number % 2 === 1 && draws('blocking', 0.3))
       return [single(this.place(this.blockingPop(), choice.one(this.tags)))];
@@ -276,6 +277,15 @@ export class UnitGenerator {
       ['LPOP', queue],
       ['LMOVE', queue, this.key('queue'), 'LEFT', 'RIGHT'],
     ]);
+  }
+
+  /** Returns a command that a sorted batch splits if its keys are in several shards. */
+  private multiKeyWrite(): Unit {
+    const { choice } = this;
+    const keys = Array.from({ length: choice.between(2, 4) }, () => this.key('counter'));
+    const serial = String(++this.serial);
+    const words = choice.chance(0.3) ? ['DEL', ...keys] : ['MSET', ...keys.flatMap((key) => [key, serial])];
+    return single(this.place(words, choice.one(this.tags)));
   }
 
   private push(): Words {

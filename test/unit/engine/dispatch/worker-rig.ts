@@ -113,6 +113,7 @@ export class StubJournal {
   latchedHead(): number {
     return 0;
   }
+  markTransaction(): void {}
   publishPart(): void {
     this.publish();
   }

@@ -77,7 +77,9 @@ const shorten = (text: string): string => text.replaceAll(/L{100,}/g, ({ length 
 
 /** Returns everything that the commands have left behind: the journal of each shard, the statistics, and the data. */
 function outcomeOf({ server }: Pipelines) {
-  const journals = Object.groupBy(server.effects().map(shorten), (record) => record.split(' ')[0]);
+  // A part of DEL or UNLINK is journaled as it is, and an unsplit command with only the keys that it has removed.
+  const records = server.effects().map((record) => shorten(record).replace(/ (DEL|UNLINK) .*/, ' DEL'));
+  const journals = Object.groupBy(records, (record) => record.split(' ')[0]);
   const admin = server.connect();
   const info = server.runAs(admin, 'INFO', 'stats', 'persistence', 'commandstats', 'errorstats');
   const counts = /^(total_commands|total_error|keyspace_|expired_keys|rdb_changes|errorstat_|cmdstat_).*/gm;
