@@ -1,5 +1,5 @@
 /**
- * A record is a change, written as a command that makes the same change in every replay. All sinks get the same
+ * A record is a change, written as a command that makes the same change in every replay. All sinks get equivalent
  * records. The journals are one sink, the replication stream is another.
  *
  *   handler ─► OperationContext: an effect, or the command itself ─► Records ─┬─► JournalSink ─► journals of the shards

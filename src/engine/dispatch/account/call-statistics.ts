@@ -185,7 +185,7 @@ export class CallStatistics {
 }
 
 /** Returns true if the reply at offset `start` is an error. */
-export function isErrorReply(reply: ReplyWriter, start: number): boolean {
+function isErrorReply(reply: ReplyWriter, start: number): boolean {
   return reply.pos > start && reply.buf[start] === MINUS;
 }
 

@@ -34,7 +34,7 @@ import type { Session } from '../../api/session/session.ts';
 import { DONE, NEEDS_LATCHES, WROTE } from '../../api/session/verdict.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
-import { type CallStatistics, isErrorReply } from '../account/call-statistics.ts';
+import type { CallStatistics } from '../account/call-statistics.ts';
 import { CALLER, LARGE_CALL_BYTES, UNTIMED } from '../account/command-timing.ts';
 import { FIRST_ATTEMPT } from '../acquire/attempt.ts';
 import type { Transactions } from '../atomic/transactions.ts';
@@ -404,7 +404,6 @@ export class PipelineBatch {
     const hasWritten = this.runCommand(command, commandParts.route(entry), IS_PART) === WROTE;
     this.followsTimed = began !== UNTIMED;
     if (began !== UNTIMED) whole.ms += this.stopTiming(command, began);
-    if (isErrorReply(reply, start)) this.failPart(command, start);
     reply.rewind(start);
     runs.add(entry, 0, false);
     if (this.plan.hasLastStage) this.lastStage.endCommand(entry);
@@ -412,11 +411,6 @@ export class PipelineBatch {
     whole.hasWritten ||= hasWritten;
     if (--whole.partsLeft === 0) this.completeWhole(command, commandParts.args[entry], whole);
     return hasWritten;
-  }
-
-  private failPart({ fullName }: Command, replyAt: number): never {
-    const { buf, pos } = this.reply;
-    this.executor.poison(new Error(`${fullName} failed in one of its shards: ${buf.toString('latin1', replyAt, pos)}`));
   }
 
   private completeWhole(command: Command, args: Args, { entry, changes, hasWritten, ms }: WholeCommand): void {

@@ -316,7 +316,7 @@ export class Executor {
       ctx.stageEffects(command, isPart);
       this.mutationsBefore = -1;
     } catch (error) {
-      if (this.hasHandlerChanged) this.poison(error);
+      if (this.hasHandlerChanged || isPart) this.poison(error);
       this.mutationsBefore = -1;
       // A key lookup may have deleted expired data, and that deletion must still be recorded.
       ctx.stageEffects(null);

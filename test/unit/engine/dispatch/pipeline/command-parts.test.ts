@@ -74,6 +74,17 @@ describe('a split command', () => {
     expect(recordsOf(pipelines)).toEqual([`0: MSET ${K0} 1`, `0: INCR ${K0}`, `2: MSET ${K2} 1 ${K2} 2`]);
   });
 
+  test('is completed after the replies have been truncated, whatever the reply buffer contains', () => {
+    const pipelines = fourShards();
+    const { reply } = pipelines.server.parts();
+    pipelines.onRecord(() => {
+      reply.buf.fill('-');
+      reply.truncate(1);
+    });
+    expect(pipelines.offer([['INCR', K0], TWO_MSETS[0]])).toBe(2);
+    expect(recordsOf(pipelines)).toEqual([`0: INCR ${K0}`, `0: MSET ${K0} 1`, `2: MSET ${K2} 1 ${K2} 2`]);
+  });
+
   test('is a transaction of the journals that it has changed', () => {
     const pipelines = fourShards();
     const marks = pipelines.server.server.journals.map((journal) => vi.spyOn(journal, 'markTransaction'));
