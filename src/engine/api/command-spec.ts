@@ -29,8 +29,8 @@ export interface CommandSpec extends CommandFacts {
    */
   isReady?: (ctx: CommandContext, args: Args) => boolean;
   /**
-   * Set, together with `argumentsPerKey`, if `run` never replies with an error to few keys. A sorted batch then calls `run`
-   * once for each shard, and this function writes the reply. `changes` is the total that `run` has signalled.
+   * Set, together with `argumentsPerKey`, if `run` never replies with an error to few keys. A sorted batch then
+   * calls `run` once for each shard, and this function writes the reply. `changes` is the total that `run` signalled.
    */
   replyToParts?: (reply: ReplyWriter, changes: number) => void;
   /**

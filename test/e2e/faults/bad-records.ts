@@ -7,7 +7,7 @@ import { type Plant, planted } from '../../support/planted-server.ts';
 import type { StartOptions } from '../../support/server-process.ts';
 
 const EXECUTOR = 'src/engine/dispatch/run/executor.ts';
-const STAGE = 'ctx.stageEffects(command);';
+const STAGE = 'ctx.stageEffects(command, isPart);';
 
 /** LPUSH is executed but not recorded, so replaying a later LSET on the same list fails with "no such key". */
 export const LPUSH_NOT_RECORDED: Plant = {

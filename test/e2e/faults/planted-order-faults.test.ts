@@ -35,7 +35,7 @@ const WITHOUT_TICKETS: Plant = {
     const id = this.nextServed();`,
 };
 const UNDEFERRED_STREAM: Plant = { file: LAST_STAGE, text: 'records.isStreaming ?', replacement: 'false ?' };
-const UNDEFERRED_EVENTS: Plant = { file: LAST_STAGE, text: 'this.changes.eventBits !== 0 ||', replacement: '' };
+const UNDEFERRED_EVENTS: Plant = { file: LAST_STAGE, text: 'this.hasEvents ||', replacement: '' };
 /** The faults that only the writes of different clients show. */
 const STREAM_FAULTS: Record<string, Plant> = {
   'a last stage that does not wait for older batches': {

@@ -88,8 +88,8 @@ export class WriteReservation {
 
   /**
    * Returns true if commands may be split into parts in `shards`, whose latches need not be held yet. A part cannot be
-   * rejected, so the pool must be far from full. In case another thread takes the rest or the OS refuses a segment, each
-   * shard must also still have the pages that it has set aside for its last write.
+   * rejected, so the pool must be far from full. In case another thread takes the rest or the OS refuses a segment,
+   * each shard must still have the pages that it has set aside for its last write.
    */
   admitsParts({ ids, count }: ReadonlyShardList): boolean {
     const { records, spaces } = this.ctx;

@@ -49,7 +49,7 @@ const MAX_BYTES = 1024;
 const MAX_LATCHED_COMMANDS = 32;
 /** This many consecutive reads, or single-shard commands, are worth a latch acquisition of their own. */
 const MIN_OWN_BATCH = 16;
-/** Splitting costs up to a tenth more CPU time. With fewer shards, the latches do not limit the workers enough to pay. */
+/** Splitting costs up to a tenth more CPU time, and with two shards a batch would still hold each latch for long. */
 const MIN_SPLIT_SHARDS = 3;
 const WAITERS = INTEREST.waiters;
 

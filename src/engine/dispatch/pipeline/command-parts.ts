@@ -1,7 +1,7 @@
 /**
- * Splits the cross-shard MSET, DEL and UNLINK of a sorted batch into *parts*, one for each shard, so that they run shard
- * by shard like single-key commands. The batch's list of commands gets an entry for each part, followed by an entry for
- * the whole command, which is completed after the last of its parts, whichever that is:
+ * Splits the cross-shard MSET, DEL and UNLINK of a sorted batch into *parts*, one for each shard, so that they run like
+ * single-key commands. The batch's list of commands gets an entry for each part, followed by an entry for the whole
+ * command, which is completed after the last of its parts, whichever that is:
  *
  *   pipeline   SET a   MSET b c               GET d
  *   entries    SET a   part b, part c, whole  GET d
