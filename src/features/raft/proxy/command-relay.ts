@@ -93,8 +93,8 @@ export class CommandRelay implements Relay {
 
   /** Reconnects subscribers to members that are reachable again, and releases the relay state of idle clients. */
   sweep(hasChanged = false): void {
-    // Check again while a member is unreachable, because a link may have been moving between workers.
-    if (hasChanged || this.raft.node.read()?.unreachable.length) this.refuseAbsentMembers();
+    // Check without a change too: a link may have been moving between workers, or a removed member may have opened one.
+    this.refuseAbsentMembers();
     if (this.clients.size > 0) this.closeWaitersIfRemoved();
     for (const client of this.clients.values()) {
       client.closeExpiredLinks();
