@@ -9,7 +9,7 @@ import type { ClientPlan, Settings } from '../plan.ts';
 import type { Run } from '../run.ts';
 import { type Life, PORT, type Server } from '../server.ts';
 import { slotOfKey } from '../workload/client.ts';
-import { draw, QUIET_SETTINGS } from '../workload/settings.ts';
+import { COMMON_SETTINGS, draw, QUIET_SETTINGS } from '../workload/settings.ts';
 import type { Topology } from './list.ts';
 import { REPLICATION_SETTINGS } from './replicas.ts';
 import { allowLossOf } from './single.ts';
@@ -206,18 +206,14 @@ export class Cluster implements Topology {
         const keys = await run.call(source, 'CLUSTER', 'GETKEYSINSLOT', slot, '3');
         if (!Array.isArray(keys)) return false;
         if (keys.length === 0) break;
-        const reply = await run.call(
-          source,
-          'MIGRATE',
-          target.ip,
-          String(PORT),
-          '',
-          '0',
-          '1000',
-          'REPLACE',
-          'KEYS',
-          ...(keys as string[]),
-        );
+        const words = ['MIGRATE', target.ip, String(PORT), '', '0', '1000', 'REPLACE', 'KEYS', ...(keys as string[])];
+        let reply = await run.call(source, ...words);
+        // As in Redis, the payload of a value can exceed the target's limit for one argument.
+        if (!run.isUnderLoad && reply instanceof ReplyError && reply.message.includes('invalid bulk length')) {
+          await run.configure(target, { 'proto-max-bulk-len': '512mb' });
+          reply = await run.call(source, ...words);
+          await run.configure(target, { 'proto-max-bulk-len': COMMON_SETTINGS['proto-max-bulk-len'] });
+        }
         if (reply === 'OK' || reply === 'NOKEY') continue;
         // The keys may not fit into the target's memory limits, which the operator then lifts.
         if (!run.isUnderLoad && reply instanceof ReplyError && /\bOOM\b/.test(reply.message))
