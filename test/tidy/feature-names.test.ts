@@ -88,7 +88,7 @@ const REMAINING: readonly Remaining[] = [
   {
     why: 'The stream of changes and the role of a replica are in the core: they decide about expiry, the gate and each record.',
     text: /replica/gi,
-    max: 497,
+    max: 506,
   },
 ];
 

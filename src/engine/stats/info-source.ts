@@ -165,7 +165,7 @@ export interface InfoReplication {
   readonly failover: number;
   readonly link: Pick<LinkState, 'state' | 'stats' | 'isDataDropped'>;
   readonly applyError: { readonly text: string };
-  readonly replicas: Pick<ReplicaTable, 'all' | 'countGood'>;
+  readonly replicas: Pick<ReplicaTable, 'all' | 'candidates' | 'countGood'>;
   readonly holdsWrites: boolean;
   readonly shutdownMs: number;
   keptBytes(): { backlog: number; replicas: number };

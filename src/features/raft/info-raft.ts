@@ -137,7 +137,7 @@ export function memberReplication(source: InfoSource, fields: InfoFields): void 
   const followers = leads ? followersOf(raft).filter(({ id }) => isReachable(raft, id)) : [];
   const lines = [
     ...followers.map(({ host, port }) => `ip=${host},port=${port},state=online`),
-    ...stream.replicas.all().map((replica) => replicaLine(replica, source.monotonicMs())),
+    ...stream.replicas.candidates().map((replica) => replicaLine(replica, source.monotonicMs())),
   ];
   fields.add('connected_slaves', lines.length);
   for (const [i, line] of lines.entries()) fields.add(`slave${i}`, line);

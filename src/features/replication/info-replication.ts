@@ -14,7 +14,7 @@ const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress
 export function replication(source: InfoSource, fields: InfoFields): void {
   const { replication: stream, settings } = source;
   const stats = stream.stats();
-  const replicas = stream.replicas.all();
+  const replicas = stream.replicas.candidates();
   // Use the setting rather than the state, because after REPLICAOF inside EXEC the role has not changed yet.
   if (settings.text('replicaof') !== '') replicaFields(source, fields, stats.head);
   else fields.add('role', 'master');

@@ -14,13 +14,18 @@ export function replicaLine({ ip, port, state, acked, ackedMs }: ReplicaStats, n
 }
 
 /**
- * Adds the replication IDs, the offsets and the backlog fields. The second argument is the result of StreamLog.stats.
+ * Adds the archivers, the replication IDs, the offsets and the backlog fields. The second argument is the result of
+ * StreamLog.stats.
  */
 export function historyFields(
-  { replication: stream, settings }: InfoSource,
+  source: InfoSource,
   { head, first, secondOffset }: ReturnType<InfoSource['replication']['stats']>,
   fields: InfoFields,
 ): void {
+  const { replication: stream, settings } = source;
+  const archivers = stream.replicas.all().filter(({ isArchiver }) => isArchiver);
+  fields.add('connected_archivers', archivers.length);
+  for (const [i, one] of archivers.entries()) fields.add(`archiver${i}`, replicaLine(one, source.monotonicMs()));
   fields.add('master_replid', stream.id);
   fields.add('master_replid2', stream.secondId);
   fields.add('master_repl_offset', head);

@@ -101,6 +101,7 @@ function setOption(options: ReplicaOptions, name: string, value: string): string
       options.supportsEofMarker ||= word === 'eof';
       options.supportsPsync2 ||= word === 'psync2';
       options.isSkein ||= word === 'skein';
+      options.isArchiver ||= word === 'archive';
       options.supportsDialect ||= word === 'dialect';
       options.supportsOrigin ||= word === 'origin';
       // Redis does not announce its version, but only Redis 8.0 and later offer a separate RDB channel.

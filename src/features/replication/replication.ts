@@ -76,7 +76,7 @@ export function failover(session: Session, args: Args, reply: ReplyWriter): void
   const { host, port, timeoutMs, force } = options;
   if (isUnderWay) return reply.error('ERR FAILOVER already in progress.');
   if (replication.follows) return reply.error('ERR FAILOVER is not valid when server is a replica.');
-  const replicas = replication.replicas.all();
+  const replicas = replication.replicas.candidates();
   if (replicas.length === 0) return reply.error('ERR FAILOVER requires connected replicas.');
   if (force && (timeoutMs === 0 || host === ''))
     return reply.error('ERR FAILOVER with force option requires both a timeout and target HOST and IP.');
@@ -99,7 +99,7 @@ export function role({ server }: Session, _args: Args, reply: ReplyWriter): void
     reply.bulkText(LINK_STATES[replication.link.state]);
     return reply.integer(replication.link.state === LINK.connected ? replication.stats().head : -1);
   }
-  const replicas = replication.replicas.all().filter(({ isOnline }) => isOnline);
+  const replicas = replication.replicas.candidates().filter(({ isOnline }) => isOnline);
   reply.array(3);
   reply.bulkText('master');
   reply.integer(server.replication.stats().head);

@@ -24,6 +24,8 @@ export interface ReplicaOptions {
   dialect: PeerDialectName | null;
   /** True if the replica wants only the snapshot and no replication stream, as for a backup (`rdb-only`). */
   isRdbOnly: boolean;
+  /** True if the replica only stores the stream, so that it can never replace its master (`capa archive`). */
+  isArchiver: boolean;
   /** What the snapshot contains (`rdb-filter-only`). */
   content: 'all' | 'functions' | 'nothing';
 }
@@ -40,6 +42,7 @@ export function defaultReplicaOptions(): ReplicaOptions {
     supportsOrigin: false,
     dialect: null,
     isRdbOnly: false,
+    isArchiver: false,
     content: 'all',
   };
 }

@@ -23,6 +23,7 @@ const PORT = 1;
 const ADDRESS_LENGTH = 2;
 const STOPPED = 3;
 const FOREIGN = 14;
+const ARCHIVER = 15;
 const ADDRESS = 16;
 // Float64
 const CLIENT = 2;
@@ -41,7 +42,15 @@ export interface ReplicaRef {
   readonly client: number;
 }
 
+export interface ReplicaKind {
+  /** True if the replica is not a Skein server. */
+  readonly isForeign: boolean;
+  /** See ReplicaOptions. */
+  readonly isArchiver: boolean;
+}
+
 export interface ReplicaStats extends ReplicaRef {
+  isArchiver: boolean;
   /** The address on which the replica listens. */
   ip: string;
   port: number;
@@ -81,7 +90,7 @@ export class ReplicaTable {
   }
 
   /** Adds a replica that waits for a snapshot. Returns its index, or -1 if the table is full. */
-  claim(client: number, ip: string, port: number, nowMs: number, isForeign: boolean): number {
+  claim(client: number, ip: string, port: number, nowMs: number, { isForeign, isArchiver }: ReplicaKind): number {
     const { i32, f64 } = this.words;
     let index = 0;
     while (this.stateOf(index) !== REPLICA_STATE.free) if (++index === MAX_REPLICAS) return -1;
@@ -90,6 +99,7 @@ export class ReplicaTable {
     i32[at + PORT] = port;
     i32[at + STOPPED] = 0;
     i32[at + FOREIGN] = Number(isForeign);
+    i32[at + ARCHIVER] = Number(isArchiver);
     i32[at + ADDRESS_LENGTH] = this.bytes.write(ip, (at + ADDRESS) * 4, MAX_ADDRESS_BYTES, 'latin1');
     f64[first + CLIENT] = client;
     f64[first + CURSOR] = Number.POSITIVE_INFINITY;
@@ -109,6 +119,10 @@ export class ReplicaTable {
     return this.words.i32[this.wordAt(index) + FOREIGN] === 1;
   }
 
+  private isArchiver(index: number): boolean {
+    return this.words.i32[this.wordAt(index) + ARCHIVER] === 1;
+  }
+
   get hasForeign(): boolean {
     return this.all().some(({ index }) => this.isForeign(index));
   }
@@ -126,12 +140,17 @@ export class ReplicaTable {
   }
 
   setCursor(index: number, position: number): void {
-    const { i32, f64, slowest } = this.words;
+    const { i32, f64, slowest, slowestCandidate } = this.words;
     f64[this.doubleAt(index) + CURSOR] = position;
     let min = Number.POSITIVE_INFINITY;
-    for (let other = 0; other < MAX_REPLICAS; other++)
-      if (i32[this.wordAt(other) + STATE] !== REPLICA_STATE.free) min = Math.min(min, this.cursor(other));
+    let candidateMin = min;
+    for (let other = 0; other < MAX_REPLICAS; other++) {
+      if (i32[this.wordAt(other) + STATE] === REPLICA_STATE.free) continue;
+      min = Math.min(min, this.cursor(other));
+      if (!this.isArchiver(other)) candidateMin = Math.min(candidateMin, this.cursor(other));
+    }
     f64[slowest] = min;
+    f64[slowestCandidate] = candidateMin;
   }
 
   /**
@@ -169,6 +188,7 @@ export class ReplicaTable {
       found.push({
         index,
         client: f64[first + CLIENT],
+        isArchiver: this.isArchiver(index),
         ip: this.bytes.toString('latin1', ipAt, ipAt + i32[at + ADDRESS_LENGTH]),
         port: i32[at + PORT],
         state: STATE_NAMES[state],
@@ -182,7 +202,15 @@ export class ReplicaTable {
   }
 
   /**
-   * Counts the online replicas that have acknowledged `offset`. With `isSynced`, counts those that have synced it to
+   * Returns the *candidates*: the replicas that could replace this server, which archivers cannot. Only candidates
+   * count for WAIT, min-replicas-to-write, repl-lag-limit and failovers.
+   */
+  candidates(): ReplicaStats[] {
+    return this.all().filter(({ isArchiver }) => !isArchiver);
+  }
+
+  /**
+   * Counts the online candidates that have acknowledged `offset`. With `isSynced`, counts those that have synced it to
    * their AOF.
    */
   countAcked(offset: number, isSynced = false): number {
@@ -190,16 +218,16 @@ export class ReplicaTable {
     let count = 0;
     for (let index = 0; index < MAX_REPLICAS; index++)
       if (this.stateOf(index) === REPLICA_STATE.online && this.words.f64[this.doubleAt(index) + word] >= offset)
-        count++;
+        count += Number(!this.isArchiver(index));
     return count;
   }
 
   /**
-   * Counts the replicas that are online, are applying the stream, and have sent an ACK within `maxLagSeconds`. As in
+   * Counts the candidates that are online, are applying the stream, and have sent an ACK within `maxLagSeconds`. As in
    * Redis, the lag is rounded down to whole seconds.
    */
   countGood(maxLagSeconds: number, nowMs: number): number {
-    return this.all().filter(
+    return this.candidates().filter(
       (one) => one.isOnline && !one.hasStopped && Math.floor((nowMs - one.ackedMs) / 1000) <= maxLagSeconds,
     ).length;
   }

@@ -83,7 +83,7 @@ export function createReplicationMemory(
   const words = new StreamWords(memory);
   words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
   words.f64[words.secondOffset] = -1;
-  words.f64[words.slowest] = words.f64[words.exported] = Number.POSITIVE_INFINITY;
+  words.f64[words.slowest] = words.f64[words.slowestCandidate] = words.f64[words.exported] = Number.POSITIVE_INFINITY;
   words.i32[words.db] = -1;
   initChain(words);
   return memory;
@@ -144,6 +144,8 @@ export class StreamWords implements ChainWords {
   readonly shutdownMs = MASTER_DOUBLE + 4;
   /** The lowest position that a slot migration still reads, or Infinity if there is none. */
   readonly exported = MASTER_DOUBLE + 5;
+  /** Like `slowest`, without archivers. */
+  readonly slowestCandidate = MASTER_DOUBLE + 6;
   /** The current and the second replication id, as latin1. */
   readonly ids: Buffer;
 

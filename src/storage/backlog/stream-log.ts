@@ -18,7 +18,7 @@ import { DIALECTS, type Dialect, PEER_DIALECT_NAMES, type PeerDialectName } from
 import { ApplyError } from './apply-error.ts';
 import { LinkState } from './link-state.ts';
 import { PendingMasterCommand } from './pending-master-command.ts';
-import { REPLICA_STATE, type ReplicaRef, ReplicaTable } from './replica-table.ts';
+import { REPLICA_STATE, type ReplicaKind, type ReplicaRef, ReplicaTable } from './replica-table.ts';
 import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
 import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
 import type { StreamPosition } from './stream-position.ts';
@@ -197,8 +197,8 @@ export class StreamLog extends ChainAppender {
    */
   get holdsWrites(): boolean {
     if (this.lagLimitBytes === 0) return false;
-    const { f64, head, slowest } = this.words;
-    return f64[head] - f64[slowest] > this.lagLimitBytes && !this.follows;
+    const { f64, head, slowestCandidate } = this.words;
+    return f64[head] - f64[slowestCandidate] > this.lagLimitBytes && !this.follows;
   }
 
   /** The deadline, in monotonic ms, of a shutdown that is waiting for replicas, or 0 if there is none. */
@@ -440,8 +440,8 @@ export class StreamLog extends ChainAppender {
   // ---- replicas
 
   /** See ReplicaTable.claim. */
-  addReplica(client: number, ip: string, port: number, nowMs: number, isForeign: boolean): number {
-    return this.locked(() => this.replicas.claim(client, ip, port, nowMs, isForeign));
+  addReplica(client: number, ip: string, port: number, nowMs: number, kind: ReplicaKind): number {
+    return this.locked(() => this.replicas.claim(client, ip, port, nowMs, kind));
   }
 
   removeReplica(index: number): void {

@@ -136,7 +136,8 @@ export abstract class MigrationJob {
   protected awaitReplicas(): Promise<void> {
     const { stream } = this.acceptor;
     const offset = stream.changedNow();
-    const isReplicated = (): boolean => stream.replicas.all().every((one) => !one.isOnline || one.acked >= offset);
+    const isReplicated = (): boolean =>
+      stream.replicas.candidates().every((one) => !one.isOnline || one.acked >= offset);
     if (!isReplicated()) stream.requestAck(offset);
     return this.until(isReplicated);
   }

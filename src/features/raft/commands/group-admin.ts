@@ -66,7 +66,7 @@ export function memberRole({ server }: Session, _args: Args, reply: ReplyWriter)
     return reply.integer(status[STATUS.applied]);
   }
   const followers = leads ? followersOf(raft).filter(({ id }) => isReachable(raft, id)) : [];
-  const replicas = stream.replicas.all().filter(({ isOnline }) => isOnline);
+  const replicas = stream.replicas.candidates().filter(({ isOnline }) => isOnline);
   reply.array(3);
   reply.bulkText('master');
   reply.integer(stream.isOpen ? stream.headNow() : status[STATUS.committed]);

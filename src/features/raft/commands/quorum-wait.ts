@@ -99,6 +99,6 @@ function waitForCopies(
   const areDurable = (): boolean =>
     copies.isDeposed ? !mayRepeatWait(session) : count() >= replicas && copies.local >= (local ?? 0);
   if (areDurable() || session.isExecuting) return answer(reply);
-  if (stream.isOpen && stream.replicas.all().length > 0) stream.requestAck(offset);
+  if (stream.isOpen && stream.replicas.candidates().length > 0) stream.requestAck(offset);
   session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions: NEVER_DURABLE, areDurable }, reply);
 }

@@ -20,6 +20,7 @@ export function requestCommands(options: ReplicaOptions, request: SyncRequest | 
     [options.supportsEofMarker, 'capa', 'eof'],
     [options.supportsPsync2, 'capa', 'psync2'],
     [options.isSkein, 'capa', 'skein'],
+    [options.isArchiver, 'capa', 'archive'],
     [options.supportsDialect, 'capa', 'dialect'],
     [options.supportsOrigin, 'capa', 'origin'],
     [dialect === 'redis-8', 'capa', 'rdb-channel-repl'],

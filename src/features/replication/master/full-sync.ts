@@ -53,11 +53,11 @@ export interface FullSyncDeps {
 
 /**
  * Returns true if two replicas can receive the same snapshot: they request the same content, both or neither are
- * foreign (not Skein), and both or neither are RDB-only.
+ * Skein, and both or neither are RDB-only.
  */
 export function canShareSnapshot(a: WaitingReplica, b: WaitingReplica): boolean {
   const [one, other] = [a.options, b.options];
-  const isSameKind = isForeignReplica(one) === isForeignReplica(other) && one.isRdbOnly === other.isRdbOnly;
+  const isSameKind = one.isSkein === other.isSkein && one.isRdbOnly === other.isRdbOnly;
   return isSameKind && one.content === other.content;
 }
 
@@ -275,7 +275,7 @@ export class FullSync {
   private dialect(): DialectName {
     const [{ options }] = this.replicas;
     if (isForeignReplica(options)) return this.start!.dialect;
-    return options.isRdbOnly ? dumpDialect(this.deps.settings).name : 'skein';
+    return options.isSkein ? 'skein' : dumpDialect(this.deps.settings).name;
   }
 
   private send({ worker, client }: WaitingReplica, step: SyncStep): void {

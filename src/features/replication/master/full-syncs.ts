@@ -62,7 +62,8 @@ export class FullSyncs {
     const [first] = this.waiting;
     const group = this.waiting.filter((one) => canShareSnapshot(one, first));
     const isDiskless = this.isDiskless(group);
-    if (isDiskless && this.waitsForMore(first.sinceMs)) return;
+    // Replicas often connect together, for example after a failover, but backups do not.
+    if (isDiskless && !first.options.isArchiver && this.waitsForMore(first.sinceMs)) return;
     this.waiting = this.waiting.filter((one) => !group.includes(one));
     host.watch(this.run(new FullSync(this.deps, group, isDiskless)));
   }

@@ -91,7 +91,10 @@ export class ReplicaFeeds {
       // omissions, and earlier records concerned only other replicas.
       if (!continues() && !log.replicas.hasForeign) log.takeWrapped();
     }
-    const index = log.addReplica(session.id, ip, options.port, session.nowMs, isForeign);
+    const index = log.addReplica(session.id, ip, options.port, session.nowMs, {
+      isForeign,
+      isArchiver: options.isArchiver,
+    });
     if (index < 0) return TOO_MANY;
     if (!isForeign) return index;
     // Check the dialect after registering: once this replica is in the table, no other replica can change the dialect.

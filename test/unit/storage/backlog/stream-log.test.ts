@@ -25,7 +25,7 @@ function append(log: StreamLog, bytes: number): void {
 test('a replica can resume from an offset within the backlog, whichever thread appended the data', () => {
   const [log, other] = openLog();
   for (let i = 0; i < 30; i++) append(other, 100_000);
-  const index = log.addReplica(1, '', 0, 0, false);
+  const index = log.addReplica(1, '', 0, 0, { isForeign: false, isArchiver: false });
   const first = 3_000_000 - 2 ** 20;
   expect([first - 1, 3_000_001, first].map((position) => log.resume(index, ID, position))).toEqual([
     false,
@@ -43,7 +43,7 @@ test('a replica adopts the dialect of its master even if the replication id is u
 
 test('an operation that is larger than the memory succeeds, and replicas notice the gap', () => {
   const [log] = openLog();
-  log.resume(log.addReplica(1, '', 0, 0, false), ID, 0);
+  log.resume(log.addReplica(1, '', 0, 0, { isForeign: false, isArchiver: false }), ID, 0);
   append(log, MEMORY_BYTES * 2);
   expect(log.read(0, Buffer.alloc(10))).toBe(-1);
 });
@@ -80,9 +80,9 @@ test('blocks beyond the backlog go back to the pool, and all of them when the st
 
 test("a snapshot does not move the cursor of a replica that reuses the requester's index", () => {
   const [log] = openLog();
-  const index = log.addReplica(1, '', 0, 0, false);
+  const index = log.addReplica(1, '', 0, 0, { isForeign: false, isArchiver: false });
   log.removeReplica(index);
-  log.resume(log.addReplica(2, '', 0, 0, false), ID, 0);
+  log.resume(log.addReplica(2, '', 0, 0, { isForeign: false, isArchiver: false }), ID, 0);
   append(log, 10);
   log.cut([{ index, client: 1 }]);
   expect(log.replicas.cursor(index)).toBe(0);
@@ -120,7 +120,7 @@ test('after a standby period, replicas cannot resume, and their old offsets ackn
   const [log] = openLog();
   append(log, 10);
   const { id, historyName } = log;
-  const index = log.addReplica(77, 'far', 1, 0, false);
+  const index = log.addReplica(77, 'far', 1, 0, { isForeign: false, isArchiver: false });
   expect(log.resume(index, id, 10)).toBe(true);
   log.acknowledge(index, 10, 10, 0);
   log.beginStandby('b'.repeat(40));
