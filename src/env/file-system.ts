@@ -20,7 +20,10 @@ import {
 } from './files.ts';
 import { IS_WINDOWS, renameInPool } from './windows-files.ts';
 
-export type FileStatus = Pick<fs.Stats, 'size' | 'mode' | 'dev' | 'ino' | 'nlink' | 'isFile' | 'isDirectory'>;
+export type FileStatus = Pick<
+  fs.Stats,
+  'size' | 'mode' | 'dev' | 'ino' | 'nlink' | 'ctimeMs' | 'isFile' | 'isDirectory'
+>;
 
 /** The size of a file system, and how much of it this user can still fill. */
 export interface DiskSpace {

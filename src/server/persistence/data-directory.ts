@@ -7,7 +7,7 @@ import { basename, resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import type { FileSystem } from '../../env/file-system.ts';
+import { type FileSystem, statusIfExists } from '../../env/file-system.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { completeReplacement } from '../../env/windows-files.ts';
@@ -253,6 +253,10 @@ export class DataDirectory {
     if (this.isNew) this.dataSet = createDataSet(this.location, memory.shards, this.isStriped);
     if (this.dataSet === null) return;
     const warn = (text: string): void => this.log.line('warning', text);
+    if (this.hasNewerSnapshot(this.dataSet))
+      warn(
+        `${this.snapshotPath} is newer than the AOF, but is ignored. If it is a backup that you want to load, stop the server and use skein restore.`,
+      );
     completeShards(this.location, this.dataSet, warn);
     const scans = await scanShards(scanRequests(this.location, this.dataSet), supervisor, access);
     this.recovered = cutShards(this.location, scans, {
@@ -266,6 +270,15 @@ export class DataDirectory {
     const policies = wantedPolicies(this.settings, memory.shards);
     for (const shard of this.recovered) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
     this.streamPosition = takeSavedPosition(this.location, memory, this.settings.number('databases'));
+  }
+
+  /** Compares the times of the last status change, because a copy or a move can keep the modification time. */
+  private hasNewerSnapshot(dataSet: DataSet): boolean {
+    const { location } = this;
+    const snapshot = statusIfExists(location.files, this.snapshotPath);
+    if (snapshot?.isFile() !== true) return false;
+    const journals = scanRequests(location, dataSet).flatMap(({ files }) => files);
+    return journals.every(({ path }) => location.files.status(path).ctimeMs < snapshot.ctimeMs);
   }
 
   /**

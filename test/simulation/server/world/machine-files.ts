@@ -137,6 +137,8 @@ function statusOf(entry: Entry): FileStatus {
     size: isFile ? entry.content.size : 4096,
     mode: entry.mode | (isFile ? constants.S_IFREG : constants.S_IFDIR),
     dev: 1,
+    // The simulated disk keeps no times.
+    ctimeMs: 0,
     ino: entry.ino,
     nlink: isFile ? entry.links : 2,
     isFile: () => isFile,
