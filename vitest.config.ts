@@ -61,6 +61,7 @@ const BEFORE_MERGE = [
   'test/compat/{script-numbers,script-replies,single-server,states-go-round,stock-loads-files,unknown-types}.test.ts',
   'test/e2e/applications/{queue-patterns,scheduler-scripts}.test.ts',
   'test/e2e/attach/random-calls.test.ts',
+  'test/e2e/backup/backup-guide.test.ts',
   'test/e2e/checkers/{blocking-race,pipeline-order,racing-transactions,revoked-rights,stream-order}.test.ts',
   'test/e2e/clients/{blocking,client-side-caching,command-log,execution-paths,hostile-input,hot-keys}.test.ts',
   'test/e2e/clients/{http-requests,ioredis,pause-and-slowlog,scripts,several-workers,tls}.test.ts',

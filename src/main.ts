@@ -18,6 +18,8 @@ const SUBCOMMANDS: Record<Subcommand, (args: string[]) => Promise<number>> = {
   health: async (args) => (await import('./tools/health/run-health.ts')).runHealth(args),
   migrate: async (args) => (await dataTools()).runMigrate(args),
   export: async (args) => (await dataTools()).runExport(args),
+  backup: async (args) => (await dataTools()).runBackup(args),
+  restore: async (args) => (await dataTools()).runRestore(args),
 };
 
 // Ignore SIGUSR1. By default it starts Node.js's debugger, through which any local user could run code in this process.

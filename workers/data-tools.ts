@@ -1,7 +1,8 @@
 /**
- * The entry point for `skein check`, `skein migrate` and `skein export`, and for the tasks of their thread pools
- * (src/tools/check/tool-pool.ts). They share most of their code, so they are bundled into one file.
+ * The entry point for `skein check`, `migrate`, `export`, `backup` and `restore`, and for the tasks of their thread
+ * pools (src/tools/check/tool-pool.ts). They share most of their code, so they are bundled into one file.
  */
+export { runBackup, runRestore } from '../src/tools/backup/run-backup.ts';
 export { runCheck } from '../src/tools/check/check-command.ts';
 export { runFileTask } from '../src/tools/check/file-tasks.ts';
 export { runFingerprintTask } from '../src/tools/migrate/fingerprints.ts';

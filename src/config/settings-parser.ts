@@ -354,7 +354,7 @@ export function informationWanted(args: readonly string[]): 'version' | 'help' |
   return null;
 }
 
-const SUBCOMMANDS = ['cli', 'check', 'tune', 'health', 'migrate', 'export'] as const;
+const SUBCOMMANDS = ['cli', 'check', 'tune', 'health', 'migrate', 'export', 'backup', 'restore'] as const;
 /** The name of a tool that src/main.ts runs instead of the server. */
 export type Subcommand = (typeof SUBCOMMANDS)[number];
 
@@ -372,6 +372,8 @@ export const USAGE = `Usage: skein [redis.conf] [--name value ...]   Start a ser
        skein check <file or directory> ...     Verify append-only and RDB files
        skein tune [options]                    Find the fastest settings
        skein health [--live]                   Check whether a server is ready
+       skein backup <file> | --follow <dir>    Back up a running server
+       skein restore <backup> --dir <dir>      Restore a backup, or a point in time
        skein migrate --from | --to <url>       Move data between running servers
        skein export --rdb <file> --for <name>  Write a file for Redis or Valkey
        skein --version | --help

@@ -23,6 +23,7 @@ import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkInThread, servePort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
 import { AttachedThreads } from './attach/attached-threads.ts';
+import { backUp } from './backup.ts';
 import { ClockEffects } from './clock-effects.ts';
 import { compactFiles } from './compact-files.ts';
 import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
@@ -272,6 +273,10 @@ export class EmbeddedServer implements SkeinServer {
     if (this.runner.isInTransaction)
       throw skeinError('SKEIN_INVALID_STATE', 'Only db can be used inside transaction()');
     return this.worker!;
+  }
+
+  backup(path: string): Promise<void> {
+    return backUp(this, path);
   }
 
   connect(): Duplex {

@@ -138,6 +138,16 @@ export interface SkeinServer extends AsyncDisposable {
    */
   restore(snapshot: ServerSnapshot): Promise<void>;
   /**
+   * Writes all databases and functions to the RDB file `path`, while clients keep writing. The file has every write
+   * that was acknowledged before the call. An existing file is replaced only after the checksum has been verified.
+   * `skein restore` turns the file into a data directory.
+   *
+   * @throws `SKEIN_SAVE_FAILED` if the file could not be written.
+   * @example
+   * await server.backup('backup.rdb');
+   */
+  backup(path: string): Promise<void>;
+  /**
    * Waits for pending non-blocking `db.async` calls, disconnects all clients, and releases the server's ports, threads
    * and files. If the AOF or save points are enabled, the data is on disk when the promise resolves. Calling it again
    * is harmless.

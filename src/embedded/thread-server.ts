@@ -10,6 +10,7 @@ import { ConnectionStream } from './adapters/connection-stream.ts';
 import { linkOverPort } from './adapters/pipe-links.ts';
 import { checkCanAttach } from './attach/attach.ts';
 import { AttachedRunner } from './attach/attached-runner.ts';
+import { backUp } from './backup.ts';
 import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
@@ -156,6 +157,10 @@ class ThreadServer implements SkeinServer {
 
   private post(message: ToThread, transfer: MessagePort[] = []): void {
     this.thread.postMessage(message, transfer);
+  }
+
+  backup(path: string): Promise<void> {
+    return backUp(this, path);
   }
 
   connect(): Duplex {

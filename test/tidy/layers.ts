@@ -68,6 +68,7 @@ export const LAYERS = [
   'src/tools/tune',
   'src/tools/check',
   'src/tools/migrate',
+  'src/tools/backup',
   'workers',
   'src/main.ts',
 ];

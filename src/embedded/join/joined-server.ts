@@ -1,9 +1,11 @@
 /** The SkeinServer that `createServer` returns if another process or thread owns the directory. */
+
 import type { Duplex } from 'node:stream';
 import { MessageChannel, type Worker } from 'node:worker_threads';
 import { newThread } from '../../env/new-thread.ts';
 import { realNow } from '../../env/real-time.ts';
 import { createControl, createSlot } from '../attach/link-memory.ts';
+import { backUp } from '../backup.ts';
 import { AsyncCalls } from '../db/async-calls.ts';
 import { createDb } from '../db/create-db.ts';
 import type { Db } from '../db/db-api.ts';
@@ -168,6 +170,10 @@ class JoinedServer implements SkeinServer {
 
   get db(): Db {
     return (this.ownDb ??= createDb(this.runner, this.asyncCalls));
+  }
+
+  backup(path: string): Promise<void> {
+    return backUp(this, path);
   }
 
   connect(): Duplex {

@@ -3,6 +3,7 @@
  * it. All callers on one thread share one server, because an owner on the caller's own thread could not answer a
  * synchronous call.
  */
+
 import type { Duplex } from 'node:stream';
 import { runInThisContext } from 'node:vm';
 import type { SettingValue } from '../../config/settings-codec.ts';
@@ -10,6 +11,7 @@ import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { fromByteString } from '../../config/settings-words.ts';
 import { SKEIN_VERSION } from '../../config/version.ts';
 import { type FileLock, fileIdentity } from '../../env/file-lock.ts';
+import { backUp } from '../backup.ts';
 import type { Db } from '../db/db-api.ts';
 import { serverClosed, skeinError } from '../errors.ts';
 import type { ServerClock, ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from '../program-api.ts';
@@ -151,6 +153,10 @@ class OpenServer implements SkeinServer {
   get #open(): SkeinServer {
     if (this.#closing !== null) throw serverClosed();
     return this.#server;
+  }
+
+  backup(path: string): Promise<void> {
+    return backUp(this, path);
   }
 
   connect(): Duplex {

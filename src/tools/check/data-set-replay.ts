@@ -30,13 +30,18 @@ const DEFAULT_DATABASES = 16;
 
 /**
  * Replays the records of the data set in `directory`, as the server does at startup. `databases` is the server's
- * setting, or null if the operator has not specified it. Throws ReplayRefusedError, and any error that loading can
+ * setting, or null if the operator has not specified it. `shorten` can cut the files of each shard.
+ * Throws ReplayRefusedError, and any error that loading can
  * throw at startup.
  */
-export function replayDataSet(directory: string, databases: number | null): Replayed {
+export function replayDataSet(
+  directory: string,
+  databases: number | null,
+  shorten = (files: readonly FileRange[]) => files,
+): Replayed {
   const location = locationOfDirectory(directory);
   const dataSet = readTopManifest(directory);
-  const shardFiles = filesToReplay(location, dataSet);
+  const shardFiles = filesToReplay(location, dataSet).map((files) => shorten(files));
   return replayByTrial((trial) => {
     const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES);
     for (const [shard, files] of shardFiles.entries()) for (const file of files) replayFile(data, shard, file, trial);
@@ -94,7 +99,7 @@ function locationOfDirectory(directory: string): DataSetLocation {
 
 function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Trial): void {
   const { path } = file;
-  if (isRdbFile(systemFiles, path)) return data.loadRdb(path, { first: shard, end: shard + 1 });
+  if (isRdbFile(systemFiles, path)) return void data.loadRdb(path, { first: shard, end: shard + 1 });
   const records = new JournalRecords(data.executor, data.access, shard);
   const apply = (db: number, args: Args, offset: number): boolean => {
     try {

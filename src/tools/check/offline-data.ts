@@ -16,6 +16,7 @@ import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { addressLimits } from '../../env/address-space.ts';
 import { systemClock } from '../../env/clock.ts';
 import { systemFiles } from '../../env/files.ts';
+import { runToEnd } from '../../env/pauses.ts';
 import { systemPlatform } from '../../env/process-host.ts';
 import { random32 } from '../../env/random.ts';
 import { COMMANDS } from '../../features/list.ts';
@@ -24,7 +25,7 @@ import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Sharding } from '../../storage/files/data-set.ts';
 import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
-import { rdbLoadSteps } from '../../storage/files/rdb/rdb-load.ts';
+import { type RdbLoaded, rdbLoadSteps } from '../../storage/files/rdb/rdb-load.ts';
 import { RdbOutput } from '../../storage/files/rdb/rdb-output.ts';
 import { SnapshotWriter } from '../../storage/files/snapshot-writer.ts';
 import { OWN_DIALECT } from '../../storage/keyspace/rdb/dialects.ts';
@@ -100,7 +101,7 @@ export class OfflineData implements StoredState {
    * Loads the keys of the given shard range from an RDB file, including expired keys. Throws DamageError,
    * FileTooLargeError and system errors.
    */
-  loadRdb(path: string, { first, end }: ShardRange): void {
+  loadRdb(path: string, { first, end }: ShardRange): RdbLoaded {
     const { spaces, shardOfSlot, latches } = this.access;
     const steps = rdbLoadSteps(path, {
       files: systemFiles,
@@ -114,7 +115,7 @@ export class OfflineData implements StoredState {
       progress() {},
       library: (code) => this.scripting.storeGlobal(Buffer.from(code, 'latin1')),
     });
-    while (!steps.next().done);
+    return runToEnd(steps);
   }
 
   /**

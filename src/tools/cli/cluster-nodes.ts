@@ -35,6 +35,9 @@ export function parseAddress(text: string): NodeAddress | null {
   return parts === null || Number(parts[2]) > 65535 ? null : { host: parts[1], port: Number(parts[2]) };
 }
 
+/** Parses the reply to CLUSTER NODES. Throws CommandFailed. */
+export const parseNodeLines = (text: string): NodeLine[] => text.split('\n').filter(Boolean).map(parseLine);
+
 function parseLine(line: string): NodeLine {
   const [id, address = '', flags, master, , , , , ...slots] = line.split(' ');
   const parsed = parseAddress(address);
@@ -113,7 +116,7 @@ export class NodeLink implements NodeAddress {
    * connection.
    */
   async view(): Promise<NodeLine[]> {
-    const lines = (await this.runOrThrow('CLUSTER', 'NODES')).split('\n').filter(Boolean).map(parseLine);
+    const lines = parseNodeLines(await this.runOrThrow('CLUSTER', 'NODES'));
     const own = lines.find(({ flags }) => flags.includes('myself'));
     if (own === undefined) throw new CommandFailed(`[ERR] Node ${addressText(this)} does not list itself.`);
     return [{ ...own, host: this.host, port: this.port }, ...lines.filter((line) => line !== own)];

@@ -21,7 +21,8 @@ function linkError(error: Error): LinkError {
   return new LinkError(systemReason(first), { cause: first });
 }
 
-async function openSocket({ host, port, socket, tls }: Address): Promise<net.Socket> {
+/** Connects, and completes the TLS handshake. Rejects with the error of the socket. */
+export async function openSocket({ host, port, socket, tls }: Address): Promise<net.Socket> {
   const target = socket === '' ? { host, port } : { path: socket };
   const opened =
     tls === null ? net.connect(target) : (await import('node:tls')).connect({ ...target, ...tlsSettings(tls, host) });

@@ -65,7 +65,7 @@ export class Peer {
       throw new MigrateError(`The ${role} at ${host}:${port} cannot be reached: ${error.message}`);
     });
     const peer = new Peer(role, endpoint, link, secrets);
-    if (password !== '') await peer.ask('AUTH', ...(user === '' ? [] : [user]), password);
+    if (password !== '' || user !== '') await peer.ask('AUTH', ...(user === '' ? [] : [user]), password);
     // Without NO-TOUCH, reading would mark all keys as recently used and distort eviction. Errors are ignored, because
     // Redis 7.0 lacks the command.
     await peer.tryAsk('CLIENT', 'NO-TOUCH', 'ON');

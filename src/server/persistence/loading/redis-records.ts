@@ -76,7 +76,7 @@ export interface RecordLoadDeps {
   progress: (bytes: number) => void;
   /** Logs a warning. */
   warn: (text: string) => void;
-  unknownTypes: UnknownTypes;
+  unknownTypes: Pick<UnknownTypes, 'skipsRecord'>;
 }
 
 /**
@@ -104,13 +104,16 @@ export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Gen
   return { records, size, loadedTo: wholeTo, leftOut: [...load.leftOut], failed: load.failed };
 }
 
-class RecordLoad {
+type RecordDeps = Omit<RecordLoadDeps, 'files' | 'progress'>;
+
+/** Applies the records that another server has written to one file. */
+export class RecordLoad {
   /** The number of failed records. */
   failed = 0;
   /** The names of commands that were skipped because they do not operate on data. */
   readonly leftOut = new Set<string>();
   private readonly path: string;
-  private readonly deps: RecordLoadDeps;
+  private readonly deps: RecordDeps;
   private readonly applier: RecordApplier;
   private readonly failureStops: boolean;
   private readonly reply = new ReplyWriter();
@@ -118,7 +121,10 @@ class RecordLoad {
   private isInside = false;
   private scripts: RecordedScripts | null = null;
 
-  constructor({ path, failureStops, redisVersion }: RecordsRequest, deps: RecordLoadDeps) {
+  constructor(
+    { path, failureStops, redisVersion }: Pick<RecordsRequest, 'path' | 'failureStops' | 'redisVersion'>,
+    deps: RecordDeps,
+  ) {
     this.path = path;
     this.failureStops = failureStops;
     this.deps = deps;

@@ -13,6 +13,8 @@ export interface RdbSurveyed {
   version: number;
   keys: number;
   expiries: number;
+  /** The number of keys that have expired at `nowMs`. */
+  expired: number;
   libraries: number;
   /**
    * The number of databases that contain keys, and the minimum value of the `databases` setting that the file needs.
@@ -28,18 +30,27 @@ export type ValueValidator = (rdbType: number, from: RdbReader) => void;
 
 /**
  * Surveys the file in steps. Throws DamageError with the offset of the first entry that cannot be read, and system
- * errors.
+ * errors. `progress` gets the number of bytes read.
  */
-export function* surveyRdb(files: Files, path: string, validator: ValueValidator): Generator<void, RdbSurveyed, void> {
+export function* surveyRdb(
+  files: Files,
+  path: string,
+  validator: ValueValidator,
+  { nowMs = 0, progress = (_bytes: number): void => {} } = {},
+): Generator<void, RdbSurveyed, void> {
   const reader = new RdbFileReader(files, path);
   try {
-    const survey = new Survey(reader, validator);
-    for (let entries = 1; !survey.next(); entries++) if (entries % ENTRIES_PER_STEP === 0) yield;
-    const { keys, expiries, libraries } = survey;
+    const survey = new Survey(reader, validator, nowMs);
+    for (let entries = 1; !survey.next(); entries++) {
+      if (entries % ENTRIES_PER_STEP !== 0) continue;
+      progress(reader.offset);
+      yield;
+    }
+    const { keys, expiries, expired, libraries } = survey;
     const { version, offset } = reader;
     const met = survey.databasesSeen;
     const databasesNeeded = Math.max(0, ...met) + 1;
-    return { version, keys, expiries, libraries, databases: met.size, databasesNeeded, endOffset: offset };
+    return { version, keys, expiries, expired, libraries, databases: met.size, databasesNeeded, endOffset: offset };
   } catch (error) {
     if (error instanceof DamagedRdbError) throw reader.located(error);
     throw error;
@@ -51,18 +62,22 @@ export function* surveyRdb(files: Files, path: string, validator: ValueValidator
 class Survey extends RdbWalk {
   keys = 0;
   expiries = 0;
+  expired = 0;
   readonly databasesSeen = new Set<number>();
   private readonly validator: ValueValidator;
+  private readonly nowMs: number;
 
-  constructor(reader: RdbFileReader, validator: ValueValidator) {
+  constructor(reader: RdbFileReader, validator: ValueValidator, nowMs: number) {
     super(reader, Number.POSITIVE_INFINITY);
     this.validator = validator;
+    this.nowMs = nowMs;
   }
 
   protected override entry(rdbType: number): void {
     this.validator(rdbType, this.reader);
     this.keys++;
     if (this.expiry !== NO_EXPIRY) this.expiries++;
+    if (this.expiry !== NO_EXPIRY && this.expiry <= this.nowMs) this.expired++;
     this.databasesSeen.add(this.db);
   }
 }

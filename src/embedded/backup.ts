@@ -1,0 +1,27 @@
+/** `server.backup()`: asks the server for a snapshot as a replica does, so it works in every thread and process. */
+import { resolve } from 'node:path';
+import { systemFiles } from '../env/files.ts';
+import { SyncLink } from '../features/replication/backup/sync-link.ts';
+import { replaceWith, runInSlices } from '../features/replication/backup/verified-file.ts';
+import { checkRdbFile } from '../storage/files/rdb/rdb-check.ts';
+import { skeinError } from './errors.ts';
+import type { SkeinServer } from './program-api.ts';
+
+/** See `SkeinServer.backup`. */
+export async function backUp(server: Pick<SkeinServer, 'connect' | 'db'>, path: string): Promise<void> {
+  if (typeof path !== 'string' || path === '') throw skeinError('SKEIN_INVALID_ARGUMENT', 'path must be a file name');
+  const password = Object.values((await server.db.async.call('CONFIG', 'GET', 'requirepass')) as object).at(-1);
+  const link = new SyncLink(server.connect());
+  try {
+    await replaceWith(resolve(path), async (temporary) => {
+      await link.logIn('', Buffer.from(password).toString('latin1'));
+      await link.requestSnapshot();
+      await link.receiveSnapshot(temporary, () => {});
+      await runInSlices(checkRdbFile(systemFiles, temporary));
+    });
+  } catch (cause) {
+    throw skeinError('SKEIN_SAVE_FAILED', `The backup has failed: ${(cause as Error).message}`, { cause });
+  } finally {
+    link.close();
+  }
+}

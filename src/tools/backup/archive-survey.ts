@@ -1,0 +1,136 @@
+/** Reads a whole archive without applying it, and describes what can be restored. */
+import { systemFiles } from '../../env/files.ts';
+import { runToEnd } from '../../env/pauses.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
+import {
+  type ArchiveFile,
+  batchesOf,
+  filesOf,
+  readTimelineStart,
+  type Timeline,
+  type TimelineStart,
+  timelinesOf,
+  timeText,
+} from './archive-files.ts';
+
+/** A restore that reaches a time this much before the requested one has met a gap. */
+export const MAX_LAG_MS = 1000;
+
+export interface Flush {
+  readonly timeline: Timeline;
+  /** The replication offset before the transaction with the flush. */
+  readonly offset: number;
+  readonly ms: number;
+  /** The command, such as "FLUSHDB of database 3". */
+  readonly text: string;
+}
+
+/** A time that the operator should know. */
+export interface ArchiveEvent {
+  readonly ms: number;
+  readonly text: string;
+  readonly isDamage?: boolean;
+  readonly flush?: Flush;
+}
+
+/** Returns a sentence about a damaged or missing file. */
+export function damageText({ path, offset, errorText }: DamageError): string {
+  return `${path}${offset > 0 ? `, byte ${offset}` : ''}: ${errorText}.`;
+}
+
+/** Returns the result of `read`, or the DamageError that it throws. */
+export function orDamage<Result>(read: () => Result): Result | DamageError {
+  try {
+    return read();
+  } catch (error) {
+    if (error instanceof DamageError) return error;
+    throw error;
+  }
+}
+
+/**
+ * Returns how the timeline after `timeline` began, null if `timeline` is the newest, or the error if the next timeline
+ * is damaged or missing.
+ */
+export function successorOf(all: readonly Timeline[], timeline: Timeline): TimelineStart | DamageError | null {
+  const next = all.find(({ number }) => number > timeline.number);
+  if (next === undefined) return null;
+  if (next.number > timeline.number + 1) return new DamageError(next.path, 0, 'the timeline before it is missing');
+  return orDamage(() => readTimelineStart(next));
+}
+
+/** Returns the error if something is missing between the replication offset `end` of a timeline and its successor. */
+export function damageAtEnd(timeline: Timeline, end: number, next: ReturnType<typeof successorOf>): DamageError | null {
+  if (next === null || next instanceof DamageError) return next;
+  const isShort = next.previous !== null && next.previous.offset > end;
+  return isShort ? new DamageError(timeline.path, 0, `the stream from offset ${end} on is missing`) : null;
+}
+
+/** Verifies the files of a timeline, and returns its events in the order of their times. */
+export function surveyTimeline(all: readonly Timeline[], timeline: Timeline): ArchiveEvent[] {
+  const start = orDamage(() => readTimelineStart(timeline));
+  const snapshots = filesOf(timeline, 'snapshot');
+  const damaged = (ms: number, error: DamageError) => ({ ms, text: `DAMAGED: ${damageText(error)}`, isDamage: true });
+  if (start instanceof DamageError) return [damaged(snapshots[0]?.ms ?? 0, start)];
+  const events: ArchiveEvent[] = [];
+  // Only retention removes a first snapshot, and only from the oldest timeline.
+  if (snapshots.length === 0 || (timeline !== all[0] && snapshots[0].ms !== start.ms))
+    events.push(damaged(start.ms, new DamageError(timeline.path, 0, 'its first snapshot is missing')));
+  let surveyedTo = -1;
+  for (const snapshot of snapshots) {
+    const damage = orDamage(() => runToEnd(checkRdbFile(systemFiles, snapshot.path)));
+    events.push(damage instanceof DamageError ? damaged(snapshot.ms, damage) : { ms: snapshot.ms, text: 'snapshot' });
+    if (damage instanceof DamageError || snapshot.offset <= surveyedTo) continue;
+    const stream = surveyStream(timeline, snapshot, successorOf(all, timeline), events);
+    if (stream.damage !== null) events.push(damaged(stream.ms, stream.damage));
+    else events.push({ ms: stream.ms, text: 'end' });
+    surveyedTo = stream.isAtEnd ? Number.POSITIVE_INFINITY : stream.offset;
+  }
+  return events.sort((a, b) => a.ms - b.ms);
+}
+
+/** Adds the events of the stream after a snapshot. Returns how far the stream can be read. */
+function surveyStream(timeline: Timeline, from: ArchiveFile, next: ReturnType<typeof successorOf>, to: ArchiveEvent[]) {
+  let { offset, ms } = from;
+  let discardedFrom = next instanceof DamageError ? null : (next?.discardedFrom ?? null);
+  const gaps: [fromMs: number, toMs: number][] = [];
+  const damage = orDamage(() => {
+    for (const { start, bytes, flush, receivedMs, completeMs } of batchesOf(timeline, from.offset)) {
+      if (start.offset < from.offset && start.offset + bytes.length <= from.offset) continue;
+      offset = start.offset + bytes.length;
+      ms = Math.max(ms, receivedMs);
+      const [gap, reachedMs] = [gaps.at(-1), Math.max(completeMs, from.ms)];
+      if (receivedMs - reachedMs > MAX_LAG_MS && gap !== undefined && gap[1] >= reachedMs) gap[1] = receivedMs;
+      else if (receivedMs - reachedMs > MAX_LAG_MS) gaps.push([reachedMs, receivedMs]);
+      if (discardedFrom !== null && offset > discardedFrom) {
+        to.push({ ms: receivedMs, text: 'a failover has discarded the writes from here to the end of the timeline' });
+        discardedFrom = null;
+      }
+      if (flush === null) continue;
+      const text = flush.replace(':', ' of database ');
+      to.push({ ms: receivedMs, text, flush: { timeline, offset: start.offset, ms: receivedMs, text } });
+    }
+  });
+  for (const [fromMs, toMs] of gaps)
+    to.push({ ms: fromMs, text: `gap until ${timeText(toMs)}: the archiver was behind` });
+  if (damage instanceof DamageError) return { offset, ms, damage, isAtEnd: false };
+  return { offset, ms, damage: damageAtEnd(timeline, offset, next), isAtEnd: true };
+}
+
+/** Returns the lines of `skein restore --list`, and whether all files are intact. */
+export function listArchive(archive: string): { lines: string[]; isIntact: boolean } {
+  const all = timelinesOf(archive);
+  const lines: string[] = [];
+  let isIntact = true;
+  for (const timeline of all) {
+    const events = surveyTimeline(all, timeline);
+    const range = `${timeText(events[0].ms)} to ${timeText(events.at(-1)!.ms)}`;
+    lines.push(
+      `${timeline === all[0] ? '' : 'Gap, until the next full synchronization\n'}Timeline ${timeline.number}: ${range}`,
+    );
+    for (const { ms, text } of events) lines.push(`  ${timeText(ms)}  ${text}`);
+    isIntact &&= !events.some(({ isDamage }) => isDamage);
+  }
+  return { lines, isIntact };
+}

@@ -1,0 +1,211 @@
+/**
+ * Appends to an archive (archive-files.ts), recovers it after a crash, and deletes what is no longer needed.
+ *
+ * Invariant 1: a timeline appears atomically, with its first snapshot.
+ * Invariant 2: the newest snapshot that is older than the retention period is kept, with everything after it.
+ */
+import { renameSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { OPEN, systemFiles, withFile } from '../../env/files.ts';
+import { runInSlices, TEMPORARY_PREFIX } from '../../features/replication/backup/verified-file.ts';
+import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
+import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
+import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
+import {
+  type ArchiveFile,
+  filesOf,
+  OPEN_SUFFIX,
+  segmentPath,
+  snapshotPath,
+  type Timeline,
+  type TimelineStart,
+  timelineOf,
+  timelinesOf,
+  writeTimelineStart,
+} from './archive-files.ts';
+import { type Batch, type Records, readSegment, type SegmentStart, SegmentWriter } from './segment-file.ts';
+
+const MAX_SEGMENT_BYTES = 64 << 20;
+
+/** All methods throw system errors. The caller must hold the archive's lock. */
+export class ArchiveWriter {
+  timeline: Timeline | null;
+  /** The state of the stream after the last batch, or null if the next synchronization must be a full one. */
+  end: SegmentStart | null = null;
+  /** The archive has all writes that the source made before this time, in Unix ms. */
+  completeMs = 0;
+  /** The time of the newest snapshot in Unix ms. */
+  snapshotMs = 0;
+  private readonly directory: string;
+  private readonly segmentMs: number;
+  private readonly log: (text: string) => void;
+  private segment: { writer: SegmentWriter; path: string; ms: number } | null = null;
+  private latestMs = 0;
+
+  /** Recovers the archive in `directory`. A segment is finished after `segmentMs`. */
+  constructor(directory: string, segmentMs: number, log: (text: string) => void) {
+    this.directory = directory;
+    this.segmentMs = segmentMs;
+    this.log = log;
+    this.timeline = timelinesOf(directory).at(-1) ?? null;
+    for (const path of [directory, ...(this.timeline === null ? [] : [this.timeline.path])])
+      for (const name of systemFiles.list(path))
+        if (name.startsWith(TEMPORARY_PREFIX)) systemFiles.removeDirectory(join(path, name));
+    if (this.timeline !== null) this.recover(this.timeline);
+  }
+
+  /** Returns the Unix time in ms, but never less than before, so that a step of the clock cannot reorder the files. */
+  now(): number {
+    return (this.latestMs = Math.max(this.latestMs, Date.now()));
+  }
+
+  // ---- recovery
+
+  private recover(timeline: Timeline): void {
+    const [snapshots, segments] = [filesOf(timeline, 'snapshot'), filesOf(timeline, 'stream')];
+    this.latestMs = this.snapshotMs = snapshots.at(-1)?.ms ?? 0;
+    try {
+      while (this.end === null && segments.length > 0) this.recoverSegment(segments.pop()!);
+    } catch (error) {
+      if (!(error instanceof DamageError) || error instanceof UnknownDataError) throw error;
+      this.log(`WARNING: ${error.message.trim()} A new timeline begins.`);
+      this.end = null;
+    }
+    // Without a snapshot, more of this timeline would be useless.
+    if (snapshots.length === 0) this.end = null;
+  }
+
+  /** Reads a segment to its end. If the segment is still open, truncates its torn tail and finishes it. */
+  private recoverSegment({ path, ms }: ArchiveFile): void {
+    this.latestMs = Math.max(this.latestMs, ms);
+    const isOpen = !systemFiles.exists(path);
+    let size = 0;
+    withFile(systemFiles, isOpen ? path + OPEN_SUFFIX : path, isOpen ? OPEN.update : OPEN.read, (fd) => {
+      try {
+        for (const batch of readSegment(path, fd)) size = this.recoverBatch(batch);
+      } catch (error) {
+        if (!(error instanceof DamageError && isOpen) || error instanceof UnknownDataError) throw error;
+        this.log(
+          `The last ${systemFiles.size(fd) - size} bytes of ${path}${OPEN_SUFFIX} are incomplete, and are removed.`,
+        );
+        systemFiles.truncate(fd, size);
+      }
+      if (isOpen) systemFiles.syncData(fd);
+    });
+    if (isOpen && size === 0) systemFiles.remove(path + OPEN_SUFFIX);
+    else if (isOpen) this.markFinished(path);
+  }
+
+  /** Returns the offset in the file after the batch. */
+  private recoverBatch({ start, bytes, endDb, receivedMs, completeMs, fileOffset }: Batch): number {
+    this.end = { ...start, offset: start.offset + bytes.length, db: endDb };
+    this.latestMs = Math.max(this.latestMs, receivedMs);
+    this.completeMs = completeMs;
+    return fileOffset + bytes.length;
+  }
+
+  // ---- appending
+
+  /**
+   * Starts a timeline. `receive` must write the verified snapshot of the state `first` to the path that it gets.
+   */
+  async beginTimeline(start: TimelineStart, first: Omit<SegmentStart, 'db'>, receive: (path: string) => Promise<void>) {
+    const timeline = timelineOf(this.directory, (this.timeline?.number ?? 0) + 1);
+    const temporary = join(this.directory, TEMPORARY_PREFIX + basename(timeline.path));
+    const snapshot = snapshotPath(temporary, start.offset, start.ms);
+    try {
+      systemFiles.makeDirectory(temporary);
+      await receive(snapshot);
+      const db = Math.max(Number(readAuxFields(systemFiles, snapshot).get('repl-stream-db') ?? 0), 0);
+      writeTimelineStart(temporary, start);
+      systemFiles.syncDirectory(temporary);
+      renameSync(temporary, timeline.path);
+      systemFiles.syncDirectory(this.directory);
+      this.timeline = timeline;
+      this.end = { ...first, db };
+      this.completeMs = this.snapshotMs = start.ms;
+    } finally {
+      systemFiles.removeDirectory(temporary);
+    }
+  }
+
+  /** Appends a batch, which may be empty. See BatchTimes for `receivedMs`. */
+  append(records: Records, receivedMs: number): void {
+    const end = this.end!;
+    const { writer, ms } = (this.segment ??= this.openSegment(end));
+    writer.append(records, { receivedMs, completeMs: this.completeMs });
+    this.end = { ...end, offset: end.offset + records.bytes.length, db: records.endDb };
+    if (writer.size >= MAX_SEGMENT_BYTES || receivedMs - ms >= this.segmentMs) this.finishSegment();
+  }
+
+  private openSegment(start: SegmentStart): NonNullable<ArchiveWriter['segment']> {
+    // Two segments can begin at the same offset, so their times must differ.
+    const ms = (this.latestMs = this.now() + 1);
+    const path = segmentPath(this.timeline!.path, start.offset, ms);
+    const writer = new SegmentWriter(path + OPEN_SUFFIX, start);
+    systemFiles.syncDirectory(this.timeline!.path);
+    return { writer, path, ms };
+  }
+
+  sync(): void {
+    this.segment?.writer.sync();
+  }
+
+  /** Makes the open segment durable and immutable, if there is one. */
+  finishSegment(): void {
+    const { segment } = this;
+    if (segment === null) return;
+    this.segment = null;
+    segment.writer.sync();
+    segment.writer.close();
+    this.markFinished(segment.path);
+  }
+
+  private markFinished(path: string): void {
+    systemFiles.rename(path + OPEN_SUFFIX, path);
+    systemFiles.syncDirectory(this.timeline!.path);
+  }
+
+  // ---- retention
+
+  /** Deletes the files that no restore to `oldestMs` or later needs. */
+  async prune(oldestMs: number): Promise<void> {
+    const timelines = timelinesOf(this.directory);
+    const snapshots = timelines.flatMap((timeline) =>
+      filesOf(timeline, 'snapshot').map((file) => ({ timeline, file })),
+    );
+    const base = snapshots.findLast(({ file }) => file.ms <= oldestMs);
+    if (base === undefined) return;
+    const older = timelines.filter(({ number }) => number < base.timeline.number);
+    const segments = filesOf(base.timeline, 'stream');
+    const files = [
+      ...filesOf(base.timeline, 'snapshot').filter(({ ms }) => ms < base.file.ms),
+      ...segments.slice(
+        0,
+        Math.max(
+          0,
+          segments.findLastIndex(({ offset }) => offset < base.file.offset),
+        ),
+      ),
+    ];
+    if (older.length + files.length === 0 || !(await this.isIntact(base.file.path))) return;
+    for (const { path } of older) {
+      const temporary = join(this.directory, TEMPORARY_PREFIX + basename(path));
+      renameSync(path, temporary);
+      systemFiles.removeDirectory(temporary);
+    }
+    for (const { path } of files) systemFiles.remove(path);
+    this.log(`Deleted the files before ${base.file.path}.`);
+  }
+
+  private async isIntact(snapshot: string): Promise<boolean> {
+    try {
+      await runInSlices(checkRdbFile(systemFiles, snapshot));
+      return true;
+    } catch (error) {
+      if (!(error instanceof DamageError)) throw error;
+      this.log(`WARNING: ${snapshot} is damaged: ${error.errorText}. The files before it are kept.`);
+      return false;
+    }
+  }
+}

@@ -1,0 +1,179 @@
+/** `skein backup --follow`: keeps an archive up to date, across broken links and failovers. */
+import { renameSync, writeFileSync } from 'node:fs';
+import { setTimeout as pause } from 'node:timers/promises';
+import { systemFileSystem } from '../../env/file-system.ts';
+import { systemFiles } from '../../env/files.ts';
+import { BackupError, type SyncLink } from '../../features/replication/backup/sync-link.ts';
+import { Claims } from '../../server/persistence/directory-claim.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import type { Endpoint } from '../migrate/migrate-options.ts';
+import { say } from '../migrate/migrate-screen.ts';
+import { MigrateError, Peer } from '../migrate/peer.ts';
+import { timeText } from './archive-files.ts';
+import { ArchiveSession } from './archive-session.ts';
+import { ArchiveWriter } from './archive-writer.ts';
+import type { FollowOptions } from './backup-options.ts';
+import { openSyncLink } from './source-snapshot.ts';
+
+const RETRY_MS = 500;
+const CONNECT_TIMEOUT_MS = 5000;
+const METRICS_MS = 1000;
+/** Refusals that only the operator can resolve. They end the program unless it has already archived something. */
+const MISCONFIGURED = /WRONGPASS|NOAUTH|NOPERM|refused AUTH|several regions/;
+
+const log = (text: string): void => say(`${timeText(Date.now())} ${text}`);
+
+/** A DamageError is about a snapshot that has just been received. */
+const isTransient = (error: unknown): error is Error =>
+  [BackupError, MigrateError, DamageError].some((kind) => error instanceof kind);
+
+/**
+ * Archives into the absolute path `directory` until `stop` is aborted. Throws BackupError, DamageError, and system
+ * errors such as that of a full disk.
+ */
+export async function keepArchive(
+  sources: readonly Endpoint[],
+  directory: string,
+  options: FollowOptions,
+  stop: AbortSignal,
+): Promise<void> {
+  systemFiles.makeDirectory(directory);
+  const claims = new Claims(systemFileSystem);
+  const inUse = claims.take('archive', directory, 'archive', `Another archiver writes to ${directory}.`);
+  if (inUse !== null) throw new BackupError(inUse);
+  try {
+    await new Archiver(sources, new ArchiveWriter(directory, options.segmentMs, log), options, stop).run();
+  } finally {
+    claims.releaseAll();
+  }
+}
+
+class Archiver {
+  private readonly sources: readonly Endpoint[];
+  private readonly archive: ArchiveWriter;
+  private readonly options: FollowOptions;
+  private readonly stop: AbortSignal;
+  private session: ArchiveSession | null = null;
+  private link: SyncLink | null = null;
+  private hasStreamed = false;
+  /** The messages since the stream last began. A message that repeats with each attempt is logged once. */
+  private readonly logged = new Set<string>();
+
+  constructor(sources: readonly Endpoint[], archive: ArchiveWriter, options: FollowOptions, stop: AbortSignal) {
+    this.sources = sources;
+    this.archive = archive;
+    this.options = options;
+    this.stop = stop;
+    stop.addEventListener('abort', () => this.link?.close());
+  }
+
+  async run(): Promise<void> {
+    this.writeMetrics();
+    const timer = setInterval(() => this.tryWriteMetrics(), METRICS_MS);
+    try {
+      while (!this.stop.aborted) await this.followOnce().catch((error) => this.recover(error));
+    } finally {
+      clearInterval(timer);
+    }
+    log(`Stopped. The archive is complete up to ${timeText(this.archive.completeMs)}.`);
+  }
+
+  private async followOnce(): Promise<void> {
+    const { archive, options } = this;
+    const source = await chooseSource(this.sources, archive.end?.id);
+    try {
+      for (const warning of await warningsAbout(source)) this.warnOnce(warning);
+      const link = (this.link = await openSyncLink(source.endpoint));
+      if (this.stop.aborted) return;
+      this.session = new ArchiveSession({ archive, source, link, options, log, isTransient });
+      await this.session.run();
+    } finally {
+      source.close();
+      this.link?.close();
+    }
+  }
+
+  private async recover(error: unknown): Promise<void> {
+    if (!isTransient(error)) throw error;
+    this.archive.finishSegment();
+    if (this.session?.isStreaming) {
+      this.hasStreamed = true;
+      this.logged.clear();
+    }
+    this.session = null;
+    if (this.stop.aborted) return;
+    if (!this.hasStreamed && MISCONFIGURED.test(error.message)) throw error;
+    this.warnOnce(`${error.message.replace(/\.$/, '')}. Trying again.`);
+    await pause(RETRY_MS);
+  }
+
+  private warnOnce(text: string): void {
+    if (!this.logged.has(text)) log(`WARNING: ${text}`);
+    this.logged.add(text);
+  }
+
+  private tryWriteMetrics(): void {
+    try {
+      this.writeMetrics();
+    } catch (error) {
+      this.warnOnce(`The metrics cannot be written: ${(error as Error).message}`);
+    }
+  }
+
+  /** Replaces the file for the textfile collector of Prometheus's node exporter. */
+  private writeMetrics(): void {
+    const { archive, options } = this;
+    if (options.metricsFile === null) return;
+    const gauges: [name: string, help: string, value: number][] = [
+      ['complete_timestamp_seconds', 'The archive has all writes before this time.', archive.completeMs / 1000],
+      ['snapshot_timestamp_seconds', 'The time of the newest snapshot.', archive.snapshotMs / 1000],
+      ['streaming', 'Whether the archiver receives the stream.', Number(this.session?.isStreaming === true)],
+      ['timeline', 'The number of the newest timeline. Each increase is a gap.', archive.timeline?.number ?? 0],
+    ];
+    const lines = gauges.map(([end, help, value]) => {
+      const name = `skein_archive_${end}`;
+      return `# HELP ${name} ${help}\n# TYPE ${name} gauge\n${name} ${value}\n`;
+    });
+    writeFileSync(`${options.metricsFile}.new`, lines.join(''));
+    renameSync(`${options.metricsFile}.new`, options.metricsFile);
+  }
+}
+
+/**
+ * Connects to the best of the servers: a master before a replica, and among those one that has the history `id`.
+ * Throws the first server's error if none can be reached.
+ */
+export async function chooseSource(sources: readonly Endpoint[], id?: string): Promise<Peer> {
+  const results = await Promise.allSettled(sources.map(openInTime));
+  const peers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
+  if (peers.length === 0) throw (results[0] as PromiseRejectedResult).reason;
+  const rank = ({ facts }: Peer): number =>
+    (facts.get('role') === 'master' ? 4 : facts.get('master_link_status') === 'up' ? 2 : 0) +
+    Number(facts.get('master_replid') === id || facts.get('master_replid2') === id);
+  const [best, ...others] = peers.sort((a, b) => rank(b) - rank(a));
+  for (const other of others) other.close();
+  return best;
+}
+
+function openInTime(source: Endpoint): Promise<Peer> {
+  const opened = Peer.open('source', source, [source.password]);
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => {
+      reject(new BackupError(`The source at ${source.socket || `${source.host}:${source.port}`} does not answer`));
+      opened.then((peer) => peer.close(), reject);
+    }, CONNECT_TIMEOUT_MS);
+    opened.then(resolve, reject).finally(() => clearTimeout(timer));
+  });
+}
+
+async function warningsAbout(source: Peer): Promise<string[]> {
+  const warnings: string[] = [];
+  if (!source.isSkein) {
+    const needed = Number(await source.setting('min-replicas-to-write'));
+    const uses = `WAIT, ${needed > 0 ? `min-replicas-to-write (now ${needed}), ` : 'min-replicas-to-write, '}`;
+    warnings.push(`The source counts the archiver as a replica for ${uses}and FAILOVER without TO.`);
+  }
+  if (source.facts.get('cluster_enabled') === '1' && (await source.setting('cluster-enabled')) !== 'no')
+    warnings.push('The archive has only the slots of one master. Each master needs its own archive.');
+  return warnings;
+}

@@ -1,0 +1,63 @@
+/**
+ * Loads a stopped server's AOF up to a FLUSHALL or FLUSHDB. Such a command holds all latches and is recorded in every
+ * shard, so the records before it in each shard are one state of the server.
+ */
+import { systemFiles } from '../../env/files.ts';
+import { runToEnd } from '../../env/pauses.ts';
+import { BackupError } from '../../features/replication/backup/sync-link.ts';
+import type { Args } from '../../resp/args.ts';
+import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
+import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
+import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
+import { checkCommitLog, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
+import type { Recovered } from './archive-replay.ts';
+
+interface RecordedFlush {
+  /** The index of the file, and the offset of the record or of its MULTI. */
+  readonly file: number;
+  readonly offset: number;
+  readonly text: string;
+}
+
+/**
+ * Loads the data set in `directory` without its last `count` flushes and the writes after them. The caller must hold
+ * the lock. Throws BackupError, and the errors of `replayDataSet`.
+ */
+export function replayBeforeFlush(directory: string, count: number, databases: number | null): Recovered {
+  if (!systemFiles.exists(`${directory}/${TOP_MANIFEST}`))
+    throw new BackupError(`${directory} has no AOF of a single Skein server. Restore a backup or an archive.`);
+  refuseForeignFiles(directory);
+  checkCommitLog(directory, true);
+  let text = '';
+  const { data, skipped } = replayDataSet(directory, databases, (files) => {
+    const flush = flushesIn(files).at(-count);
+    if (flush === undefined)
+      throw new BackupError(
+        `The AOF does not contain ${count === 1 ? 'a flush' : `${count} flushes`}. It may have been rewritten since. Restore a backup or an archive.`,
+      );
+    text = flush.text;
+    return [...files.slice(0, flush.file), { ...files[flush.file], end: flush.offset }];
+  });
+  if (skipped.length > 0)
+    throw new BackupError(`${skipped.length} records cannot be applied. See: skein check --replay ${directory}`);
+  return { data, notes: [`This is the state before ${text}. All later writes are left out.`] };
+}
+
+function flushesIn(files: readonly FileRange[]): RecordedFlush[] {
+  const flushes: RecordedFlush[] = [];
+  for (const [file, range] of files.entries()) {
+    if (isRdbFile(systemFiles, range.path)) continue;
+    let multiAt = -1;
+    const bracket = (opens: boolean, offset: number): void => {
+      multiAt = opens ? offset : -1;
+    };
+    const apply = (db: number, args: Args, at: number): boolean => {
+      const offset = multiAt < 0 ? at : multiAt;
+      if (args.equalsIgnoreCase(0, 'flushall')) flushes.push({ file, offset, text: 'FLUSHALL' });
+      if (args.equalsIgnoreCase(0, 'flushdb')) flushes.push({ file, offset, text: `FLUSHDB of database ${db}` });
+      return true;
+    };
+    runToEnd(replaySteps(systemFiles, [range], { apply, bracket, progress() {} }));
+  }
+  return flushes;
+}

@@ -1,0 +1,117 @@
+/**
+ * Replaces the data in a server's directory by an RDB file, which the server imports at its next start in any mode.
+ *
+ * Invariant: whatever its settings are, a server that starts after an interruption loads the old data or the new. So
+ *            each kind of old data goes in one rename, and the kinds go in the reverse order of their precedence.
+ */
+import { chownSync, copyFileSync, linkSync, lstatSync, realpathSync, renameSync, statSync } from 'node:fs';
+import { basename, join } from 'node:path';
+import { systemFileSystem } from '../../env/file-system.ts';
+import { changeRights, makeServerDirectory, OPEN, removeQuietly, systemFiles, withFile } from '../../env/files.ts';
+import { IS_WINDOWS } from '../../env/windows-files.ts';
+import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
+import { BackupError } from '../../features/replication/backup/sync-link.ts';
+import { Claims } from '../../server/persistence/directory-claim.ts';
+import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
+import type { DataFiles } from './backup-options.ts';
+
+const NEW_FILE = 'temp-restore.rdb';
+const SET_GROUP_ID = 0o2000;
+
+const hasEntry = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+
+/** A data directory that no server can use until `close`. Throws BackupError and system errors. */
+export class RestoreTarget {
+  /** The real path of the directory. */
+  readonly directory: string;
+  readonly journals: string;
+  readonly snapshot: string;
+  /** The caller writes the new data to this path, and then calls `install`. */
+  readonly newFile: string;
+  private readonly singleAof: string;
+  private readonly claims = new Claims(systemFileSystem);
+
+  constructor({ dir, appenddirname, appendfilename, dbfilename }: DataFiles) {
+    makeServerDirectory(dir);
+    this.directory = realpathSync(dir);
+    [this.journals, this.snapshot, this.singleAof, this.newFile] = [
+      appenddirname,
+      dbfilename,
+      appendfilename,
+      NEW_FILE,
+    ].map((name) => join(this.directory, name));
+    this.checkOwner();
+    for (const path of [this.journals, this.snapshot, raftDirectory(this.directory)]) {
+      const errorText = this.claims.takePath(path, path, `${dir} is in use by a server. Stop it first.`);
+      if (errorText === null) continue;
+      this.claims.releaseAll();
+      throw new BackupError(errorText);
+    }
+    this.removeNewFile();
+  }
+
+  close(): void {
+    this.removeNewFile();
+    this.claims.releaseAll();
+  }
+
+  get isRaftMember(): boolean {
+    return systemFiles.exists(raftDirectory(this.directory));
+  }
+
+  /** Replaces the data by `newFile`. Returns the directory with the old files, or null if there were none. */
+  install(): string | null {
+    const { directory, journals, snapshot, newFile } = this;
+    this.giveToOwner(newFile);
+    withFile(systemFiles, newFile, OPEN.update, systemFiles.syncData);
+    const caches = [`${snapshot}.hnsw`, `${snapshot}.apply-error`];
+    // Without a manifest in `journals`, a complete data set that has not been moved there yet is the current one.
+    const sets = [`${journals}.making`, journals];
+    if (!systemFiles.exists(join(journals, TOP_MANIFEST))) sets.reverse();
+    const old = [this.singleAof, ...sets, raftDirectory(directory), ...caches].filter(hasEntry);
+    const aside = old.length > 0 || hasEntry(snapshot) ? this.makeAside() : null;
+    if (hasEntry(snapshot)) this.keep(snapshot, join(aside!, basename(snapshot)));
+    if (aside !== null) systemFiles.syncDirectory(aside);
+    renameSync(newFile, snapshot);
+    systemFiles.syncDirectory(directory);
+    for (const path of old) {
+      renameSync(path, join(aside!, basename(path)));
+      for (const changed of [aside!, directory]) systemFiles.syncDirectory(changed);
+    }
+    return aside;
+  }
+
+  /** Throws if the directory's owner could not read a file of this process. */
+  private checkOwner(): void {
+    const [{ uid, mode }, own] = [statSync(this.directory), process.geteuid?.()];
+    if (IS_WINDOWS || own === 0 || own === uid || uid === 0 || (mode & SET_GROUP_ID) !== 0) return;
+    throw new BackupError(`${this.directory} belongs to user ${uid}. Run skein restore as that user, or as root.`);
+  }
+
+  private giveToOwner(path: string): void {
+    const { uid, gid } = statSync(this.directory);
+    if (process.geteuid?.() === 0) changeRights(path, (file) => chownSync(file, uid, gid));
+  }
+
+  private makeAside(): string {
+    const aside = join(this.directory, `before-restore-${new Date().toISOString().replace(/[-:.]/g, '')}`);
+    systemFiles.makeDirectory(aside);
+    this.giveToOwner(aside);
+    return aside;
+  }
+
+  /** Gives a file a second name, so that the file can then be replaced in one rename. */
+  private keep(path: string, copy: string): void {
+    try {
+      linkSync(path, copy);
+    } catch {
+      // Not every file system has hard links.
+      copyFileSync(path, copy);
+      withFile(systemFiles, copy, OPEN.update, systemFiles.syncData);
+    }
+  }
+
+  private removeNewFile(): void {
+    for (const path of [this.newFile, `${this.newFile}.part`]) removeQuietly(systemFiles, path);
+  }
+}

@@ -1,0 +1,130 @@
+/** `skein backup FILE`: one snapshot of a server or a Raft group, or one of each master of a cluster. */
+import { basename, dirname, join } from 'node:path';
+import { OWNER_ONLY, readWhole, realDirectory, removeQuietly, replaceFile, systemFiles } from '../../env/files.ts';
+import { systemRandom } from '../../env/random.ts';
+import { BackupError } from '../../features/replication/backup/sync-link.ts';
+import { replaceWith } from '../../features/replication/backup/verified-file.ts';
+import { type NodeLine, parseNodeLines, SLOTS, slotCount, slotOwners } from '../cli/cluster-nodes.ts';
+import type { Endpoint } from '../migrate/migrate-options.ts';
+import { counted, say } from '../migrate/migrate-screen.ts';
+import { Peer } from '../migrate/peer.ts';
+import { openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
+
+/** The file that lists the snapshots of a cluster's backup. Replacing it replaces the backup. */
+export const CLUSTER_FILE = 'cluster.json';
+const MASTER_FILE = /^slot-\d+-[0-9a-f]{8}\.rdb$/;
+
+/** A master in CLUSTER_FILE. `slots` has the first and the last slot of each range. */
+export interface MasterBackup {
+  readonly file: string;
+  readonly node: string;
+  readonly slots: NodeLine['ranges'];
+}
+
+/** Returns the path of the file with the users of a Raft group whose backup is `path`. */
+export const usersFileOf = (path: string): string => `${path}.acl`;
+
+/** Writes a backup to the absolute `path`. Throws BackupError, MigrateError, DamageError and system errors. */
+export async function backUp(source: Peer, path: string): Promise<void> {
+  if (realDirectory(dirname(path)) === null) throw new BackupError(`${dirname(path)} is not a directory.`);
+  if (!source.isRaft && source.facts.get('cluster_enabled') === '1' && (await isSharded(source)))
+    return backUpCluster(source, path);
+  if (realDirectory(path) !== null) throw new BackupError(`${path} is a directory. Specify a file.`);
+  const content = await replaceWith(path, async (temporary) => {
+    const keys = await download(source.endpoint, temporary);
+    if (source.isRaft) await saveUsers(source, usersFileOf(path));
+    return keys;
+  });
+  say(`Wrote ${content} to ${path}${source.isRaft ? `, and the users to ${usersFileOf(path)}` : ''}.`);
+}
+
+/** Returns false for one Skein server that presents its workers as nodes (`cluster-ports`). */
+async function isSharded(source: Peer): Promise<boolean> {
+  return !source.isSkein || (await source.setting('cluster-ports')) !== 'yes';
+}
+
+async function download(source: Endpoint, path: string): Promise<string> {
+  const link = await openSyncLink(source);
+  try {
+    await link.requestSnapshot();
+    await receiveSnapshot(link, path);
+  } finally {
+    link.close();
+  }
+  return verifySnapshot(path);
+}
+
+/** Uses a new connection, because the first may have timed out during the transfer. */
+async function saveUsers(source: Peer, path: string): Promise<void> {
+  const { items } = await withPeer(source.endpoint, (peer) => peer.ask('ACL', 'LIST'));
+  const content = Buffer.from(items.map(({ text }) => `${text}\n`).join(''), 'latin1');
+  replaceFile(systemFiles, dirname(path), basename(path), content, OWNER_ONLY);
+}
+
+async function withPeer<Result>(endpoint: Endpoint, use: (peer: Peer) => Promise<Result>): Promise<Result> {
+  const peer = await Peer.open('source', endpoint, [endpoint.password]);
+  return use(peer).finally(() => peer.close());
+}
+
+// ---- a cluster
+
+async function backUpCluster(source: Peer, directory: string): Promise<void> {
+  if (systemFiles.exists(directory) && realDirectory(directory) === null)
+    throw new BackupError(`The backup of a cluster is a directory, but ${directory} is a file.`);
+  const masters = (await nodesOf(source)).filter(({ ranges }) => ranges.length > 0);
+  const endpointOf = ({ host, port, flags }: NodeLine): Endpoint =>
+    flags.includes('myself') ? source.endpoint : { ...source.endpoint, host, port, socket: '' };
+  const checkSlots = () => Promise.all(masters.map((master) => stableEpochOf(endpointOf(master), masters)));
+  const missing = SLOTS - masters.reduce((sum, master) => sum + slotCount(master), 0);
+  if (missing > 0) throw new BackupError(`The cluster has no master for ${counted(missing, 'slots')}.`);
+  const epochs = await checkSlots();
+  systemFiles.makeDirectory(directory);
+  const run = systemRandom.hex(4);
+  const backups = masters.map(({ id, ranges }) => ({
+    file: `slot-${ranges[0][0]}-${run}.rdb`,
+    node: id,
+    slots: ranges,
+  }));
+  try {
+    for (const [i, { file }] of backups.entries()) {
+      const path = join(directory, file);
+      say(`Wrote ${await replaceWith(path, (temporary) => download(endpointOf(masters[i]), temporary))} to ${path}.`);
+    }
+    if (String(await checkSlots()) !== String(epochs)) throw movedError();
+  } catch (error) {
+    for (const { file } of backups) removeQuietly(systemFiles, join(directory, file));
+    throw error;
+  }
+  replaceFile(systemFiles, directory, CLUSTER_FILE, Buffer.from(`${JSON.stringify({ masters: backups }, null, 2)}\n`));
+  for (const name of systemFiles.list(directory))
+    if (MASTER_FILE.test(name) && !backups.some(({ file }) => file === name)) systemFiles.remove(join(directory, name));
+  say(`Wrote the slots to ${join(directory, CLUSTER_FILE)}. Each master's snapshot is from a different time.`);
+}
+
+async function nodesOf(peer: Peer): Promise<NodeLine[]> {
+  return parseNodeLines((await peer.ask('CLUSTER', 'NODES')).text);
+}
+
+/**
+ * Returns a master's configuration epoch, which shows a slot that has moved there and back. Throws if the master moves
+ * a slot, or sees other owners than `masters`.
+ */
+function stableEpochOf(master: Endpoint, masters: readonly NodeLine[]): Promise<string> {
+  return withPeer(master, async (peer) => {
+    const view = await nodesOf(peer);
+    const isMoving = view.some(({ migrating, importing }) => migrating.length + importing.length > 0);
+    if (isMoving || slotOwners(view) !== slotOwners(masters)) throw movedError();
+    return /^cluster_my_epoch:(\d+)/m.exec((await peer.ask('CLUSTER', 'INFO')).text)?.[1] ?? '';
+  });
+}
+
+function movedError(): BackupError {
+  return new BackupError(
+    'Slots are moving or have moved, so a backup could lack keys. Try again when they are stable.',
+  );
+}
+
+/** Returns the masters of the cluster backup in `directory`. Throws system errors and SyntaxError. */
+export function readClusterBackup(directory: string): MasterBackup[] {
+  return JSON.parse(readWhole(systemFiles, join(directory, CLUSTER_FILE)).toString()).masters;
+}

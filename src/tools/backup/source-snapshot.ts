@@ -1,0 +1,66 @@
+/** Gets a snapshot from a server over the network, and verifies it. */
+import { systemFiles } from '../../env/files.ts';
+import { BackupError, SyncLink } from '../../features/replication/backup/sync-link.ts';
+import { runInSlices } from '../../features/replication/backup/verified-file.ts';
+import { UnknownDataError } from '../../storage/files/damage.ts';
+import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
+import { type RdbSurveyed, surveyRdb, type ValueValidator } from '../../storage/files/rdb/rdb-survey.ts';
+import { sizeOf } from '../../storage/files/record-survey.ts';
+import { valueValidator } from '../check/file-tasks.ts';
+import { openSocket } from '../cli/server-link.ts';
+import type { Endpoint } from '../migrate/migrate-options.ts';
+import { counted, say, showBar } from '../migrate/migrate-screen.ts';
+
+/** The default of `repl-timeout`. A master sends something at least every ten seconds. */
+const SILENCE_MS = 60_000;
+const MIB = 2 ** 20;
+
+let validator: ValueValidator | undefined;
+
+/** Connects and authenticates. Throws BackupError. */
+export async function openSyncLink(source: Endpoint): Promise<SyncLink> {
+  const socket = await openSocket(source).catch((error: Error) => {
+    throw new BackupError(`The source cannot be reached: ${error.message}`);
+  });
+  const link = new SyncLink(socket);
+  socket.setTimeout(SILENCE_MS, () => link.close('the source does not answer'));
+  await link.logIn(source.user, source.password).catch((error) => {
+    link.close();
+    throw error;
+  });
+  return link;
+}
+
+/** Receives the snapshot that the server has announced, into the new file `path`. */
+export function receiveSnapshot(link: SyncLink, path: string): Promise<void> {
+  let shown = -1;
+  return link.receiveSnapshot(path, (bytes, total) => {
+    if (Math.floor(bytes / MIB) > shown) showBar('Receiving', (shown = Math.floor(bytes / MIB)), total / MIB, 'MiB');
+  });
+}
+
+/** Loads each value of an RDB file as a server would. Throws DamageError and system errors. */
+export function surveySnapshot(path: string, nowMs = 0): Promise<RdbSurveyed> {
+  const size = sizeOf(systemFiles, path);
+  const validate = (validator ??= valueValidator());
+  let shown = -1;
+  const progress = (bytes: number): void => {
+    if (Math.floor(bytes / MIB) > shown) showBar('Verifying', (shown = Math.floor(bytes / MIB)), size / MIB, 'MiB');
+  };
+  return runInSlices(surveyRdb(systemFiles, path, validate, { nowMs, progress }));
+}
+
+/**
+ * Verifies a snapshot, and returns a text such as "1,200 keys". If the source has data that Skein cannot load, it
+ * verifies only the checksum, and says so. Throws DamageError and system errors.
+ */
+export async function verifySnapshot(path: string): Promise<string> {
+  try {
+    return counted((await surveySnapshot(path)).keys, 'keys');
+  } catch (error) {
+    if (!(error instanceof UnknownDataError)) throw error;
+    await runInSlices(checkRdbFile(systemFiles, path));
+    say(`WARNING: Only the checksum of the snapshot is verified, and Skein cannot restore it: ${error.errorText}.`);
+    return 'keys that only the source can load';
+  }
+}

@@ -1,0 +1,244 @@
+/** Writes archives without a server, damages them, and restores them. */
+import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import fc from 'fast-check';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
+import { WRAP_PREFIX } from '../../../../src/engine/api/records/wrapped-records.ts';
+import { filesOf, snapshotPath, timelinesOf, timeText } from '../../../../src/tools/backup/archive-files.ts';
+import { replayArchive } from '../../../../src/tools/backup/archive-replay.ts';
+import { listArchive } from '../../../../src/tools/backup/archive-survey.ts';
+import { ArchiveWriter } from '../../../../src/tools/backup/archive-writer.ts';
+import { parseRestoreOptions } from '../../../../src/tools/backup/backup-options.ts';
+import { StreamBatches } from '../../../../src/tools/backup/stream-batches.ts';
+import { OfflineData } from '../../../../src/tools/check/offline-data.ts';
+import { frame } from '../../../support/resp-client.ts';
+
+const START_MS = Date.parse('2027-01-01T00:00:00Z');
+const at = (seconds: number): number => START_MS + 1000 * seconds;
+const ID = 'a'.repeat(40);
+
+let directory: string;
+let archive: ArchiveWriter;
+let nowMs: number;
+let logged: string[];
+
+function reopen(): void {
+  archive = new ArchiveWriter(directory, 2500, (text) => logged.push(text));
+}
+
+beforeEach(async () => {
+  directory = mkdtempSync(join(tmpdir(), 'skein-archive-'));
+  logged = [];
+  vi.spyOn(Date, 'now').mockImplementation(() => nowMs);
+  nowMs = at(0);
+  reopen();
+  await beginTimeline(0);
+});
+afterEach(() => {
+  archive.finishSegment();
+  vi.restoreAllMocks();
+  rmSync(directory, { recursive: true });
+});
+
+/** Starts a timeline without keys. */
+async function beginTimeline(second: number, discardedFrom: number | null = null): Promise<void> {
+  archive.finishSegment();
+  const previous = archive.end && { offset: archive.end.offset, ms: archive.completeMs };
+  const start = { ms: at(second), offset: 0, source: 'test', databases: 1, previous, discardedFrom };
+  await archive.beginTimeline(start, { id: ID, offset: 0, redisVersion: 0 }, async (path) => {
+    new OfflineData({ shards: 1 }, 1).saveRdb(path, { first: 0, end: 1 });
+  });
+}
+
+/** Adds a key in each of these seconds. */
+function write(from: number, to: number): void {
+  for (let second = from; second <= to; second++) {
+    nowMs = at(second);
+    archive.completeMs = nowMs - 100;
+    archive.append({ bytes: frame(['SET', `key:${second}`, 'value']), endDb: 0, flush: null }, nowMs);
+  }
+}
+
+function addSnapshot(second: number): string {
+  const path = snapshotPath(archive.timeline!.path, archive.end!.offset, at(second));
+  replayArchive(directory, at(second), 0, null).data.saveRdb(path, { first: 0, end: 1 });
+  return path;
+}
+
+const restore = (ms: number) => replayArchive(directory, ms, 0, null);
+const keysAt = (ms: number): number => restore(ms).data.access.spaces[0].count(0);
+const segments = (timeline = 0): string[] =>
+  filesOf(timelinesOf(directory)[timeline], 'stream').map(({ path }) => path);
+const lastTime = (ms: number): string => `that can be restored is ${timeText(ms)}`;
+
+function flipByte(path: string, offset: number): void {
+  const bytes = readFileSync(path);
+  bytes[offset] ^= 1;
+  writeFileSync(path, bytes);
+}
+
+test('a segment has the documented bytes', () => {
+  write(1, 1);
+  archive.finishSegment();
+  expect(readFileSync(segments()[0], 'latin1').replaceAll('\r\n', '|')).toMatchInlineSnapshot(
+    `"#SKEIN-ARCHIVE 1 aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa 0 0 0 573181f6|*2|$6|SELECT|$1|0|#TS:1798761601|#SKEIN-AT 1798761601000 1798761600900 35 0 - 79a09f0f|*3|$3|SET|$5|key:1|$5|value|"`,
+  );
+});
+
+describe('a restore', () => {
+  test('uses nothing that was received later, and names a gap and the time reached', () => {
+    write(1, 8);
+    expect([at(1) - 1, at(1), at(7.5), at(99)].map(keysAt)).toEqual([0, 1, 7, 8]);
+    expect(restore(at(7.5)).notes).toEqual([`The data has all writes until ${timeText(at(7.5))}.`]);
+    expect(restore(at(99)).notes[1]).toContain(`gap: writes between ${timeText(at(8) - 100)} and ${timeText(at(99))}`);
+  });
+
+  test('never joins timelines, and warns of writes that a failover has discarded', async () => {
+    write(1, 2);
+    const fork = archive.end!.offset;
+    write(3, 4);
+    await beginTimeline(10, fork);
+    write(11, 11);
+    expect([at(2), at(9), at(11)].map(keysAt)).toEqual([2, 4, 1]);
+    const isWarned = (ms: number): boolean => restore(ms).notes.join().includes('a failover discarded');
+    expect([at(2), at(3), at(11)].map(isWarned)).toEqual([false, true, false]);
+    expect(listArchive(directory).lines).toContain(
+      `  ${timeText(at(3))}  a failover has discarded the writes from here to the end of the timeline`,
+    );
+  });
+
+  test('fails if any byte of a finished segment is wrong, and names a time that can be restored', () => {
+    write(1, 8);
+    const [, path] = segments();
+    const good = readFileSync(path);
+    for (let offset = 0; offset < good.length; offset += 7) {
+      flipByte(path, offset);
+      expect(listArchive(directory).isIntact, `byte ${offset}`).toBe(false);
+      writeFileSync(path, good);
+    }
+    flipByte(path, good.length - 3);
+    expect(() => restore(at(8))).toThrow(lastTime(at(7)));
+    expect(keysAt(at(7))).toBe(7);
+  });
+
+  test('fails at a missing segment, but not after the next snapshot', () => {
+    write(1, 13);
+    addSnapshot(13);
+    write(14, 14);
+    rmSync(segments()[1]);
+    expect(() => restore(at(12))).toThrow(lastTime(at(4)));
+    expect([at(4), at(14)].map(keysAt)).toEqual([4, 14]);
+  });
+
+  test.each<[string, () => void, number]>([
+    ['the last segment of a timeline', () => rmSync(segments().at(-1)!), at(4)],
+    ['the next timeline', () => rmSync(timelinesOf(directory)[1].path, { recursive: true }), at(6)],
+    ['the description of a timeline', () => rmSync(join(timelinesOf(directory)[1].path, 'timeline.json')), at(6)],
+  ])('fails without %s', async (what, remove, lastMs) => {
+    write(1, 6);
+    await beginTimeline(10);
+    await beginTimeline(20);
+    remove();
+    expect(() => restore(at(what.includes('segment') ? 6 : 15))).toThrow(lastTime(lastMs));
+    expect(listArchive(directory).isIntact).toBe(false);
+    expect(keysAt(at(20))).toBe(0);
+  });
+
+  test('uses an older snapshot instead of a damaged one, and fails without any', async () => {
+    write(1, 3);
+    flipByte(addSnapshot(3), 30);
+    write(4, 4);
+    expect(keysAt(at(4))).toBe(4);
+    expect(restore(at(4)).notes.join()).toContain('An older snapshot was used');
+    await beginTimeline(10);
+    rmSync(filesOf(archive.timeline!, 'snapshot')[0].path);
+    expect(() => restore(at(11))).toThrow(lastTime(at(4) - 100));
+  });
+
+  test('skips the records that a snapshot in the middle of a batch already has', () => {
+    const push = frame(['RPUSH', 'list', 'element']);
+    const batch = (...commands: Buffer[]) => ({ bytes: Buffer.concat(commands), endDb: 0, flush: null });
+    archive.append(batch(frame(['SET', 'list', 'string']), frame(['DEL', 'list']), push), at(1));
+    const empty = new OfflineData({ shards: 1 }, 1);
+    empty.saveRdb(snapshotPath(archive.timeline!.path, archive.end!.offset, at(2)), { first: 0, end: 1 });
+    const offset = archive.end!.offset + push.length;
+    archive.append(batch(push, frame(['INCR', 'list'])), at(3));
+    // INCR fails on a list, so it succeeds only if the second RPUSH is skipped.
+    expect(() => restore(at(3))).toThrow('WRONGTYPE');
+    empty.saveRdb(snapshotPath(archive.timeline!.path, offset, at(2.5)), { first: 0, end: 1 });
+    expect(keysAt(at(3))).toBe(1);
+  });
+});
+
+describe('the archiver', () => {
+  test('continues after the last whole batch of a torn segment', () => {
+    write(1, 5);
+    const { end } = archive;
+    write(6, 6);
+    const open = `${segments().at(-1)}.open`;
+    truncateSync(open, readFileSync(open).length - 1);
+    expect(keysAt(at(9))).toBe(5);
+    reopen();
+    expect(archive.end).toEqual(end);
+    expect(logged).toEqual([expect.stringContaining('are incomplete')]);
+    write(7, 7);
+    expect([keysAt(at(9)), listArchive(directory).isIntact]).toEqual([6, true]);
+  });
+
+  test('keeps what a restore within the period needs, and everything before a damaged snapshot', async () => {
+    write(1, 2);
+    await beginTimeline(3);
+    write(4, 12);
+    const snapshot = addSnapshot(12);
+    write(13, 14);
+    const files = (): number => readdirSync(directory, { recursive: true }).length;
+    await archive.prune(at(11));
+    expect([timelinesOf(directory).length, keysAt(at(11))]).toEqual([1, 8]);
+    const before = files();
+    flipByte(snapshot, 30);
+    await archive.prune(at(99));
+    expect(files()).toBe(before);
+    flipByte(snapshot, 30);
+    await archive.prune(at(99));
+    expect(files()).toBe(before - 3);
+    expect([keysAt(at(12)), keysAt(at(14)), listArchive(directory).isIntact]).toEqual([9, 11, true]);
+    expect(() => restore(at(11))).toThrow(`The first time that can be restored is ${timeText(at(12))}`);
+  });
+});
+
+test('however the stream is split, batches are whole transactions of the same length, and a flush is alone', () => {
+  const inner = frame(['HPERSIST', 'hash', 'FIELDS', '1', 'field']);
+  const wrapped = frame(['PING', Buffer.concat([WRAP_PREFIX, inner])]);
+  const command = fc.constantFrom(frame(['SET', 'key', 'MULTI']), frame(['SELECT', '3']), frame(['FLUSHDB']), wrapped);
+  const transaction = fc.array(command).map((all) => Buffer.concat([frame(['MULTI']), ...all, frame(['EXEC'])]));
+  const property = fc.property(
+    fc.array(fc.oneof(command, transaction)),
+    fc.integer({ min: 1, max: 99 }),
+    (units, step) => {
+      const batches: { text: string; flush: string | null }[] = [];
+      const stream = new StreamBatches(0, ({ bytes, flush }) =>
+        batches.push({ text: bytes.toString('latin1'), flush }),
+      );
+      const input = Buffer.concat(units);
+      for (let start = 0; start < input.length; start += step) {
+        stream.push(input.subarray(start, start + step));
+        stream.take();
+      }
+      const filler = `${'#UNWRAPPED'.padEnd(wrapped.length - inner.length - 2)}\r\n`;
+      const left = units.map((unit) => String(unit).replaceAll(String(wrapped), () => inner + filler));
+      for (const { text, flush } of batches) {
+        const taken: string[] = [];
+        while (taken.join('').length < text.length) taken.push(left.shift()!);
+        expect(text).toBe(taken.join(''));
+        expect(flush !== null && taken.length === 1).toBe(text.includes('FLUSHDB'));
+      }
+      expect(left).toEqual([]);
+    },
+  );
+  fc.assert(property, { numRuns: 30 });
+});
+
+test.each(['2027-01-04T09:30', '2027-02-30T00:00Z', 'yesterday', '1798761600'])('--until rejects %s', (time) => {
+  expect(() => parseRestoreOptions(['archive', '--dir', 'data', '--until', time])).toThrow('a time with its zone');
+});
