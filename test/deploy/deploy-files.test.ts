@@ -20,7 +20,7 @@ import { describeWith } from '../support/describe-with.ts';
 import { run } from '../support/run-program.ts';
 import { PROJECT_DIRECTORY, referenceProgram, SKEIN } from '../support/server-command.ts';
 import { freePort, ServerGroup } from '../support/server-process.ts';
-import { tlsOptions } from '../support/tls-server.ts';
+import { FILES, tlsOptions } from '../support/tls-server.ts';
 import { TIMEOUT_MS, waitUntil } from '../support/wait-until.ts';
 
 const home = mkdtempSync(join(tmpdir(), 'skein-deploy-'));
@@ -169,13 +169,45 @@ describeWith(
       expect(output('actionlint', `-shellcheck ${tool('shellcheck')} ${files.join(' ')}`)).toBe('');
     });
 
-    test('systemd accepts the unit without a warning', async () => {
-      const { code, stderr } = await run('systemd-analyze', [
-        'verify',
-        join(PROJECT_DIRECTORY, 'deploy/systemd/skein.service'),
-      ]);
-      expect(stderr).not.toContain('skein.service');
-      expect(code).toBe(0);
+    test.each(['skein.service', 'skein-backup.service', 'skein-backup.timer'])(
+      'systemd accepts %s without a warning',
+      async (unit) => {
+        const { code, stderr } = await run('systemd-analyze', [
+          'verify',
+          join(PROJECT_DIRECTORY, 'deploy/systemd', unit),
+        ]);
+        expect(stderr).not.toContain(unit);
+        expect(code).toBe(0);
+      },
+    );
+
+    test('the commands of the backup timer and of the backup job write a backup', async () => {
+      const options = { requirepass: 'secret', ...(await tlsOptions()) };
+      const server = await servers.start({ command: SKEIN, options });
+      const root = mkdtempSync(join(home, 'backup-'));
+      mkdirSync(join(root, 'skein-backup'));
+      writeFileSync(join(root, 'password'), 'secret\n');
+      const secrets = { 'ca.crt': FILES.authority.cert, 'tls.crt': FILES.client.cert, 'tls.key': FILES.client.key };
+      for (const [name, path] of Object.entries(secrets)) cpSync(path, join(root, name));
+      const [ofUnit] = all(read('deploy/systemd/skein-backup.service'), /ExecStart=\/bin\/sh -c '(.*)'/g);
+      const values = 'backup.enabled=true,tls.secret=certificate,tls.authClients=true';
+      const [ofJob] = all(output('helm', `template skein ${CHART},${values}`), /- >-\n(.*?)\n +resources/gs);
+      const inUnit = ofUnit.replace(/%[Sd]/g, root).replace(/([$%])\1/g, '$1');
+      const inJob = ofJob.replace(/\s+/g, ' ').replace(/\/(backup|run\/secrets)\//g, `${root}/`);
+      for (const line of [`${inUnit} -p ${server.port}`, `${inJob} -h 127.0.0.1 -p ${options['tls-port']}`]) {
+        const command = line.replace('exec skein', `exec ${SKEIN.program} ${SKEIN.args[0]}`);
+        expect((await run('sh', ['-ec', command])).stdout).toMatch(/^Wrote 0 keys to .*\/[A-Z][a-z]{2}\.rdb/);
+      }
+    });
+
+    // This test only renders the chart.
+    test('the chart has a backup job, a ServiceMonitor, pod labels and a spread over zones', () => {
+      const values = `${CHART},raft.enabled=true,backup.enabled=true,serviceMonitor.enabled=true,podLabels.team=shop`;
+      output('helm', `lint --strict ${values},tls.secret=certificate`);
+      const objects = output('helm', `template ${values}`);
+      for (const line of ['kind: CronJob', 'kind: ServiceMonitor', 'whenUnsatisfiable: ScheduleAnyway'])
+        expect(objects).toContain(`${line}\n`);
+      expect(all(objects, /(team: shop)/g)).toHaveLength(2);
     });
 
     test('helm accepts the chart, but not without a password', () => {

@@ -42,5 +42,26 @@ confirmRevision: 0
 # A shutdown waits for replicas or transfers leadership, and writes a snapshot if AOF is disabled. It must finish within this period.
 terminationGracePeriodSeconds: 120
 podAnnotations: {}
+podLabels: {}
+# How the members of a Raft group are spread over zones: ScheduleAnyway, DoNotSchedule, or "" for not at all.
+zoneSpread: ScheduleAnyway
 nodeSelector: {}
 tolerations: []
+
+# A job that writes one backup for each day of the week to a volume of its own.
+backup:
+  enabled: false
+  schedule: "0 3 * * *"
+  # It must hold eight backups.
+  size: 16Gi
+  className: ""
+  resources:
+    requests: {cpu: 500m, memory: 256Mi}
+
+# Needs the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  # The labels by which your Prometheus selects ServiceMonitors.
+  labels: {}
+  # With tls.secret: a name in the certificate. Defaults to the name of the Service.
+  serverName: ""

@@ -15,6 +15,7 @@ kind: Service
 metadata:
   name: {{ include "skein.name" . }}-pods
   labels: {{- include "skein.labels" . | nindent 4 }}
+    app.kubernetes.io/component: pods
 spec:
   clusterIP: None
   publishNotReadyAddresses: true

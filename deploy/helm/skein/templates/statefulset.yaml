@@ -13,6 +13,7 @@ spec:
   template:
     metadata:
       labels: {{- include "skein.labels" . | nindent 8 }}
+        {{- with .Values.podLabels }}{{ toYaml . | nindent 8 }}{{ end }}
       annotations:
         checksum/config: {{ include (print .Template.BasePath "/configmap.yaml") . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
@@ -30,21 +31,19 @@ spec:
             - topologyKey: kubernetes.io/hostname
               labelSelector:
                 matchLabels: {{- include "skein.labels" . | nindent 18 }}
+      {{- if .Values.zoneSpread }}
+      topologySpreadConstraints:
+        - topologyKey: topology.kubernetes.io/zone
+          maxSkew: 1
+          whenUnsatisfiable: {{ .Values.zoneSpread }}
+          labelSelector:
+            matchLabels: {{- include "skein.labels" . | nindent 14 }}
       {{- end }}
-      securityContext:
-        runAsNonRoot: true
-        {{- if ne (toString .Values.userId) "auto" }}
-        {{- $id := hasKey .Values "userId" | ternary .Values.userId 1000 | int64 }}
-        {{- if le $id 0 }}{{ fail "userId must be a number above 0, or auto" }}{{ end }}
-        runAsUser: {{ $id }}
-        runAsGroup: {{ $id }}
-        fsGroup: {{ $id }}
-        {{- end }}
-        fsGroupChangePolicy: OnRootMismatch
-        seccompProfile: {type: RuntimeDefault}
+      {{- end }}
+      securityContext: {{- include "skein.podSecurity" . | nindent 8 }}
       containers:
         - name: skein
-          image: "{{ required "Set image.repository: no image is published yet" .Values.image.repository }}:{{ .Values.image.tag | default .Chart.AppVersion }}"
+          image: {{ include "skein.image" . }}
           command: [skein, /etc/skein/skein.conf]
           env:
             - {name: SKEIN_AUTH_FILE, value: /run/secrets/password}
@@ -82,17 +81,7 @@ spec:
           configMap:
             name: {{ include "skein.name" . }}
         - name: secrets
-          projected:
-            defaultMode: 288 # 0440
-            sources:
-              - secret:
-                  name: {{ required "Set passwordSecret to the name of a Secret with the key password" .Values.passwordSecret | quote }}
-                  items: [{key: password, path: password}]
-              {{- with .Values.tls.secret }}
-              - secret:
-                  name: {{ quote . }}
-                  items: [{key: tls.crt, path: tls.crt}, {key: tls.key, path: tls.key}, {key: ca.crt, path: ca.crt}]
-              {{- end }}
+          {{- include "skein.secrets" . | nindent 10 }}
         - name: tmp
           emptyDir: {}
   volumeClaimTemplates:
