@@ -7,7 +7,7 @@ import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
 import { type SnapshotPace, SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { FIRST_WORKER } from '../../storage/shard/shared-memory.ts';
+import { FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
 import type { SaveTask } from '../threads/background-tasks.ts';
 
 /** How long the thread sleeps before it tries again to acquire a busy latch. */
@@ -119,7 +119,8 @@ export class BackgroundPace implements SnapshotPace {
     access.admitWrites();
     const begunMs = this.uptimeMs();
     const workedMs = begunMs - this.pauseEndMs;
-    const minMs = this.isHurried ? HURRIED_WORK_MS : WORK_MS;
+    // While the server is loading, its clients wait for this snapshot.
+    const minMs = this.isHurried || (access.stateBits() & STATE.loading) !== 0 ? HURRIED_WORK_MS : WORK_MS;
     if (workedMs > minMs && (workedMs > LONG_WORK_MS || this.areClientsServed(begunMs))) {
       this.sleep(IDLE_INTERVAL_MS);
       this.pauseEndMs = this.uptimeMs();

@@ -9,6 +9,8 @@ import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.t
 import { writeInteger } from '../../resp/numbers.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { Prefetcher } from '../keyspace/prefetcher.ts';
+import { lzfExpand } from '../types/encodings/lzf.ts';
+import { DamagedRdbError } from '../types/encodings/rdb-reader.ts';
 
 const ENTRIES = 64;
 const KEY_START = 0;
@@ -17,7 +19,9 @@ const VALUE_START = 2;
 const VALUE_END = 3;
 const HASH = 4;
 const WORDS = 5;
-const NUMBER_BYTES = 16;
+/** The length of the longest value that `addCompressed` takes. */
+export const MAX_EXPANDED_BYTES = 4096;
+const DECODED_BYTES = 4 * MAX_EXPANDED_BYTES;
 /** Extra memory reserved per batch for entry headers, size-class rounding and hash table growth. */
 const SLACK_BYTES = 1 << 20;
 
@@ -28,8 +32,9 @@ export class StringBatch {
   private readonly ks: Keyspace;
   private readonly hasher: HalfSipHash;
   private readonly words = new Int32Array(ENTRIES * WORDS);
-  /** The decimal representations of the integer values in the batch. */
-  private readonly numbers = Buffer.alloc(ENTRIES * NUMBER_BYTES);
+  /** The values that the file has as integers or in compressed form, in the first `decodedBytes` bytes. */
+  private readonly decoded = Buffer.alloc(DECODED_BYTES);
+  private decodedBytes = 0;
   private readonly expiries = new Float64Array(ENTRIES);
   private readonly prefetcher = new Prefetcher(ENTRIES);
   private bytes = 0;
@@ -59,10 +64,33 @@ export class StringBatch {
 
   /** Works like `add`, for an integer value. */
   addNumber(keyStart: number, keyEnd: number, value: number, expiry: number): boolean {
-    const start = this.count * NUMBER_BYTES;
-    const end = writeInteger(this.numbers, start, value);
-    // A negative start is the bitwise complement of an offset in `numbers`.
-    return this.add(keyStart, keyEnd, ~start, ~start + end - start, expiry);
+    return this.addDecoded(keyStart, keyEnd, writeInteger(this.decoded, this.decodedBytes, value), expiry);
+  }
+
+  /**
+   * Works like `add`, for a value of `length` bytes that buf[start, end) contains in LZF. Throws DamagedRdbError if it
+   * does not.
+   */
+  addCompressed(
+    keyStart: number,
+    keyEnd: number,
+    buf: Buffer,
+    start: number,
+    end: number,
+    length: number,
+    expiry: number,
+  ): boolean {
+    if (!lzfExpand(buf, start, end, this.decoded, length, this.decodedBytes))
+      throw new DamagedRdbError('an LZF-compressed string is damaged');
+    return this.addDecoded(keyStart, keyEnd, this.decodedBytes + length, expiry);
+  }
+
+  /** Adds the value that has just been written to `decoded`, up to offset `end`. */
+  private addDecoded(keyStart: number, keyEnd: number, end: number, expiry: number): boolean {
+    const start = this.decodedBytes;
+    this.decodedBytes = end;
+    // A negative start is the bitwise complement of an offset in `decoded`.
+    return this.add(keyStart, keyEnd, ~start, ~start + end - start, expiry) || end + MAX_EXPANDED_BYTES > DECODED_BYTES;
   }
 
   get size(): number {
@@ -79,7 +107,7 @@ export class StringBatch {
     const bytes = this.bytes + SLACK_BYTES + (ks.slots?.growthBytes(count) ?? 0);
     const outcome = ks.reserve(bytes) ? this.link(db, buf, clock) : PUT.outOfMemory;
     this.count = 0;
-    this.bytes = 0;
+    this.bytes = this.decodedBytes = 0;
     return outcome;
   }
 
@@ -95,7 +123,7 @@ export class StringBatch {
   }
 
   private link(db: number, buf: Buffer, clock: number): number {
-    const { ks, words, expiries, numbers, count } = this;
+    const { ks, words, expiries, decoded, count } = this;
     ks.clock = clock;
     for (let i = 0, at = 0; i < count; i++, at += WORDS) {
       const keyStart = words[at + KEY_START];
@@ -104,9 +132,9 @@ export class StringBatch {
       if (ks.find(db, hash, buf, keyStart, keyEnd) !== 0) return PUT.twice;
       const start = words[at + VALUE_START];
       const bytes = words[at + VALUE_END] - start;
-      const isNumber = start < 0;
-      const from = isNumber ? numbers : buf;
-      const valueStart = isNumber ? ~start : start;
+      const isDecoded = start < 0;
+      const from = isDecoded ? decoded : buf;
+      const valueStart = isDecoded ? ~start : start;
       ks.setString(db, hash, buf, keyStart, keyEnd, from, valueStart, valueStart + bytes, expiries[i], 0);
     }
     return PUT.ok;

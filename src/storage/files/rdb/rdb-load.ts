@@ -18,7 +18,7 @@ import { ADVICE_FOR_STRICT_CHECK, ForeignValueError, UnknownRdbError } from '../
 import { RdbValueReader, READ } from '../../keyspace/rdb/rdb-value-reader.ts';
 import { slotOf } from '../../keyspace/slot.ts';
 import { DamagedRdbError } from '../../types/encodings/rdb-reader.ts';
-import { PUT, StringBatch } from '../string-batch.ts';
+import { MAX_EXPANDED_BYTES, PUT, StringBatch } from '../string-batch.ts';
 import { TablePlan } from '../table-plan.ts';
 import { RdbFileReader } from './rdb-file-reader.ts';
 import { NOT_YET, type RdbInput, type ShareSum, type SumShare } from './rdb-input.ts';
@@ -38,6 +38,8 @@ const TWO_BYTE_LENGTHS = 128;
 /** The range of first bytes that mark a string encoded as an integer of 1, 2 or 4 bytes. */
 const INT_8 = 0xc0;
 const INT_32 = 0xc2;
+/** The first byte of a compressed string. Its compressed length and its original length follow. */
+const LZF = 0xc3;
 /**
  * The longest entry header that the fast path reads: the expiry opcode with its 8 bytes, the value type, and two
  * lengths.
@@ -173,6 +175,12 @@ function stepLatched(load: RdbLoad, latches: readonly Latch[]): boolean {
   }
 }
 
+/** Returns the 6-bit or 14-bit length at `at`, or -1 for another encoding. */
+function shortLengthAt(buf: Buffer, at: number): number {
+  const first = buf[at];
+  return first < ONE_BYTE_LENGTHS ? first : first < TWO_BYTE_LENGTHS ? ((first & 63) << 8) | buf[at + 1] : -1;
+}
+
 class RdbLoad extends RdbWalk {
   keys = 0;
   expired = 0;
@@ -254,9 +262,9 @@ class RdbLoad extends RdbWalk {
   }
 
   /**
-   * Fast path for string entries. Reads up to `max` plain or integer-encoded strings, as long as they are completely in
-   * the reader's buffer, and returns how many it read. It has the same effect as calling `next` for each, but needs no
-   * call to skip an entry of another thread's shard.
+   * Fast path for string entries. Reads up to `max` plain, integer-encoded or short compressed strings, as long as
+   * they are completely in the reader's buffer, and returns how many it read. It has the same effect as calling `next`
+   * for each, but needs no call to skip an entry of another thread's shard.
    */
   private strings(max: number): number {
     if (this.expiry !== NO_EXPIRY || this.idleSeconds >= 0 || this.frequency >= 0) return 0;
@@ -284,8 +292,14 @@ class RdbLoad extends RdbWalk {
       if (keyEnd + 2 > end) break;
       at = keyEnd;
       const form = buf[at++];
+      let expanded = 0;
       length = form;
-      if (form >= ONE_BYTE_LENGTHS) {
+      if (form === LZF) {
+        if (at + 4 > end || (length = shortLengthAt(buf, at)) < 0) break;
+        at += buf[at] < ONE_BYTE_LENGTHS ? 1 : 2;
+        if ((expanded = shortLengthAt(buf, at)) <= 0 || expanded > MAX_EXPANDED_BYTES) break;
+        at += buf[at] < ONE_BYTE_LENGTHS ? 1 : 2;
+      } else if (form >= ONE_BYTE_LENGTHS) {
         if (form < TWO_BYTE_LENGTHS) length = ((form & 63) << 8) | buf[at++];
         else if (form >= INT_8 && form <= INT_32) length = 1 << (form - INT_8);
         else break;
@@ -298,7 +312,9 @@ class RdbLoad extends RdbWalk {
       if (batch === null) continue;
       reader.pos = pos;
       if (expiry !== NO_EXPIRY && expiry <= deps.nowMs) this.expired++;
-      else if (form >= INT_8) this.addNumber(batch, keyStart, keyEnd, at, expiry);
+      else if (form === LZF) {
+        if (batch.addCompressed(keyStart, keyEnd, buf, at, pos, expanded, expiry)) this.put(batch);
+      } else if (form >= INT_8) this.addNumber(batch, keyStart, keyEnd, at, expiry);
       else if (batch.add(keyStart, keyEnd, at, pos, expiry)) this.put(batch);
     }
     reader.pos = pos;

@@ -100,45 +100,47 @@ function matchLength(from: Buffer, a: number, b: number, end: number): number {
 }
 
 /**
- * Decompresses from[start, end) into `to`. Returns false if the data is corrupt or does not decompress to exactly
- * `length` bytes.
+ * Decompresses from[start, end) into `to`, from offset `at` on. Returns false if the data is corrupt or does not
+ * decompress to exactly `length` bytes.
  */
-export function lzfExpand(from: Buffer, start: number, end: number, to: Buffer, length: number): boolean {
-  return new LzfExpansion(from, start, end, to, length).runUntil(end);
+export function lzfExpand(from: Buffer, start: number, end: number, to: Buffer, length: number, at = 0): boolean {
+  return new LzfExpansion(from, start, end, to, length, at).runUntil(end);
 }
 
 /** An incremental version of `lzfExpand`, which decompresses in chunks. */
 export class LzfExpansion {
   /** The read position in `from`. */
   pos: number;
-  private out = 0;
+  private out: number;
   private readonly from: Buffer;
   private readonly end: number;
   private readonly to: Buffer;
-  private readonly length: number;
+  /** The output is to[outStart, outEnd). */
+  private readonly outStart: number;
+  private readonly outEnd: number;
 
-  constructor(from: Buffer, start: number, end: number, to: Buffer, length: number) {
+  constructor(from: Buffer, start: number, end: number, to: Buffer, length: number, at = 0) {
     this.from = from;
     this.pos = start;
     this.end = end;
     this.to = to;
-    this.length = length;
+    this.out = this.outStart = at;
+    this.outEnd = at + length;
   }
 
   /**
    * Continues until `pos` is at least `stop`, which must not be beyond the end. Returns false if the data is damaged.
    */
   runUntil(stop: number): boolean {
-    const { from, end, to, length } = this;
+    const { from, end, to, outStart, outEnd } = this;
     let { pos: i, out } = this;
     while (i < stop) {
       const control = from[i++];
       if (control < 32) {
         const run = control + 1;
-        if (i + run > end || out + run > length) return false;
-        from.copy(to, out, i, i + run);
-        i += run;
-        out += run;
+        if (i + run > end || out + run > outEnd) return false;
+        // A run has at most 32 bytes, which a loop copies faster than a call of Buffer.copy.
+        for (let k = 0; k < run; k++) to[out++] = from[i++];
         continue;
       }
       let run = control >> 5;
@@ -149,11 +151,11 @@ export class LzfExpansion {
       run += 2;
       if (i >= end) return false;
       let source = out - (((control & 31) << 8) | from[i++]) - 1;
-      if (source < 0 || out + run > length) return false;
+      if (source < outStart || out + run > outEnd) return false;
       for (let k = 0; k < run; k++) to[out++] = to[source++];
     }
     this.pos = i;
     this.out = out;
-    return i < end || out === length;
+    return i < end || out === outEnd;
   }
 }
