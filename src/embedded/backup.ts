@@ -1,9 +1,9 @@
 /** `server.backup()`: asks the server for a snapshot as a replica does, so it works in every thread and process. */
 import { resolve } from 'node:path';
 import { systemFiles } from '../env/files.ts';
-import { SyncLink } from '../features/replication/backup/sync-link.ts';
-import { replaceWith, runInSlices } from '../features/replication/backup/verified-file.ts';
 import { checkRdbFile } from '../storage/files/rdb/rdb-check.ts';
+import { SyncLink } from '../tools/transfer/sync-link.ts';
+import { replaceWith, runInSlices } from '../tools/transfer/verified-file.ts';
 import { skeinError } from './errors.ts';
 import type { SkeinServer } from './program-api.ts';
 

@@ -62,6 +62,7 @@ export const LAYERS = [
   ...featureDirectories(),
   'src/features/type-list.ts',
   'src/features/list.ts',
+  'src/tools/transfer',
   'src/embedded',
   'src/tools/cli',
   'src/tools/health',

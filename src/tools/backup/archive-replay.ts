@@ -1,9 +1,9 @@
 /** Loads the state that an archive has for a time: a snapshot, and the stream of the same timeline up to that time. */
 import { COMMANDS } from '../../features/list.ts';
-import { BackupError } from '../../features/replication/backup/sync-link.ts';
 import { RecordLoad } from '../../server/persistence/loading/redis-records.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import { OfflineData } from '../check/offline-data.ts';
+import { BackupError } from '../transfer/sync-link.ts';
 import { showProgress } from '../tune/tune-screen.ts';
 import {
   type ArchiveFile,

@@ -7,10 +7,10 @@
 import { renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { OPEN, systemFiles, withFile } from '../../env/files.ts';
-import { runInSlices, TEMPORARY_PREFIX } from '../../features/replication/backup/verified-file.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
 import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
+import { runInSlices, TEMPORARY_PREFIX } from '../transfer/verified-file.ts';
 import {
   type ArchiveFile,
   filesOf,

@@ -4,12 +4,12 @@
  */
 import { systemFiles } from '../../env/files.ts';
 import { runToEnd } from '../../env/pauses.ts';
-import { BackupError } from '../../features/replication/backup/sync-link.ts';
 import type { Args } from '../../resp/args.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
 import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
 import { checkCommitLog, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
+import { BackupError } from '../transfer/sync-link.ts';
 import type { Recovered } from './archive-replay.ts';
 
 interface RecordedFlush {

@@ -10,9 +10,9 @@ import { systemFileSystem } from '../../env/file-system.ts';
 import { changeRights, makeServerDirectory, OPEN, removeQuietly, systemFiles, withFile } from '../../env/files.ts';
 import { IS_WINDOWS } from '../../env/windows-files.ts';
 import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
-import { BackupError } from '../../features/replication/backup/sync-link.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
+import { BackupError } from '../transfer/sync-link.ts';
 import type { DataFiles } from './backup-options.ts';
 
 const NEW_FILE = 'temp-restore.rdb';

@@ -2,12 +2,12 @@
 import { basename, dirname, join } from 'node:path';
 import { OWNER_ONLY, readWhole, realDirectory, removeQuietly, replaceFile, systemFiles } from '../../env/files.ts';
 import { systemRandom } from '../../env/random.ts';
-import { BackupError } from '../../features/replication/backup/sync-link.ts';
-import { replaceWith } from '../../features/replication/backup/verified-file.ts';
 import { type NodeLine, parseNodeLines, SLOTS, slotCount, slotOwners } from '../cli/cluster-nodes.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
 import { counted, say } from '../migrate/migrate-screen.ts';
 import { Peer } from '../migrate/peer.ts';
+import { BackupError } from '../transfer/sync-link.ts';
+import { replaceWith } from '../transfer/verified-file.ts';
 import { openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
 
 /** The file that lists the snapshots of a cluster's backup. Replacing it replaces the backup. */

@@ -1,7 +1,5 @@
 /** Gets a snapshot from a server over the network, and verifies it. */
 import { systemFiles } from '../../env/files.ts';
-import { BackupError, SyncLink } from '../../features/replication/backup/sync-link.ts';
-import { runInSlices } from '../../features/replication/backup/verified-file.ts';
 import { UnknownDataError } from '../../storage/files/damage.ts';
 import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
 import { type RdbSurveyed, surveyRdb, type ValueValidator } from '../../storage/files/rdb/rdb-survey.ts';
@@ -10,6 +8,8 @@ import { valueValidator } from '../check/file-tasks.ts';
 import { openSocket } from '../cli/server-link.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
 import { counted, say, showBar } from '../migrate/migrate-screen.ts';
+import { BackupError, SyncLink } from '../transfer/sync-link.ts';
+import { runInSlices } from '../transfer/verified-file.ts';
 
 /** The default of `repl-timeout`. A master sends something at least every ten seconds. */
 const SILENCE_MS = 60_000;

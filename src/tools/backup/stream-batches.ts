@@ -1,10 +1,10 @@
 /** Divides the replication stream into whole transactions, and reads their records again. */
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { unwrapRecord } from '../../engine/api/records/wrapped-records.ts';
-import { BackupError } from '../../features/replication/backup/sync-link.ts';
 import { Args } from '../../resp/args.ts';
 import { HASH_SIGN, LF, STAR } from '../../resp/ascii.ts';
 import { NEED_MORE, RequestReader } from '../../resp/request-reader.ts';
+import { BackupError } from '../transfer/sync-link.ts';
 import type { Batch, Records } from './segment-file.ts';
 
 const KEPT_BYTES = 4 << 20;

@@ -1,8 +1,8 @@
 /** Writes a file under a temporary name, which it loses only after it has been verified. */
 import { dirname, join } from 'node:path';
-import { removeQuietly, systemFiles } from '../../../env/files.ts';
-import { nextIteration } from '../../../env/pauses.ts';
-import { systemRandom } from '../../../env/random.ts';
+import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { nextIteration } from '../../env/pauses.ts';
+import { systemRandom } from '../../env/random.ts';
 
 /** Files with this prefix are incomplete. */
 export const TEMPORARY_PREFIX = 'temp-';

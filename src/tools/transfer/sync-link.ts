@@ -2,9 +2,9 @@
 import { fdatasync } from 'node:fs';
 import type { Duplex } from 'node:stream';
 import { promisify } from 'node:util';
-import { closeQuietly, OPEN, systemFiles, writeAllParts } from '../../../env/files.ts';
-import { LF } from '../../../resp/ascii.ts';
-import { frameText } from '../../../resp/request-frame.ts';
+import { closeQuietly, OPEN, systemFiles, writeAllParts } from '../../env/files.ts';
+import { LF } from '../../resp/ascii.ts';
+import { frameText } from '../../resp/request-frame.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 const MAX_LINE_BYTES = 64 * 1024;
