@@ -140,7 +140,7 @@ export interface SkeinServer extends AsyncDisposable {
   /**
    * Writes all databases and functions to the RDB file `path`, while clients keep writing. The file has every write
    * that was acknowledged before the call. An existing file is replaced only after the checksum has been verified.
-   * `skein restore` turns the file into a data directory.
+   * `skein restore` turns the file into a data directory. The default user must be allowed to run PSYNC.
    *
    * @throws `SKEIN_SAVE_FAILED` if the file could not be written.
    * @example

@@ -56,6 +56,8 @@ export function replayArchive(archive: string, untilMs: number, flushes: number,
   const { data, notes, reachedMs } = replay;
   if (flush !== null)
     return { data, notes: [`This is the state before ${flush.text} at ${timeText(flush.ms)}.`, ...notes] };
+  if (reachedMs === 0)
+    return { data, notes: ['WARNING: The archive has a gap of unknown length: no master has confirmed it.', ...notes] };
   const isGap = Number.isFinite(untilMs) && untilMs - reachedMs > MAX_LAG_MS;
   if (isGap)
     notes.unshift(
@@ -64,17 +66,22 @@ export function replayArchive(archive: string, untilMs: number, flushes: number,
   return { data, notes: [`The data has all writes until ${timeText(Math.min(reachedMs, untilMs))}.`, ...notes] };
 }
 
+/** Searches only one timeline, because the flush that the operator means may lie in the gap before that timeline. */
 function findFlush(all: readonly Timeline[], untilMs: number, count: number): Flush {
+  const timeline = timelineAt(all, untilMs);
   let left = count;
-  for (const timeline of all.toReversed()) {
-    for (const { ms, text, flush, isDamage } of surveyTimeline(all, timeline).toReversed()) {
-      if (ms > untilMs) continue;
-      if (isDamage)
-        throw new BackupError(`${text} It may hide a flush. Choose a time before ${timeText(ms)} with --until.`);
-      if (flush !== undefined && --left === 0) return flush;
-    }
+  for (const { ms, text, flush, isDamage } of surveyTimeline(all, timeline).toReversed()) {
+    if (ms > untilMs) continue;
+    if (isDamage)
+      throw new BackupError(`${text} It may hide a flush. Choose a time before ${timeText(ms)} with --until.`);
+    if (flush !== undefined && --left === 0) return flush;
   }
-  throw new BackupError(`The archive has ${left === count ? 'no' : `only ${count - left}`} FLUSHALL or FLUSHDB.`);
+  const found = `Timeline ${timeline.number} has ${left === count ? 'no' : `only ${count - left}`} FLUSHALL or FLUSHDB.`;
+  if (timeline === all[0]) throw new BackupError(found);
+  const before = timeText(readTimelineStart(timeline).ms - 1);
+  throw new BackupError(
+    `${found} The flush may lie in the gap before it. See --list. The state before the gap is --until ${before}.`,
+  );
 }
 
 /** Returns the newest readable timeline that began by `ms`. */
@@ -96,7 +103,7 @@ function tooEarlyError(timeline: Timeline): BackupError {
 class ArchiveReplay {
   data!: OfflineData;
   readonly notes: string[] = [];
-  /** The data has all writes before this time, in Unix ms. */
+  /** The data has all writes before this time, in Unix ms. 0 if there is no such proof. */
   reachedMs = 0;
   private readonly all: readonly Timeline[];
   private readonly limit: Limit;
@@ -116,10 +123,11 @@ class ArchiveReplay {
 
   run(): void {
     const { timeline, ms } = this.limit;
-    this.loadSnapshot();
+    const snapshots = filesOf(timeline, 'snapshot');
+    this.loadSnapshot(snapshots);
     const next = successorOf(this.all, timeline);
     const isAtEnd = orDamage(() => this.applyStream());
-    const damage = isAtEnd === true ? damageAtEnd(timeline, this.offset, next) : isAtEnd;
+    const damage = isAtEnd === true ? damageAtEnd(timeline, snapshots, this.offset, next) : isAtEnd;
     // A batch that cannot be applied may have changed the data already.
     const isNeeded = ms > this.receivedMs || Number.isFinite(this.limit.offset) || damage instanceof UnknownDataError;
     if (damage instanceof DamageError && isNeeded) throw lostError(damage, this.receivedMs);
@@ -128,15 +136,16 @@ class ArchiveReplay {
   }
 
   /** Loads the newest intact snapshot within the limit. */
-  private loadSnapshot(): void {
+  private loadSnapshot(snapshots: readonly ArchiveFile[]): void {
     const { timeline, ms, offset } = this.limit;
-    const usable = filesOf(timeline, 'snapshot').filter((file) => file.ms <= ms && file.offset <= offset);
+    const usable = snapshots.filter((file) => file.ms <= ms && file.offset <= offset);
     if (usable.length === 0 && timeline === this.all[0]) throw tooEarlyError(timeline);
     let damage = new DamageError(timeline.path, 0, 'its first snapshot is missing');
     for (const snapshot of usable.toReversed()) {
       const failure = orDamage(() => this.loadRdb(snapshot));
       if (!(failure instanceof DamageError)) return;
-      if (failure instanceof UnknownDataError) throw failure;
+      if (failure instanceof UnknownDataError)
+        throw lostError(failure, snapshot === snapshots[0] ? null : snapshot.ms - 1);
       damage = failure;
       this.notes.push(`WARNING: An older snapshot was used, because of ${damageText(damage)}`);
     }
@@ -150,7 +159,7 @@ class ArchiveReplay {
     if (modules.length > 0)
       this.notes.push(`WARNING: The auxiliary data of these modules is lost: ${modules.join(', ')}.`);
     this.offset = offset;
-    this.reachedMs = this.receivedMs = ms;
+    this.receivedMs = ms;
   }
 
   /** Applies the batches within the limit. Returns true if the timeline has no further batch. */
@@ -196,7 +205,7 @@ class ArchiveReplay {
 }
 
 function lostError(damage: DamageError, lastMs: number | null): BackupError {
-  const advice = damage instanceof UnknownDataError ? ` ${damage.advice}` : '';
+  const advice = /database|DB index/.test(damage.errorText) ? " Specify the source's setting with --databases." : '';
   const last =
     lastMs === null
       ? 'No earlier time can be restored.'

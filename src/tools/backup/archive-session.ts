@@ -12,6 +12,7 @@ import { renameSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { redisVersionOf } from '../../storage/keyspace/rdb/dialects.ts';
 import type { Peer } from '../migrate/peer.ts';
 import { BackupError, type SyncLink, type SyncStart } from '../transfer/sync-link.ts';
@@ -19,7 +20,7 @@ import { TEMPORARY_PREFIX } from '../transfer/verified-file.ts';
 import { snapshotPath } from './archive-files.ts';
 import type { ArchiveWriter } from './archive-writer.ts';
 import type { FollowOptions } from './backup-options.ts';
-import { openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
+import { isMaster, isOlderThan, openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
 import { StreamBatches } from './stream-batches.ts';
 
 /** Records are collected for this long, or up to this size, so that the headers of the batches take little space. */
@@ -29,6 +30,8 @@ const BATCH_BYTES = 512 * 1024;
 const PROBE_MS = 350;
 /** A source that does not answer a probe in this time counts as failed. */
 const PROBE_TIMEOUT_MS = 10_000;
+/** While the source is a replica, the session looks for a master after this many probes. */
+const PROBES_PER_SEARCH = 6;
 const KEEP_ALIVE_MS = 1000;
 /** How often the session checks whether a snapshot or a deletion is due, at most. */
 const UPKEEP_MS = 60_000;
@@ -39,6 +42,8 @@ export interface SessionDeps {
   readonly link: SyncLink;
   readonly options: FollowOptions;
   readonly log: (text: string) => void;
+  /** Returns true if one of the servers that the operator has named is a master. */
+  readonly hasMaster: () => Promise<boolean>;
   /** Returns true for the errors after which another attempt may succeed. */
   readonly isTransient: (error: unknown) => error is Error;
 }
@@ -47,6 +52,8 @@ export interface SessionDeps {
 export class ArchiveSession {
   /** True once the stream has begun. */
   isStreaming = false;
+  /** The monotonic time in ms at which this session's full synchronization ended, or null. */
+  syncedMs: number | null = null;
   private readonly deps: SessionDeps;
   private readonly ending = new AbortController();
   /** The probes whose offset the archive has yet to reach, the oldest first. */
@@ -122,6 +129,8 @@ export class ArchiveSession {
       const timer = setInterval(() => link.keepAlive(), KEEP_ALIVE_MS);
       content = await verifySnapshot(path).finally(() => clearInterval(timer));
     });
+    if (isMaster(source.facts) && !isOlderThan(source.facts, { id, offset })) archive.completeMs = ms;
+    this.syncedMs = performance.now();
     log(`Began timeline ${archive.timeline!.number} with ${content} from ${this.address}.`);
   }
 
@@ -171,22 +180,34 @@ export class ArchiveSession {
 
   private async probe(batches: StreamBatches): Promise<never> {
     const { archive, source, link } = this.deps;
-    for (let count = 0; ; count++) {
-      const ms = archive.now();
+    for (let count = 0, replicaProbes = 0; ; count++) {
+      const ms = Date.now();
       const timer = setTimeout(() => link.close('the source does not answer'), PROBE_TIMEOUT_MS);
       const info = await source.info('replication').finally(() => clearTimeout(timer));
       this.ending.signal.throwIfAborted();
-      if (info.get('master_replid') === archive.end!.id)
+      if (archive.isAheadOfClock) throw new BackupError('The clock has gone back');
+      if (isMaster(info) && info.get('master_replid') === archive.end!.id)
         this.probes.push({ ms, offset: Number(info.get('master_repl_offset')) });
       if (count % 2 === 0) this.commit(batches);
+      if (!isMaster(info) && replicaProbes++ % PROBES_PER_SEARCH === 0) await this.leaveReplica(replicaProbes === 1);
       await pause(PROBE_MS, null, this.ending);
     }
+  }
+
+  /** Ends the session if a master can be followed instead. */
+  private async leaveReplica(warns: boolean): Promise<void> {
+    const { hasMaster, log } = this.deps;
+    if (await hasMaster()) throw new BackupError(`${this.address} is not the master`);
+    if (warns)
+      log(
+        'WARNING: The source is a replica, so it cannot show that the archive is complete. Name the master with --also.',
+      );
   }
 
   private passProbes(): void {
     const { archive } = this.deps;
     while (this.probes.length > 0 && this.probes[0].offset <= archive.end!.offset)
-      archive.completeMs = this.probes.shift()!.ms;
+      archive.completeMs = Math.max(archive.completeMs, this.probes.shift()!.ms);
   }
 
   // ---- snapshots and retention
@@ -197,10 +218,10 @@ export class ArchiveSession {
       try {
         if (archive.now() - archive.snapshotMs >= options.snapshotMs) await this.addSnapshot();
       } catch (error) {
-        if (!isTransient(error) || this.ending.signal.aborted) throw error;
+        if (!(isTransient(error) || isSystemError(error)) || this.ending.signal.aborted) throw error;
         log(`WARNING: A new snapshot has failed, and will be tried again: ${error.message}`);
       }
-      await archive.prune(archive.now() - options.keepMs);
+      await archive.prune(options.keepMs);
       await pause(Math.min(UPKEEP_MS, options.snapshotMs / 4), null, this.ending);
     }
   }
@@ -221,7 +242,8 @@ export class ArchiveSession {
       link.close();
       const content = await verifySnapshot(temporary);
       while (archive.end!.offset < offset) await pause(PROBE_MS, null, this.ending);
-      archive.sync();
+      // A copy of the finished files must not have a snapshot without the stream before it.
+      archive.finishSegment();
       renameSync(temporary, snapshotPath(timeline, offset, ms));
       systemFiles.syncDirectory(timeline);
       archive.snapshotMs = ms;

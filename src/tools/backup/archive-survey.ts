@@ -60,10 +60,18 @@ export function successorOf(all: readonly Timeline[], timeline: Timeline): Timel
   return orDamage(() => readTimelineStart(next));
 }
 
-/** Returns the error if something is missing between the replication offset `end` of a timeline and its successor. */
-export function damageAtEnd(timeline: Timeline, end: number, next: ReturnType<typeof successorOf>): DamageError | null {
-  if (next === null || next instanceof DamageError) return next;
-  const isShort = next.previous !== null && next.previous.offset > end;
+/**
+ * Returns the error if a timeline's stream is missing after the replication offset `end`, which its successor or one of
+ * its `snapshots` shows. List the snapshots before reading the stream, because an archiver may be adding both.
+ */
+export function damageAtEnd(
+  timeline: Timeline,
+  snapshots: readonly ArchiveFile[],
+  end: number,
+  next: ReturnType<typeof successorOf>,
+): DamageError | null {
+  if (next instanceof DamageError) return next;
+  const isShort = Math.max(next?.previous?.offset ?? 0, snapshots.at(-1)?.offset ?? 0) > end;
   return isShort ? new DamageError(timeline.path, 0, `the stream from offset ${end} on is missing`) : null;
 }
 
@@ -92,6 +100,7 @@ export function surveyTimeline(all: readonly Timeline[], timeline: Timeline): Ar
 
 /** Adds the events of the stream after a snapshot. Returns how far the stream can be read. */
 function surveyStream(timeline: Timeline, from: ArchiveFile, next: ReturnType<typeof successorOf>, to: ArchiveEvent[]) {
+  const snapshots = filesOf(timeline, 'snapshot');
   let { offset, ms } = from;
   let discardedFrom = next instanceof DamageError ? null : (next?.discardedFrom ?? null);
   const gaps: [fromMs: number, toMs: number][] = [];
@@ -112,10 +121,9 @@ function surveyStream(timeline: Timeline, from: ArchiveFile, next: ReturnType<ty
       to.push({ ms: receivedMs, text, flush: { timeline, offset: start.offset, ms: receivedMs, text } });
     }
   });
-  for (const [fromMs, toMs] of gaps)
-    to.push({ ms: fromMs, text: `gap until ${timeText(toMs)}: the archiver was behind` });
+  for (const [fromMs, toMs] of gaps) to.push({ ms: fromMs, text: `gap until ${timeText(toMs)}` });
   if (damage instanceof DamageError) return { offset, ms, damage, isAtEnd: false };
-  return { offset, ms, damage: damageAtEnd(timeline, offset, next), isAtEnd: true };
+  return { offset, ms, damage: damageAtEnd(timeline, snapshots, offset, next), isAtEnd: true };
 }
 
 /** Returns the lines of `skein restore --list`, and whether all files are intact. */

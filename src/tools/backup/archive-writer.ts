@@ -26,13 +26,16 @@ import {
 import { type Batch, type Records, readSegment, type SegmentStart, SegmentWriter } from './segment-file.ts';
 
 const MAX_SEGMENT_BYTES = 64 << 20;
+/** If the clock goes back by more than this, a new timeline begins. */
+const MAX_CLOCK_STEP_MS = 2000;
+const LEFTOVER = new RegExp(`^${TEMPORARY_PREFIX}(timeline-\\d+|snapshot\\.rdb)$`);
 
 /** All methods throw system errors. The caller must hold the archive's lock. */
 export class ArchiveWriter {
   timeline: Timeline | null;
   /** The state of the stream after the last batch, or null if the next synchronization must be a full one. */
   end: SegmentStart | null = null;
-  /** The archive has all writes that the source made before this time, in Unix ms. */
+  /** The timeline has all writes that the master made before this time, in Unix ms. 0 if there is no such proof. */
   completeMs = 0;
   /** The time of the newest snapshot in Unix ms. */
   snapshotMs = 0;
@@ -41,6 +44,8 @@ export class ArchiveWriter {
   private readonly log: (text: string) => void;
   private segment: { writer: SegmentWriter; path: string; ms: number } | null = null;
   private latestMs = 0;
+  /** The Unix time minus the monotonic time when this writer was created, in ms. */
+  private readonly originMs = Date.now() - performance.now();
 
   /** Recovers the archive in `directory`. A segment is finished after `segmentMs`. */
   constructor(directory: string, segmentMs: number, log: (text: string) => void) {
@@ -49,14 +54,25 @@ export class ArchiveWriter {
     this.log = log;
     this.timeline = timelinesOf(directory).at(-1) ?? null;
     for (const path of [directory, ...(this.timeline === null ? [] : [this.timeline.path])])
-      for (const name of systemFiles.list(path))
-        if (name.startsWith(TEMPORARY_PREFIX)) systemFiles.removeDirectory(join(path, name));
+      for (const name of systemFiles.list(path)) if (LEFTOVER.test(name)) systemFiles.removeDirectory(join(path, name));
     if (this.timeline !== null) this.recover(this.timeline);
   }
 
   /** Returns the Unix time in ms, but never less than before, so that a step of the clock cannot reorder the files. */
   now(): number {
     return (this.latestMs = Math.max(this.latestMs, Date.now()));
+  }
+
+  /** True if the archive has times that lie in the future, so that `now` stands still. */
+  get isAheadOfClock(): boolean {
+    return this.latestMs - Date.now() > MAX_CLOCK_STEP_MS;
+  }
+
+  /** Accepts the time of the clock, which requires a new timeline. No segment may be open. */
+  followClock(): void {
+    this.latestMs = Date.now();
+    this.completeMs = 0;
+    this.end = null;
   }
 
   // ---- recovery
@@ -123,7 +139,8 @@ export class ArchiveWriter {
       systemFiles.syncDirectory(this.directory);
       this.timeline = timeline;
       this.end = { ...first, db };
-      this.completeMs = this.snapshotMs = start.ms;
+      this.completeMs = 0;
+      this.snapshotMs = start.ms;
     } finally {
       systemFiles.removeDirectory(temporary);
     }
@@ -168,8 +185,9 @@ export class ArchiveWriter {
 
   // ---- retention
 
-  /** Deletes the files that no restore to `oldestMs` or later needs. */
-  async prune(oldestMs: number): Promise<void> {
+  /** Deletes the files that no restore within the last `keepMs` needs. A forward step of the clock deletes nothing. */
+  async prune(keepMs: number): Promise<void> {
+    const oldestMs = Math.min(Date.now(), this.originMs + performance.now()) - keepMs;
     const timelines = timelinesOf(this.directory);
     const snapshots = timelines.flatMap((timeline) =>
       filesOf(timeline, 'snapshot').map((file) => ({ timeline, file })),

@@ -3,6 +3,7 @@ import { renameSync, writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';
 import { systemFileSystem } from '../../env/file-system.ts';
 import { systemFiles } from '../../env/files.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
@@ -13,9 +14,11 @@ import { timeText } from './archive-files.ts';
 import { ArchiveSession } from './archive-session.ts';
 import { ArchiveWriter } from './archive-writer.ts';
 import type { FollowOptions } from './backup-options.ts';
-import { openSyncLink } from './source-snapshot.ts';
+import { isMaster, openSyncLink } from './source-snapshot.ts';
 
 const RETRY_MS = 500;
+/** Each timeline costs a snapshot. So the pause doubles, up to this, while timelines last less than this. */
+const MAX_RETRY_MS = 300_000;
 const CONNECT_TIMEOUT_MS = 5000;
 const METRICS_MS = 1000;
 /** Refusals that only the operator can resolve. They end the program unless it has already archived something. */
@@ -28,8 +31,8 @@ const isTransient = (error: unknown): error is Error =>
   [BackupError, MigrateError, DamageError].some((kind) => error instanceof kind);
 
 /**
- * Archives into the absolute path `directory` until `stop` is aborted. Throws BackupError, DamageError, and system
- * errors such as that of a full disk.
+ * Archives into the absolute path `directory` until `stop` is aborted. Throws BackupError, for
+ * example if the disk is full, and DamageError.
  */
 export async function keepArchive(
   sources: readonly Endpoint[],
@@ -43,6 +46,8 @@ export async function keepArchive(
   if (inUse !== null) throw new BackupError(inUse);
   try {
     await new Archiver(sources, new ArchiveWriter(directory, options.segmentMs, log), options, stop).run();
+  } catch (error) {
+    throw isSystemError(error) ? new BackupError(`${directory}: ${error.message}`) : error;
   } finally {
     claims.releaseAll();
   }
@@ -56,6 +61,8 @@ class Archiver {
   private session: ArchiveSession | null = null;
   private link: SyncLink | null = null;
   private hasStreamed = false;
+  /** The number of consecutive timelines that have ended early. */
+  private shortTimelines = 0;
   /** The messages since the stream last began. A message that repeats with each attempt is logged once. */
   private readonly logged = new Set<string>();
 
@@ -68,6 +75,8 @@ class Archiver {
   }
 
   async run(): Promise<void> {
+    // Prune first, because the disk may be full.
+    await this.archive.prune(this.options.keepMs);
     this.writeMetrics();
     const timer = setInterval(() => this.tryWriteMetrics(), METRICS_MS);
     try {
@@ -75,23 +84,38 @@ class Archiver {
     } finally {
       clearInterval(timer);
     }
-    log(`Stopped. The archive is complete up to ${timeText(this.archive.completeMs)}.`);
+    log('Stopped.');
   }
 
   private async followOnce(): Promise<void> {
     const { archive, options } = this;
+    if (archive.isAheadOfClock) archive.followClock();
     const source = await chooseSource(this.sources, archive.end?.id);
     try {
       for (const warning of await warningsAbout(source)) this.warnOnce(warning);
       const link = (this.link = await openSyncLink(source.endpoint));
       if (this.stop.aborted) return;
-      this.session = new ArchiveSession({ archive, source, link, options, log, isTransient });
+      this.session = new ArchiveSession({
+        archive,
+        source,
+        link,
+        options,
+        log,
+        isTransient,
+        hasMaster: this.hasMaster,
+      });
       await this.session.run();
     } finally {
       source.close();
       this.link?.close();
     }
   }
+
+  private readonly hasMaster = async (): Promise<boolean> => {
+    const best = await chooseSource(this.sources);
+    best.close();
+    return isMaster(best.facts);
+  };
 
   private async recover(error: unknown): Promise<void> {
     if (!isTransient(error)) throw error;
@@ -100,11 +124,16 @@ class Archiver {
       this.hasStreamed = true;
       this.logged.clear();
     }
+    const syncedMs = this.session?.syncedMs ?? null;
+    if (syncedMs !== null)
+      this.shortTimelines = performance.now() - syncedMs < MAX_RETRY_MS ? this.shortTimelines + 1 : 0;
     this.session = null;
     if (this.stop.aborted) return;
     if (!this.hasStreamed && MISCONFIGURED.test(error.message)) throw error;
     this.warnOnce(`${error.message.replace(/\.$/, '')}. Trying again.`);
-    await pause(RETRY_MS);
+    const retryMs = syncedMs === null ? RETRY_MS : RETRY_MS * 2 ** Math.max(this.shortTimelines - 1, 0);
+    // Aborting only ends the pause.
+    await pause(Math.min(retryMs, MAX_RETRY_MS), null, { signal: this.stop }).catch(() => {});
   }
 
   private warnOnce(text: string): void {
@@ -148,7 +177,7 @@ export async function chooseSource(sources: readonly Endpoint[], id?: string): P
   const peers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   if (peers.length === 0) throw (results[0] as PromiseRejectedResult).reason;
   const rank = ({ facts }: Peer): number =>
-    (facts.get('role') === 'master' ? 4 : facts.get('master_link_status') === 'up' ? 2 : 0) +
+    (isMaster(facts) ? 4 : facts.get('master_link_status') === 'up' ? 2 : 0) +
     Number(facts.get('master_replid') === id || facts.get('master_replid2') === id);
   const [best, ...others] = peers.sort((a, b) => rank(b) - rank(a));
   for (const other of others) other.close();

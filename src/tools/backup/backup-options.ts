@@ -22,7 +22,7 @@ With --follow. A duration is a number with s, m, h or d:
 `;
 
 export const RESTORE_USAGE = `Usage: skein restore <backup or archive> --dir <directory> [--until <time>] [--before-flush]
-       skein restore --before-flush --dir <directory>
+       skein restore [<old data directory>] --before-flush --dir <directory>
        skein restore <backup or archive> --list
 
 Replaces the data in a stopped server's directory, and keeps the old files in a subdirectory. If it is interrupted, the
@@ -58,6 +58,8 @@ export interface DataFiles {
   readonly appenddirname: string;
   readonly appendfilename: string;
   readonly dbfilename: string;
+  /** True if the operator has specified one of the names. */
+  readonly hasNames: boolean;
 }
 
 export interface RestoreOptions {
@@ -136,7 +138,15 @@ export function parseRestoreOptions(args: readonly string[]): RestoreOptions {
     throw new UsageError('--appenddirname, --appendfilename and --dbfilename take names, not paths.');
   return {
     source: positionals.length === 0 ? null : resolve(positionals[0]),
-    target: list ? null : { dir: resolve(dir!), appenddirname, appendfilename, dbfilename },
+    target: list
+      ? null
+      : {
+          dir: resolve(dir!),
+          appenddirname,
+          appendfilename,
+          dbfilename,
+          hasNames: 'appenddirname' in values || 'dbfilename' in values,
+        },
     untilMs: until === undefined ? Number.POSITIVE_INFINITY : timeMs(until),
     flushes: isBeforeFlush ? count('flushes', values.flushes ?? '1') : 0,
     databases: values.databases === undefined ? null : count('databases', values.databases),

@@ -2,7 +2,7 @@
  * Loads a stopped server's AOF up to a FLUSHALL or FLUSHDB. Such a command holds all latches and is recorded in every
  * shard, so the records before it in each shard are one state of the server.
  */
-import { systemFiles } from '../../env/files.ts';
+import { findForeignLink, systemFiles } from '../../env/files.ts';
 import { runToEnd } from '../../env/pauses.ts';
 import type { Args } from '../../resp/args.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
@@ -26,11 +26,16 @@ interface RecordedFlush {
 export function replayBeforeFlush(directory: string, count: number, databases: number | null): Recovered {
   if (!systemFiles.exists(`${directory}/${TOP_MANIFEST}`))
     throw new BackupError(`${directory} has no AOF of a single Skein server. Restore a backup or an archive.`);
+  const link = findForeignLink(directory, 2);
+  if (link !== null) throw new BackupError(`root does not follow the symbolic link ${link}. Run as its owner.`);
   refuseForeignFiles(directory);
   checkCommitLog(directory, true);
   let text = '';
+  let total = 0;
   const { data, skipped } = replayDataSet(directory, databases, (files) => {
-    const flush = flushesIn(files).at(-count);
+    const flushes = flushesIn(files);
+    const flush = flushes.at(-count);
+    total = flushes.length;
     if (flush === undefined)
       throw new BackupError(
         `The AOF does not contain ${count === 1 ? 'a flush' : `${count} flushes`}. It may have been rewritten since. Restore a backup or an archive.`,
@@ -40,7 +45,13 @@ export function replayBeforeFlush(directory: string, count: number, databases: n
   });
   if (skipped.length > 0)
     throw new BackupError(`${skipped.length} records cannot be applied. See: skein check --replay ${directory}`);
-  return { data, notes: [`This is the state before ${text}. All later writes are left out.`] };
+  return {
+    data,
+    notes: [
+      `This is the state before ${text}, flush ${total - count + 1} of ${total} in the AOF. All later writes are left out.`,
+      'The AOF lacks keys with the durability rule none. If the flush was in a transaction or a script, its earlier writes may be included.',
+    ],
+  };
 }
 
 function flushesIn(files: readonly FileRange[]): RecordedFlush[] {

@@ -31,7 +31,7 @@ export class RestoreTarget {
   private readonly singleAof: string;
   private readonly claims = new Claims(systemFileSystem);
 
-  constructor({ dir, appenddirname, appendfilename, dbfilename }: DataFiles) {
+  constructor({ dir, appenddirname, appendfilename, dbfilename, hasNames }: DataFiles, source: string | null) {
     makeServerDirectory(dir);
     this.directory = realpathSync(dir);
     [this.journals, this.snapshot, this.singleAof, this.newFile] = [
@@ -41,13 +41,17 @@ export class RestoreTarget {
       NEW_FILE,
     ].map((name) => join(this.directory, name));
     this.checkOwner();
-    for (const path of [this.journals, this.snapshot, raftDirectory(this.directory)]) {
-      const errorText = this.claims.takePath(path, path, `${dir} is in use by a server. Stop it first.`);
-      if (errorText === null) continue;
-      this.claims.releaseAll();
-      throw new BackupError(errorText);
-    }
+    if (!hasNames) this.checkNames(source);
+    for (const path of [this.journals, this.snapshot, raftDirectory(this.directory)]) this.lock(path);
     this.removeNewFile();
+  }
+
+  /** Keeps servers away from a file or a directory. If one uses it, releases all locks and throws. */
+  lock(path: string): void {
+    const errorText = this.claims.takePath(path, path, `${path} is in use by a server. Stop it first.`);
+    if (errorText === null) return;
+    this.claims.releaseAll();
+    throw new BackupError(errorText);
   }
 
   close(): void {
@@ -78,7 +82,25 @@ export class RestoreTarget {
       renameSync(path, join(aside!, basename(path)));
       for (const changed of [aside!, directory]) systemFiles.syncDirectory(changed);
     }
+    // Until now, the owner could not place a link in that directory.
+    if (aside !== null) this.giveToOwner(aside);
     return aside;
+  }
+
+  /** Throws if the server seems to have other names for its files, so that it would ignore the restored data. */
+  private checkNames(source: string | null): void {
+    const { directory, journals, snapshot } = this;
+    const paths = systemFiles.list(directory).map((name) => join(directory, name));
+    const others = paths.filter((path) => ![journals, `${journals}.making`, snapshot, this.newFile].includes(path));
+    const aof = others.find((path) => systemFiles.exists(join(path, TOP_MANIFEST)));
+    const isSource = (path: string): boolean =>
+      source !== null && systemFiles.exists(path) && realpathSync(path) === realpathSync(source);
+    const rdb = hasEntry(snapshot) ? undefined : others.find((path) => path.endsWith('.rdb') && !isSource(path));
+    const found = aof ?? rdb;
+    if (found !== undefined)
+      throw new BackupError(
+        `${found} may be the server's data. Specify the server's settings with --appenddirname and --dbfilename.`,
+      );
   }
 
   /** Throws if the directory's owner could not read a file of this process. */
@@ -96,7 +118,6 @@ export class RestoreTarget {
   private makeAside(): string {
     const aside = join(this.directory, `before-restore-${new Date().toISOString().replace(/[-:.]/g, '')}`);
     systemFiles.makeDirectory(aside);
-    this.giveToOwner(aside);
     return aside;
   }
 

@@ -1,6 +1,6 @@
 /** `skein backup` and `skein restore`. README.md describes their parts. */
-import { createReadStream, createWriteStream } from 'node:fs';
-import { join } from 'node:path';
+import { createReadStream, createWriteStream, realpathSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { OPEN, realDirectory, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -32,6 +32,9 @@ import { surveySnapshot } from './source-snapshot.ts';
 const DEFAULT_DATABASES = 16;
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
+/** What a restore reads. */
+type Kind = 'file' | 'archive' | 'cluster' | 'AOF';
+
 /** Runs `skein backup`, and returns the exit status. */
 export function runBackup(args: readonly string[]): Promise<number> {
   return runTool('backup', BACKUP_USAGE, args, async () => {
@@ -48,19 +51,21 @@ export function runBackup(args: readonly string[]): Promise<number> {
 export function runRestore(args: readonly string[]): Promise<number> {
   return runTool('restore', RESTORE_USAGE, args, async () => {
     const options = parseRestoreOptions(args);
-    const kind = options.source === null ? 'own AOF' : kindOf(options.source);
+    const kind = kindOf(options);
     if (kind === 'cluster') return explainCluster(options.source!, options.target === null);
     if (kind === 'file' && (options.flushes > 0 || Number.isFinite(options.untilMs)))
       throw new BackupError(`${options.source} has only one state. --until and --before-flush need an archive.`);
     if (options.target === null) return kind === 'file' ? listFile(options.source!) : list(options.source!);
-    if (kind === 'own AOF' && realDirectory(options.target.dir) === null)
+    if (options.source === null && realDirectory(options.target.dir) === null)
       throw new BackupError(`${options.target.dir} is not a directory.`);
-    const target = new RestoreTarget(options.target);
-    await restore(options, kind === 'file', target).finally(() => target.close());
+    const target = new RestoreTarget(options.target, options.source);
+    await restore(options, kind, target).finally(() => target.close());
   });
 }
 
 async function runTool(name: string, usage: string, args: readonly string[], work: () => Promise<void>) {
+  // A reader that closes the pipe early, such as `head`, must not interrupt the work.
+  process.stdout.on('error', () => {});
   try {
     if (args.includes('--help')) process.stdout.write(usage);
     else await work();
@@ -79,11 +84,14 @@ async function runTool(name: string, usage: string, args: readonly string[], wor
   }
 }
 
-function kindOf(source: string): 'file' | 'archive' | 'cluster' {
+function kindOf({ source, target, flushes, untilMs }: RestoreOptions): Kind {
+  if (source === null) return 'AOF';
   if (!systemFiles.exists(source)) throw new BackupError(`${source} does not exist.`);
   if (realDirectory(source) === null) return 'file';
   if (systemFiles.exists(join(source, CLUSTER_FILE))) return 'cluster';
   if (timelinesOf(source).length > 0) return 'archive';
+  const hasAof = target !== null && systemFiles.exists(join(source, target.appenddirname));
+  if (hasAof && flushes > 0 && !Number.isFinite(untilMs)) return 'AOF';
   throw new BackupError(`${source} contains no archive and no backup of a cluster.`);
 }
 
@@ -105,9 +113,10 @@ function list(archive: string): void {
   if (!isIntact) throw new BackupError('The archive has damaged or missing files.');
 }
 
-async function restore(options: RestoreOptions, isFile: boolean, target: RestoreTarget): Promise<void> {
+async function restore(options: RestoreOptions, kind: Kind, target: RestoreTarget): Promise<void> {
   const { source } = options;
-  const notes = isFile ? await copyBackup(source!, target.newFile) : writeReplayed(options, target);
+  const isFile = kind === 'file';
+  const notes = isFile ? await copyBackup(source!, target.newFile) : writeReplayed(options, kind, target);
   const { keys, expired, databasesNeeded, endOffset } = await surveySnapshot(target.newFile, Date.now()).catch(
     (error) => {
       throw isFile && error instanceof DamageError
@@ -116,6 +125,8 @@ async function restore(options: RestoreOptions, isFile: boolean, target: Restore
     },
   );
   if (endOffset !== sizeOf(systemFiles, target.newFile)) throw new BackupError(`${source} is not just an RDB file.`);
+  if (keys === 0 && options.flushes > 0)
+    throw new BackupError(`There were no keys before that flush. Try --flushes ${options.flushes + 1}.`);
   const { isRaftMember } = target;
   const aside = target.install();
   say(`Restored ${counted(keys, 'keys')} from ${source ?? 'the AOF'} into ${target.directory}.`);
@@ -135,13 +146,15 @@ async function copyBackup(source: string, path: string): Promise<string[]> {
   return [];
 }
 
-function writeReplayed({ source, untilMs, flushes, databases }: RestoreOptions, target: RestoreTarget) {
+function writeReplayed({ source, untilMs, flushes, databases }: RestoreOptions, kind: Kind, target: RestoreTarget) {
   if (source === null && target.isRaftMember)
     throw new BackupError('A Raft member has no AOF to go back in. Restore a backup or an archive.');
+  const journals = source === null ? target.journals : join(realpathSync(source), basename(target.journals));
+  if (kind === 'AOF') target.lock(journals);
   const { data, notes } =
-    source === null
-      ? replayBeforeFlush(target.journals, flushes, databases)
-      : replayArchive(source, untilMs, flushes, databases);
+    kind === 'AOF'
+      ? replayBeforeFlush(journals, flushes, databases)
+      : replayArchive(source!, untilMs, flushes, databases);
   showProgress('Writing the data');
   data.saveRdb(target.newFile, { first: 0, end: data.access.spaces.length });
   return notes;

@@ -1,5 +1,6 @@
 /** `skein backup FILE`: one snapshot of a server or a Raft group, or one of each master of a cluster. */
 import { basename, dirname, join } from 'node:path';
+import { setTimeout as pause } from 'node:timers/promises';
 import { OWNER_ONLY, readWhole, realDirectory, removeQuietly, replaceFile, systemFiles } from '../../env/files.ts';
 import { systemRandom } from '../../env/random.ts';
 import { type NodeLine, parseNodeLines, SLOTS, slotCount, slotOwners } from '../cli/cluster-nodes.ts';
@@ -8,10 +9,11 @@ import { counted, say } from '../migrate/migrate-screen.ts';
 import { Peer } from '../migrate/peer.ts';
 import { BackupError } from '../transfer/sync-link.ts';
 import { replaceWith } from '../transfer/verified-file.ts';
-import { openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
+import { isMaster, isOlderThan, openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
 
 /** The file that lists the snapshots of a cluster's backup. Replacing it replaces the backup. */
 export const CLUSTER_FILE = 'cluster.json';
+const RETRY_MS = 1000;
 const MASTER_FILE = /^slot-\d+-[0-9a-f]{8}\.rdb$/;
 
 /** A master in CLUSTER_FILE. `slots` has the first and the last slot of each range. */
@@ -29,7 +31,6 @@ export async function backUp(source: Peer, path: string): Promise<void> {
   if (realDirectory(dirname(path)) === null) throw new BackupError(`${dirname(path)} is not a directory.`);
   if (!source.isRaft && source.facts.get('cluster_enabled') === '1' && (await isSharded(source)))
     return backUpCluster(source, path);
-  if (realDirectory(path) !== null) throw new BackupError(`${path} is a directory. Specify a file.`);
   const content = await replaceWith(path, async (temporary) => {
     const keys = await download(source.endpoint, temporary);
     if (source.isRaft) await saveUsers(source, usersFileOf(path));
@@ -44,14 +45,18 @@ async function isSharded(source: Peer): Promise<boolean> {
 }
 
 async function download(source: Endpoint, path: string): Promise<string> {
-  const link = await openSyncLink(source);
-  try {
-    await link.requestSnapshot();
-    await receiveSnapshot(link, path);
-  } finally {
-    link.close();
+  const info = await withPeer(source, async ({ facts }) => facts);
+  if (!isMaster(info)) say('WARNING: The source is a replica, so the backup may lack the latest writes.');
+  for (; ; await pause(RETRY_MS)) {
+    const link = await openSyncLink(source);
+    try {
+      if (isOlderThan(info, await link.requestSnapshot())) continue;
+      await receiveSnapshot(link, path);
+    } finally {
+      link.close();
+    }
+    return verifySnapshot(path);
   }
-  return verifySnapshot(path);
 }
 
 /** Uses a new connection, because the first may have timed out during the transfer. */

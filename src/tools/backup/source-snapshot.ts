@@ -8,14 +8,25 @@ import { valueValidator } from '../check/file-tasks.ts';
 import { openSocket } from '../cli/server-link.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
 import { counted, say, showBar } from '../migrate/migrate-screen.ts';
-import { BackupError, SyncLink } from '../transfer/sync-link.ts';
+import { BackupError, type StreamPoint, SyncLink } from '../transfer/sync-link.ts';
 import { runInSlices } from '../transfer/verified-file.ts';
+import type { InfoFields } from '../tune/server-questions.ts';
 
 /** The default of `repl-timeout`. A master sends something at least every ten seconds. */
 const SILENCE_MS = 60_000;
 const MIB = 2 ** 20;
 
 let validator: ValueValidator | undefined;
+
+/** Returns true if INFO is from a server that takes writes. Only such a server knows that it has all of them. */
+export function isMaster(info: InfoFields): boolean {
+  return info.get('role') === 'master' && !info.has('master_host');
+}
+
+/** Returns true if a snapshot is older than `info`, because the server was already writing it for another replica. */
+export function isOlderThan(info: InfoFields, { id, offset }: StreamPoint): boolean {
+  return info.get('master_replid') === id && offset < Number(info.get('master_repl_offset'));
+}
 
 /** Connects and authenticates. Throws BackupError. */
 export async function openSyncLink(source: Endpoint): Promise<SyncLink> {

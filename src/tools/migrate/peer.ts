@@ -60,19 +60,27 @@ export class Peer {
   }
 
   private static async connect(role: Peer['role'], endpoint: Endpoint, secrets: readonly string[]): Promise<Peer> {
-    const { host, port, user, password } = endpoint;
+    const { host, port } = endpoint;
     const link = await withTimeout(ServerLink.open(endpoint)).catch((error: Error) => {
       throw new MigrateError(`The ${role} at ${host}:${port} cannot be reached: ${error.message}`);
     });
     const peer = new Peer(role, endpoint, link, secrets);
-    if (password !== '' || user !== '') await peer.ask('AUTH', ...(user === '' ? [] : [user]), password);
+    await peer.introduce().catch((error) => {
+      peer.close();
+      throw error;
+    });
+    return peer;
+  }
+
+  private async introduce(): Promise<void> {
+    const { user, password } = this.endpoint;
+    if (password !== '' || user !== '') await this.ask('AUTH', ...(user === '' ? [] : [user]), password);
     // Without NO-TOUCH, reading would mark all keys as recently used and distort eviction. Errors are ignored, because
     // Redis 7.0 lacks the command.
-    await peer.tryAsk('CLIENT', 'NO-TOUCH', 'ON');
-    const { text } = await peer.ask('INFO');
-    peer.facts = new Map([...infoFields(text), ...(text.includes('skein_version') ? await peer.info('raft') : [])]);
-    peer.dialect = DIALECTS[dialectOfInfo(text)];
-    return peer;
+    await this.tryAsk('CLIENT', 'NO-TOUCH', 'ON');
+    const { text } = await this.ask('INFO');
+    this.facts = new Map([...infoFields(text), ...(text.includes('skein_version') ? await this.info('raft') : [])]);
+    this.dialect = DIALECTS[dialectOfInfo(text)];
   }
 
   /** Opens a second connection to the same server. */

@@ -1,8 +1,10 @@
 /** Writes a file under a temporary name, which it loses only after it has been verified. */
+import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
 import { nextIteration } from '../../env/pauses.ts';
 import { systemRandom } from '../../env/random.ts';
+import { BackupError } from './sync-link.ts';
 
 /** Files with this prefix are incomplete. */
 export const TEMPORARY_PREFIX = 'temp-';
@@ -13,6 +15,8 @@ const SLICE_MS = 10;
  * removed, and an existing file at `path` stays as it is. `write` must sync the file.
  */
 export async function replaceWith<Result>(path: string, write: (temporary: string) => Promise<Result>) {
+  if (statSync(path, { throwIfNoEntry: false })?.isFile() === false)
+    throw new BackupError(`${path} is not a regular file.`);
   const temporary = join(dirname(path), `${TEMPORARY_PREFIX}${systemRandom.hex(6)}.rdb`);
   const remove = (): void => removeQuietly(systemFiles, temporary);
   process.once('exit', remove);

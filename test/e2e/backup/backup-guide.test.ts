@@ -113,7 +113,10 @@ test('flushes are undone from the own AOF after a kill, but not after a rewrite'
   await client.pipeline([['SELECT', 1], ['FLUSHDB'], ['FLUSHALL']]);
   await server.kill();
   await expect(skein('restore', '--before-flush', '--flushes', 3, '--dir', DIR)).rejects.toThrow('3 flushes');
-  expect(await skein('restore', '--before-flush', '--flushes', 2, '--dir', DIR)).toContain('FLUSHDB of database 1');
+  const [, aside] = /old files are in (.*)\./.exec(await follow('Undo a flush', { DIR }))!;
+  expect(await skein('restore', aside, '--before-flush', '--flushes', 2, '--dir', DIR)).toContain(
+    'FLUSHDB of database 1',
+  );
   const restored = await startIn(DIR);
   const found = await transactionsIn(restored);
   expect(found).toBeGreaterThanOrEqual(before);

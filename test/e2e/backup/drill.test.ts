@@ -168,7 +168,7 @@ test.for([
       const untilMs = firstMs + roll(lastMs - firstMs);
       const TIME = new Date(untilMs).toISOString();
       const output = await guide.follow('Restore to a point in time', { ARCHIVE, DIR, TIME });
-      const reachedMs = Date.parse(/all writes until (\S+)\./.exec(output)![1]);
+      const reachedMs = Date.parse(/all writes until (\S+)\./.exec(output)?.[1] ?? '1970-01-01');
       expect(output.includes('has a gap'), output).toBe(untilMs - reachedMs > 1000);
       gaps += Number(output.includes('has a gap'));
       expect(statSync(join(DIR, 'dump.rdb')).uid).toBe(OWNER);

@@ -67,6 +67,43 @@ test('a snapshot that is damaged on its way never replaces a backup', async () =
   expect(readFileSync(backup)).toEqual(good);
 });
 
+test('an archiver leaves a replica for its master, and a replica proves nothing', async () => {
+  const master = await servers.start({ command: SKEIN });
+  const replica = await servers.start({ command: SKEIN, options: { replicaof: ['127.0.0.1', master.port] } });
+  const ARCHIVE = join(scratchDirectory(), 'archive');
+  const first = guide.startArchiver({ ARCHIVE, PORT: replica.port });
+  await first.until(/The source is a replica/g);
+  await first.end();
+  expect(await skein('restore', ARCHIVE, '--dir', scratchDirectory())).toContain('a gap of unknown length');
+  const second = guide.startArchiver({ ARCHIVE, PORT: master.port, REPLICA: `127.0.0.1:${replica.port}` });
+  await second.untilStreaming();
+  await ask(master, 'FAILOVER');
+  await second.until(new RegExp(`Continuing timeline 1 from 127.0.0.1:${replica.port}`, 'g'));
+});
+
+test('an archiver whose password has been revoked leaves no connections behind', async () => {
+  const server = await servers.start({ command: SKEIN });
+  const client = await server.connect();
+  await guide.startArchiver({ ARCHIVE: join(scratchDirectory(), 'archive'), PORT: server.port }).untilStreaming();
+  await client.must('CONFIG', 'SET', 'requirepass', 'new');
+  await client.must('CLIENT', 'KILL', 'TYPE', 'normal');
+  const field = async (name: string) =>
+    Number(new RegExp(`${name}:(\\d+)`).exec(String(await client.must('INFO')))![1]);
+  const before = await field('total_connections_received');
+  await waitUntil('five attempts', async () => (await field('total_connections_received')) >= before + 5);
+  expect(await field('connected_clients')).toBeLessThan(4);
+});
+
+test('a restore asks for the names of files that it does not expect, and a backup replaces only a file', async () => {
+  const server = await servers.start({ command: SKEIN, options: { appendonly: 'yes', appenddirname: 'aof' } });
+  const backup = join(scratchDirectory(), 'backup.rdb');
+  await skein('backup', backup, '-p', server.port);
+  const restore = ['restore', backup, '--dir', server.directory];
+  await expect(skein(...restore)).rejects.toThrow('--appenddirname');
+  await expect(skein(...restore, '--appenddirname', 'aof')).rejects.toThrow('in use');
+  await expect(skein('backup', scratchDirectory(), '-p', server.port)).rejects.toThrow('not a regular file');
+});
+
 test('a stalled archiver neither holds writes nor counts as a good replica', async () => {
   const options = { 'repl-lag-limit': '64kb', 'client-output-buffer-limit': 'replica 0 0 0' };
   const server = await servers.start({ command: SKEIN, options });
@@ -193,11 +230,14 @@ test('a cluster is backed up with its slots, unless they move', async () => {
   await waitUntil('the key', async () => (await ask(node, 'GET', 'a')) === 'second');
 });
 
-test.each([{}, { ownThread: true }, { requirepass: 'sécret' }])('server.backup() works with %o', async (options) => {
-  const backup = join(scratchDirectory(), 'backup.rdb');
-  await using server = await createServer({ port: false, ...options });
-  await server.db.async.set('key', 'value');
-  await server.backup(backup);
-  await expect(server.backup(join(backup, 'below'))).rejects.toMatchObject({ code: 'SKEIN_SAVE_FAILED' });
-  expect(await ask(await restored(backup), 'GET', 'key')).toBe('value');
-});
+test.each([{}, { ownThread: true }, { requirepass: 'sécret' }, { 'repl-diskless-sync': false }])(
+  'server.backup() works with %o',
+  async (options) => {
+    const backup = join(scratchDirectory(), 'backup.rdb');
+    await using server = await createServer({ port: false, ...options });
+    await server.db.async.set('key', 'value');
+    await server.backup(backup);
+    await expect(server.backup(join(backup, 'below'))).rejects.toMatchObject({ code: 'SKEIN_SAVE_FAILED' });
+    expect(await ask(await restored(backup), 'GET', 'key')).toBe('value');
+  },
+);

@@ -72,7 +72,9 @@ export class FullSyncs {
     const { settings, durabilityProvider } = this.deps;
     const isWanted =
       (settings.flag('repl-diskless-sync') && !this.needsFile) || durabilityProvider()?.isDiskFull() === true;
-    return isWanted && group.every(({ options }) => options.supportsEofMarker);
+    // A backup needs no space on this disk, and an embedded server may have no directory.
+    const isBackup = group.every(({ options }) => options.isArchiver && options.isRdbOnly);
+    return (isWanted || isBackup) && group.every(({ options }) => options.supportsEofMarker);
   }
 
   /**

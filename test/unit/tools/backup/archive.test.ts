@@ -21,6 +21,8 @@ const ID = 'a'.repeat(40);
 let directory: string;
 let archive: ArchiveWriter;
 let nowMs: number;
+/** By how much the wall clock has been stepped. */
+let stepMs: number;
 let logged: string[];
 
 function reopen(): void {
@@ -31,7 +33,8 @@ beforeEach(async () => {
   directory = mkdtempSync(join(tmpdir(), 'skein-archive-'));
   logged = [];
   vi.spyOn(Date, 'now').mockImplementation(() => nowMs);
-  nowMs = at(0);
+  vi.spyOn(performance, 'now').mockImplementation(() => nowMs - stepMs);
+  [nowMs, stepMs] = [at(0), 0];
   reopen();
   await beginTimeline(0);
 });
@@ -66,6 +69,7 @@ function addSnapshot(second: number): string {
   return path;
 }
 
+const pruneUpTo = (second: number) => archive.prune(nowMs - at(second));
 const restore = (ms: number) => replayArchive(directory, ms, 0, null);
 const keysAt = (ms: number): number => restore(ms).data.access.spaces[0].count(0);
 const segments = (timeline = 0): string[] =>
@@ -145,6 +149,22 @@ describe('a restore', () => {
     expect(keysAt(at(20))).toBe(0);
   });
 
+  test('fails if the segments before a later snapshot are the last, and missing', () => {
+    write(1, 8);
+    addSnapshot(8);
+    rmSync(segments()[1]);
+    expect(() => restore(at(6))).toThrow(lastTime(at(4)));
+    expect(listArchive(directory).isIntact).toBe(false);
+  });
+
+  test('does not look for a flush beyond a gap', async () => {
+    write(1, 1);
+    archive.append({ bytes: frame(['FLUSHDB']), endDb: 0, flush: 'FLUSHDB:0' }, at(2));
+    await beginTimeline(10);
+    expect(() => replayArchive(directory, at(99), 1, null)).toThrow(`--until ${timeText(at(10) - 1)}`);
+    expect(replayArchive(directory, at(10) - 1, 1, null).notes[0]).toContain('FLUSHDB of database 0');
+  });
+
   test('uses an older snapshot instead of a damaged one, and fails without any', async () => {
     write(1, 3);
     flipByte(addSnapshot(3), 30);
@@ -186,6 +206,27 @@ describe('the archiver', () => {
     expect([keysAt(at(9)), listArchive(directory).isIntact]).toEqual([6, true]);
   });
 
+  test('deletes nothing after a forward step of the clock, and begins a timeline after a backward step', async () => {
+    write(1, 2);
+    addSnapshot(2);
+    stepMs = 30 * 86_400_000;
+    nowMs += stepMs;
+    archive.now();
+    await archive.prune(60_000);
+    expect(keysAt(at(1))).toBe(1);
+    nowMs -= stepMs;
+    expect(archive.isAheadOfClock).toBe(true);
+    archive.finishSegment();
+    archive.followClock();
+    expect([archive.end, archive.now()]).toEqual([null, at(2)]);
+  });
+
+  test('removes only its own temporary files', () => {
+    for (const name of ['temp-photos', 'temp-timeline-000002']) writeFileSync(join(directory, name), '');
+    reopen();
+    expect(readdirSync(directory)).toEqual(['temp-photos', 'timeline-000001']);
+  });
+
   test('keeps what a restore within the period needs, and everything before a damaged snapshot', async () => {
     write(1, 2);
     await beginTimeline(3);
@@ -193,14 +234,14 @@ describe('the archiver', () => {
     const snapshot = addSnapshot(12);
     write(13, 14);
     const files = (): number => readdirSync(directory, { recursive: true }).length;
-    await archive.prune(at(11));
+    await pruneUpTo(11);
     expect([timelinesOf(directory).length, keysAt(at(11))]).toEqual([1, 8]);
     const before = files();
     flipByte(snapshot, 30);
-    await archive.prune(at(99));
+    await pruneUpTo(14);
     expect(files()).toBe(before);
     flipByte(snapshot, 30);
-    await archive.prune(at(99));
+    await pruneUpTo(14);
     expect(files()).toBe(before - 3);
     expect([keysAt(at(12)), keysAt(at(14)), listArchive(directory).isIntact]).toEqual([9, 11, true]);
     expect(() => restore(at(11))).toThrow(`The first time that can be restored is ${timeText(at(12))}`);
