@@ -206,12 +206,24 @@ export class Cluster implements Topology {
         const keys = await run.call(source, 'CLUSTER', 'GETKEYSINSLOT', slot, '3');
         if (!Array.isArray(keys)) return false;
         if (keys.length === 0) break;
-        const words = ['MIGRATE', target.ip, String(PORT), '', '0', '1000', 'REPLACE', 'KEYS', ...(keys as string[])];
-        let reply = await run.call(source, ...words);
-        // As in Redis, the payload of a value can exceed the target's limit for one argument.
-        if (!run.isUnderLoad && reply instanceof ReplyError && reply.message.includes('invalid bulk length')) {
+        const migrate = (timeoutMs: string) =>
+          run.call(
+            source,
+            'MIGRATE',
+            target.ip,
+            String(PORT),
+            '',
+            '0',
+            timeoutMs,
+            'REPLACE',
+            'KEYS',
+            ...(keys as string[]),
+          );
+        let reply = await migrate('1000');
+        // As in Redis, the payload of a value can exceed the target's limit for one argument. The target then disconnects.
+        if (!run.isUnderLoad && reply instanceof ReplyError && /invalid bulk length|^IOERR/.test(reply.message)) {
           await run.configure(target, { 'proto-max-bulk-len': '512mb' });
-          reply = await run.call(source, ...words);
+          reply = await migrate('5000');
           await run.configure(target, { 'proto-max-bulk-len': COMMON_SETTINGS['proto-max-bulk-len'] });
         }
         if (reply === 'OK' || reply === 'NOKEY') continue;
