@@ -31,6 +31,8 @@ export class DatabaseSet {
     if (lowerCaseRule === 'alldbs') return new DatabaseSet(this.count);
     if (lowerCaseRule === 'resetdbs') return new DatabaseSet(this.count, []);
     if (!lowerCaseRule.startsWith(PREFIX)) return null;
+    // Valkey reports a trailing comma before a number that is out of range.
+    if (lowerCaseRule.endsWith(',')) throw new AclRuleError(SYNTAX);
     return new DatabaseSet(this.count, lowerCaseRule.slice(PREFIX.length).split(',').map(parseDatabase));
   }
 
