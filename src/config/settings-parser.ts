@@ -373,7 +373,7 @@ export const USAGE = `Usage: skein [redis.conf] [--name value ...]   Start a ser
        skein tune [options]                    Find the fastest settings
        skein health [--live]                   Check whether a server is ready
        skein backup <file> | --follow <dir>    Back up a running server
-       skein restore <backup> --dir <dir>      Restore a backup, or a point in time
+       skein restore <backup> --dir <dir>      Restore a backup or an archive
        skein migrate --from | --to <url>       Move data between running servers
        skein export --rdb <file> --for <name>  Write a file for Redis or Valkey
        skein --version | --help

@@ -220,7 +220,7 @@ export class Cluster implements Topology {
             ...(keys as string[]),
           );
         let reply = await migrate('1000');
-        // As in Redis, the payload of a value can exceed the target's limit for one argument. The target then disconnects.
+        // As in Redis, the target disconnects if the payload of a value exceeds its limit for one argument.
         if (!run.isUnderLoad && reply instanceof ReplyError && /invalid bulk length|^IOERR/.test(reply.message)) {
           await run.configure(target, { 'proto-max-bulk-len': '512mb' });
           reply = await migrate('5000');
