@@ -149,7 +149,7 @@ class ArchiveReplay {
       damage = failure;
       this.notes.push(`WARNING: An older snapshot was used, because of ${damageText(damage)}`);
     }
-    throw lostError(damage, timeline === this.all[0] ? null : (this.start.previous?.ms || this.start.ms - 1));
+    throw lostError(damage, timeline === this.all[0] ? null : this.start.previous?.ms || this.start.ms - 1);
   }
 
   private loadRdb({ path, offset, ms }: ArchiveFile): void {
