@@ -226,6 +226,18 @@ export class ArchiveSession {
     }
   }
 
+  /**
+   * Finishes the open segment, so that a copy of the finished files has the stream before each snapshot. A failure ends
+   * the archiver, unlike a failed snapshot: after a failed fsync, the segment may have lost data.
+   */
+  private finishSegment(): void {
+    try {
+      this.deps.archive.finishSegment();
+    } catch (cause) {
+      throw new Error(`A segment of the archive cannot be finished: ${(cause as Error).message}`, { cause });
+    }
+  }
+
   private async addSnapshot(): Promise<void> {
     const { archive, source, log } = this.deps;
     const timeline = archive.timeline!.path;
@@ -242,8 +254,7 @@ export class ArchiveSession {
       link.close();
       const content = await verifySnapshot(temporary);
       while (archive.end!.offset < offset) await pause(PROBE_MS, null, this.ending);
-      // A copy of the finished files must not have a snapshot without the stream before it.
-      archive.finishSegment();
+      this.finishSegment();
       renameSync(temporary, snapshotPath(timeline, offset, ms));
       systemFiles.syncDirectory(timeline);
       archive.snapshotMs = ms;
