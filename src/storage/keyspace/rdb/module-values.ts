@@ -50,6 +50,18 @@ export function writeNumberPart(out: RdbWriter, n: number): void {
   out.length(n);
 }
 
+/** Writes a `double` part of a module value. */
+export function writeDoublePart(out: RdbWriter, x: number): void {
+  out.length(MODULE_PART.double);
+  out.double(x);
+}
+
+/** Writes bytes[start, end) as a `string` part of a module value. */
+export function writeStringPart(out: RdbWriter, bytes: Buffer, start = 0, end = bytes.length): void {
+  out.length(MODULE_PART.string);
+  out.string(bytes, start, end);
+}
+
 /** Reads the kind of the next part, and throws DamagedRdbError if it is not `kind`. */
 export function expectPart(from: RdbReader, kind: keyof typeof MODULE_PART): void {
   if (from.length() !== MODULE_PART[kind]) throw new DamagedRdbError(`a module value lacks an expected ${kind} field`);
@@ -59,6 +71,24 @@ export function expectPart(from: RdbReader, kind: keyof typeof MODULE_PART): voi
 export function readNumberPart(from: RdbReader): number {
   expectPart(from, 'unsigned');
   return from.length();
+}
+
+/** Reads what `writeDoublePart` writes. Throws DamagedRdbError. */
+export function readDoublePart(from: RdbReader): number {
+  expectPart(from, 'double');
+  return from.double();
+}
+
+/** Reads an `unsigned` part of up to 64 bits. Throws DamagedRdbError. */
+export function readBigPart(from: RdbReader): bigint {
+  expectPart(from, 'unsigned');
+  return from.bigLength();
+}
+
+/** Writes what `readBigPart` reads. */
+export function writeBigPart(out: RdbWriter, n: bigint): void {
+  out.length(MODULE_PART.unsigned);
+  out.bigLength(n);
 }
 
 /**
