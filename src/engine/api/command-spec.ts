@@ -53,6 +53,12 @@ export interface CommandSpec extends CommandFacts {
    * it is copied in steps before `run` (SteppedCopy). `replaces` returns true if a destination is overwritten.
    */
   copiesValue?: { replaces(args: Args): boolean };
+  /**
+   * Returns true if this call also uses keys that are named by the values of its keys (rule "linked keys"). The command
+   * then runs under all latches, as `Command.wide`. The function is called under the latches of the key arguments, and
+   * must neither throw nor change anything. Such a command never joins a pipeline batch.
+   */
+  usesLinkedKeys?: (ctx: CommandContext, args: Args) => boolean;
   run?: DataHandler;
   /**
    * Used instead of `run` after CLIENT SNAPSHOT, for a read command that does more than look up keys

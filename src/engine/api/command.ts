@@ -40,6 +40,8 @@ export class Command extends CommandInfo {
    * (src/engine/dispatch/run/executor.ts).
    */
   readonly readsOnlyKeys: boolean;
+  /** For a command with `usesLinkedKeys`, the same command with the reach 'all'. Otherwise null. */
+  readonly wide: Command | null;
 
   constructor(spec: CommandSpec, id: number, parent: Command | null) {
     super(spec, id, parent);
@@ -56,7 +58,9 @@ export class Command extends CommandInfo {
     this.copiesValue = spec.copiesValue !== undefined;
     const isRead = (this.flagBits & (FLAG.readonly | FLAG.may_replicate)) === FLAG.readonly;
     const hasKeys = this.reach === REACH.keys && spec.keys.length > 0;
-    const isBatched = isPlain && this.run !== null && this.session === null && !this.isScript;
+    const { usesLinkedKeys, ...withoutLinks } = spec;
+    this.wide = usesLinkedKeys === undefined ? null : new Command({ ...withoutLinks, reach: 'all' }, id, parent);
+    const isBatched = isPlain && this.run !== null && this.session === null && !this.isScript && this.wide === null;
     const isBrief = (this.flagBits & FLAG.fast) !== 0 || spec.argumentsPerKey !== undefined;
     this.fitsPipelineBatch = isBatched && this.oneKey;
     this.joinsPipelineBatch = isBatched && hasKeys && !this.oneKey && isBrief && !this.hasSteps && !this.copiesValue;

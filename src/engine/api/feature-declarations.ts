@@ -28,6 +28,8 @@ export interface FeatureDeclarations extends SettingsRules {
   readonly help?: AddedHelp;
   /** Handlers that replace those of session commands while the feature is on, by command name. */
   readonly replacedCommands?: Readonly<Record<string, SessionHandler>>;
+  /** Functions that adapt the specs of data commands to the feature's type of values, by command name. */
+  readonly extendedCommands?: Readonly<Record<string, (spec: CommandSpec) => CommandSpec>>;
   /**
    * Related Redis commands that users may expect but that the feature does not implement. They remain unknown commands,
    * but the error reply explains why.
@@ -69,6 +71,7 @@ export function withFeatureCommands(
       if (container?.subcommands === undefined) throw new Error(`${name} has no subcommands`);
       all.set(name, { ...container, subcommands: [...container.subcommands, ...added] });
     }
+    for (const [name, extend] of Object.entries(feature.extendedCommands ?? {})) all.set(name, extend(all.get(name)!));
     for (const [name, replacement] of Object.entries(feature.replacedCommands ?? {})) {
       const spec = all.get(name);
       // The command may belong to a feature that is not part of this build.

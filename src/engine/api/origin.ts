@@ -9,6 +9,8 @@ export interface Origin {
    * expire, so the commands see expired keys as still present.
    */
   readonly obeysUpstream: boolean;
+  /** True if the records come from the journals of shards, and so use only their own keys (rule "closed records"). */
+  readonly hasClosedRecords: boolean;
   /**
    * The major version of the Redis server that originally ran the records, for commands whose result depends on the
    * version. It is 0 for Skein and Valkey records, for an unknown version, and for client commands.
@@ -17,10 +19,15 @@ export interface Origin {
 }
 
 /** A client, or this server itself. */
-export const FROM_CLIENT: Origin = { replaysRecords: false, obeysUpstream: false, redisVersion: 0 };
-/** A file that is loaded while no command runs. No key expires, because the records run at time 0. */
-export const FROM_FILE: Origin = { replaysRecords: true, obeysUpstream: false, redisVersion: 0 };
+export const FROM_CLIENT: Origin = {
+  replaysRecords: false,
+  obeysUpstream: false,
+  hasClosedRecords: false,
+  redisVersion: 0,
+};
+/** A journal file that is loaded while no command runs. No key expires, because the records run at time 0. */
+export const FROM_FILE: Origin = { ...FROM_CLIENT, replaysRecords: true, hasClosedRecords: true };
 /** A replicated log that is applied while clients read. */
-export const FROM_LOG: Origin = { replaysRecords: true, obeysUpstream: true, redisVersion: 0 };
+export const FROM_LOG: Origin = { ...FROM_FILE, obeysUpstream: true };
 /** Records from another server. They are also written to this server's journals. */
-export const FROM_SERVER: Origin = { replaysRecords: false, obeysUpstream: true, redisVersion: 0 };
+export const FROM_SERVER: Origin = { ...FROM_CLIENT, obeysUpstream: true };

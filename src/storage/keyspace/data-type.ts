@@ -33,8 +33,11 @@ export interface DataType {
   readonly moduleId?: bigint;
   /** The module ids of additional formats that `read` and `skip` accept, such as the formats of other servers. */
   readonly otherModuleIds?: readonly bigint[];
-  /** Creates the object that works on this type's values in one shard. */
-  open(arena: Arena, hasher: HalfSipHash, limits: SizeLimits): ValueKind;
+  /**
+   * Creates the object that works on this type's values in one shard. `shared` is one root word of the shard, initially
+   * 0, for a block that the type's values share. An undo restores the word.
+   */
+  open(arena: Arena, hasher: HalfSipHash, limits: SizeLimits, shared: Int32Array): ValueKind;
   /**
    * Creates a writer that serializes values to RDB. The writer must read blocks only through views from
    * `blocks.another()`, which may show a snapshot of an earlier point in time.
@@ -75,10 +78,17 @@ export interface StructureWriter {
    * omit this method.
    */
   isLossy?(root: Handle, encoding: number, dialect: Dialect): boolean;
-  /** Begins to write a value. Returns true if `step` must write the rest. */
-  begin(root: Handle, encoding: number, dialect: Dialect): boolean;
+  /** Begins to write a value. `entry` is null if the value has no key. Returns true if `step` must write the rest. */
+  begin(root: Handle, encoding: number, dialect: Dialect, entry: KeyRange | null): boolean;
   /** Writes up to `budget` more elements. Returns true while there are more. */
   step(budget: number): boolean;
+}
+
+/** The key of a value: keyBuf[keyStart, keyEnd). */
+export interface KeyRange {
+  readonly keyBuf: Buffer;
+  readonly keyStart: number;
+  readonly keyEnd: number;
 }
 
 /** The root block and the encoding of a value. */

@@ -10,7 +10,7 @@
  *     R  root of the heap of its hashes with expiring fields   field-expiries.ts
  *     1  version of the set of tables, see `openDatabases`
  *     …  dropped tables                                        dropped-tables.ts
- *     …  dropped values, counters of deferred cleanup          values.ts
+ *     …  dropped values, their counters, a word for each type  values.ts
  *     R… only with hasSlotIndex: the entries by hash slot        slot-index.ts
  *     …  bytes of keys by memory rule                          key-accounts.ts
  *
@@ -54,10 +54,10 @@ import { createKeySizes, KeySizes, SIZE_CLASSES, SIZED_TYPES, sizeClass } from '
 import type { KeyUsage } from './key-usage.ts';
 import { SLOT_INDEX_WORDS, SlotIndex } from './slot-index.ts';
 import { UndoableWords } from './undoable-words.ts';
-import { DROPPED_WORDS, Values } from './values.ts';
+import { VALUES_WORDS, Values } from './values.ts';
 
 /** The number of root words that do not depend on the number of databases, without slot index and accounts. */
-const FIXED_WORDS = 1 + DROPPED_TABLE_WORDS + DROPPED_WORDS;
+const FIXED_WORDS = 1 + DROPPED_TABLE_WORDS + VALUES_WORDS;
 
 /** Returns the size of a shard's root words in bytes. */
 export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
@@ -390,6 +390,7 @@ export class Keyspace extends EntryBlocks {
     );
     this.link(db, hash, h, expiry, old);
     if (type === TYPE_HASH) this.fieldExpiries.attach(db, h);
+    else this.values.kind(type).afterLink?.(root, hash);
     return h;
   }
 
@@ -487,6 +488,8 @@ export class Keyspace extends EntryBlocks {
     arena.account = to;
     this.link(dbTo, newHash, next, expiry, 0);
     this.fieldExpiries.attach(dbTo, next);
+    if (this.typeOf(next) !== TYPE_STRING)
+      this.values.kind(this.typeOf(next)).afterLink?.(this.structure(next), newHash);
     return next;
   }
 

@@ -3,7 +3,7 @@
  * dropped value is a large value that no longer belongs to a key and is freed incrementally.
  *
  *   list node (16 bytes):  | next node | root | bits 0..7 type, 8..31 account of its key | encoding |
- *   root words:            [ first list node | objects to be freed | objects freed in steps ]      DROPPED_WORDS
+ *   root words:            [ first list node | objects to be freed | objects freed in steps | one for each type id ]
  *
  * Invariant 1: the list is read and modified only under the shard's latch.
  */
@@ -26,10 +26,11 @@ const MAX_BLOCKS_AT_ONCE = 64;
 const NODE_BYTES = 16;
 const TYPE_BITS = 255;
 const ACCOUNT_SHIFT = 8;
-/** The number of root words of a shard that this file uses. */
-export const DROPPED_WORDS = 3;
 const PENDING = 1;
 const FREED = 2;
+const FIRST_SHARED = 3;
+/** The number of root words of a shard that this file uses. */
+export const VALUES_WORDS = FIRST_SHARED + TYPE_MASK + 1;
 
 /** One thread's ValueKind objects for a shard. `kind` throws for strings and for unregistered types. */
 export class Values {
@@ -51,7 +52,10 @@ export class Values {
     this.arena = arena;
     this.roots = roots;
     this.firstDropped = firstDropped;
-    this.kinds = Array.from({ length: TYPE_MASK + 1 }, (_, id) => DATA_TYPES[id]?.open(arena, hasher, limits) ?? null);
+    this.kinds = Array.from({ length: TYPE_MASK + 1 }, (_, id) => {
+      const at = firstDropped + FIRST_SHARED + id;
+      return DATA_TYPES[id]?.open(arena, hasher, limits, roots.subarray(at, at + 1)) ?? null;
+    });
     this.lists = this.kind(TYPE_LIST) as Lists;
     this.hashes = this.kind(TYPE_HASH) as Hashes;
     this.sets = this.kind(TYPE_SET) as Sets;

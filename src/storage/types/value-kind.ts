@@ -9,6 +9,8 @@ export interface ValueKind {
   encodingName(encoding: number): string;
   /** Returns the number of elements: list items, fields, members, stream entries. */
   count(root: Handle, encoding: number): number;
+  /** Called when a value is stored under a key, also by a rename. `keyHash` locates the entry. Allocates nothing. */
+  afterLink?(root: Handle, keyHash: number): void;
   /** Returns the approximate number of blocks to free. It decides whether the value is freed at once or in steps. */
   freeEffort(root: Handle, encoding: number): number;
   /**

@@ -95,6 +95,15 @@ export function mayUsePrefixes(
 }
 
 /**
+ * Returns a function that tells whether a single selector both allows the command and grants read access to a key that
+ * is not among its arguments.
+ */
+export function keyReadCheck(user: User, command: CommandInfo, args: Args, db: number): (key: Buffer) => boolean {
+  const selectors = user.selectors.filter((one) => selectorDenial(user, one, command, args, db) === ALLOWED);
+  return (key) => selectors.some((one) => user.derivedKeys.allows(one, key, 0, key.length, KEY_USE.read));
+}
+
+/**
  * Like `findDenial`, for ACL DRYRUN and redis.acl_check_cmd. As in Redis, only the keys named in the arguments are
  * checked.
  */

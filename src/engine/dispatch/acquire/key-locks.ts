@@ -10,13 +10,16 @@
 import type { Args } from '../../../resp/args.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import { SHARD } from '../../../storage/shard/shared-memory.ts';
+import { withHandlers } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { Session } from '../../api/session/session.ts';
-import type { CommandInfo } from '../../api/spec/command-info.ts';
+import { type CommandInfo, REACH } from '../../api/spec/command-info.ts';
 import { FLAG } from '../../api/spec/spec.ts';
 import type { ShardRouter } from '../admit/shard-router.ts';
 
 export const KEY_IS_MOVING = 'TRYAGAIN An earlier MIGRATE of this transaction has not moved the key yet';
+
+const mayChangeAnyKey = ({ spec, reach }: CommandInfo): boolean => spec.keys.length === 0 || reach === REACH.all;
 
 /** Checks commands against the locked keys. It does not lock keys or park commands itself. */
 export class KeyLocks {
@@ -31,10 +34,10 @@ export class KeyLocks {
     this.tables = tables;
   }
 
-  /** Returns true if the command must wait. A write without keys, such as FLUSHALL, may change any key. */
+  /** Returns true if the command must wait. A write to all shards, such as FLUSHALL, may change any key. */
   blocksCommand(command: CommandInfo, args: Args): boolean {
     if (!command.isWrite || this.ctx.isRecord) return false;
-    return command.spec.keys.length === 0 || this.isAnyKeyLocked(command, args);
+    return mayChangeAnyKey(command) || this.isAnyKeyLocked(command, args);
   }
 
   /**
@@ -42,7 +45,7 @@ export class KeyLocks {
    * start over and returns true: the command may run.
    */
   overridesCopy(command: CommandInfo, args: Args): boolean {
-    if (command.spec.keys.length === 0 ? this.hasTransferLocks : this.isAnyKeyLocked(command, args, true)) return false;
+    if (mayChangeAnyKey(command) ? this.hasTransferLocks : this.isAnyKeyLocked(command, args, true)) return false;
     for (const shard of this.ctx.commandShards) {
       const { header } = this.tables[shard];
       if (header[SHARD.copySourceLock] !== 0) header[SHARD.hasCopySourceChanged] = 1;
@@ -61,7 +64,7 @@ export class KeyLocks {
    */
   blocksTransaction({ multi }: Session): boolean {
     return multi!.calls().some(([command, args]) => {
-      if (!command.isScript) return this.blocksCommand(command, args);
+      if (!command.isScript) return this.blocksCommand(withHandlers(command).wide ?? command, args);
       return (command.flagBits & FLAG.readonly) === 0 && (this.hasTransferLocks || this.isAnyKeyLocked(command, args));
     });
   }

@@ -126,7 +126,10 @@ export class ShardRouter {
   }
 
   private routeMany(command: CommandInfo, args: Args, db: number): number {
-    if (command.reach === REACH.all) return this.selectAllShards();
+    if (command.reach === REACH.all) {
+      const isTooLong = command.spec.keys.length > 0 && this.routeKeys(command, args, db) === KEY_TOO_LONG;
+      return isTooLong ? KEY_TOO_LONG : this.selectAllShards();
+    }
     if (command.reach === REACH.chosen) {
       const shard = command.spec.shardChoice!(args, this.ctx.spaces, db, this.shardOfSlot);
       if (shard === SHARD_CHOICE.all) return this.selectAllShardsWithKeys(command, args, db);

@@ -83,7 +83,7 @@ export class SessionModes {
     attempt: Attempt,
   ): ExecutionResult {
     const { atomicBatch, executor, ctx } = this;
-    const shard = executor.router.route(command, args, session.db);
+    const shard = executor.router.route(command.wide ?? command, args, session.db);
     if (shard < SEVERAL_SHARDS) {
       reply.error(routeError(shard));
       return DONE;

@@ -71,13 +71,13 @@ export class AtomicBatch {
   markShards(command: Command, args: Args, marks: ShardSet): void {
     if (command.run === null && !command.isScript) return;
     const { executor, ctx } = this;
-    if (command.oneKey) {
+    if (command.oneKey && command.wide === null) {
       if (args.located === command.firstKey || executor.router.locateAhead(args, command.firstKey) >= 0)
         marks.add(args.keyShard);
       return;
     }
     // Mark all shards: a script can use any key, and EXEC cannot roll back in order to acquire more latches.
-    if (command.reach !== REACH.keys || command.isScript) {
+    if (command.reach !== REACH.keys || command.isScript || command.wide !== null) {
       executor.router.reserveFor(args);
       for (let shard = 0; shard < ctx.shards; shard++) marks.add(shard);
       return;
@@ -143,6 +143,7 @@ export class AtomicBatch {
     for (let i = 0; i < ctx.commandShards.count; i++)
       if (!this.latched.has(ctx.commandShards.ids[i])) return NEEDS_LATCHES;
     ctx.beginNextOfBatch(args, db, noTouch);
+    if (executor.needsAllShards(command, args)) return this.runNested(command.wide!, args, reply, db, noTouch, canWait);
     // Switch to the caller's reply buffer: a script has its own, and the command's budget uses that buffer's limit.
     ctx.reply = reply;
     const { locks } = executor;

@@ -140,15 +140,41 @@ export class Executor {
       if (result === DONE) result = this.runLatched(command, args, reply, db, noTouch, attempt, true);
       if (result !== NEEDS_LATCHES) return result;
     }
-    let result: ExecutionResult =
+    const result =
       command.isWrite && this.largeWrites.hasLargeValues(command, args)
         ? this.largeWrites.acquire(command, args, db, gateBits, attempt)
         : this.latching.acquire(this.ctx.commandShards, command.isWrite, gateBits, attempt);
-    if (result === DONE) result = this.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
-    return result;
+    return result === DONE ? this.runExclusive(command, args, reply, db, noTouch, gateBits, attempt) : result;
   }
 
-  /** Runs a command whose latches are held, then releases them. Can return NEEDS_LATCHES only if `isShared`. */
+  /** Works like `execute` for a command whose latches are already held exclusively. */
+  runExclusive(
+    command: Command,
+    args: Args,
+    reply: ReplyWriter,
+    db: number,
+    noTouch: boolean,
+    gateBits: number,
+    attempt: Attempt,
+  ): ExecutionResult {
+    const result = this.runLatched(command, args, reply, db, noTouch, attempt, false);
+    if (result !== NEEDS_LATCHES) return result;
+    this.router.route(command.wide!, args, db);
+    return this.execute(command.wide!, args, reply, db, noTouch, gateBits, attempt);
+  }
+
+  /**
+   * Returns true if the routed command must run as `command.wide` (rule "linked keys"). Its latches must be held. The
+   * records of a journal never do, because each linked key has records of its own.
+   */
+  needsAllShards({ wide, spec }: Command, args: Args): boolean {
+    return wide !== null && !this.ctx.origin.hasClosedRecords && spec.usesLinkedKeys!(this.ctx, args);
+  }
+
+  /**
+   * Runs a command whose latches are held, then releases them. Returns NEEDS_LATCHES if the command needs exclusive
+   * instead of shared latches, or all latches.
+   */
   runLatched(
     command: Command,
     args: Args,
@@ -160,7 +186,11 @@ export class Executor {
   ): ExecutionResult | typeof NEEDS_LATCHES {
     const start = reply.pos;
     let result = this.beginCommand(command, args, reply, db, noTouch, isShared);
-    if (result === DONE && !this.runAlone(command, args, reply, attempt, isShared)) result = NEEDS_LATCHES;
+    if (
+      result === DONE &&
+      (this.needsAllShards(command, args) || !this.runAlone(command, args, reply, attempt, isShared))
+    )
+      result = NEEDS_LATCHES;
     if (result === NEEDS_LATCHES && attempt.read !== null) attempt.read.needsExclusive = true;
     this.latched.release();
     if (this.large.active && result === DONE) this.finishLarge(reply, start, command);

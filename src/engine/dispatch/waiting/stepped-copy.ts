@@ -375,8 +375,9 @@ export class SteppedCopies {
       }
       const acquired = executor.latching.acquire(executor.ctx.commandShards, true, gateBits, attempt);
       if (acquired !== DONE) return acquired;
-      if (!needsSteps(executor.ctx, call))
-        return executor.runLatched(command, args, reply, db, noTouch, attempt, false) as ExecutionResult;
+      executor.ctx.db = db;
+      if (!needsSteps(executor.ctx, call) || executor.needsAllShards(command, args))
+        return executor.runExclusive(command, args, reply, db, noTouch, gateBits, attempt);
       executor.latched.release();
       if (progress === null) return GATE;
       const restarts = Math.max(progress.copyStarts, 0);

@@ -128,7 +128,7 @@ export class RecordLoad {
     this.path = path;
     this.failureStops = failureStops;
     this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, { ...FROM_FILE, redisVersion });
+    this.applier = new RecordApplier(deps.executor, { ...FROM_FILE, hasClosedRecords: false, redisVersion });
   }
 
   /** Applies one record. Returns false if a latch is busy; the caller must then retry. */

@@ -61,7 +61,7 @@ export class RdbValueWriter extends ViewedEntry {
     this.running = null;
     if (this.type === TYPE_STRING) return this.string();
     const { writer } = this;
-    if (writer.begin(this.word as Handle, this.encoding, this.dialect)) this.running = writer;
+    if (writer.begin(this.word as Handle, this.encoding, this.dialect, this)) this.running = writer;
   }
 
   /** Writes up to `budget` more elements. Returns true while there are more. */

@@ -50,7 +50,7 @@ export function* partsOfStructure(ks: Keyspace, type: number, { root, encoding }
   const writer = dataTypeOf(type).writer(new LiveView(ks.arena), out);
   // The RDB type is a part of its own, so that requesting the first part cannot fail.
   yield Buffer.of(writer.rdbType(root, encoding, EXACT_DIALECT));
-  let hasMore = writer.begin(root, encoding, EXACT_DIALECT);
+  let hasMore = writer.begin(root, encoding, EXACT_DIALECT, null);
   do {
     hasMore &&= fillPart(writer, out);
     yield* slices(out.buf, out.pos);
