@@ -79,6 +79,10 @@ const BENCHMARKS: NamedRuns = {
     'node bench/server/incidents/diagnose-incidents.ts',
   ],
   limits: ['does skein tune --live identify each induced bottleneck?', 'node bench/server/planted-limits.ts'],
+  'time-series': [
+    'the memory, CPU time and pauses of time series, each with its goal',
+    'node bench/features/time-series.ts',
+  ],
   json: ['the CPU time and memory of JSON, each with its goal', 'node bench/features/json.ts'],
   search: ['indexes, queries and the pauses that they cause, each with its goal', 'node bench/features/search.ts'],
   command: ['nanoseconds per command, without sockets', 'node bench/micro/micro-command.ts'],

@@ -27,6 +27,7 @@ export const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   json: 'JSON documents',
   search: 'Search',
   suggestion: 'Suggestions',
+  timeseries: 'Time series',
   bf: 'Bloom filters',
   'vector-set': 'Vector sets',
   generic: 'Keys of any type',

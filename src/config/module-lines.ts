@@ -17,7 +17,6 @@ export interface ModuleLines {
 }
 
 const modules: ModuleLines[] = [
-  { file: /^redistimeseries\./, settings: /^ts-/, lacks: 'time series' },
   { file: /^redisgears\./, settings: /^redisgears_2\./, lacks: 'triggers and functions in JavaScript' },
   { file: /^rediscompat\./ },
 ];

@@ -377,6 +377,18 @@ export interface ServerSettings {
   'search-cursor-max-idle'?: number;
   /** Maximum number of open cursors per index. More than 512, the limit per server, counts as 512. Default: 128. */
   'search-index-cursor-limit'?: number;
+  /** Default RETENTION of a new time series, in ms. 0 = keep all samples. Default: 0. */
+  'ts-retention-policy'?: number;
+  /** Default DUPLICATE_POLICY of a new time series. Default: block. */
+  'ts-duplicate-policy'?: 'block' | 'last' | 'first' | 'min' | 'max' | 'sum';
+  /** Default ENCODING of a new time series. Default: compressed. */
+  'ts-encoding'?: 'compressed' | 'uncompressed';
+  /** Default CHUNK_SIZE of a new time series. It is rounded down to a multiple of 8. Default: 4096. */
+  'ts-chunk-size-bytes'?: number;
+  /** Default of the first argument of IGNORE for a new time series, in ms. Default: 0. */
+  'ts-ignore-max-time-diff'?: number;
+  /** Default of the second argument of IGNORE for a new time series. Default: 0. */
+  'ts-ignore-max-val-diff'?: string;
   /** TCP port for HTTP: metrics, REST commands and the dashboard. 0 = none. Default: 0. */
   'http-port'?: number;
   /** Addresses that the HTTP port listens on, as in bind. Default: 127.0.0.1 -::1. */

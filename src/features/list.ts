@@ -9,6 +9,7 @@ import { NODES } from './nodes/nodes-feature.ts';
 import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
+import { TIME_SERIES } from './time-series/time-series-feature.ts';
 import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
 import { VECTORS } from './vectors/vectors-feature.ts';
 
@@ -24,6 +25,7 @@ export const FEATURES = declareFeatures([
   VECTORS,
   SEARCH,
   VECTOR_SETS,
+  TIME_SERIES,
   HTTP,
 ]);
 

@@ -3,6 +3,13 @@ import type { DataType } from '../storage/keyspace/data-type.ts';
 import { BLOOM_TYPE } from './bloom/bloom-type.ts';
 import { JSON_TYPE } from './json/json-type.ts';
 import { SUGGESTIONS_TYPE } from './search/suggestions/suggestions-type.ts';
+import { TIME_SERIES_TYPE } from './time-series/series-type.ts';
 import { VECTOR_SET_TYPE } from './vector-sets/vector-set-type.ts';
 
-export const FEATURE_TYPES: readonly DataType[] = [JSON_TYPE, BLOOM_TYPE, SUGGESTIONS_TYPE, VECTOR_SET_TYPE];
+export const FEATURE_TYPES: readonly DataType[] = [
+  JSON_TYPE,
+  BLOOM_TYPE,
+  SUGGESTIONS_TYPE,
+  VECTOR_SET_TYPE,
+  TIME_SERIES_TYPE,
+];

@@ -125,15 +125,15 @@ describe('an append-only file of a server before Redis 7', () => {
   });
 
   test('with an unknown command is rejected at startup and by skein check, with advice', async () => {
-    const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('TS.ADD', 'series', 1, 1));
+    const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('GRAPH.QUERY', 'series', 1, 1));
     await expectRefused(
       directory,
-      /cannot be loaded at byte 27: Unknown command 'TS.ADD' reading the append only file. It is a command of a module/,
+      /cannot be loaded at byte 27: Unknown command 'GRAPH.QUERY' reading the append only file. It is a command of a module/,
     );
     const { status, text } = check(join(directory, 'appendonly.aof'));
     expect(status).toBe(1);
     expect(text).toMatch(
-      /NOT VALID: byte 27: Unknown command 'TS.ADD' reading the append only file\n {2}It is a command of a module/,
+      /NOT VALID: byte 27: Unknown command 'GRAPH.QUERY' reading the append only file\n {2}It is a command of a module/,
     );
   });
 

@@ -95,6 +95,10 @@ const BUILDERS: Readonly<Record<string, Builder>> = {
   ],
   trietype0: (random, key, lengths) =>
     lengths.map((bytes, n) => ['FT.SUGADD', key, `${n} ${random.text(8)}`, n + 1, 'PAYLOAD', random.text(bytes + 1)]),
+  'TSDB-TYPE': (random, key, lengths) => [
+    ['TS.CREATE', key, 'ENCODING', random.one(['COMPRESSED', 'UNCOMPRESSED']), 'LABELS', 'size', lengths.length],
+    ...lengths.map((bytes, n) => ['TS.ADD', key, 1000 * n + (bytes % 1000), n % 2 ? bytes : random.fraction()]),
+  ],
   vectorset: (random, key, lengths) => {
     const quantization = random.one(['NOQUANT', 'Q8', 'BIN']);
     const dimensions = random.length(2, 32);

@@ -276,7 +276,7 @@ export const WITHOUT_LOAD: Readonly<Record<string, readonly string[]>> = {
     'object|version',
     'client|snapshot',
   ],
-  'Redis needs modules for them, which the installed build lacks': ['json.*', 'ft.*', 'bf.*'],
+  'Redis needs modules for them, which the installed build lacks': ['ts.*', 'json.*', 'ft.*', 'bf.*'],
   'Skein updates the graph in the background, so a short run would miss a part of their cost': ['vadd', 'vrem'],
   'They remove or replace the data of all other loads': ['flushall', 'flushdb', 'swapdb'],
   'They need a second server or a cluster': ['migrate', 'restore-asking', 'cluster', 'clusterscan'],

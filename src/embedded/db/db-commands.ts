@@ -447,6 +447,147 @@ export type VsimOptions = {
 };
 export type VlinksOptions = { withscores?: boolean };
 export type VembOptions = { raw?: boolean };
+export type TsCreateOptions = {
+  retention?: Integer;
+  encoding?: 'COMPRESSED' | 'UNCOMPRESSED';
+  chunkSize?: Integer;
+  duplicatePolicy?: 'BLOCK' | 'LAST' | 'FIRST' | 'MIN' | 'MAX' | 'SUM';
+  ignore?:
+    | readonly [maxTimeDifference: Integer, maxValueDifference: Double]
+    | { maxTimeDifference: Integer; maxValueDifference: Double };
+  labels?:
+    | Iterable<readonly [label: Value, value: Value] | { label: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+};
+export type TsAlterOptions = {
+  retention?: Integer;
+  chunkSize?: Integer;
+  duplicatePolicy?: 'BLOCK' | 'LAST' | 'FIRST' | 'MIN' | 'MAX' | 'SUM';
+  ignore?:
+    | readonly [maxTimeDifference: Integer, maxValueDifference: Double]
+    | { maxTimeDifference: Integer; maxValueDifference: Double };
+  labels?:
+    | Iterable<readonly [label: Value, value: Value] | { label: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+};
+export type TsAddOptions = {
+  onDuplicate?: 'BLOCK' | 'LAST' | 'FIRST' | 'MIN' | 'MAX' | 'SUM';
+  retention?: Integer;
+  encoding?: 'COMPRESSED' | 'UNCOMPRESSED';
+  chunkSize?: Integer;
+  duplicatePolicy?: 'BLOCK' | 'LAST' | 'FIRST' | 'MIN' | 'MAX' | 'SUM';
+  ignore?:
+    | readonly [maxTimeDifference: Integer, maxValueDifference: Double]
+    | { maxTimeDifference: Integer; maxValueDifference: Double };
+  labels?:
+    | Iterable<readonly [label: Value, value: Value] | { label: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+};
+export type TsIncrbyOptions = {
+  timestamp?: Value;
+  retention?: Integer;
+  encoding?: 'COMPRESSED' | 'UNCOMPRESSED';
+  chunkSize?: Integer;
+  duplicatePolicy?: 'BLOCK' | 'LAST' | 'FIRST' | 'MIN' | 'MAX' | 'SUM';
+  ignore?:
+    | readonly [maxTimeDifference: Integer, maxValueDifference: Double]
+    | { maxTimeDifference: Integer; maxValueDifference: Double };
+  labels?:
+    | Iterable<readonly [label: Value, value: Value] | { label: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+};
+export type TsDecrbyOptions = {
+  timestamp?: Value;
+  retention?: Integer;
+  encoding?: 'COMPRESSED' | 'UNCOMPRESSED';
+  chunkSize?: Integer;
+  duplicatePolicy?: 'BLOCK' | 'LAST' | 'FIRST' | 'MIN' | 'MAX' | 'SUM';
+  ignore?:
+    | readonly [maxTimeDifference: Integer, maxValueDifference: Double]
+    | { maxTimeDifference: Integer; maxValueDifference: Double };
+  labels?:
+    | Iterable<readonly [label: Value, value: Value] | { label: Value; value: Value }>
+    | Readonly<Record<string, Value>>;
+};
+export type TsGetOptions = { latest?: boolean };
+export type TsInfoOptions = { debug?: boolean };
+export type TsReadOptions = { maxCount?: Integer };
+export type TsRangeOptions = {
+  latest?: boolean;
+  filterByTs?: List<Integer>;
+  filterByValue?: readonly [min: Value, max: Value] | { min: Value; max: Value };
+  count?: Integer;
+  align?: Value;
+  aggregation?: Value;
+  bucketDuration?: Integer;
+  buckettimestamp?: 'START' | 'MID' | 'END';
+  empty?: boolean;
+};
+export type TsRevrangeOptions = {
+  latest?: boolean;
+  filterByTs?: List<Integer>;
+  filterByValue?: readonly [min: Value, max: Value] | { min: Value; max: Value };
+  count?: Integer;
+  align?: Value;
+  aggregation?: Value;
+  bucketDuration?: Integer;
+  buckettimestamp?: 'START' | 'MID' | 'END';
+  empty?: boolean;
+};
+export type TsNrangeOptions = {
+  latest?: boolean;
+  filterByTs?: List<Integer>;
+  filterByValue?: readonly [min: Value, max: Value] | { min: Value; max: Value };
+  count?: Integer;
+  align?: Value;
+  aggregation?: List<Value>;
+  bucketDuration?: Integer;
+  buckettimestamp?: 'START' | 'MID' | 'END';
+  empty?: boolean;
+};
+export type TsNrevrangeOptions = {
+  latest?: boolean;
+  filterByTs?: List<Integer>;
+  filterByValue?: readonly [min: Value, max: Value] | { min: Value; max: Value };
+  count?: Integer;
+  align?: Value;
+  aggregation?: List<Value>;
+  bucketDuration?: Integer;
+  buckettimestamp?: 'START' | 'MID' | 'END';
+  empty?: boolean;
+};
+export type TsMrangeOptions = {
+  latest?: boolean;
+  filterByTs?: List<Integer>;
+  filterByValue?: readonly [min: Value, max: Value] | { min: Value; max: Value };
+  count?: Integer;
+  align?: Value;
+  aggregation?: Value;
+  bucketDuration?: Integer;
+  buckettimestamp?: 'START' | 'MID' | 'END';
+  empty?: boolean;
+  withlabels?: boolean;
+  selectedLabels?: List<Value>;
+  excludeempty?: boolean;
+  groupby?: readonly [label: Value, reducer: Value] | { label: Value; reducer: Value };
+};
+export type TsMrevrangeOptions = {
+  latest?: boolean;
+  filterByTs?: List<Integer>;
+  filterByValue?: readonly [min: Value, max: Value] | { min: Value; max: Value };
+  count?: Integer;
+  align?: Value;
+  aggregation?: Value;
+  bucketDuration?: Integer;
+  buckettimestamp?: 'START' | 'MID' | 'END';
+  empty?: boolean;
+  withlabels?: boolean;
+  selectedLabels?: List<Value>;
+  excludeempty?: boolean;
+  groupby?: readonly [label: Value, reducer: Value] | { label: Value; reducer: Value };
+};
+export type TsMgetOptions = { latest?: boolean; withlabels?: boolean; selectedLabels?: List<Value> };
+export type TsQuerylabelsOptions = { labels?: boolean; values?: Value; filter?: List<Value> };
 
 export interface Commands<S, F extends Form> {
   /** GET: Returns the string at a key. Complexity: O(1). */
@@ -2662,6 +2803,198 @@ export interface Commands<S, F extends Form> {
    * * log N) for M of N elements.
    */
   vrange(key: Value, start: Value, end: Value, count?: Integer): Result<S, F, S[]>;
+  /** TS.CREATE: Creates a time series. Complexity: O(1). */
+  tsCreate(key: Value, options?: TsCreateOptions): Result<S, F, 'OK'>;
+  /** TS.ALTER: Changes the options or the labels of a time series. Complexity: O(1). */
+  tsAlter(key: Value, options?: TsAlterOptions): Result<S, F, 'OK'>;
+  /**
+   * TS.ADD: Adds a sample to a time series, creating the series if it does not exist. Complexity: O(R) for R rules;
+   * O(N) for the N samples of its chunk and buckets if the sample is not the newest.
+   */
+  tsAdd(key: Value, timestamp: Value, value: Double, options?: TsAddOptions): Result<S, F, number>;
+  /**
+   * TS.MADD: Adds samples to existing time series. Complexity: O(N) for N samples that are the newest of their series.
+   */
+  tsMadd(
+    sample:
+      | Iterable<
+          readonly [key: Value, timestamp: Value, value: Double] | { key: Value; timestamp: Value; value: Double }
+        >
+      | { key: Value; timestamp: Value; value: Double },
+  ): Result<S, F, (number | Error)[]>;
+  /**
+   * TS.MADD: Adds samples to existing time series. Complexity: O(N) for N samples that are the newest of their series.
+   */
+  tsMadd(key: Value, timestamp: Value, value: Double): Result<S, F, (number | Error)[]>;
+  /**
+   * TS.INCRBY: Adds a sample with the newest value plus a number, or changes the newest sample. Complexity: O(R) for R
+   * rules; O(N) for the N samples of its chunk and buckets if the sample is not the newest.
+   */
+  tsIncrby(key: Value, value: Double, options?: TsIncrbyOptions): Result<S, F, number>;
+  /**
+   * TS.DECRBY: Adds a sample with the newest value minus a number, or changes the newest sample. Complexity: O(R) for R
+   * rules; O(N) for the N samples of its chunk and buckets if the sample is not the newest.
+   */
+  tsDecrby(key: Value, value: Double, options?: TsDecrbyOptions): Result<S, F, number>;
+  /** TS.DEL: Deletes the samples in a range of timestamps. Complexity: O(N) for N chunks in the range. */
+  tsDel(key: Value, fromTimestamp: Value, toTimestamp: Value): Result<S, F, number>;
+  /**
+   * TS.CREATERULE: Creates a compaction rule, which writes aggregates of a time series to another. Complexity: O(1).
+   */
+  tsCreaterule(
+    source: Value,
+    destination: Value,
+    aggregator:
+      | 'MIN'
+      | 'MAX'
+      | 'SUM'
+      | 'AVG'
+      | 'COUNT'
+      | 'FIRST'
+      | 'LAST'
+      | 'RANGE'
+      | 'STD.P'
+      | 'STD.S'
+      | 'VAR.P'
+      | 'VAR.S'
+      | 'TWA'
+      | 'COUNTNAN'
+      | 'COUNTALL',
+    bucketDuration: Integer,
+    alignTimestamp?: Integer,
+  ): Result<S, F, 'OK'>;
+  /** TS.DELETERULE: Deletes a compaction rule. Complexity: O(1). */
+  tsDeleterule(source: Value, destination: Value): Result<S, F, 'OK'>;
+  /** TS.GET: Returns the newest sample of a time series. Complexity: O(1). */
+  tsGet(key: Value, options?: TsGetOptions): Result<S, F, { timestamp: number; value: number } | null>;
+  /**
+   * TS.INFO: Returns the options, labels, rules and size of a time series. Complexity: O(1); with DEBUG O(N) for N
+   * chunks.
+   */
+  tsInfo(
+    key: Value,
+    options?: TsInfoOptions,
+  ): Result<
+    S,
+    F,
+    {
+      totalSamples: number;
+      firstTimestamp: number;
+      lastTimestamp: number;
+      labels: Record<string, S>;
+      [name: string]: Reply<S>;
+    }
+  >;
+  /**
+   * TS.READ: Returns the samples of a time series from a timestamp on. Complexity: O(N) for N samples in the range, in
+   * steps.
+   */
+  tsRead(
+    key: Value,
+    timestamp: Value,
+    options?: TsReadOptions,
+  ): Result<S, F, { timestamp: number; value: number; values?: number[] }[]>;
+  /**
+   * TS.RANGE: Returns the samples in a range of a time series, or their aggregates. Complexity: O(N) for N samples in
+   * the range, in steps.
+   */
+  tsRange(
+    key: Value,
+    fromTimestamp: Value,
+    toTimestamp: Value,
+    options?: TsRangeOptions,
+  ): Result<S, F, { timestamp: number; value: number; values?: number[] }[]>;
+  /**
+   * TS.REVRANGE: Returns the samples in a range of a time series, or their aggregates, newest first. Complexity: O(N)
+   * for N samples in the range, in steps.
+   */
+  tsRevrange(
+    key: Value,
+    fromTimestamp: Value,
+    toTimestamp: Value,
+    options?: TsRevrangeOptions,
+  ): Result<S, F, { timestamp: number; value: number; values?: number[] }[]>;
+  /**
+   * TS.NRANGE: Returns a range of several time series, joined by timestamp. Complexity: O(N) for N samples in the
+   * range, in steps.
+   */
+  tsNrange(
+    key: List<Value>,
+    fromTimestamp: Value,
+    toTimestamp: Value,
+    options?: TsNrangeOptions,
+  ): Result<S, F, { timestamp: number; values: number[] }[]>;
+  /**
+   * TS.NREVRANGE: Returns a range of several time series, joined by timestamp, newest first. Complexity: O(N) for N
+   * samples in the range, in steps.
+   */
+  tsNrevrange(
+    key: List<Value>,
+    fromTimestamp: Value,
+    toTimestamp: Value,
+    options?: TsNrevrangeOptions,
+  ): Result<S, F, { timestamp: number; values: number[] }[]>;
+  /**
+   * TS.MRANGE: Returns a range of each time series that matches a filter. Complexity: O(N) for the N series with the
+   * rarest label of the filter, and their samples, in steps.
+   */
+  tsMrange(
+    fromTimestamp: Value,
+    toTimestamp: Value,
+    matcher: List<Value>,
+    options?: TsMrangeOptions,
+  ): Result<
+    S,
+    F,
+    {
+      key: S;
+      labels: Record<string, S | null>;
+      samples: { timestamp: number; value: number; values?: number[] }[];
+      sources?: S[];
+    }[]
+  >;
+  /**
+   * TS.MREVRANGE: Returns a range of each time series that matches a filter, newest first. Complexity: O(N) for the N
+   * series with the rarest label of the filter, and their samples, in steps.
+   */
+  tsMrevrange(
+    fromTimestamp: Value,
+    toTimestamp: Value,
+    matcher: List<Value>,
+    options?: TsMrevrangeOptions,
+  ): Result<
+    S,
+    F,
+    {
+      key: S;
+      labels: Record<string, S | null>;
+      samples: { timestamp: number; value: number; values?: number[] }[];
+      sources?: S[];
+    }[]
+  >;
+  /**
+   * TS.MGET: Returns the newest sample of each time series that matches a filter. Complexity: O(N) for the N series
+   * with the rarest label of the filter, and their samples, in steps.
+   */
+  tsMget(
+    matcher: List<Value>,
+    options?: TsMgetOptions,
+  ): Result<S, F, { key: S; labels: Record<string, S | null>; sample: { timestamp: number; value: number } | null }[]>;
+  /**
+   * TS.QUERYINDEX: Returns the keys of the time series that match a filter. Complexity: O(N) for the N series with the
+   * rarest label of the filter, and their samples, in steps.
+   */
+  tsQueryindex(...matcher: Value[]): Result<S, F, S[]>;
+  /**
+   * TS.QUERYINDEX: Returns the keys of the time series that match a filter. Complexity: O(N) for the N series with the
+   * rarest label of the filter, and their samples, in steps.
+   */
+  tsQueryindex(matcher: List<Value>): Result<S, F, S[]>;
+  /**
+   * TS.QUERYLABELS: Returns the names of the labels of time series, or the values of one label. Complexity: O(N) for
+   * the N series with the rarest label of the filter, and their samples, in steps.
+   */
+  tsQuerylabels(options?: TsQuerylabelsOptions): Result<S, F, S[]>;
 }
 
 export interface BlockingCommands<S, F extends Form> {

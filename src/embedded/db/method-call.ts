@@ -28,7 +28,7 @@ const NO_OP_IF_EMPTY = new Set(
     'del unlink exists touch mget mset msetnx msetex sadd srem smismember sunion zadd zrem zmscore zunion geoadd',
     'hset hmset hsetex hdel hmget hgetdel hgetex hpersist hexpire hpexpire hexpireat hpexpireat',
     'httl hpttl hexpiretime hpexpiretime xdel xdelex xack xackdel xnack xclaim pfcount script|exists',
-    'json.mget json.mset bf.madd bf.mexists',
+    'ts.madd json.mget json.mset bf.madd bf.mexists',
   ].flatMap((names) => names.split(' ')),
 );
 /**

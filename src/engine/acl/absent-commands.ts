@@ -6,14 +6,14 @@
 import type { CommandCatalog } from './command-catalog.ts';
 
 const ABSENT: ReadonlySet<string> = new Set([
-  ...'@array @cms @cuckoo @tdigest @timeseries @topk'.split(' '),
+  ...'@array @cms @cuckoo @tdigest @topk'.split(' '),
   ...'arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen'.split(' '),
   ...'armget armset arnext arop arring arscan arseek arset'.split(' '),
   'client|import-source',
   'cluster|migration',
 ]);
 
-const absentCommands: RegExp[] = [/^(ts|timeseries)\.\w+$/];
+const absentCommands: RegExp[] = [];
 
 /** Registers more unimplemented commands for this thread, as patterns that match their lower-case names. */
 export function addAbsentCommands(names: readonly RegExp[]): void {

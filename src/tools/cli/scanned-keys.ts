@@ -35,6 +35,7 @@ const MEASURES: Readonly<Record<string, readonly [command: string, unit: string]
   'ReJSON-RL': ['MEMORY USAGE', 'bytes'],
   'MBbloom--': ['BF.CARD', 'items'],
   trietype0: ['FT.SUGLEN', 'suggestions'],
+  'TSDB-TYPE': ['MEMORY USAGE', 'bytes'],
   vectorset: ['VCARD', 'elements'],
 };
 

@@ -24,6 +24,10 @@ const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
   geo: (key) => [['GEOADD', key, 1, 1, 'a', ...numbers(ELEMENTS).flatMap((i) => [i / ELEMENTS, 0, i])]],
   hyperloglog: (key) => [['PFADD', key, ...numbers(ELEMENTS)]],
   bf: (key) => [['BF.INSERT', key, 'CAPACITY', 100, 'EXPANSION', 1, 'ITEMS', ...numbers(ELEMENTS / 2)]],
+  timeseries: (key) => [
+    ['TS.CREATE', key, 'DUPLICATE_POLICY', 'LAST', 'LABELS', 'a', 'a'],
+    ['TS.MADD', ...numbers(ELEMENTS).flatMap((i) => [key, i, i % 2])],
+  ],
   suggestion: (key) => [
     ['FT.SUGADD', key, 'a', 1, 'PAYLOAD', 'a'.repeat(2 ** 20)],
     ...numbers(ELEMENTS / 4).map((i) => ['FT.SUGADD', key, `a${i}`, i]),

@@ -157,6 +157,16 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await waitUntil('eleven keys', async () => (await rows.count()) === 11);
   });
 
+  test('draws a short time series sample by sample, and a long one by buckets', async () => {
+    await client.must('TS.ADD', 'heat', 0, 20, 'LABELS', 'room', 'hall');
+    const page = await openKey('heat');
+    await details(page).getByRole('img', { name: 'A chart of 1 points' }).locator('canvas').waitFor();
+    await details(page).getByText('hall').waitFor();
+    await client.must('TS.MADD', ...Array.from({ length: 4999 }, (_, i) => ['heat', i + 1, i % 7]).flat());
+    await details(page).getByRole('button', { name: 'Reload' }).click();
+    await details(page).getByRole('img', { name: 'A chart of 500 points' }).locator('canvas').waitFor();
+  });
+
   test('looks for an item in a Bloom filter, and adds it', async () => {
     await client.must('BF.ADD', 'seen', 'other');
     const page = await openKey('seen');

@@ -42,6 +42,22 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
     add: (key, n) => ['FT.SUGADD', key, `Text ${n}`, n % 7, ...(n % 2 ? ['PAYLOAD', `payload ${n}`] : [])],
     show: (key) => ['FT.SUGGET', key, 'text', 'MAX', 2000, 'WITHSCORES', 'WITHPAYLOADS'],
   },
+  'TSDB-TYPE': {
+    add: (key, n) => [
+      'TS.ADD',
+      key,
+      (n * 7919) % 100_003,
+      n / 7,
+      'CHUNK_SIZE',
+      128,
+      'ON_DUPLICATE',
+      'SUM',
+      'LABELS',
+      'a',
+      'b',
+    ],
+    show: (key) => ['TS.RANGE', key, '-', '+'],
+  },
   vectorset: {
     add: (key, n) => [
       'VADD',

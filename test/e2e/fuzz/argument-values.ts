@@ -86,6 +86,17 @@ const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   // A temporary index would be dropped at a moment that no record of the fuzzer explains.
   [/^ft\.create seconds$/, only('0', '100000')],
   [/^ft\.\S+ query$/, { ...TEXTS, ordinary: words('* * a -a "a,b" a* @a:{a|1} @a:[1,+inf] @b:x %a% ismissing(@a)') }],
+  [/^ts\.\S+ size$/, { ordinary: words('48 128 4096'), extreme: [...EXTREME_INTEGERS, '1048576'] }],
+  [/^ts\.\S+ (from-)?timestamp$/, { ordinary: words('0 1 2 5 12 13 50 200 -'), extreme: [...EXTREME_INTEGERS, '*'] }],
+  [/^ts\.\S+ to-timestamp$/, { ordinary: words('2 12 100 + +'), extreme: EXTREME_INTEGERS }],
+  [/^ts\.\S+ (bucket-duration|retention-period)$/, { ordinary: words('1 3 10 100'), extreme: EXTREME_INTEGERS }],
+  [/^ts\.\S+ alignment$/, { ordinary: words('0 1 7'), extreme: [...EXTREME_INTEGERS, '-', '+'] }],
+  [/^ts\.\S+ aggregators$/, only('avg', 'twa', 'last', 'std.s', 'countnan', 'min,twa,countall')],
+  [/^ts\.\S+ reducer$/, only('sum', 'count', 'var.p')],
+  [
+    /^ts\.\S+ matcher$/,
+    { ordinary: words('a=a a=a a=b a=(a,b,1) b= b!= a!=b'), extreme: [...TEXTS.extreme, 'a=(', '='] },
+  ],
   [/^json\.\S+ path$/, JSON_PATHS],
   [/^json\.(?!num)\S+ value$/, JSON_VALUES],
   [

@@ -14,7 +14,10 @@ export const ODD_KEYS = ['', '{a}:history:plain:string{a}', '{a}:history:cache:l
 const MANY = Array.from({ length: 140 }, (_, i) => String(i));
 const ENTRIES = ['XADD 1-1 a 1', 'XADD 2-0 b 2', 'XADD 3-5 a 3', 'XADD 4-0 a 4'];
 
-/** The variants of each type. A line is a command without its key; `_` marks a key that is not the first argument. */
+/**
+ * The variants of each type. A line is a command without its key; `_` marks a key that is not the first argument, and
+ * `*` a second key.
+ */
 const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
   string: [['SET 12'], ['SET a'], ['SET 1.5 PX 100000'], ['SET 9223372036854775806']],
   list: [['RPUSH 2 1 12'], ['RPUSH a b c a'], [`RPUSH ${MANY.join(' ')}`]],
@@ -41,6 +44,19 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
     ['VADD REDUCE 1 VALUES 2 1 2 a NOQUANT', 'VADD REDUCE 1 VALUES 2 1 -3 b NOQUANT'],
     ['VADD VALUES 2 1 -2 a BIN'],
   ],
+  timeseries: [
+    ['TS.ADD 1 1 DUPLICATE_POLICY LAST LABELS a a b 1', 'TS.ADD 5 2.5', 'TS.ADD 12 nan'],
+    ['TS.CREATE ENCODING UNCOMPRESSED CHUNK_SIZE 48 LABELS a b', `TS.MADD ${MANY.map((n) => `_ ${n} ${n}`).join(' ')}`],
+    ['TS.CREATE RETENTION 100 DUPLICATE_POLICY SUM'],
+    // The destination is another sample key, which usually is in another shard.
+    [
+      'TS.ADD 1 1 DUPLICATE_POLICY MAX',
+      'DEL *',
+      'TS.CREATE * LABELS a a',
+      'TS.CREATERULE _ * AGGREGATION twa 3',
+      'TS.ADD 2 7',
+    ],
+  ],
   suggestion: [
     ['FT.SUGADD a 1', 'FT.SUGADD B 2.5 PAYLOAD x', 'FT.SUGADD b inf'],
     MANY.map((n) => `FT.SUGADD ${n} ${n}`),
@@ -61,7 +77,13 @@ export function samplesOf(type: string, key: string): Words[][] {
   return SAMPLES[type].map((lines) => [['DEL', key], ...lines.map((line) => withKey(line.split(' '), key))]);
 }
 
+/** Returns the key with the other hash tag. */
+function partnerOf(key: string): string {
+  return key.includes(TAGS[0]) ? key.replace(TAGS[0], TAGS[1]) : key.replace(TAGS[1], '') + TAGS[0];
+}
+
 function withKey(words: Words, key: string): Words {
+  if (words.includes('*')) return words.map((word) => (word === '_' ? key : word === '*' ? partnerOf(key) : word));
   return words.includes('_') ? words.map((word) => (word === '_' ? key : word)) : words.toSpliced(1, 0, key);
 }
 

@@ -29,9 +29,8 @@ test('a config file may contain Redis modules, their settings and ACL rules; CON
   const [warning] = /Settings without effect.*/.exec(server.log())!;
   for (const part of [
     'loadmodule redisbloom.so (Skein lacks Cuckoo filters',
-    'loadmodule redistimeseries.so (Skein lacks time series)',
     'some arguments of loadmodule redisearch.so',
-    'search-workers, ts-compaction-policy',
+    'search-workers',
   ])
     expect(warning).toContain(part);
   expect(warning).not.toContain('rejson');

@@ -13,6 +13,7 @@ import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
 
 const PAGES = [
   'embedded',
+  'time-series',
   'bloom-filters',
   'vector-sets',
   'library',
@@ -49,6 +50,7 @@ const OUTPUT: Record<string, string> = {
   'search-methods.mjs': "shoe:2 Blue boots\n{ sum: '200' }\n",
   'hybrid.mjs': "[ 'Red running shoes', 'Red scarf', 'Trainers' ]\n<b>Red</b> <b>running</b> shoes\n",
   'suggestions.mjs': "[ 'Berlin', 'Bern' ]\n[ 'Bergen' ]\n",
+  'series.mjs': "[ { timestamp: 0, value: 21 } ] [ 'heat' ]\n",
   'bloom.mjs': 'true false [ true, false ]\n',
   'vector-sets.mjs': "[ 'Alien', 'Arrival' ]\n[ 'Arrival', 'Amelie' ]\n",
   'promises.mjs': 'news hello\n',

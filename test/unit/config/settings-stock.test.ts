@@ -20,6 +20,7 @@ import { JSON_SETTINGS } from '../../../src/features/json/json-settings.ts';
 import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
 import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
 import { SEARCH_SETTINGS } from '../../../src/features/search/search-settings.ts';
+import { TIME_SERIES_SETTINGS } from '../../../src/features/time-series/series-settings.ts';
 import { VECTOR_SETTINGS } from '../../../src/features/vectors/vectors-settings.ts';
 import { globMatch } from '../../../src/storage/keyspace/patterns/glob.ts';
 import { describeWith } from '../../support/describe-with.ts';
@@ -60,6 +61,7 @@ const OWN: string[] = [
   ...CLUSTER_PORTS_SETTINGS,
   ...HTTP_SETTINGS,
   ...VECTOR_SETTINGS,
+  ...TIME_SERIES_SETTINGS,
   ...BLOOM_SETTINGS,
   ...JSON_SETTINGS,
   ...SEARCH_SETTINGS,

@@ -32,8 +32,15 @@ const CATEGORIES: [redis: string, added: string, commands: string][] = [
   ['', 'write fast', 'vsetattr'],
   ['', 'read slow', 'vsim vlinks vismember vrandmember vrange'],
   ['', 'read fast', 'vcard vdim vinfo vemb vgetattr'],
-  // Redis does not have this subcommand.
+  ['timeseries write fast', '', 'ts.create ts.deleterule'],
+  ['timeseries write', 'fast', 'ts.createrule'],
+  ['timeseries write', 'slow', 'ts.add ts.madd ts.incrby ts.decrby ts.del ts.alter'],
+  ['timeseries read fast', '', 'ts.get ts.info'],
+  ['timeseries read', 'slow', 'ts.read ts.range ts.revrange ts.nrange ts.nrevrange'],
+  ['timeseries read', 'slow', 'ts.mget ts.mrange ts.mrevrange ts.queryindex ts.querylabels'],
+  // Redis does not have these commands.
   ['', 'search slow', 'ft.cursor|help'],
+  ['', 'timeseries write slow', 'ts._apply'],
 ];
 
 const ROWS = CATEGORIES.flatMap(([redis, added, commands]) =>
@@ -55,7 +62,7 @@ test('each module command has exactly the categories of the table', () => {
 test('each module command with a key needs the permission for that key', () => {
   const server = new SearchServer();
   server.line('ACL SETUSER u on nopass +@all %R~readable %W~writable ~both');
-  for (const { name, categories } of ROWS.filter(({ name }) => !/^ft\.(?!sug)|\|/.test(name))) {
+  for (const { name, categories } of ROWS.filter(({ name }) => !/^ft\.(?!sug)|\||^ts\.(m|n|query|.*rule)/.test(name))) {
     const [[, arity]] = server.call('COMMAND', 'INFO', name) as [string, number][];
     const rest = Array(Math.abs(arity) - 2).fill('x');
     const allowed = ['other', 'readable', 'writable', 'both'].filter(
@@ -66,6 +73,10 @@ test('each module command with a key needs the permission for that key', () => {
 });
 
 test.each([
+  ['~own:*', 'TS.MADD own:1 1 1 doc:2 1 1'],
+  ['~own:*', 'TS.NRANGE 2 own:1 doc:2 - +'],
+  ['~own:*', 'TS.CREATERULE own:1 doc:2 AGGREGATION sum 1'],
+  ['~own:*', 'TS.DELETERULE doc:2 own:1'],
   ['~* -@dangerous', 'FT.DROPINDEX i DD'],
   ['~* -@dangerous', 'FT.TAGVALS i t'],
   ['~* -@admin', 'FT._LIST'],

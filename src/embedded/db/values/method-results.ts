@@ -21,8 +21,10 @@ import {
   rows,
   rowsWithCursor,
   type Shape,
+  sampleOrNull,
   scannedScores,
   scored,
+  seriesList,
   similar,
   streamEntries,
   streamInfo,
@@ -264,13 +266,40 @@ const VECTOR_RESULTS: [Entry, string][] = [
   ['S[]', 'vrange'],
 ];
 
+const SAMPLE = '{ timestamp: number; value: number }';
+/** With several aggregators, `values` has the result of each. */
+const SAMPLES = '{ timestamp: number; value: number; values?: number[] }[]';
+const SERIES_LABELS = 'key: S; labels: Record<string, S | null>';
+
+const TIME_SERIES_RESULTS: [Entry, string][] = [
+  [OK, 'ts.create ts.alter ts.createrule ts.deleterule'],
+  ['number', 'ts.add ts.incrby ts.decrby ts.del'],
+  ['(number | Error)[]', 'ts.madd'],
+  [[`${SAMPLE} | null`, sampleOrNull], 'ts.get'],
+  [[SAMPLES, each(sampleOrNull)], 'ts.range ts.revrange ts.read'],
+  [
+    ['{ timestamp: number; values: number[] }[]', each(named({ timestamp: exact, values: unchanged }))],
+    'ts.nrange ts.nrevrange',
+  ],
+  [[`{ ${SERIES_LABELS}; sample: ${SAMPLE} | null }[]`, seriesList('sample', sampleOrNull)], 'ts.mget'],
+  [
+    [`{ ${SERIES_LABELS}; samples: ${SAMPLES}; sources?: S[] }[]`, seriesList('samples', each(sampleOrNull))],
+    'ts.mrange ts.mrevrange',
+  ],
+  ['S[]', 'ts.queryindex ts.querylabels'],
+  [
+    '{ totalSamples: number; firstTimestamp: number; lastTimestamp: number; labels: Record<string, S>; [name: string]: Reply<S> }',
+    'ts.info',
+  ],
+];
+
 let byName: ReadonlyMap<string, readonly MethodResult[]> | null = null;
 
 /** Returns the results of all methods by the full names of their commands. Each list ends with `otherwise`. */
 export function methodResults(): ReadonlyMap<string, readonly MethodResult[]> {
   const core = [PLAIN_RESULTS, COLLECTION_RESULTS, STREAM_RESULTS];
   return (byName ??= new Map(
-    [...core, JSON_RESULTS, SEARCH_RESULTS, BLOOM_RESULTS, VECTOR_RESULTS]
+    [...core, TIME_SERIES_RESULTS, JSON_RESULTS, SEARCH_RESULTS, BLOOM_RESULTS, VECTOR_RESULTS]
       .flat()
       .flatMap(([entry, names]) => names.split(' ').map((name) => [name, listOf(entry)] as const)),
   ));

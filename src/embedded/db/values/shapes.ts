@@ -135,6 +135,23 @@ interface Rows {
   results: { extra_attributes?: Fields; values: [] }[];
 }
 
+/** Converts a sample of a time series, or a bucket with the results of one or more aggregators. */
+export function sampleOrNull([timestamp, ...values]: unknown[]): unknown {
+  if (timestamp === undefined) return null;
+  return values.length === 1 ? { timestamp, value: values[0] } : { timestamp, value: values[0], values };
+}
+
+/** Returns a Shape that converts the map reply of TS.MGET or TS.MRANGE into an array. `shape` converts the samples. */
+export function seriesList(name: string, shape: Shape): Shape {
+  return (reply: Fields, wantsBuffers) =>
+    (entriesOf(reply, wantsBuffers) as [unknown, Fields[]][]).map(([key, parts]) => ({
+      key,
+      labels: parts[0],
+      [name]: shape(parts.at(-1) as never, wantsBuffers),
+      ...(parts.length === 4 && { sources: parts[2].sources }),
+    }));
+}
+
 /** The result of FT.SEARCH. */
 export function hits({ total_results, results }: Rows): unknown {
   const documents = results.map(({ extra_attributes = {}, values: _, ...hit }) => ({

@@ -20,7 +20,6 @@ function quotable(args: Args, index: number, maxBytes: number): string {
  */
 export type MissingCommands = readonly [names: RegExp, reason: string];
 const missingCommands: MissingCommands[] = [
-  [/^ts\./, 'Skein has no time series. Use a sorted set or a stream to store values by timestamp'],
   [
     /^ar(count|del|delrange|m?[gs]et|getrange|grep|info|insert|lastitems|len|next|op|ring|scan|seek)$/,
     'Skein has no arrays',

@@ -10,6 +10,7 @@ import { LARGE_HASHES, LARGE_LISTS, LARGE_SETS } from './large-lists.ts';
 import { LARGE_GEO, LARGE_SORTED_SETS, LARGE_STREAMS } from './large-sorted-sets.ts';
 import { LARGE_HYPER_LOG_LOGS, LARGE_STRINGS, MANY_KEYS } from './large-strings.ts';
 import { LARGE_SUGGESTIONS } from './large-suggestions.ts';
+import { LARGE_TIME_SERIES, MANY_TIME_SERIES } from './large-time-series.ts';
 import { LARGE_VECTOR_SETS } from './large-vector-sets.ts';
 
 const channel = (i: number) => `channel:${i}`;
@@ -95,6 +96,8 @@ export const LARGE_GROUPS: readonly LargeGroup[] = [
   LARGE_STRINGS,
   LARGE_HYPER_LOG_LOGS,
   LARGE_JSON,
+  LARGE_TIME_SERIES,
+  MANY_TIME_SERIES,
   LARGE_BLOOM,
   LARGE_SUGGESTIONS,
   LARGE_VECTOR_SETS,

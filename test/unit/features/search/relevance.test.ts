@@ -185,7 +185,7 @@ describe('settings', () => {
     ['FT.CONFIG SET DEFAULT_DIALECT 0', /between 1 and 2/],
     ['FT.CONFIG SET ON_TIMEOUT RETURN', /no partial search results/],
     ['FT.CONFIG SET NOGC true', /Invalid option/],
-    ['TS.ADD a 1 1', /unknown command 'TS.ADD': Skein has no time series/],
+
     ['ARMSET a 1 1', /unknown command 'ARMSET': Skein has no arrays/],
     ['CMS.INFO a', /unknown command 'CMS.INFO': .*no Cuckoo filters, Count-min/],
   ])('%s is refused', (line, error) => expect(new SearchServer().line(line)).toMatch(error));

@@ -12,6 +12,7 @@ import { ElementTable } from './element-table.tsx';
 import { JsonDocument } from './json-document.tsx';
 import type { ShownKey } from './shown-key.ts';
 import { StringValue } from './string-value.tsx';
+import { TimeSeries } from './time-series.tsx';
 import { VALUE_KINDS } from './value-kinds.ts';
 
 interface KeyFacts {
@@ -75,6 +76,7 @@ export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
           {facts.type === 'string' ? <StringValue {...shown} /> : null}
           {facts.type === 'ReJSON-RL' ? <JsonDocument {...shown} /> : null}
           {facts.type === 'MBbloom--' ? <BloomFilter {...shown} /> : null}
+          {facts.type === 'TSDB-TYPE' ? <TimeSeries {...shown} /> : null}
           {facts.type === 'stream' ? <ConsumerGroups {...shown} /> : null}
           {facts.type in VALUE_KINDS ? <ElementTable {...shown} kind={VALUE_KINDS[facts.type]} /> : null}
         </>
