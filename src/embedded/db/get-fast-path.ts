@@ -1,5 +1,5 @@
 /**
- * The fast path of `db.get`, the only execution path that runs no handler (ARCHITECTURE.md). It decodes a short
+ * The fast path of `db.get`, the only execution path that runs no handler (see src/engine/dispatch). It decodes a short
  * string straight from the shard's memory, so no reply is written and parsed.
  *
  * Invariant: a GET that could be refused, have to wait, be timed, or be reported to a client goes to the dispatcher.
