@@ -18,6 +18,7 @@ export const LEFT_OUT: Readonly<Record<string, string>> = {
   'debug|populate': 'The table does not describe its arguments. Its records are SETs.',
   trimslots: 'Only a master can send it. Its records are DELs.',
   'cluster|flushslot': 'It needs a cluster. Its records are DELs.',
+  'ts._apply': 'It occurs only in records, which the compaction rules of the samples write.',
 };
 
 const mayWrite = ({ spec }: Command): boolean => spec.flags.includes('write') || spec.flags.includes('may_replicate');

@@ -73,8 +73,8 @@ export function typeOfGroup(group: string): string | undefined {
 }
 
 /** Returns, for each variant of `type`, the commands that replace `key` with it. */
-export function samplesOf(type: string, key: string): Words[][] {
-  return SAMPLES[type].map((lines) => [['DEL', key], ...lines.map((line) => withKey(line.split(' '), key))]);
+export function samplesOf(type: string, key: string, partner = partnerOf(key)): Words[][] {
+  return SAMPLES[type].map((lines) => [['DEL', key], ...lines.map((line) => withKeys(line.split(' '), key, partner))]);
 }
 
 /** Returns the key with the other hash tag. */
@@ -82,8 +82,8 @@ function partnerOf(key: string): string {
   return key.includes(TAGS[0]) ? key.replace(TAGS[0], TAGS[1]) : key.replace(TAGS[1], '') + TAGS[0];
 }
 
-function withKey(words: Words, key: string): Words {
-  if (words.includes('*')) return words.map((word) => (word === '_' ? key : word === '*' ? partnerOf(key) : word));
+function withKeys(words: Words, key: string, partner: string): Words {
+  if (words.includes('*')) return words.map((word) => (word === '_' ? key : word === '*' ? partner : word));
   return words.includes('_') ? words.map((word) => (word === '_' ? key : word)) : words.toSpliced(1, 0, key);
 }
 
@@ -97,7 +97,7 @@ export interface Payloads {
 /** Collects a DUMP payload of each sample. `call` runs one command on the server. */
 export async function collectPayloads(call: (words: Words) => Reply | Promise<Reply>): Promise<Payloads> {
   const values: string[] = [];
-  for (const commands of TYPES.flatMap((type) => samplesOf(type, 'sample'))) {
+  for (const commands of TYPES.flatMap((type) => samplesOf(type, 'sample', '{sample}'))) {
     await Promise.all(commands.map(call));
     values.push(String(await call(['DUMP', 'sample'])));
   }
