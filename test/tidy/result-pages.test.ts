@@ -1,5 +1,5 @@
 /**
- * Checks that published benchmark results state how they were measured. bench/support/result-page.ts writes the pages.
+ * Checks that published benchmark results state how they were measured. bench/support/result-page.ts writes them.
  */
 import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
@@ -12,25 +12,25 @@ const PEERS = ['Redis 8.8', 'Valkey 9.1'];
 
 const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
 const find = (pattern: string): string[] => projectFiles(PROJECT_DIRECTORY, pattern).sort();
-const PAGES = find('bench/results/*.md');
+const PAGE = read('bench/results/README.md');
+const SECTIONS = Array.from(PAGE.matchAll(/<!-- measured: (.*?) -->(.*?)<!-- end -->/gs), ([, name, text]) => ({ name, text }));
 
-test('each result page, and each guide with measured tables, names its commit, date, Node.js and cores', () => {
-  const guides = find('docs/guide/*.md').filter((guide) => read(guide).includes('<!-- measured: '));
-  expect(guides).toContain('docs/guide/tuning.md');
-  expect([...PAGES, ...guides].filter((path) => !CONDITIONS.test(read(path)))).toEqual([]);
+test('each result, and each guide with measured tables, names its commit, date, Node.js and cores', () => {
+  const guides = find('docs/guide/*.md').map((name) => ({ name, text: read(name) }));
+  const measured = [...SECTIONS, ...guides.filter(({ text }) => text.includes('<!-- measured: '))];
+  expect(measured.map(({ name }) => name)).toEqual(expect.arrayContaining(['cores', 'docs/guide/tuning.md']));
+  expect(measured.filter(({ text }) => !CONDITIONS.test(text)).map(({ name }) => name)).toEqual([]);
 });
 
-test('each result page compares Skein with both Redis and Valkey in its tables', () => {
-  // Redis and Valkey have no latches to count, no interactive transactions, and no INFO load to diagnose.
-  const withoutPeers = ['counts.md', 'incidents.md', 'transactions.md'];
-  const lacking = PAGES.filter((page) => !withoutPeers.includes(basename(page))).flatMap((page) => {
-    const tables = read(page).match(/^\|.*/gm) ?? [];
-    return PEERS.filter((peer) => !tables.some((line) => line.includes(peer))).map((peer) => `${page}: ${peer}`);
+test('each result compares Skein with both Redis and Valkey in its tables', () => {
+  // Redis and Valkey have no interactive transactions.
+  const lacking = SECTIONS.filter(({ name }) => name !== 'transactions').flatMap(({ name, text }) => {
+    const tables = text.match(/^\|.*/gm) ?? [];
+    return PEERS.filter((peer) => !tables.some((line) => line.includes(peer))).map((peer) => `${name}: ${peer}`);
   });
   expect(lacking).toEqual([]);
 });
 
-test('each chart is shown by a result page, which names its commit', () => {
-  const isShown = (chart: string): boolean => PAGES.some((page) => read(page).includes(`](${basename(chart)})`));
-  expect(find('bench/results/*.svg').filter((chart) => !isShown(chart))).toEqual([]);
+test('each chart is shown by a result, which names its commit', () => {
+  expect(find('bench/results/*.svg').filter((chart) => !PAGE.includes(`](${basename(chart)})`))).toEqual([]);
 });
