@@ -1,6 +1,5 @@
 /** The files that `npm run generate` writes. test/tidy checks that the committed versions are up to date. */
 import { commandTypes } from './command-types.ts';
-import { dbReference } from './db-reference.ts';
 import { settingsDocument } from './settings-doc.ts';
 import { settingsTypes } from './settings-types.ts';
 
@@ -9,5 +8,4 @@ export const GENERATED_FILES: Readonly<Record<string, () => string>> = {
   'skein.conf': settingsDocument,
   'src/embedded/server-settings.ts': settingsTypes,
   'src/embedded/db/db-commands.ts': commandTypes,
-  'docs/reference/db.md': dbReference,
 };

@@ -1,4 +1,4 @@
-/** Generates the command and settings references as Markdown, from the tables that the server itself uses. */
+/** Generates the references as Markdown, from the tables that the server itself uses. */
 
 import { marksOf } from '../../build/generate/settings-doc.ts';
 import type { Setting } from '../../src/config/setting.ts';
@@ -6,47 +6,12 @@ import { SETTING_THEMES } from '../../src/config/settings-table.ts';
 import { fromByteString } from '../../src/config/settings-words.ts';
 import { CATEGORIES } from '../../src/engine/acl/categories.ts';
 import type { Command } from '../../src/engine/api/command.ts';
-import type { CommandDocArgument, CommandGroup } from '../../src/engine/api/spec/spec.ts';
+import type { CommandDocArgument } from '../../src/engine/api/spec/spec.ts';
 import { COMMANDS } from '../../src/features/list.ts';
 import { type Argument, syntaxOf } from '../../src/tools/cli/command-syntax.ts';
+import { dbReference } from './db-reference.ts';
 import { anchorOf } from './links.ts';
-
-/**
- * The section title of each command group. A title must not equal a command name, because their anchors would collide.
- */
-export const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
-  string: 'Strings',
-  hash: 'Hashes',
-  list: 'Lists',
-  set: 'Sets',
-  'sorted-set': 'Sorted sets',
-  stream: 'Streams',
-  bitmap: 'Bitmaps',
-  hyperloglog: 'HyperLogLogs',
-  geo: 'Places',
-  json: 'JSON documents',
-  search: 'Search',
-  suggestion: 'Suggestions',
-  timeseries: 'Time series',
-  bf: 'Bloom filters',
-  'vector-set': 'Vector sets',
-  generic: 'Keys of any type',
-  transactions: 'Transactions',
-  scripting: 'Scripts and functions',
-  pubsub: 'Publish and subscribe',
-  connection: 'Connections',
-  server: 'The server',
-  cluster: 'Clusters',
-};
-
-/**
- * Escapes characters that Markdown would interpret, such as the asterisk in `O(N*M)`. Code spans are left unchanged.
- */
-export function escaped(text: string): string {
-  return text.replace(/`[^`]*`|[\\*_[\]<>~&{}]/g, (found) => (found.length === 1 ? `\\${found}` : found));
-}
-
-export const nameOf = (command: Command): string => command.fullName.replace('|', ' ').toUpperCase();
+import { escaped, GROUP_TITLES, nameOf } from './reference-text.ts';
 
 function argumentOf(argument: CommandDocArgument): Argument {
   return {
@@ -111,4 +76,5 @@ function settingReference(): string {
 export const REFERENCES: Readonly<Record<string, () => string>> = {
   commands: commandReference,
   settings: settingReference,
+  db: dbReference,
 };

@@ -2,7 +2,7 @@
  * Tests the project's own code for the documentation site: the reference generators and the link checker. `npm run
  * docs` builds the site itself.
  */
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
@@ -30,11 +30,8 @@ test.each(Object.keys(REFERENCES))('each entry of the reference of %s has an anc
   expect(anchors.filter((anchor, at) => anchors.indexOf(anchor) !== at)).toEqual([]);
 });
 
-test('the reference of db has signatures and unique anchors', () => {
-  const text = readFileSync(new URL('../../docs/reference/db.md', import.meta.url), 'utf8');
-  expect(text).toContain('\nincr(key: Value): number\n');
-  const anchors = headings(text).map(anchorOf);
-  expect(anchors.filter((anchor, at) => anchors.indexOf(anchor) !== at)).toEqual([]);
+test('the reference of db has signatures', () => {
+  expect(REFERENCES['db']()).toContain('\nincr(key: Value): number\n');
 });
 
 test('links to missing pages, anchors and images are reported as dead', () => {

@@ -1,18 +1,11 @@
-/** Generates db.md, the reference of `server.db`. The page is committed so that the package can include it. */
+/** Generates the reference of `server.db`, which the site inserts into docs/reference/db.md. */
 import { readFileSync } from 'node:fs';
-import { anchorOf } from '../../docs/.vitepress/links.ts';
-import { escaped, GROUP_TITLES, nameOf } from '../../docs/.vitepress/references.ts';
 import type { Signature } from '../../src/embedded/db/signature.ts';
 import { allSignatures } from '../../src/embedded/db/typed-methods.ts';
 import { runsInTransaction } from '../../src/engine/api/session/open-transaction.ts';
-import { alwaysBlocks, optionsType, overloadsOf } from './command-types.ts';
-
-const INTRODUCTION = `# Methods of db
-
-This page lists all methods of \`server.db\` and is generated from the server's command table. For an introduction, see [Redis as a library](../guide/library.md).
-
-The type \`S\` is \`string\`, or \`Buffer\` for the methods of \`db.buffers\`. \`db.async\` provides the same methods returning promises, and \`db.multi()\` queues them for a transaction.
-See also [the other members](#the-database-object) and [the types](#types-of-values).`;
+import { alwaysBlocks, optionsType, overloadsOf } from '../../build/generate/command-types.ts';
+import { anchorOf } from './links.ts';
+import { escaped, GROUP_TITLES, nameOf } from './reference-text.ts';
 
 const code = (lines: readonly string[]): string => ['```ts', ...lines, '```'].join('\n');
 
@@ -48,7 +41,7 @@ function declarations(file: string, first: string): string {
   ]);
 }
 
-/** Returns the whole text of docs/reference/db.md. */
+/** Returns the reference as Markdown. */
 export function dbReference(): string {
   const all = allSignatures().toSorted((a, b) => (a.name < b.name ? -1 : 1));
   const sections = Object.entries(GROUP_TITLES).flatMap(([group, title]) => {
@@ -58,5 +51,5 @@ export function dbReference(): string {
   });
   const database = ['## The database object', declarations('db-api.ts', 'The data of a server')];
   const types = ['## Types of values', declarations('values/value-types.ts', 'A key, a value')];
-  return `${[INTRODUCTION, ...sections, ...database, ...types].join('\n\n')}\n`;
+  return [...sections, ...database, ...types].join('\n\n');
 }
