@@ -11,6 +11,7 @@ import type { SettingName } from '../../config/settings-table.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { CORE_HEALTH, type HealthCheck } from '../stats/health.ts';
 import { CORE_SECTIONS, type InfoSection, type InfoWriter } from '../stats/info.ts';
+import type { FieldDescriptions } from '../stats/info-fields.ts';
 import type { RedisModule } from '../stats/modules.ts';
 import type { CommandSpec, SessionHandler } from './command-spec.ts';
 import type { AddedHelp } from './help-reply.ts';
@@ -55,6 +56,8 @@ export interface FeatureDeclarations extends SettingsRules {
 /** An INFO section that is inserted after the section named `after`. */
 export interface FeatureSection extends InfoSection {
   readonly after: string;
+  /** Describes the fields that Redis lacks. */
+  readonly descriptions?: FieldDescriptions;
 }
 
 /** Returns `specs` with the commands, subcommands and replacements of the features. */

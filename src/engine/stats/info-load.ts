@@ -1,4 +1,4 @@
-/** INFO load: the counters that src/diagnosis needs beyond the other sections. docs/guide/tuning.md lists them. */
+/** INFO load: the counters that src/diagnosis needs beyond the other sections. */
 
 import type { InfoFields } from './info-fields.ts';
 import type { InfoCommand, InfoSource } from './info-source.ts';

@@ -337,7 +337,7 @@ function highest(source: InfoSource, counter: CounterName): number {
   return Math.round(Math.max(...source.counters.perThread(counter)));
 }
 
-/** Adds the latch statistics. docs/guide/tuning.md explains the fields. */
+/** Adds the statistics of latches and batches. */
 function latches({ counters }: InfoSource, fields: InfoFields): void {
   const [holds, commands] = [counters.sum('latchHolds'), counters.sum('latchCommands')];
   fields.add('latch_holds', holds);

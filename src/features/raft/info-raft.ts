@@ -1,6 +1,6 @@
 /** INFO raft, and INFO replication of a member. */
 
-import type { InfoFields } from '../../engine/stats/info-fields.ts';
+import type { FieldDescriptions, InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
 import { historyFields, replicaLine } from '../replication/info-stream.ts';
 import { NOBODY } from './core/raft-types.ts';
@@ -19,6 +19,42 @@ import {
 import { PROTOCOL_VERSION } from './protocol-version.ts';
 import { MODE, type SharedRaftState, type SharedRegionState, STATUS } from './raft-memory.ts';
 import { followerReportsMaster } from './raft-settings.ts';
+
+/** Describes the fields that Redis lacks. */
+export const RAFT_FIELDS: FieldDescriptions = {
+  raft_enabled: '1 on a member. The other fields exist only then.',
+  raft_group_id: 'The ID of the group.',
+  raft_node_id: 'The ID of this member.',
+  raft_node_version: 'The version of the protocol between members.',
+  raft_users_revision: "The revision of the group's users that this member has reached.",
+  raft_election_timeout_ms: 'The effective value of `raft-election-timeout`.',
+  raft_role: '`leader`, `follower`, `candidate` or `learner`. A learner does not yet vote in all regions.',
+  raft_state: '`leading`, `following`, `paused` (for a transfer or split), `deposed`, `loading` or `repairing`.',
+  raft_term: 'The sum of the terms of all regions. It increases with each election.',
+  raft_leader_id: 'The ID of the leader, or 0 while any region has none.',
+  raft_voters: 'The members that vote in all regions.',
+  raft_learners: 'The other members.',
+  raft_last_index: 'The last log entry. This and the following indexes refer to region 0.',
+  raft_stored_index: "The last log entry on this member's disk.",
+  raft_commit_index: 'The last committed log entry.',
+  raft_applied_index: 'The last log entry that was applied to the data.',
+  raft_snapshot_index: 'The last log entry that the snapshot covers.',
+  raft_data_age_ms: 'All writes that were committed longer ago have been applied. -1 if that is unknown.',
+  raft_lease_ms: "The remaining time of the leader's lease in region 0.",
+  raft_disk: '`ok`, `full`, `hanging` or `failed`.',
+  raft_failed_index: 'The log entry that could not be applied, or 0.',
+  raft_relayed_commands: 'Commands that were forwarded to a leader.',
+  raft_resent_requests: 'Requests that had no effect at one leader and were sent again.',
+  raft_recovered_replies: 'Replies that a lost leader did not deliver, and that the log has supplied or confirmed.',
+  raft_unknown_outcomes: 'Requests whose outcome could not be learned after their leader was lost.',
+  raft_repairs: 'The log entries that could not be applied since startup. It should stay 0.',
+  raft_repair_reason: 'The error of the log entry that could not be applied.',
+  raft_stale_disks: 'Members that this member, as leader, has found with an old copy of their disk.',
+  raft_regions: 'The number of regions.',
+  'raft_region<n>': 'The shards of a region, and its own role, state, term, indexes and so on.',
+  'raft_lag<n>': 'On the leader of a region: the ID of each follower, and how many log entries it is behind.',
+  'raft_member<id>': 'The address of a member, and whether it votes and is reachable.',
+};
 
 const MODE_NAMES = Object.keys(MODE);
 /** The states in which a region's data is unavailable, most severe first. */

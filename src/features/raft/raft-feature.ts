@@ -9,7 +9,7 @@ import { memberRole } from './commands/group-admin.ts';
 import { waitingForCopies } from './commands/quorum-wait.ts';
 import { SENTINEL_COMMANDS } from './commands/sentinel-commands.ts';
 import type { UserLines } from './core/raft-types.ts';
-import { memberReplication, raftSection } from './info-raft.ts';
+import { memberReplication, RAFT_FIELDS, raftSection } from './info-raft.ts';
 import { refuseMemberData } from './node/raft-directory.ts';
 import { RAFT_HEALTH } from './raft-health.ts';
 import type { RaftMemory, SharedRaftState } from './raft-memory.ts';
@@ -67,6 +67,7 @@ export const RAFT: Feature = {
       name: 'raft',
       title: 'Raft',
       write: raftSection,
+      descriptions: RAFT_FIELDS,
       isDefault: true,
       appliesTo: ({ features }) => features.raft !== undefined,
       after: 'health',

@@ -1,9 +1,19 @@
 /** INFO replication. */
 
-import type { InfoFields } from '../../engine/stats/info-fields.ts';
+import type { FieldDescriptions, InfoFields } from '../../engine/stats/info-fields.ts';
 import type { InfoSource } from '../../engine/stats/info-source.ts';
 import { replicaFields } from './info-replica.ts';
 import { historyFields, replicaLine } from './info-stream.ts';
+
+/** Describes the fields that Redis lacks. */
+export const REPLICATION_FIELDS: FieldDescriptions = {
+  master_apply_error: 'Why the replica has stopped applying the writes of its master. Absent otherwise.',
+  connected_archivers: 'The number of connected archivers.',
+  'archiver<n>': 'The address, state, offset and lag of an archiver.',
+  repl_dialect: 'The dialect of the replication stream.',
+  repl_lag_holds_writes:
+    '1 while writes wait for `repl-lag-limit`, if it is set. Exported as `skein_repl_lag_holds_writes`.',
+};
 
 /** The names of the states, indexed by FAILOVER. */
 const FAILOVER_NAMES = ['no-failover', 'waiting-for-sync', 'failover-in-progress'];

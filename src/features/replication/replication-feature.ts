@@ -6,7 +6,7 @@
 import type { Feature } from '../../server/main/feature.ts';
 import { FEED_COMMANDS } from './feed/feed-commands.ts';
 import type { FeedReaders } from './feed/feed-readers.ts';
-import { replication } from './info-replication.ts';
+import { REPLICATION_FIELDS, replication } from './info-replication.ts';
 import type { ReplicaFeeds } from './master/replica-feeds.ts';
 import { createChunkMemory } from './replica/chunk-queue.ts';
 import { REPLICA_HEALTH } from './replica-health.ts';
@@ -50,7 +50,16 @@ export const REPLICATION: Feature = {
   settings: REPLICATION_SETTINGS,
   settingsTitle: 'Replication',
   commands: [...REPLICATION_COMMANDS, ...FEED_COMMANDS],
-  info: [{ name: 'replication', title: 'Replication', write: replication, isDefault: true, after: 'stats' }],
+  info: [
+    {
+      name: 'replication',
+      title: 'Replication',
+      write: replication,
+      descriptions: REPLICATION_FIELDS,
+      isDefault: true,
+      after: 'stats',
+    },
+  ],
   health: REPLICA_HEALTH,
   main: async () => ({
     createMemory: () => ({ replication: createChunkMemory() }),

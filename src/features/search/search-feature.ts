@@ -43,6 +43,11 @@ export const SEARCH: Feature = {
       title: 'Search',
       after: 'modules',
       isDefault: false,
+      descriptions: {
+        search_number_of_indexes: 'The number of indexes.',
+        search_used_memory_indexes: 'Their memory.',
+        search_pending_keys: 'The changed keys that have not been indexed yet.',
+      },
       write({ features, spaces }, fields) {
         const sum = (of: (index: NonNullable<(typeof spaces)[number]['index']>) => number): number =>
           spaces.reduce((total, { index }) => total + (index ? of(index) : 0), 0);

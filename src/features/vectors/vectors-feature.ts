@@ -29,6 +29,13 @@ export const VECTORS: Feature = {
       title: 'Vectors',
       after: 'modules',
       isDefault: false,
+      descriptions: {
+        vector_graph_files: 'The number of saved graphs.',
+        vector_graph_file_bytes: 'The total size of their files.',
+        vector_graph_restored_vectors: 'The vectors whose links were restored since startup.',
+        vector_graph_unsaved_changes: 'The changes to graphs that no file contains.',
+        vector_graph_last_save_status: '`err` if the last attempt to save a graph failed, otherwise `ok`.',
+      },
       write({ features: { graphCacheState: state = createCacheState() } }, fields) {
         fields.add('vector_graph_files', state[CACHE_STATE.files]);
         fields.add('vector_graph_file_bytes', state[CACHE_STATE.fileBytes]);

@@ -4,10 +4,19 @@ import type { ServerContext } from '../../../engine/api/session/session.ts';
 import { infoCommands } from '../../../engine/api/spec/info-commands.ts';
 import { SERVER_ERROR_CODES } from '../../../engine/stats/error-stats.ts';
 import type { LatencySample } from '../../../engine/stats/latency-events.ts';
-import type { MetricText } from './metric-text.ts';
+import type { MetricTable, MetricText } from './metric-text.ts';
 
 /** Alerts count single calls of these commands, and Prometheus sees no increase in the first sample of a series. */
 const ALWAYS_EXPORTED = ['flushdb', 'flushall'];
+
+/** The slow calls of each command. */
+export const SLOW_CALLS: MetricTable<{ cmd: string; calls: number; micros: number }> = {
+  labels: ['cmd'],
+  rows: [
+    ['skein_slow_calls_total', 'counter', 'Timed calls that took a millisecond or more.', (one) => one.calls],
+    ['skein_slow_call_seconds_total', 'counter', 'Total duration of the slow calls.', (one) => one.micros / 1e6],
+  ],
+};
 
 /** Adds the counters of each command that has been used and, with latency-tracking, its histogram and percentiles. */
 export function addCommandMetrics(metrics: MetricText, server: ServerContext): void {
@@ -26,17 +35,11 @@ export function addCommandMetrics(metrics: MetricText, server: ServerContext): v
   add('duration_seconds_total', 'Total execution time of the command.', ({ micros }) => micros / 1e6);
   add('rejected_calls_total', 'Calls that were rejected before the command ran.', ({ rejected }) => rejected);
   add('failed_calls_total', 'Calls that returned an error.', ({ failed }) => failed);
-  const slow = (name: string, help: string, value: (one: { calls: number; micros: number }) => number): void =>
-    metrics.each(
-      `skein_slow_${name}`,
-      'counter',
-      help,
-      used,
-      ({ name }) => ({ cmd: name }),
-      ({ ids }) => ids.reduce((total, id) => total + value(commandStats.slowCalls(id)), 0),
-    );
-  slow('calls_total', 'Timed calls that took a millisecond or more.', ({ calls }) => calls);
-  slow('call_seconds_total', 'Total duration of the slow calls.', ({ micros }) => micros / 1e6);
+  const slow = used.map(({ name, ids }) => {
+    const sum = (key: 'calls' | 'micros') => ids.reduce((total, id) => total + commandStats.slowCalls(id)[key], 0);
+    return { cmd: name, calls: sum('calls'), micros: sum('micros') };
+  });
+  metrics.table(SLOW_CALLS, slow);
   if (!settings.flag('latency-tracking')) return;
 
   const histogram = 'redis_commands_latencies_usec';

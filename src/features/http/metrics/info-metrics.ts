@@ -3,7 +3,7 @@
  * built for it work unchanged. Fields that redis_exporter does not support get the prefix `skein_`. To expose another
  * INFO field, add it here.
  */
-import type { MetricText } from './metric-text.ts';
+import type { MetricText, MetricType } from './metric-text.ts';
 import { addReplicationMetrics } from './replication-metrics.ts';
 
 /** The fields whose metric has the same name. */
@@ -126,6 +126,8 @@ const SKEIN_GAUGES: readonly (readonly [string, string])[] = [
   ['container_max_data', 'container_max_data_bytes'],
   ['monitor_clients', 'monitor_clients'],
   ['blocked_max_input_buffer', 'blocked_max_input_buffer_bytes'],
+  ['ready', 'ready'],
+  ['snapshot_memory_limit', 'snapshot_memory_limit_bytes'],
   ['snapshot_waiting_writes', 'snapshot_waiting_writes'],
   ['tls_server_cert_expires_in_seconds', 'tls_server_cert_expires_in_seconds'],
 ];
@@ -141,6 +143,33 @@ const SKEIN_COUNTERS = [
   'tls_failed_handshakes',
   'cpu_quota_periods',
   'cpu_quota_throttled_periods',
+  'latch_holds',
+  'latch_commands',
+  'snapshot_throttled_writes',
+  'raft_stale_disks',
+  'raft_relayed_commands',
+  'raft_resent_requests',
+  'raft_recovered_replies',
+  'raft_unknown_outcomes',
+];
+
+type InfoMetric = readonly [field: string, name: string, type: MetricType, divisor?: number];
+
+/** All metrics that show one field of INFO. */
+export const INFO_METRICS: readonly InfoMetric[] = [
+  ...SAME_NAME.map((name): InfoMetric => [name, `redis_${name}`, 'gauge']),
+  ...GAUGES.map(([field, name]): InfoMetric => [field, `redis_${name}`, 'gauge']),
+  ...COUNTERS.map(([field, name]): InfoMetric => [field, `redis_${name}`, 'counter']),
+  ...SKEIN_GAUGES.map(([field, name]): InfoMetric => [field, `skein_${name}`, 'gauge']),
+  ...SKEIN_COUNTERS.map((field): InfoMetric => [field, `skein_${field}_total`, 'counter']),
+  ['paused_timeout_milliseconds', 'skein_pause_remaining_seconds', 'gauge', 1000],
+  ['oldest_multi_ms', 'skein_oldest_multi_seconds', 'gauge', 1000],
+  ['latch_spin_usec', 'skein_latch_spin_seconds_total', 'counter', 1e6],
+  ['latch_wait_usec', 'skein_latch_wait_seconds_total', 'counter', 1e6],
+  ['aof_fsync_usec', 'skein_aof_fsync_seconds_total', 'counter', 1e6],
+  ['aof_fsync_lag_ms', 'skein_aof_fsync_lag_seconds', 'gauge', 1000],
+  ['total_active_defrag_time', 'skein_defrag_seconds_total', 'counter', 1000],
+  ['current_active_defrag_time', 'skein_defrag_current_seconds', 'gauge', 1000],
 ];
 
 /** Fields that are labels of redis_instance_info. */
@@ -164,27 +193,12 @@ export function addInfoMetrics(metrics: MetricText, info: string, nowMs: number)
     const colon = line.indexOf(':');
     if (colon > 0) fields.set(line.slice(0, colon), line.slice(colon + 1));
   }
-  const add = (field: string, name: string, type: 'gauge' | 'counter', divisor = 1): void => {
+  for (const [field, name, type, divisor = 1] of INFO_METRICS) {
     const text = fields.get(field);
     // Skip fields that INFO omits in the server's current state.
     if (text !== undefined)
       metrics.single(name, type, `The INFO field ${field}.`, (WORDS[text] ?? Number(text)) / divisor);
-  };
-  for (const name of SAME_NAME) add(name, `redis_${name}`, 'gauge');
-  for (const [field, name] of GAUGES) add(field, `redis_${name}`, 'gauge');
-  for (const [field, name] of COUNTERS) add(field, `redis_${name}`, 'counter');
-  for (const [field, name] of SKEIN_GAUGES) add(field, `skein_${name}`, 'gauge');
-  for (const field of SKEIN_COUNTERS) add(field, `skein_${field}_total`, 'counter');
-  add('paused_timeout_milliseconds', 'skein_pause_remaining_seconds', 'gauge', 1000);
-  add('oldest_multi_ms', 'skein_oldest_multi_seconds', 'gauge', 1000);
-  add('latch_holds', 'skein_latch_holds_total', 'counter');
-  add('latch_commands', 'skein_latch_commands_total', 'counter');
-  add('latch_spin_usec', 'skein_latch_spin_seconds_total', 'counter', 1e6);
-  add('latch_wait_usec', 'skein_latch_wait_seconds_total', 'counter', 1e6);
-  add('aof_fsync_usec', 'skein_aof_fsync_seconds_total', 'counter', 1e6);
-  add('aof_fsync_lag_ms', 'skein_aof_fsync_lag_seconds', 'gauge', 1000);
-  add('total_active_defrag_time', 'skein_defrag_seconds_total', 'counter', 1000);
-  add('current_active_defrag_time', 'skein_defrag_current_seconds', 'gauge', 1000);
+  }
   metrics.single(
     'redis_latest_fork_seconds',
     'gauge',

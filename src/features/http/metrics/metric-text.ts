@@ -2,6 +2,13 @@
 export type Labels = Readonly<Record<string, string | number>>;
 export type MetricType = 'gauge' | 'counter' | 'summary' | 'histogram';
 
+/** Metrics that have one sample for each item. The site lists them in docs/reference/info.md. */
+export interface MetricTable<Item> {
+  /** The properties of an item that become its labels. */
+  readonly labels: readonly (keyof Item & string)[];
+  readonly rows: readonly (readonly [name: string, type: MetricType, help: string, value: (item: Item) => number])[];
+}
+
 const ESCAPES: Readonly<Record<string, string>> = { '\\': '\\\\', '"': '\\"', '\n': '\\n' };
 
 /** Collects its lines in `text`. It escapes the values of labels, but not names and help texts. */
@@ -35,6 +42,12 @@ export class MetricText {
     if (items.length === 0) return;
     this.begin(name, type, help);
     for (const item of items) this.sample(name, labels(item), value(item));
+  }
+
+  /** Writes all metrics of a table. */
+  table<Item>({ labels, rows }: MetricTable<Item>, items: readonly Item[]): void {
+    const labelsOf = (item: Item) => Object.fromEntries(labels.map((label) => [label, String(item[label])]));
+    for (const [name, type, help, value] of rows) this.each(name, type, help, items, labelsOf, value);
   }
 }
 
