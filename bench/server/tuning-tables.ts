@@ -36,18 +36,16 @@ function each<Name extends keyof TrialSettings>(
 
 const workers = [baseline.workers, 1, Math.min(MAX_WORKERS, 4 * baseline.workers)];
 const shards = [baseline.shards, 1, Math.min(MAX_SHARDS, 8 * baseline.shards)];
-const WRITES = { mix: { set: 1 } };
 
+/** Each table has the name of its marker in the guide, which is also the heading of the setting's column. */
 const TABLES: readonly [name: string, workload: Partial<Workload>, candidates: TrialSettings[]][] = [
-  ['workers', {}, each('workers', workers)],
-  ['workers, pipeline', { pipeline: 16 }, each('workers', workers)],
+  ['workers', { pipeline: 16 }, each('workers', workers)],
   ['routing', {}, each('connection-routing', ['slot', 'even'])],
-  ['routing, hash tags', { pipeline: 16, slots: 'client' }, each('connection-routing', ['slot', 'even'])],
   ['shards', { pipeline: 16 }, each('shards', shards)],
-  ['shards, always', WRITES, each('shards', shards, { ...baseline, fsync: 'always' })],
-  ['cross-shard', { pipeline: 16 }, each('cross-shard', ['auto', 'ring'])],
-  ['fsync', WRITES, each('fsync', ['everysec', 'always', 'no', 'off'])],
+  ['cross', { pipeline: 16 }, each('cross-shard', ['auto', 'ring'])],
+  ['fsync', { mix: { set: 1 } }, each('fsync', ['everysec', 'always', 'no', 'off'])],
 ];
+const RESULT_COLUMNS = ['commands/s', 'p99 ms', 'CPU us', GOALS.throughput.name];
 
 const texts = new Map<string, string>();
 
@@ -74,7 +72,9 @@ await withServers(await bundleServer(), tmpdir(), async (servers) => {
       candidates,
       trialMs * candidates.length,
     );
-    const [head, ...rows] = trialCells(trials, GOALS.throughput);
+    const cells = trialCells(trials, GOALS.throughput);
+    const columns = [name, ...RESULT_COLUMNS].map((heading) => cells[0].indexOf(heading));
+    const [head, ...rows] = cells.map((row) => columns.map((column) => row[column]));
     place(name, [`${workloadText(workload)}:`, '', tableHead(head), ...rows.map(tableLine)].join('\n'));
   }
   await generator.close();

@@ -1,4 +1,4 @@
-/** Identifies a server's bottleneck. docs/guide/tuning.md lists the rules and their thresholds. */
+/** Identifies a server's bottleneck. docs/guide/diagnosis.md lists the possible results. */
 import { busiestLatch, type Evidence, orderedShare } from './evidence.ts';
 import { busiestLatchText, commandName, integer, keyText, percent } from './evidence-text.ts';
 import { ORDER_ADVICE } from './order-advice.ts';
