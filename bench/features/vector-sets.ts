@@ -230,9 +230,9 @@ try {
       );
     const both = await measure(count, dimensions);
     const title = `**${count.toLocaleString('en')} vectors of ${dimensions} dimensions**`;
-    const tables = ['', title, '', ...summaryOf(both, count), '', ...curveOf(both)];
-    print(...tables);
-    lines.push(...tables);
+    const summary = ['', title, '', ...summaryOf(both, count)];
+    print(...summary, '', ...curveOf(both));
+    lines.push(...summary);
   }
   fillGuide('vector-sets.md', new Map([['vector-sets', lines.join('\n')]]));
 } finally {
