@@ -9,8 +9,13 @@ import { waitUntil } from '../support/wait-until.ts';
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
-/** Matches the fields that Skein has from Redis 7.2 and later, or from Valkey. */
-const OF_NEWER_SERVERS = /XXX/;
+/** The fields of loaded modules, of Redis 7.2 and later, and of Valkey, or the beginnings of their names. */
+const OF_OTHER_SERVERS = `
+  module availability_zone listener total_blocking_keys pubsub_clients watching_clients total_watched_keys paused_
+  allocator_muzzy expired_subkeys evicted_scripts client_query_buffer_limit_ client_output_buffer_limit_
+  acl_access_denied_ eventloop_ instantaneous_eventloop_`
+  .trim()
+  .split(/\s+/);
 
 async function fieldsOf(start: StartOptions): Promise<string[]> {
   const client = await (await servers.start(start)).connect();
@@ -31,7 +36,9 @@ describeWith([STOCK.program], 'the reference of INFO', () => {
     }
     const names = Object.values(INFO_DESCRIPTIONS).flatMap(Object.keys);
     const described = new RegExp(`^(${names.join('|').replace(/<\w+>/g, '\\w+')})$`);
-    const own = [...new Set(skein)].filter((name) => !redis.includes(name) && !OF_NEWER_SERVERS.test(name));
+    const own = [...new Set(skein)].filter(
+      (name) => !redis.includes(name) && !OF_OTHER_SERVERS.some((start) => name.startsWith(start)),
+    );
     expect(own).toEqual(expect.arrayContaining(['raft_term', 'latch_utilization', 'aof_fsyncs']));
     expect(own.filter((name) => !described.test(name))).toEqual([]);
   });
