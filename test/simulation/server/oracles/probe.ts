@@ -13,6 +13,7 @@ import { FLAG } from '../../../../src/engine/api/spec/spec.ts';
 import { ShardRouter } from '../../../../src/engine/dispatch/admit/shard-router.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { STATUS } from '../../../../src/features/raft/raft-memory.ts';
+import { seriesAt } from '../../../../src/features/time-series/series-access.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { GENERIC_EVENT, LIFECYCLE_EVENT } from '../../../../src/storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
@@ -132,7 +133,9 @@ export class Probe {
         execution.regions.add(raft.regionOfShard[ctx.shardOfKey(Buffer.from(key, 'latin1'), 0, key.length)]);
     if (named.length > 0) execution.term ||= termOf(life, ctx, named[0]);
     const isWide = command.spec.keys.length === 0 || Boolean(command.spec.readsUnnamedKeys?.(args));
-    const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, named));
+    const followsLinks = command.spec.group === 'timeseries' || command.spec.usesLinkedKeys !== undefined;
+    const keys = followsLinks ? [...named, ...named.flatMap((key) => linkedKeys(ctx, key))] : named;
+    const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, keys));
     const isNamed = (id: string): boolean => named.some((key) => id === keyId(db, key));
     const before = read();
     for (const [id, value] of before) this.access(execution, id, value).isNamed ||= isNamed(id);
@@ -271,6 +274,17 @@ export class Probe {
     }
     return state;
   }
+}
+
+/** Returns the keys that the compaction rules of a time series link to it, whether or not they exist. */
+function linkedKeys(ctx: OperationContext, key: string): string[] {
+  const bytes = Buffer.from(key, 'latin1');
+  const ks = ctx.spaces[ctx.shardOfKey(bytes, 0, bytes.length)];
+  const series = seriesAt(ks, ks.find(ctx.db, ks.hasher.hash(bytes, 0, bytes.length), bytes, 0, bytes.length));
+  if (series === null) return [];
+  const { links } = series.store;
+  const destinations = links.rulesOf(series.root).map((rule) => links.destinationOf(rule));
+  return destinations.concat(links.sourceOf(series.root) ?? []);
 }
 
 /** Returns true if the running command uses a shard that the member does not lead, as a read-only transaction may. */
