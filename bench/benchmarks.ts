@@ -26,7 +26,7 @@ const WRITING: NamedRuns = {
     'tail latency during rewrites, mass expiry, eviction and other background work',
     `${INSTALL} && node bench/server/latency/latency.ts`,
   ],
-  counts: ['lock acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
+  counts: ['latch acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
   rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],

@@ -1,6 +1,6 @@
 /**
  * Measures the quality of eviction. Replays access traces against Redis 8.8, Valkey 9.1 and Skein as caches with the
- * same `maxmemory`, and writes their hit ratios to bench/results/hit-ratio.md. Each miss is followed by a SET.
+ * same `maxmemory`, and reports their hit ratios. Each miss is followed by a SET.
  *
  *   npm run bench -- hit-ratio [--policies allkeys-lru,…] [--traces zipf-0.99,…] [--requests 400000] [--maxmemory 12mb]
  *                              [--keys plain,tagged,cold-tagged] [--shards 16]

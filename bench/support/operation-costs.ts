@@ -104,5 +104,5 @@ export function ratioCell({ cpuRatio, isSteady }: Costs): string {
 /** Describes the method on a result page. */
 export const COSTS_NOTES = [
   'Skein is warmed up until the V8 compiler threads use at most 5 % of its CPU time. † marks a warm-up that reached its time limit first. Each ratio is the median of the per-round ratios.',
-  'Write calls are system calls to files and sockets, excluding writes through io_uring. One lock acquisition may cover several shards and several commands.',
+  'Write calls are system calls to files and sockets, excluding writes through io_uring. One latch acquisition may cover several shards and several commands.',
 ];

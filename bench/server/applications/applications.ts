@@ -50,7 +50,7 @@ const COLUMNS: Readonly<Record<string, (costs: Costs) => string>> = {
   'thousand per second': (costs) => fixed(costs.perSecond / 1000, 1),
   'p99 ms': (costs) => fixed(costs.p99Ms, 1),
   'write calls per operation': (costs) => fixed(costs.writesPerOperation),
-  'lock acquisitions per command': (costs) => fixed(costs.holdsPerCommand),
+  'latch acquisitions per command': (costs) => fixed(costs.holdsPerCommand),
 };
 
 function runOnce(server: ServerProcess, application: Application): Promise<LoadRun> {

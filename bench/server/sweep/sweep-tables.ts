@@ -49,7 +49,7 @@ export function causeList(specs: readonly ServerSpec[], rows: readonly SweepRow[
 export function loadTable(specs: readonly ServerSpec[], rows: readonly SweepRow[]): string[] {
   const [base, ...others] = specs.map(({ name }) => name);
   return [
-    tableHead([...others, `${base}, µs`, 'write calls per operation', 'lock acquisitions per command', 'operation']),
+    tableHead([...others, `${base}, µs`, 'write calls per operation', 'latch acquisitions per command', 'operation']),
     ...worstFirst(specs, rows).map((row) => loadLine(specs, row)),
   ];
 }
