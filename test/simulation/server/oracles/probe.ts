@@ -310,7 +310,7 @@ for (const command of COMMANDS.byId) {
   if (run === null) continue;
   const observed: DataHandler = (...call) =>
     active === null ? run(...call) : active.runHandler(command, run, ...call);
-  Object.assign(command, { run: observed });
+  for (const form of [command, command.wide]) if (form !== null) Object.assign(form, { run: observed });
 }
 
 const { restorePart } = ShardRouter.prototype;
