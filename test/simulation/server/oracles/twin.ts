@@ -19,7 +19,7 @@ import { ABSENT, isServersOwn, type Meaning, parseKeyId, type Value, type ValueR
 /** Commands whose result depends on chance, on the memory layout, or on state other than keys. */
 const NOT_REPEATABLE = new RegExp(
   `^(${[
-    'spop|[hsz]rand\\w+|vrandmember|randomkey|[hsz]?scan|dump|object|memory|json\\.debug|pfdebug|xinfo',
+    'spop|[hsz]rand\\w+|vrandmember|randomkey|[hsz]?scan|dump|object|memory|json\\.debug|pfdebug|xinfo|ts\\.info',
     'eval\\w*|fcall\\w*|function|script|ft\\.(?!sug)\\w+|dbsize|watch|wait\\w*|s?publish|vsim|vlinks|vinfo',
     // The order of members with different scores, or of equal weights, is undefined.
     'z\\w*lex\\w*|sort\\w*',
