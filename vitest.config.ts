@@ -70,7 +70,7 @@ const BEFORE_MERGE = [
   'test/e2e/crash/{killed-transactions,replayed-records}.test.ts',
   'test/e2e/differential/{generated-commands,lua-strings,lua-syntax,lua-wasm,random-commands,sort-commands}.test.ts',
   'test/e2e/directory/unusual-processes.test.ts',
-  'test/e2e/features/{bloom-clients,feature-list,json-clients,search-clients,time-series-servers}.test.ts',
+  'test/e2e/features/{bloom-clients,feature-list,json-clients,search-clients,time-series-servers,sketch-clients}.test.ts',
   'test/e2e/fuzz/{command-reach,records-fuzz}.test.ts',
   'test/e2e/health/{crowded-server,skein-health,stalls}.test.ts',
   'test/e2e/http/{http-access,https,upstash-clients,waiting-requests}.test.ts',

@@ -350,6 +350,16 @@ export interface ServerSettings {
   'bf-initial-size'?: number;
   /** Default EXPANSION of a new Bloom filter. 0 = NONSCALING. Default: 2. */
   'bf-expansion-factor'?: number;
+  /** Default capacity of a new cuckoo filter. Default: 1024. */
+  'cf-initial-size'?: number;
+  /** Default BUCKETSIZE of a new cuckoo filter. Default: 2. */
+  'cf-bucket-size'?: number;
+  /** Default MAXITERATIONS of a new filter. Default: 20. */
+  'cf-max-iterations'?: number;
+  /** Default EXPANSION of a new filter. Default: 1. */
+  'cf-expansion-factor'?: number;
+  /** A cuckoo filter with this many sub-filters accepts no items. Default: 32. */
+  'cf-max-expansions'?: number;
   /** Saves the HNSW graphs of vector sets and search indexes in the directory <dbfilename>.hnsw, so that a restart need not build them again. Default: yes. */
   'save-vector-graphs'?: boolean | 'yes' | 'no';
   /** Milliseconds of execution time after which a query without TIMEOUT fails. 0 = no limit. Default: 30000. */

@@ -10,6 +10,7 @@ import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
 import { TIME_SERIES } from './time-series/time-series-feature.ts';
+import { SKETCHES } from './sketches/sketches-feature.ts';
 import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
 import { VECTORS } from './vectors/vectors-feature.ts';
 
@@ -22,6 +23,7 @@ export const FEATURES = declareFeatures([
   CLUSTER_PORTS,
   JSON_DOCUMENTS,
   BLOOM_FILTERS,
+  SKETCHES,
   VECTORS,
   SEARCH,
   VECTOR_SETS,

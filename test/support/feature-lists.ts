@@ -17,7 +17,11 @@ export function withoutFeatures() {
   return planted([NO_FEATURES], { SKEIN_NO_FEATURES: 'yes' });
 }
 
-/** Returns the plant that appends the feature which the module at `url` exports as `name`. */
-export function withFeature(url: URL, name: string): Plant {
-  return { file: LIST, text: ']);', replacement: `].concat((await import('${url}')).${name}));` };
+/**
+ * Returns the plant that appends the feature which the module at `url` exports as `name`, in place of the feature that
+ * list.ts imports as `omitted`.
+ */
+export function withFeature(url: URL, name: string, omitted: string): Plant {
+  const replacement = `].filter((one) => one !== ${omitted}).concat((await import('${url}')).${name}));`;
+  return { file: LIST, text: ']);', replacement };
 }

@@ -93,6 +93,22 @@ const BUILDERS: Readonly<Record<string, Builder>> = {
     ['BF.RESERVE', key, 0.01, 1 + (sum(lengths) >> 1)],
     ...bloomItems(random, key, lengths),
   ],
+  MBbloomCF: (random, key, lengths) => [
+    ['CF.RESERVE', key, 4 + (sum(lengths) >> 1), 'EXPANSION', 2],
+    ...lengths.map(() => ['CF.ADD', key, random.binary(12)]),
+  ],
+  'CMSk-TYPE': (random, key, lengths) => [
+    ['CMS.INITBYDIM', key, 1 + (sum(lengths) >> 4), 4],
+    ...variadic('CMS.INCRBY', (_, bytes) => [random.binary(12), bytes])(random, key, lengths),
+  ],
+  'TopK-TYPE': (random, key, lengths) => [
+    ['TOPK.RESERVE', key, Math.min(lengths.length, 1000), lengths.length, 2, 0.9],
+    ...variadic('TOPK.ADD', (_, bytes) => [random.binary(bytes)])(random, key, lengths),
+  ],
+  'TDIS-TYPE': (random, key, lengths) => [
+    ['TDIGEST.CREATE', key, 'COMPRESSION', Math.min(1 + (sum(lengths) >> 7), 1000)],
+    ...variadic('TDIGEST.ADD', () => [random.fraction()])(random, key, lengths),
+  ],
   trietype0: (random, key, lengths) =>
     lengths.map((bytes, n) => ['FT.SUGADD', key, `${n} ${random.text(8)}`, n + 1, 'PAYLOAD', random.text(bytes + 1)]),
   'TSDB-TYPE': (random, key, lengths) => [

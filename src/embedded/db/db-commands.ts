@@ -318,6 +318,13 @@ export type BfInfoOptions = {
   items?: boolean;
   expansion?: boolean;
 };
+export type CfReserveOptions = { bucketsize?: Integer; maxiterations?: Integer; expansion?: Integer };
+export type CfInsertOptions = { capacity?: Integer; nocreate?: boolean };
+export type CfInsertnxOptions = { capacity?: Integer; nocreate?: boolean };
+export type CmsMergeOptions = { weights?: List<Integer> };
+export type TopkListOptions = { withcount?: boolean };
+export type TdigestCreateOptions = { compression?: Integer };
+export type TdigestMergeOptions = { compression?: Integer; override?: boolean };
 export type FtCreateOptions = {
   on?: 'HASH' | 'JSON';
   prefix?: List<Value>;
@@ -2557,6 +2564,191 @@ export interface Commands<S, F extends Form> {
   bfCard(key: Value): Result<S, F, number>;
   /** BF.INFO: Returns the capacity, size, item count and other properties of a Bloom filter. Complexity: O(1). */
   bfInfo(key: Value, options?: BfInfoOptions): Result<S, F, Record<string, number | null>>;
+  /** CF.RESERVE: Creates an empty cuckoo filter. Complexity: O(N) for N bytes. */
+  cfReserve(key: Value, capacity: Integer, options?: CfReserveOptions): Result<S, F, 'OK'>;
+  /** CF.ADD: Adds an item to a cuckoo filter. Complexity: O(K) per item for K sub-filters. */
+  cfAdd(key: Value, item: Value): Result<S, F, boolean>;
+  /** CF.ADDNX: Adds an item that a cuckoo filter lacks. Complexity: O(K) per item for K sub-filters. */
+  cfAddnx(key: Value, item: Value): Result<S, F, boolean>;
+  /** CF.INSERT: Adds items to a cuckoo filter. Complexity: O(K) per item for K sub-filters. */
+  cfInsert(key: Value, item: List<Value>, options?: CfInsertOptions): Result<S, F, (boolean | Error)[]>;
+  /** CF.INSERTNX: Adds the items that a cuckoo filter lacks. Complexity: O(K) per item for K sub-filters. */
+  cfInsertnx(key: Value, item: List<Value>, options?: CfInsertnxOptions): Result<S, F, (number | Error)[]>;
+  /** CF.LOADCHUNK: Restores a chunk that CF.SCANDUMP returned. Complexity: O(N) for N bytes. */
+  cfLoadchunk(key: Value, iterator: Integer, data: Value): Result<S, F, 'OK'>;
+  /** CF.DEL: Removes one occurrence of an item from a cuckoo filter. Complexity: O(K) per item for K sub-filters. */
+  cfDel(key: Value, item: Value): Result<S, F, boolean>;
+  /**
+   * CF.COMPACT: Moves items into older sub-filters, and frees empty ones. Complexity: O(K) per item for K sub-filters.
+   */
+  cfCompact(key: Value): Result<S, F, 'OK'>;
+  /** CF.SCANDUMP: Returns the next chunk of a cuckoo filter, for CF.LOADCHUNK. Complexity: O(N) for N bytes. */
+  cfScandump(key: Value, iterator: Integer): Result<S, F, { iterator: number; chunk: Buffer | null }>;
+  /** CF.EXISTS: Checks whether a cuckoo filter may contain an item. Complexity: O(K) per item for K sub-filters. */
+  cfExists(key: Value, item: Value): Result<S, F, boolean>;
+  /** CF.MEXISTS: Checks which items a cuckoo filter may contain. Complexity: O(K) per item for K sub-filters. */
+  cfMexists(key: Value, ...item: Value[]): Result<S, F, boolean[]>;
+  /** CF.MEXISTS: Checks which items a cuckoo filter may contain. Complexity: O(K) per item for K sub-filters. */
+  cfMexists(key: Value, item: List<Value>): Result<S, F, boolean[]>;
+  /** CF.COUNT: Estimates how often a cuckoo filter contains an item. Complexity: O(K) per item for K sub-filters. */
+  cfCount(key: Value, item: Value): Result<S, F, number>;
+  /** CF.INFO: Returns the properties of a cuckoo filter. Complexity: O(1). */
+  cfInfo(key: Value): Result<S, F, Record<string, number>>;
+  /** CF.DEBUG: Describes a cuckoo filter in one line. Complexity: O(1). */
+  cfDebug(key: Value): Result<S, F, S>;
+  /** CMS.INITBYDIM: Creates a count-min sketch with the given dimensions. Complexity: O(N) for N bytes. */
+  cmsInitbydim(key: Value, width: Integer, depth: Integer): Result<S, F, 'OK'>;
+  /** CMS.INITBYPROB: Creates a count-min sketch for the given tolerance. Complexity: O(N) for N bytes. */
+  cmsInitbyprob(key: Value, error: Double, probability: Double): Result<S, F, 'OK'>;
+  /** CMS.INCRBY: Increases the counts of items in a count-min sketch. Complexity: O(D) per item for depth D. */
+  cmsIncrby<D>(
+    key: Value,
+    items:
+      | Iterable<readonly [item: Value, increment: Integer] | { item: Value; increment: Integer }>
+      | Named<D, Integer>,
+  ): Result<S, F, (number | Error)[]>;
+  /** CMS.INCRBY: Increases the counts of items in a count-min sketch. Complexity: O(D) per item for depth D. */
+  cmsIncrby(key: Value, item: Value, increment: Integer): Result<S, F, (number | Error)[]>;
+  /** CMS.MERGE: Overwrites a count-min sketch with a weighted sum of sketches. Complexity: O(N) for N bytes. */
+  cmsMerge(key: Value, source: List<Value>, options?: CmsMergeOptions): Result<S, F, 'OK'>;
+  /** CMS.QUERY: Estimates the counts of items in a count-min sketch. Complexity: O(D) per item for depth D. */
+  cmsQuery(key: Value, ...item: Value[]): Result<S, F, number[]>;
+  /** CMS.QUERY: Estimates the counts of items in a count-min sketch. Complexity: O(D) per item for depth D. */
+  cmsQuery(key: Value, item: List<Value>): Result<S, F, number[]>;
+  /** CMS.INFO: Returns the width, depth and total count of a count-min sketch. Complexity: O(1). */
+  cmsInfo(key: Value): Result<S, F, { width: number; depth: number; count: number | bigint }>;
+  /** TOPK.RESERVE: Creates an empty top-k sketch. Complexity: O(N) for N bytes. */
+  topkReserve(key: Value, topk: Integer, width?: Integer, depth?: Integer, decay?: Double): Result<S, F, 'OK'>;
+  /**
+   * TOPK.ADD: Counts items, and returns those that leave the top k. Complexity: O(K + D) per occurrence of an item, for
+   * K top items and depth D.
+   */
+  topkAdd(key: Value, ...item: Value[]): Result<S, F, (S | null | Error)[]>;
+  /**
+   * TOPK.ADD: Counts items, and returns those that leave the top k. Complexity: O(K + D) per occurrence of an item, for
+   * K top items and depth D.
+   */
+  topkAdd(key: Value, item: List<Value>): Result<S, F, (S | null | Error)[]>;
+  /**
+   * TOPK.INCRBY: Works like TOPK.ADD, with increments. Complexity: O(K + D) per occurrence of an item, for K top items
+   * and depth D.
+   */
+  topkIncrby<D>(
+    key: Value,
+    items:
+      | Iterable<readonly [item: Value, increment: Integer] | { item: Value; increment: Integer }>
+      | Named<D, Integer>,
+  ): Result<S, F, (S | null | Error)[]>;
+  /**
+   * TOPK.INCRBY: Works like TOPK.ADD, with increments. Complexity: O(K + D) per occurrence of an item, for K top items
+   * and depth D.
+   */
+  topkIncrby(key: Value, item: Value, increment: Integer): Result<S, F, (S | null | Error)[]>;
+  /**
+   * TOPK.QUERY: Checks which items are among the top k. Complexity: O(K + D) per occurrence of an item, for K top items
+   * and depth D.
+   */
+  topkQuery(key: Value, ...item: Value[]): Result<S, F, boolean[]>;
+  /**
+   * TOPK.QUERY: Checks which items are among the top k. Complexity: O(K + D) per occurrence of an item, for K top items
+   * and depth D.
+   */
+  topkQuery(key: Value, item: List<Value>): Result<S, F, boolean[]>;
+  /** TOPK.COUNT: Estimates the counts of items in a top-k sketch. Complexity: O(D) per item for depth D. */
+  topkCount(key: Value, ...item: Value[]): Result<S, F, number[]>;
+  /** TOPK.COUNT: Estimates the counts of items in a top-k sketch. Complexity: O(D) per item for depth D. */
+  topkCount(key: Value, item: List<Value>): Result<S, F, number[]>;
+  /** TOPK.LIST: Returns the top k items, the most frequent first. Complexity: O(K * log(K)). */
+  topkList(key: Value, options: TopkListOptions & { withcount: true }): Result<S, F, { item: S; count: number }[]>;
+  /** TOPK.LIST: Returns the top k items, the most frequent first. Complexity: O(K * log(K)). */
+  topkList(key: Value, options?: TopkListOptions & { withcount?: false }): Result<S, F, S[]>;
+  /** TOPK.LIST: Returns the top k items, the most frequent first. Complexity: O(K * log(K)). */
+  topkList(key: Value, options?: TopkListOptions): Result<S, F, { item: S; count: number }[] | S[]>;
+  /** TOPK.INFO: Returns the parameters of a top-k sketch. Complexity: O(1). */
+  topkInfo(key: Value): Result<S, F, Record<string, number>>;
+  /** TDIGEST.CREATE: Creates an empty t-digest. Complexity: O(N) for N bytes. */
+  tdigestCreate(key: Value, options?: TdigestCreateOptions): Result<S, F, 'OK'>;
+  /** TDIGEST.RESET: Empties a t-digest. Complexity: O(1). */
+  tdigestReset(key: Value): Result<S, F, 'OK'>;
+  /**
+   * TDIGEST.ADD: Adds observations to a t-digest. Complexity: O((C + N) * log(C)) for compression C and N arguments.
+   */
+  tdigestAdd(key: Value, ...value: Double[]): Result<S, F, 'OK'>;
+  /**
+   * TDIGEST.ADD: Adds observations to a t-digest. Complexity: O((C + N) * log(C)) for compression C and N arguments.
+   */
+  tdigestAdd(key: Value, value: List<Double>): Result<S, F, 'OK'>;
+  /** TDIGEST.MERGE: Merges t-digests. Complexity: O(C * log(C)) per source for compression C. */
+  tdigestMerge(key: Value, source: List<Value>, options?: TdigestMergeOptions): Result<S, F, 'OK'>;
+  /**
+   * TDIGEST.TRIMMED_MEAN: Estimates the mean between two quantiles. Complexity: O((C + N) * log(C)) for compression C
+   * and N arguments.
+   */
+  tdigestTrimmedMean(key: Value, lowQuantile: Double, highQuantile: Double): Result<S, F, number>;
+  /**
+   * TDIGEST.QUANTILE: Estimates the values at quantiles. Complexity: O((C + N) * log(C)) for compression C and N
+   * arguments.
+   */
+  tdigestQuantile(key: Value, ...quantile: Double[]): Result<S, F, number[]>;
+  /**
+   * TDIGEST.QUANTILE: Estimates the values at quantiles. Complexity: O((C + N) * log(C)) for compression C and N
+   * arguments.
+   */
+  tdigestQuantile(key: Value, quantile: List<Double>): Result<S, F, number[]>;
+  /**
+   * TDIGEST.CDF: Estimates the fractions of observations below values. Complexity: O((C + N) * log(C)) for compression
+   * C and N arguments.
+   */
+  tdigestCdf(key: Value, ...value: Double[]): Result<S, F, number[]>;
+  /**
+   * TDIGEST.CDF: Estimates the fractions of observations below values. Complexity: O((C + N) * log(C)) for compression
+   * C and N arguments.
+   */
+  tdigestCdf(key: Value, value: List<Double>): Result<S, F, number[]>;
+  /**
+   * TDIGEST.RANK: Estimates the numbers of observations below values. Complexity: O((C + N) * log(C)) for compression C
+   * and N arguments.
+   */
+  tdigestRank(key: Value, ...value: Double[]): Result<S, F, number[]>;
+  /**
+   * TDIGEST.RANK: Estimates the numbers of observations below values. Complexity: O((C + N) * log(C)) for compression C
+   * and N arguments.
+   */
+  tdigestRank(key: Value, value: List<Double>): Result<S, F, number[]>;
+  /**
+   * TDIGEST.REVRANK: Estimates the numbers of observations above values. Complexity: O((C + N) * log(C)) for
+   * compression C and N arguments.
+   */
+  tdigestRevrank(key: Value, ...value: Double[]): Result<S, F, number[]>;
+  /**
+   * TDIGEST.REVRANK: Estimates the numbers of observations above values. Complexity: O((C + N) * log(C)) for
+   * compression C and N arguments.
+   */
+  tdigestRevrank(key: Value, value: List<Double>): Result<S, F, number[]>;
+  /**
+   * TDIGEST.BYRANK: Estimates the values at ranks. Complexity: O((C + N) * log(C)) for compression C and N arguments.
+   */
+  tdigestByrank(key: Value, ...rank: Integer[]): Result<S, F, number[]>;
+  /**
+   * TDIGEST.BYRANK: Estimates the values at ranks. Complexity: O((C + N) * log(C)) for compression C and N arguments.
+   */
+  tdigestByrank(key: Value, rank: List<Integer>): Result<S, F, number[]>;
+  /**
+   * TDIGEST.BYREVRANK: Estimates the values at reverse ranks. Complexity: O((C + N) * log(C)) for compression C and N
+   * arguments.
+   */
+  tdigestByrevrank(key: Value, ...rank: Integer[]): Result<S, F, number[]>;
+  /**
+   * TDIGEST.BYREVRANK: Estimates the values at reverse ranks. Complexity: O((C + N) * log(C)) for compression C and N
+   * arguments.
+   */
+  tdigestByrevrank(key: Value, rank: List<Integer>): Result<S, F, number[]>;
+  /** TDIGEST.MIN: Returns the smallest observation of a t-digest. Complexity: O(1). */
+  tdigestMin(key: Value): Result<S, F, number>;
+  /** TDIGEST.MAX: Returns the largest observation of a t-digest. Complexity: O(1). */
+  tdigestMax(key: Value): Result<S, F, number>;
+  /** TDIGEST.INFO: Returns the properties of a t-digest. Complexity: O(1). */
+  tdigestInfo(key: Value): Result<S, F, Record<string, number>>;
   /**
    * FT.CREATE: Creates an index of hashes or JSON documents. Complexity: O(1); existing keys are indexed incrementally.
    */

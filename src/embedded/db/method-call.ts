@@ -29,6 +29,7 @@ const NO_OP_IF_EMPTY = new Set(
     'hset hmset hsetex hdel hmget hgetdel hgetex hpersist hexpire hpexpire hexpireat hpexpireat',
     'httl hpttl hexpiretime hpexpiretime xdel xdelex xack xackdel xnack xclaim pfcount script|exists',
     'ts.madd json.mget json.mset bf.madd bf.mexists',
+    'cf.mexists cms.incrby cms.query topk.add topk.incrby topk.query topk.count tdigest.add',
   ].flatMap((names) => names.split(' ')),
 );
 /**

@@ -6,7 +6,7 @@
 import type { CommandCatalog } from './command-catalog.ts';
 
 const ABSENT: ReadonlySet<string> = new Set([
-  ...'@array @cms @cuckoo @tdigest @topk'.split(' '),
+  ...'@array'.split(' '),
   ...'arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen'.split(' '),
   ...'armget armset arnext arop arring arscan arseek arset'.split(' '),
   'client|import-source',

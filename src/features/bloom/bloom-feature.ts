@@ -12,7 +12,6 @@ export const BLOOM_FILTERS: Feature = {
     version: 20600,
     file: /^(redis|re|libvalkey_)bloom\./,
     settings: /^(bf|cf)[-.]/,
-    lacks: 'Cuckoo filters, Count-min sketches, Top-K and t-digests',
   },
   settings: BLOOM_SETTINGS,
   settingsTitle: 'Bloom filters',
@@ -20,11 +19,5 @@ export const BLOOM_FILTERS: Feature = {
   types: [BLOOM_TYPE],
   aclCategories: ['bloom'],
   commands: BLOOM_COMMANDS,
-  missingCommands: [
-    [/^bf\.debug$/, 'BF.INFO shows the capacity and size of a filter'],
-    [
-      /^(cf|cms|topk|tdigest)\./,
-      'Skein has Bloom filters, but no Cuckoo filters, Count-min sketches, Top-K or t-digests',
-    ],
-  ],
+  missingCommands: [[/^bf\.debug$/, 'BF.INFO shows the capacity and size of a filter']],
 };

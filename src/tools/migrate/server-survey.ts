@@ -33,6 +33,11 @@ const MODULE_SETTINGS = [
   'bf-error-rate',
   'bf-initial-size',
   'bf-expansion-factor',
+  'cf-initial-size',
+  'cf-bucket-size',
+  'cf-max-iterations',
+  'cf-expansion-factor',
+  'cf-max-expansions',
 ];
 const NOTABLE_SKEW_MS = 1000;
 

@@ -28,6 +28,16 @@ const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
     ['TS.CREATE', key, 'DUPLICATE_POLICY', 'LAST', 'LABELS', 'a', 'a'],
     ['TS.MADD', ...numbers(ELEMENTS).flatMap((i) => [key, i, i % 2])],
   ],
+  cf: (key) => [['CF.INSERT', key, 'CAPACITY', ELEMENTS / 25, 'ITEMS', ...numbers(ELEMENTS)]],
+  cms: (key) => [['CMS.INITBYDIM', key, 1000, 500]],
+  topk: (key) => [
+    ['TOPK.RESERVE', key, ELEMENTS / 10, 2, 100, 0.999],
+    ['TOPK.INCRBY', key, 'a'.repeat(2 ** 20), 9000, ...numbers(100).flatMap((i) => [i, 100])],
+  ],
+  tdigest: (key) => [
+    ['TDIGEST.CREATE', key, 'COMPRESSION', 10_000],
+    ['TDIGEST.ADD', key, ...numbers(ELEMENTS).map((i) => (i * 7919) % ELEMENTS)],
+  ],
   suggestion: (key) => [
     ['FT.SUGADD', key, 'a', 1, 'PAYLOAD', 'a'.repeat(2 ** 20)],
     ...numbers(ELEMENTS / 4).map((i) => ['FT.SUGADD', key, `a${i}`, i]),

@@ -167,6 +167,18 @@ describeWith([CHROMIUM], 'the key browser', () => {
     await details(page).getByRole('img', { name: 'A chart of 500 points' }).locator('canvas').waitFor();
   });
 
+  test.each([
+    ['CF.ADD sketch a', 'CF.ADD sketch b', 'Number of buckets'],
+    ['CMS.INITBYDIM sketch 9 2', 'CMS.INCRBY sketch a 4321', '4321'],
+    ['TOPK.RESERVE sketch 2', 'TOPK.ADD sketch frequent', 'frequent'],
+    ['TDIGEST.CREATE sketch', 'TDIGEST.ADD sketch 1 2 3 4 8765.5 9999 9999 9999 9999', '8765.5'],
+  ])('shows the sketch of %s', async (create, add, text) => {
+    for (const line of ['DEL sketch', create, add]) await client.must(...line.split(' '));
+    await details(await openKey('sketch'))
+      .getByText(text)
+      .waitFor();
+  });
+
   test('looks for an item in a Bloom filter, and adds it', async () => {
     await client.must('BF.ADD', 'seen', 'other');
     const page = await openKey('seen');

@@ -1,8 +1,7 @@
-/** Runs every registered type, and the sample type, through every path that copies, saves, sends or frees a value. */
+/** Runs every registered type through every path that copies, saves, sends or frees a value. */
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import '../../../src/features/list.ts';
 import { DATA_TYPES } from '../../../src/storage/keyspace/data-type-table.ts';
-import { withFeature } from '../../support/feature-lists.ts';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
@@ -11,9 +10,10 @@ import { ServerGroup, type ServerProcess } from '../../support/server-process.ts
 import { waitUntil } from '../../support/wait-until.ts';
 import { TestCluster } from '../cluster/test-cluster.ts';
 import { ask, RaftGroup } from '../raft/raft-group.ts';
-import { SAMPLE } from './sample-feature.ts';
 
 interface Sample {
+  /** Returns the command that creates the key, if `add` does not. */
+  create?(key: string): Command;
   /** Returns the command that adds element `n`. */
   add(key: string, n: number): Command;
   /** Returns the command that reads the whole value. */
@@ -37,6 +37,26 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
   'MBbloom--': {
     add: (key, n) => ['BF.INSERT', key, 'CAPACITY', 300, 'EXPANSION', 100, 'ITEMS', `item ${n}`],
     show: (key) => ['BF.MEXISTS', key, ...range(1100).map((n) => `item ${n}`)],
+  },
+  MBbloomCF: {
+    create: (key) => ['CF.RESERVE', key, 64, 'EXPANSION', 512],
+    add: (key, n) => ['CF.ADD', key, `item ${n}`],
+    show: (key) => ['CF.MEXISTS', key, ...range(1100).map((n) => `item ${n}`)],
+  },
+  'CMSk-TYPE': {
+    create: (key) => ['CMS.INITBYDIM', key, 2000, 5],
+    add: (key, n) => ['CMS.INCRBY', key, `item ${n}`, n + 1],
+    show: (key) => ['CMS.QUERY', key, ...range(1100).map((n) => `item ${n}`)],
+  },
+  'TopK-TYPE': {
+    create: (key) => ['TOPK.RESERVE', key, 50, 400, 7, 0.9],
+    add: (key, n) => ['TOPK.INCRBY', key, `item ${n}`, 1 + (n >> 5)],
+    show: (key) => ['TOPK.LIST', key, 'WITHCOUNT'],
+  },
+  'TDIS-TYPE': {
+    create: (key) => ['TDIGEST.CREATE', key],
+    add: (key, n) => ['TDIGEST.ADD', key, (n * 37) % 101],
+    show: (key) => ['TDIGEST.CDF', key, ...range(101)],
   },
   trietype0: {
     add: (key, n) => ['FT.SUGADD', key, `Text ${n}`, n % 7, ...(n % 2 ? ['PAYLOAD', `payload ${n}`] : [])],
@@ -72,7 +92,6 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
     ],
     show: (key) => ['VSIM', key, 'VALUES', 3, 9, 1, -2, 'COUNT', 2000, 'WITHSCORES', 'WITHATTRIBS'],
   },
-  tally: { add: (key, n) => ['TALLY.ADD', key, n], show: (key) => ['TALLY.GET', key] },
 };
 
 /** Two keys per type: the sizes select the compact and the large encoding. All keys are in one slot. */
@@ -94,11 +113,7 @@ const SPARSE_SLABS: Plant = {
   text: 'return isSparse && slab !== this.ctl[CTL_PARTIAL + sizeClass];',
   replacement: 'return true;',
 };
-const BUILD = planted([
-  withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE'),
-  BUSY_LATCHES,
-  SPARSE_SLABS,
-]);
+const BUILD = planted([BUSY_LATCHES, SPARSE_SLABS]);
 const OPTIONS = { workers: 1, shards: 4, 'enable-debug-command': 'yes' };
 
 const servers = new ServerGroup();
@@ -111,6 +126,7 @@ function range(length: number): number[] {
 
 async function fill(client: RespClient): Promise<void> {
   for (const { key, size, sample } of KEYS) {
+    if (sample.create !== undefined) await client.must(...sample.create(key));
     const replies = await client.pipeline(range(size).map((n) => sample.add(key, n)));
     expect(replies.filter((reply) => reply instanceof ReplyError)).toEqual([]);
   }
@@ -153,7 +169,7 @@ beforeAll(async () => {
 });
 
 test('each type has a sample', async () => {
-  const names = [...DATA_TYPES, ...SAMPLE.types!].flatMap((type) => type?.name ?? []);
+  const names = DATA_TYPES.flatMap((type) => type?.name ?? []);
   expect(Object.keys(SAMPLES).sort()).toEqual(['string', ...names].sort());
   expect(await client.pipeline(KEYS.map(({ key }) => ['TYPE', key]))).toEqual(KEYS.map(({ type }) => type));
   expect(new Set(digest as string[]).size).toBe(KEYS.length);

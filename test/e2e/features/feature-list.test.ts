@@ -5,6 +5,8 @@ import { planted } from '../../support/planted-server.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
+/** All type ids are in use, so the sample takes one from the sketches. */
+const sample = withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE', 'SKETCHES');
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
@@ -29,7 +31,6 @@ test('a server without features runs commands, scripts and transactions, and kee
 });
 
 test('a feature adds commands, a setting, a periodic task and a section of INFO', async () => {
-  const sample = withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE');
   const server = await servers.start({ ...planted([sample]), skeinOptions: { 'tally-max-number': 10 } });
   const client = await server.connect();
   expect(String(await client.callRaw(['TALLY.ADD', 'k', 11]))).toContain('above tally-max-number');
@@ -47,8 +48,21 @@ test('a feature adds commands, a setting, a periodic task and a section of INFO'
   );
 });
 
+test('a value of the type that a feature adds is copied, saved in the background, and loaded', async () => {
+  const server = await servers.start(planted([sample]));
+  const client = await server.connect();
+  await client.must('TALLY.ADD', '{a}', 11);
+  await client.must('COPY', '{a}', '{b}');
+  await client.must('BGSAVE');
+  await waitUntil('the snapshot is saved', async () =>
+    /rdb_changes_since_last_save:0\r/.test(String(await client.must('INFO'))),
+  );
+  await server.kill();
+  const again = await servers.add(await server.restart()).connect();
+  expect(await again.must('TALLY.GET', '{b}')).toEqual([1, 11]);
+});
+
 test('a feature adds an ACL category', async () => {
-  const sample = withFeature(new URL('sample-feature.ts', import.meta.url), 'SAMPLE');
   const client = await (await servers.start(planted([sample]))).connect();
   expect(await client.must('ACL', 'CAT')).toContain('tally');
   expect(await client.must('ACL', 'CAT', 'tally')).toEqual(['tally.add', 'tally.get']);

@@ -77,6 +77,15 @@ const JSON_VALUES: ValuePool = {
 /** The first pattern that matches `<command> <argument>` decides. */
 const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
   [/^bf\.\S+ error-rate$/, { ordinary: words('0.01 0.5 0.001'), extreme: words('0 1 1e-19 5e-324 nan inf -1') }],
+  // A sketch allocates all its memory at once, so a large valid size would only slow the run down.
+  [
+    /^(cf|cms|topk|tdigest)\.\S+ (capacity|expansion|width|depth|topk|compression)$/,
+    { ordinary: words('2 5 5 10 20'), extreme: [...LIMITS.flatMap(around), ...words('0 -1 1 100 101')] },
+  ],
+  [
+    /^(cms|topk|tdigest)\.\S+ (error|probability|decay|\S*quantile)$/,
+    { ordinary: words('0.1 0.4 0.9'), extreme: words('0 1 0.01 1e-19 5e-324 nan inf -1') },
+  ],
   [/^ft\.\S+ index$/, { ...TEXTS, ordinary: words('i i j alias') }],
   [/^ft\.\S+ scorer$/, only('TFIDF', 'BM25STD.NORM', 'DISMAX')],
   [/^ft\.\S+ alias$/, { ...TEXTS, ordinary: words('alias alias other') }],

@@ -38,6 +38,14 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
     [`JSON.SET $ {"a":[${MANY.map((n) => `"${n.repeat(30)}",${n}`)}],"b":"x","c":false,"n":1.5}`],
   ],
   bf: [['BF.MADD a b'], ['BF.INSERT CAPACITY 2 NONSCALING ITEMS a'], [`BF.MADD ${MANY.join(' ')}`]],
+  cf: [
+    ['CF.INSERT ITEMS a b'],
+    ['CF.RESERVE 4 EXPANSION 0', 'CF.ADD a'],
+    [`CF.INSERT CAPACITY 32 ITEMS a ${MANY.join(' ')}`],
+  ],
+  cms: [['CMS.INITBYDIM 5 2'], ['CMS.INITBYDIM 5 2', 'CMS.INCRBY a 3 b 4000000000']],
+  topk: [['TOPK.RESERVE 3'], ['TOPK.RESERVE 2 2 2 0.9', `TOPK.ADD a a b ${MANY.join(' ')}`]],
+  tdigest: [['TDIGEST.CREATE'], ['TDIGEST.CREATE COMPRESSION 10', `TDIGEST.ADD ${MANY.join(' ')}`]],
   'vector-set': [
     ['VADD VALUES 2 1 2 a SETATTR {"n":1}', 'VADD VALUES 2 2 -1 b', 'VADD VALUES 2 0 0 c'],
     ['VADD VALUES 1 1 a', ...MANY.slice(0, 20).map((n) => `VADD VALUES 1 ${n} ${n} SETATTR {"n":${n}}`)],

@@ -28,12 +28,11 @@ test('a config file may contain Redis modules, their settings and ACL rules; CON
   const server = await servers.start({ command: SKEIN, config: `${[...LINES, user].join('\n')}\n` });
   const [warning] = /Settings without effect.*/.exec(server.log())!;
   for (const part of [
-    'loadmodule redisbloom.so (Skein lacks Cuckoo filters',
     'some arguments of loadmodule redisearch.so',
     'search-workers',
   ])
     expect(warning).toContain(part);
-  expect(warning).not.toContain('rejson');
+  expect(warning).not.toMatch(/rejson|redisbloom|redistimeseries/);
   const client = await server.connect();
   expect(await client.must('ACL', 'DRYRUN', 'app', 'JSON.GET', 'k')).toContain('no permissions');
   expect(await client.must('ACL', 'DRYRUN', 'app', 'BF.ADD', 'k', 'a')).toBe('OK');

@@ -7,7 +7,7 @@ import { FEATURES } from '../../../src/features/list.ts';
 const ROOT = new URL('../../../', import.meta.url);
 /** These files are skipped because they define the settings and so name all of them. */
 const TABLES =
-  /(config\/settings-(log|memory|network|own|peers|persistence|process|tls)|(bloom|cluster|json|nodes|replication|search|time-series)\/\w+-settings)\.ts$/;
+  /(config\/settings-(log|memory|network|own|peers|persistence|process|tls)|(bloom|cluster|cuckoo|json|nodes|replication|search|time-series)\/\w+-settings)\.ts$/;
 
 const sources = ['src', 'workers']
   .flatMap((directory) =>

@@ -21,6 +21,7 @@ import { RAFT_SETTINGS } from '../../../src/features/raft/raft-settings.ts';
 import { OWN_REPLICATION_SETTINGS } from '../../../src/features/replication/replication-settings.ts';
 import { SEARCH_SETTINGS } from '../../../src/features/search/search-settings.ts';
 import { TIME_SERIES_SETTINGS } from '../../../src/features/time-series/series-settings.ts';
+import { CUCKOO_SETTINGS } from '../../../src/features/sketches/cuckoo/cuckoo-settings.ts';
 import { VECTOR_SETTINGS } from '../../../src/features/vectors/vectors-settings.ts';
 import { globMatch } from '../../../src/storage/keyspace/patterns/glob.ts';
 import { describeWith } from '../../support/describe-with.ts';
@@ -63,6 +64,7 @@ const OWN: string[] = [
   ...VECTOR_SETTINGS,
   ...TIME_SERIES_SETTINGS,
   ...BLOOM_SETTINGS,
+  ...CUCKOO_SETTINGS,
   ...JSON_SETTINGS,
   ...SEARCH_SETTINGS,
   ...RAFT_SETTINGS,

@@ -28,6 +28,26 @@ const CATEGORIES: [redis: string, added: string, commands: string][] = [
   ['bloom write', 'slow', 'bf.add bf.madd bf.insert bf.loadchunk'],
   ['bloom read', 'fast', 'bf.exists bf.mexists bf.scandump'],
   ['bloom read fast', '', 'bf.card bf.info'],
+  ['cuckoo write fast', '', 'cf.reserve'],
+  ['cuckoo write', 'slow', 'cf.add cf.addnx cf.insert cf.insertnx cf.loadchunk'],
+  ['cuckoo write', 'fast', 'cf.del'],
+  // Redis puts this command into `read`, although it modifies the filter.
+  ['cuckoo', 'write slow', 'cf.compact'],
+  ['cuckoo read', 'fast', 'cf.exists cf.mexists cf.count cf.scandump cf.debug'],
+  ['cuckoo read fast', '', 'cf.info'],
+  ['cms write fast', '', 'cms.initbydim cms.initbyprob'],
+  ['cms write', 'slow', 'cms.incrby cms.merge'],
+  ['cms read', 'slow', 'cms.query'],
+  ['cms read fast', '', 'cms.info'],
+  ['topk write fast', '', 'topk.reserve'],
+  ['topk write', 'slow', 'topk.add topk.incrby'],
+  ['topk read', 'slow', 'topk.query topk.count topk.list'],
+  ['topk read fast', '', 'topk.info'],
+  ['tdigest write fast', '', 'tdigest.create tdigest.reset'],
+  ['tdigest write', 'slow', 'tdigest.add tdigest.merge'],
+  ['tdigest read', 'slow', 'tdigest.trimmed_mean'],
+  ['tdigest read fast', '', 'tdigest.min tdigest.max tdigest.info tdigest.quantile tdigest.cdf'],
+  ['tdigest read fast', '', 'tdigest.rank tdigest.revrank tdigest.byrank tdigest.byrevrank'],
   ['', 'write slow', 'vadd vrem'],
   ['', 'write fast', 'vsetattr'],
   ['', 'read slow', 'vsim vlinks vismember vrandmember vrange'],
@@ -64,7 +84,7 @@ test('each module command with a key needs the permission for that key', () => {
   server.line('ACL SETUSER u on nopass +@all %R~readable %W~writable ~both');
   for (const { name, categories } of ROWS.filter(({ name }) => !/^ft\.(?!sug)|\||^ts\.(m|n|query|.*rule)/.test(name))) {
     const [[, arity]] = server.call('COMMAND', 'INFO', name) as [string, number][];
-    const rest = Array(Math.abs(arity) - 2).fill('x');
+    const rest = /^(cms|tdigest)\.merge/.test(name) ? ['1', 'readable'] : Array(Math.abs(arity) - 2).fill('x');
     const allowed = ['other', 'readable', 'writable', 'both'].filter(
       (key) => server.call('ACL', 'DRYRUN', 'u', name, key, ...rest) === 'OK',
     );

@@ -242,6 +242,27 @@ const BLOOM_RESULTS: [Entry, string][] = [
   ['Record<string, number | null>', 'bf.info'],
 ];
 
+const SKETCH_RESULTS: [Entry, string][] = [
+  [OK, 'cf.reserve cf.compact cf.loadchunk cms.initbydim cms.initbyprob cms.merge topk.reserve'],
+  [OK, 'tdigest.create tdigest.reset tdigest.add tdigest.merge'],
+  ['boolean', 'cf.add cf.addnx cf.del cf.exists'],
+  ['(boolean | Error)[]', 'cf.insert'],
+  ['(number | Error)[]', 'cf.insertnx cms.incrby'],
+  ['boolean[]', 'cf.mexists topk.query'],
+  ['number', 'cf.count tdigest.min tdigest.max tdigest.trimmed_mean'],
+  ['number[]', 'cms.query topk.count tdigest.quantile tdigest.cdf'],
+  ['number[]', 'tdigest.rank tdigest.revrank tdigest.byrank tdigest.byrevrank'],
+  ['S', 'cf.debug'],
+  [['{ iterator: number; chunk: Buffer | null }', named({ iterator: exact, chunk: unchanged })], 'cf.scandump'],
+  ['Record<string, number>', 'cf.info topk.info tdigest.info'],
+  ['{ width: number; depth: number; count: number | bigint }', 'cms.info'],
+  ['(S | null | Error)[]', 'topk.add topk.incrby'],
+  [
+    { withcount: ['{ item: S; count: number }[]', pairs((item, count) => ({ item, count }))], otherwise: 'S[]' },
+    'topk.list',
+  ],
+];
+
 const RAW_VECTOR: Typed = [
   '{ quantization: string; raw: Buffer; l2Norm: number; quantizationRange?: number } | null',
   orNull(withNames('quantization', 'raw', 'l2Norm', 'quantizationRange')),
@@ -299,7 +320,7 @@ let byName: ReadonlyMap<string, readonly MethodResult[]> | null = null;
 export function methodResults(): ReadonlyMap<string, readonly MethodResult[]> {
   const core = [PLAIN_RESULTS, COLLECTION_RESULTS, STREAM_RESULTS];
   return (byName ??= new Map(
-    [...core, TIME_SERIES_RESULTS, JSON_RESULTS, SEARCH_RESULTS, BLOOM_RESULTS, VECTOR_RESULTS]
+    [...core, TIME_SERIES_RESULTS, JSON_RESULTS, SEARCH_RESULTS, BLOOM_RESULTS, SKETCH_RESULTS, VECTOR_RESULTS]
       .flat()
       .flatMap(([entry, names]) => names.split(' ').map((name) => [name, listOf(entry)] as const)),
   ));

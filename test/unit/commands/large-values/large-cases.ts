@@ -7,6 +7,7 @@ import { LARGE_BLOOM } from './large-bloom.ts';
 import { each, type LargeGroup, one, words } from './large-case.ts';
 import { LARGE_JSON } from './large-json.ts';
 import { LARGE_HASHES, LARGE_LISTS, LARGE_SETS } from './large-lists.ts';
+import { LARGE_SKETCHES } from './large-sketches.ts';
 import { LARGE_GEO, LARGE_SORTED_SETS, LARGE_STREAMS } from './large-sorted-sets.ts';
 import { LARGE_HYPER_LOG_LOGS, LARGE_STRINGS, MANY_KEYS } from './large-strings.ts';
 import { LARGE_SUGGESTIONS } from './large-suggestions.ts';
@@ -99,6 +100,7 @@ export const LARGE_GROUPS: readonly LargeGroup[] = [
   LARGE_TIME_SERIES,
   MANY_TIME_SERIES,
   LARGE_BLOOM,
+  LARGE_SKETCHES,
   LARGE_SUGGESTIONS,
   LARGE_VECTOR_SETS,
   LARGE_LISTS,

@@ -187,6 +187,6 @@ describe('settings', () => {
     ['FT.CONFIG SET NOGC true', /Invalid option/],
 
     ['ARMSET a 1 1', /unknown command 'ARMSET': Skein has no arrays/],
-    ['CMS.INFO a', /unknown command 'CMS.INFO': .*no Cuckoo filters, Count-min/],
+    ['BF.DEBUG a', /unknown command 'BF.DEBUG': BF.INFO shows/],
   ])('%s is refused', (line, error) => expect(new SearchServer().line(line)).toMatch(error));
 });

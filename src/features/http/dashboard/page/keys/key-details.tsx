@@ -7,6 +7,7 @@ import type { Answer, ServerApi } from '../server-api.ts';
 import { shortBytes, shortDuration } from '../units.ts';
 import { addressOf } from '../view-route.ts';
 import { BloomFilter } from './bloom-filter.tsx';
+import { SKETCH_KINDS, SketchFacts } from './sketch-facts.tsx';
 import { ConsumerGroups } from './consumer-groups.tsx';
 import { ElementTable } from './element-table.tsx';
 import { JsonDocument } from './json-document.tsx';
@@ -77,6 +78,7 @@ export function KeyDetails({ api, db, name, onDeleted }: KeyDetailsProps) {
           {facts.type === 'ReJSON-RL' ? <JsonDocument {...shown} /> : null}
           {facts.type === 'MBbloom--' ? <BloomFilter {...shown} /> : null}
           {facts.type === 'TSDB-TYPE' ? <TimeSeries {...shown} /> : null}
+          {facts.type in SKETCH_KINDS ? <SketchFacts {...shown} type={facts.type} /> : null}
           {facts.type === 'stream' ? <ConsumerGroups {...shown} /> : null}
           {facts.type in VALUE_KINDS ? <ElementTable {...shown} kind={VALUE_KINDS[facts.type]} /> : null}
         </>

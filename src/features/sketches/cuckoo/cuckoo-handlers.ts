@@ -1,0 +1,259 @@
+/** The handlers of the CF commands, except CF.SCANDUMP and CF.LOADCHUNK. */
+import { NEVER_FITS, TOO_MUCH_WORK } from '../../../engine/api/budget.ts';
+import type { CommandContext } from '../../../engine/api/command-context.ts';
+import type { DataHandler } from '../../../engine/api/command-spec.ts';
+import { ERR } from '../../../engine/api/errors.ts';
+import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { EVENT_CLASS, keyEvents } from '../../../storage/keyspace/key-events.ts';
+import { MAX_SKETCH_BYTES, Sketch } from '../sketch.ts';
+import {
+  createSketch,
+  fail,
+  failArity,
+  findSketch,
+  integerAt,
+  record,
+  replyInfo,
+  reserveSketch,
+  signalChange,
+  TOO_LARGE,
+  trySpend,
+} from '../sketch-access.ts';
+import {
+  CUCKOO,
+  CuckooFilter,
+  ceilPowerOfTwo,
+  cuckooShape,
+  headerOf,
+  MAX_BUCKET_SIZE,
+  MAX_CAPACITY,
+  MAX_EXPANSION,
+  MAX_FILTERS,
+  MAX_ITERATIONS,
+} from './cuckoo-filter.ts';
+import { type CuckooParameters, RECORD_DEFAULTS } from './cuckoo-settings.ts';
+import { CUCKOO_TYPE } from './cuckoo-type.ts';
+
+const INSERTIONS = ['cf.add', 'cf.addnx', 'cf.insert', 'cf.insertnx'] as const;
+type Insertion = (typeof INSERTIONS)[number];
+const EVENT = keyEvents(EVENT_CLASS.module, [...INSERTIONS, 'cf.reserve', 'cf.del', 'cf.compact'] as const);
+export const NOT_FOUND = 'ERR not found';
+export const EXISTS = 'ERR item exists';
+const MAX_EXPANSIONS = 'Maximum expansions reached';
+/** The outcomes of inserting an item, as CF.INSERTNX reports them. */
+const OUTCOME = { added: 1, known: 0, full: -1 } as const;
+
+// ---- creating a filter
+
+const RESERVE_OPTIONS = [
+  ['bucketsize', 'bucketSize', 1, MAX_BUCKET_SIZE],
+  ['maxiterations', 'iterations', 1, MAX_ITERATIONS],
+  ['expansion', 'expansion', 0, MAX_EXPANSION],
+] as const;
+
+/** Returns the defaults for omitted parameters: RECORD_DEFAULTS itself in a replay, or if the settings equal it. */
+function defaultsOf({ isRecord, settings }: CommandContext): CuckooParameters {
+  if (isRecord) return RECORD_DEFAULTS;
+  const configured = {
+    capacity: settings.number('cf-initial-size'),
+    bucketSize: settings.number('cf-bucket-size'),
+    iterations: settings.number('cf-max-iterations'),
+    expansion: settings.number('cf-expansion-factor'),
+  };
+  const names = Object.keys(configured) as (keyof CuckooParameters)[];
+  return names.every((name) => configured[name] === RECORD_DEFAULTS[name]) ? RECORD_DEFAULTS : configured;
+}
+
+/** Fails if a capacity is out of range. A record may come from a server with a smaller default bucket size. */
+function checkCapacity(ctx: CommandContext, capacity: number, bucketSize: number, minimum: string): void {
+  if (capacity < (ctx.isRecord ? 1 : 2 * bucketSize) || capacity > MAX_CAPACITY)
+    fail(`Capacity must be in the range [${minimum}, ${MAX_CAPACITY}]`);
+}
+
+function createFilter(ctx: CommandContext, { capacity, bucketSize, iterations, expansion }: CuckooParameters): Sketch {
+  const buckets = ceilPowerOfTwo(Math.max(Math.floor(capacity / bucketSize), 2));
+  const header = { filters: 1, buckets, items: 0, deletes: 0, bucketSize, iterations };
+  return createSketch(ctx, CUCKOO_TYPE, cuckooShape({ ...header, expansion: ceilPowerOfTwo(expansion) }));
+}
+
+/** Journals a CF.RESERVE with all parameters. */
+function recordReserve(ctx: CommandContext, parameters: CuckooParameters): void {
+  const options = RESERVE_OPTIONS.flatMap(([word, name]) => [word.toUpperCase(), parameters[name]]);
+  record(ctx, 'cf.reserve', [Math.max(parameters.capacity, 2 * parameters.bucketSize), ...options]);
+}
+
+export function cfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  if (args.count % 2 === 0) failArity('cf.reserve');
+  const defaults = defaultsOf(ctx);
+  const parameters = { ...defaults, capacity: integerAt(args, 2, 'Bad capacity') };
+  for (let arg = 3; arg < args.count; arg += 2) {
+    const option = RESERVE_OPTIONS.find(([word]) => args.equalsIgnoreCase(arg, word));
+    if (option === undefined && ctx.isRecord) continue;
+    const [word, name, min, max] = option ?? fail(ERR.SYNTAX);
+    const value = (parameters[name] = integerAt(args, arg + 1, `Couldn't parse ${word.toUpperCase()}`));
+    if (value < min || value > max) fail(`${word.toUpperCase()}: value must be in the range [${min}, ${max}]`);
+  }
+  checkCapacity(ctx, parameters.capacity, parameters.bucketSize, '2 * BUCKETSIZE');
+  if (findSketch(ctx, CUCKOO_TYPE, 'write') !== null) fail(EXISTS);
+  createFilter(ctx, parameters);
+  ctx.signalModified(1, EVENT['cf.reserve']);
+  if (defaults !== RECORD_DEFAULTS) recordReserve(ctx, parameters);
+  reply.ok();
+}
+
+// ---- inserting
+
+interface InsertOptions {
+  firstItem: number;
+  mayCreate: boolean;
+  capacity?: number;
+}
+
+function parseInsert(args: Args, name: Insertion): InsertOptions {
+  const options: InsertOptions = { firstItem: 0, mayCreate: true };
+  for (let arg = 2; arg < args.count - 1; arg++) {
+    if (args.equalsIgnoreCase(arg, 'items')) return { ...options, firstItem: arg + 1 };
+    if (args.equalsIgnoreCase(arg, 'nocreate')) options.mayCreate = false;
+    else if (args.equalsIgnoreCase(arg, 'capacity')) options.capacity = integerAt(args, ++arg, 'Bad capacity');
+    else fail(ERR.SYNTAX);
+  }
+  failArity(name);
+}
+
+/** Inserts the selected item, and adds a sub-filter if necessary. Returns an OUTCOME, or an error with no change. */
+function insertItem(ctx: CommandContext, filter: CuckooFilter, onlyNew: boolean): number | string {
+  if (!trySpend(ctx, filter.takeWork())) return TOO_MUCH_WORK;
+  if (onlyNew && filter.has()) return OUTCOME.known;
+  if (filter.insert()) return OUTCOME.added;
+  const { sketch } = filter;
+  const bytes = filter.grownBytes();
+  if (bytes === sketch.bytes) return OUTCOME.full;
+  if (sketch.get(CUCKOO.filters) === MAX_FILTERS) return MAX_EXPANSIONS;
+  if (bytes > MAX_SKETCH_BYTES) return TOO_LARGE;
+  if (bytes > ctx.budget.maxValueBytes(ctx.ks)) return NEVER_FITS;
+  if (!reserveSketch(ctx, { bytes }, bytes - sketch.bytes)) return ERR.OOM;
+  filter.grow();
+  filter.insert();
+  return OUTCOME.added;
+}
+
+/**
+ * Inserts the items in order and writes the reply. An item that gets an error ends the command. Returns the index of
+ * that item's argument, or else the number of arguments, and how many items were added.
+ */
+function insertItems(ctx: CommandContext, sketch: Sketch, name: Insertion, firstItem: number, reply: ReplyWriter) {
+  const { buf, starts, ends, count } = ctx.args;
+  const filter = new CuckooFilter(sketch);
+  const [mark, isSingle, onlyNew] = [reply.mark(), name.startsWith('cf.add'), name.endsWith('nx')];
+  let [end, added] = [firstItem, 0];
+  for (; end < count; end++) {
+    filter.select(buf, starts[end], ends[end]);
+    const outcome = insertItem(ctx, filter, onlyNew);
+    if (typeof outcome === 'string') {
+      // A replay must fail as a whole, because an error inside an array would go unnoticed.
+      if (ctx.isRecord) reply.rewind(mark);
+      reply.error(outcome);
+      break;
+    }
+    if (outcome === OUTCOME.added) added++;
+    if (isSingle && outcome === OUTCOME.full) reply.error('Filter is full');
+    else if (reply.resp === 3 && name !== 'cf.insertnx') reply.boolean(outcome === OUTCOME.added);
+    else reply.integer(outcome);
+  }
+  if (!isSingle && !(ctx.isRecord && end < count)) reply.arrayBefore(mark, Math.min(end + 1, count) - firstItem);
+  return { end, added };
+}
+
+/** Returns the handler of CF.ADD, CF.ADDNX, CF.INSERT or CF.INSERTNX. */
+export function cfInsertion(name: Insertion): DataHandler {
+  const isSingle = name.startsWith('cf.add');
+  return (ctx, args, reply) => {
+    const options: InsertOptions = isSingle ? { firstItem: 2, mayCreate: true } : parseInsert(args, name);
+    const { firstItem, mayCreate, capacity } = options;
+    if (capacity !== undefined) checkCapacity(ctx, capacity, defaultsOf(ctx).bucketSize, 'cf-bucket-size * 2');
+    const found = findSketch(ctx, CUCKOO_TYPE, 'write');
+    if (found === null && !mayCreate) fail(NOT_FOUND);
+    if (found !== null && !ctx.isRecord && found.get(CUCKOO.filters) >= ctx.settings.number('cf-max-expansions'))
+      fail(MAX_EXPANSIONS);
+    const defaults = found === null ? defaultsOf(ctx) : RECORD_DEFAULTS;
+    const parameters = capacity === undefined ? defaults : { ...defaults, capacity };
+    const sketch = found ?? createFilter(ctx, parameters);
+    const { end, added } = insertItems(ctx, sketch, name, firstItem, reply);
+    if (added === 0) return;
+    signalChange(ctx, sketch, EVENT[name], added);
+    if (defaults === RECORD_DEFAULTS && end === args.count) return;
+    if (found === null) recordReserve(ctx, parameters);
+    record(ctx, name, isSingle ? [] : ['ITEMS'], firstItem, end);
+  };
+}
+
+// ---- removing
+
+/** Looks up the filter. As in Redis, a key of another type is treated as a missing key. */
+function findFilter(ctx: CommandContext, use: 'read' | 'write'): CuckooFilter | null {
+  const h = (ctx.entry = use === 'read' ? ctx.findRead(1) : ctx.findWrite(1));
+  if (h === 0 || ctx.ks.typeOf(h) !== CUCKOO_TYPE.id) return null;
+  return new CuckooFilter(new Sketch(ctx.ks.arena, ctx.ks.structure(h)));
+}
+
+export function cfDel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const filter = findFilter(ctx, 'write') ?? fail('Not found');
+  filter.select(args.buf, args.starts[2], args.ends[2]);
+  const isRemoved = filter.remove();
+  if (isRemoved) signalChange(ctx, filter.sketch, EVENT['cf.del']);
+  reply.boolean(isRemoved);
+}
+
+export function cfCompact(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const filter = findFilter(ctx, 'write') ?? fail('Not found');
+  filter.compact(true);
+  signalChange(ctx, filter.sketch, EVENT['cf.compact']);
+  reply.ok();
+}
+
+// ---- reading
+
+/** Writes one reply per item, which is all of CF.EXISTS. */
+export function cfExists(ctx: CommandContext, { buf, starts, ends, count }: Args, reply: ReplyWriter): void {
+  const filter = findFilter(ctx, 'read');
+  for (let arg = 2; arg < count; arg++) {
+    ctx.budget.spend(filter?.takeWork() ?? 0);
+    filter?.select(buf, starts[arg], ends[arg]);
+    reply.boolean(filter?.has() ?? false);
+  }
+}
+
+export function cfMexists(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  reply.array(args.count - 2);
+  cfExists(ctx, args, reply);
+}
+
+export function cfCount(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
+  const filter = findFilter(ctx, 'read');
+  filter?.select(args.buf, args.starts[2], args.ends[2]);
+  reply.integer(filter?.count() ?? 0);
+}
+
+export function cfInfo(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const sketch = findSketch(ctx, CUCKOO_TYPE, 'read') ?? fail(NOT_FOUND);
+  const header = headerOf(sketch);
+  replyInfo(reply, {
+    Size: sketch.bytes,
+    'Number of buckets': header.buckets,
+    'Number of filters': header.filters,
+    'Number of items inserted': header.items,
+    'Number of items deleted': header.deletes,
+    'Bucket size': header.bucketSize,
+    'Expansion rate': header.expansion,
+    'Max iterations': header.iterations,
+  });
+}
+
+export function cfDebug(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
+  const header = headerOf(findSketch(ctx, CUCKOO_TYPE, 'read') ?? fail(NOT_FOUND));
+  reply.bulkText(
+    `bktsize:${header.bucketSize} buckets:${header.buckets} items:${header.items} deletes:${header.deletes} ` +
+      `filters:${header.filters} max_iterations:${header.iterations} expansion:${header.expansion}`,
+  );
+}
