@@ -40,6 +40,7 @@ const GROUP_TITLES: Readonly<Record<CommandGroup, string>> = {
   topk: 'Top-k sketches',
   tdigest: 'T-digests',
   'vector-set': 'Vector sets',
+  array: 'Arrays',
   generic: 'Keys of any type',
   transactions: 'Transactions',
   scripting: 'Scripts and functions',

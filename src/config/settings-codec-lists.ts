@@ -106,10 +106,7 @@ export class OomScoresCodec extends WordsCodec {
   }
 }
 
-/**
- * The flags of notify-keyspace-events in display order. `d` (modules) and `a` (arrays) are accepted but never produce
- * an event, because keys of those types cannot exist.
- */
+/** The flags of notify-keyspace-events in display order. */
 const EVENT_LETTERS = 'g$lshzxetdanocKEm';
 /**
  * The flags that `A` expands to. `A` also includes `a`, but a value is already displayed as `A` if it contains all of

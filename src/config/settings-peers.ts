@@ -7,7 +7,7 @@ import { choice, INT_MAX, integer, LONG_MAX, size, text, yesNo } from './setting
 
 const AT_START = { atStart: true };
 const HIDDEN = { isHidden: true };
-const NO_ARRAYS = 'Skein does not support arrays.';
+const OWN_SLICES = 'Skein uses its own fixed layout.';
 const NO_RDMA = 'Skein does not support RDMA.';
 const PACED = 'Skein limits handshakes by the time they take instead.';
 const PREFETCHED = 'Skein uses its own fixed limit.';
@@ -19,9 +19,9 @@ const CLIENT_ADDRESS = { missingFeature: 'separate addresses for clients and nod
  * values are logged.
  */
 const IGNORED = [
-  integer('array-slice-size', 4096, 256, 65536, `Elements in a slice of an array. ${NO_ARRAYS}`),
-  integer('array-sparse-kmax', 10, 0, 256, `Elements above which a slice of an array is dense. ${NO_ARRAYS}`),
-  integer('array-sparse-kmin', 5, 0, 256, `Elements below which a slice of an array is sparse. ${NO_ARRAYS}`),
+  integer('array-slice-size', 4096, 256, 65536, `Elements in a slice of an array. ${OWN_SLICES}`),
+  integer('array-sparse-kmax', 10, 0, 256, `Elements above which a slice of an array is dense. ${OWN_SLICES}`),
+  integer('array-sparse-kmin', 5, 0, 256, `Elements below which a slice of an array is sparse. ${OWN_SLICES}`),
   yesNo(
     'vset-force-single-threaded-execution',
     'no',

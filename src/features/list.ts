@@ -1,5 +1,6 @@
 /** The single registry of features. A feature may import only the features listed before it. */
 import { declareFeatures } from '../server/main/feature.ts';
+import { ARRAYS } from './arrays/arrays-feature.ts';
 import { BLOOM_FILTERS } from './bloom/bloom-feature.ts';
 import { CLUSTER, CLUSTER_PORTS } from './cluster/cluster-feature.ts';
 import { HTTP } from './http/http-feature.ts';
@@ -28,6 +29,7 @@ export const FEATURES = declareFeatures([
   SEARCH,
   VECTOR_SETS,
   TIME_SERIES,
+  ARRAYS,
   HTTP,
 ]);
 

@@ -1,5 +1,6 @@
 /** The value types that the features in list.ts add, for threads that read or write values but need no commands. */
 import type { DataType } from '../storage/keyspace/data-type.ts';
+import { ARRAY_TYPE } from './arrays/array-type.ts';
 import { BLOOM_TYPE } from './bloom/bloom-type.ts';
 import { JSON_TYPE } from './json/json-type.ts';
 import { SUGGESTIONS_TYPE } from './search/suggestions/suggestions-type.ts';
@@ -14,4 +15,4 @@ export const FEATURE_TYPES: readonly DataType[] = [
   SUGGESTIONS_TYPE,
   VECTOR_SET_TYPE,
   TIME_SERIES_TYPE,
-];
+ ARRAY_TYPE];

@@ -1,17 +1,22 @@
 /**
- * Skein does not support the array type of Redis 8.8. Such keys make startup fail and stop a replica. With
- * skip-unknown-types they are skipped and logged.
+ * Keys of a module that Skein does not have make startup fail and stop a replica. With skip-unknown-types they are
+ * skipped and logged. Skein has all types of this Redis, so the tests remove its reader for Redis's vector sets, and
+ * give ARSET the name of a module command.
  */
 import { cpSync, mkdtempSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../support/describe-with.ts';
+import { planted } from '../support/planted-server.ts';
 import type { RespClient } from '../support/resp-client.ts';
-import { referenceServer, SKEIN } from '../support/server-command.ts';
+import { referenceServer } from '../support/server-command.ts';
 import { type Options, ServerGroup, ServerProcess } from '../support/server-process.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const REDIS = referenceServer('redis-8.8');
+const WITHOUT_READER = planted([
+  { file: 'src/features/vector-sets/redis-sets.ts', text: "moduleId('vectorset', 0)", replacement: '0n' },
+]);
 const SKIPS: Options = { 'skip-unknown-types': 'yes' };
 
 const leftOut = (server: ServerProcess): string[] =>
@@ -23,16 +28,18 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
   let client: RespClient;
   afterAll(() => servers.removeAll());
 
-  const inSnapshot = ['"array" in database 0, of the unknown type array'];
+  const inSnapshot = ['"vectors" in database 0, of the unknown type vectorset'];
 
   beforeAll(async () => {
-    redis = await servers.start({ command: REDIS!, options: { appendfsync: 'always' } });
+    redis = await servers.start({
+      command: REDIS!,
+      config: 'rename-command ARSET OTHER.SET\n',
+      options: { appendfsync: 'always' },
+    });
     client = await redis.connect();
     for (let i = 0; i < 50; i++) await client.must('SET', `plain ${i}`, i);
-    await client.must('ARSET', 'array', 2 ** 40, 'short', 17, 3.5, 'a longer text '.repeat(9));
-    await client.must('ARINSERT', 'array', 'x');
-    await client.must('PEXPIREAT', 'array', 4e12);
     await client.must('VADD', 'vectors', 'VALUES', 2, 1, 2, 'element');
+    await client.must('PEXPIREAT', 'vectors', 4e12);
     await client.must('CONFIG', 'SET', 'appendonly', 'yes');
     await waitUntil('the base', async () =>
       /aof_rewrite_in_progress:0\r\naof_rewrite_scheduled:0/.test(String(await client.call('INFO'))),
@@ -40,43 +47,49 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
   });
 
   test('in append-only files abort startup, or are skipped and logged with skip-unknown-types', async () => {
-    await client.must('RESTORE', 'restored', 0, (await client.must('DUMP', 'array')) as string);
-    await client.pipeline([['MULTI'], ['ARSET', 'late', 0, 'x'], ['ARSET', 'late', 1, 'x'], ['INCR', 'n'], ['EXEC']]);
+    await client.must('RESTORE', 'restored', 0, (await client.must('DUMP', 'vectors')) as string);
+    await client.pipeline([
+      ['MULTI'],
+      ['OTHER.SET', 'late', 0, 'x'],
+      ['OTHER.SET', 'late', 1, 'x'],
+      ['INCR', 'n'],
+      ['EXEC'],
+    ]);
     const directory = mkdtempSync(join(redis.directory, 'copy-'));
     cpSync(join(redis.directory, 'appendonlydir'), join(directory, 'appendonlydir'), { recursive: true });
     await client.must('DEL', 'restored', 'late');
-    const start = { command: SKEIN, directory, options: { appendonly: 'yes', workers: 2 } };
+    const start = { ...WITHOUT_READER, directory, options: { appendonly: 'yes', workers: 2 } };
     const refused = servers.add(await ServerProcess.spawn(start));
     expect((await refused.exit()).code).toBe(1);
-    expect(refused.log()).toMatch(/\(key 'array'\).*skip-unknown-types yes/);
+    expect(refused.log()).toMatch(/\(key 'vectors'\).*skip-unknown-types yes/);
 
     const server = await servers.start({ ...start, skeinOptions: SKIPS });
     const inRecords = [
-      '"late" in database 0, of an unknown type that ARSET writes',
+      '"late" in database 0, of an unknown type that OTHER.SET writes',
       '"restored" in database 0, of an unknown type that RESTORE writes',
     ];
     expect(leftOut(server)).toEqual([...inSnapshot, ...inRecords].sort());
     const info = await (await server.connect()).must('INFO', 'keyspace');
-    expect(info).toContain('db0:keys=52,expires=0');
+    expect(info).toContain('db0:keys=51,expires=0');
   });
 
   test('from a master are skipped with skip-unknown-types, but their RESTORE is an apply error', async () => {
     const options = { ...SKIPS, replicaof: ['127.0.0.1', redis.port], 'repl-diskless-load': 'swapdb' };
-    const replica = await servers.start({ command: SKEIN, options });
+    const replica = await servers.start({ ...WITHOUT_READER, options });
     const reader = await replica.connect();
     await waitUntil('the snapshot', async () => (await reader.call('GET', 'plain 7')) === '7');
-    await client.pipeline([['MULTI'], ['ARSET', 'more', 0, 'e'], ['SET', 'last', 1], ['EXEC']]);
+    await client.pipeline([['MULTI'], ['OTHER.SET', 'more', 0, 'e'], ['SET', 'last', 1], ['EXEC']]);
     await waitUntil(
       'the stream',
       async () => (await reader.call('GET', 'last')) === '1' && leftOut(replica).length > 1,
     );
     expect(leftOut(replica)).toEqual(
-      [...inSnapshot, '"more" in database 0, of an unknown type that ARSET writes'].sort(),
+      [...inSnapshot, '"more" in database 0, of an unknown type that OTHER.SET writes'].sort(),
     );
 
     // In the replication stream, only unknown commands are skipped. RESTORE must cause an error, because it may replace
     // a key that the replica stores.
-    await client.must('RESTORE', 'restored', 0, (await client.must('DUMP', 'array')) as string);
+    await client.must('RESTORE', 'restored', 0, (await client.must('DUMP', 'vectors')) as string);
     await waitUntil('the error', async () => /master_apply_error/.test(String(await reader.call('INFO'))));
   });
 });

@@ -76,6 +76,7 @@ const BUILDERS: Readonly<Record<string, Builder>> = {
   list: variadic('RPUSH', (random, bytes) => [random.binary(bytes)]),
   set: variadic('SADD', (random, bytes, n) => [bytes < 8 ? n * 997 : random.binary(bytes)]),
   zset: variadic('ZADD', (random, bytes, n) => [n % 2 ? n : random.fraction(), random.binary(bytes)]),
+  array: variadic('ARMSET', (random, bytes, n) => [n % 3 ? n : n * 1e9, random.binary(bytes)]),
   hash: (random, key, lengths) => [
     ...hashFields(random, key, lengths),
     ...(random.chance(0.5) ? [['HPEXPIREAT', key, FAR_FUTURE_MS + lengths[0], 'FIELDS', 1, 'f0']] : []),

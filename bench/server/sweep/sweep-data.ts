@@ -60,6 +60,8 @@ function* collections(n: string, numbers: readonly number[]): Iterable<Command> 
   yield ['HEXPIRE', `httl:${n}`, 86_400, 'FIELDS', 2, 'a', 'b'];
   yield ['RPUSH', `l:${n}`, ...numbers];
   yield ['RPUSH', `queue:${n}`, ...range(ELEMENTS, (i) => `job${i}`)];
+  yield ['ARINSERT', `a:${n}`, ...numbers];
+  yield ['ARINSERT', `ring:${n}`, ...numbers];
   yield ['SADD', `s:${n}`, ...numbers.map((number) => `m${number}`)];
   yield ['SADD', `i:${n}`, ...numbers];
   yield ['ZADD', `z:${n}`, ...numbers.flatMap((number, i) => [number / 7, `m${i + 1}`])];

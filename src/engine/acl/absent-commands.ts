@@ -1,14 +1,11 @@
 /**
- * Commands and categories of Redis 8.8 and Valkey 9.1 that Skein does not implement. Rules that name them are stored
+ * Commands of Redis 8.8 and Valkey 9.1 that Skein does not implement. Rules that name them are stored
  * but have no effect, so that ACL files from those servers load. Any other unknown name is an error, because a
  * misspelled `-flushall` would leave the command allowed.
  */
 import type { CommandCatalog } from './command-catalog.ts';
 
 const ABSENT: ReadonlySet<string> = new Set([
-  ...'@array'.split(' '),
-  ...'arcount ardel ardelrange arget argetrange argrep arinfo arinsert arlastitems arlen'.split(' '),
-  ...'armget armset arnext arop arring arscan arseek arset'.split(' '),
   'client|import-source',
   'cluster|migration',
 ]);
@@ -21,10 +18,10 @@ export function addAbsentCommands(names: readonly RegExp[]): void {
 }
 
 /**
- * Returns true if `name` is a known Redis or Valkey command or category that this server does not implement. `name` is
- * a lower-case rule without its sign, such as `arget` or `@array`. Returns false if a feature has registered that name.
+ * Returns true if `name` is a known Redis or Valkey command that this server does not implement. `name` is
+ * a lower-case rule without its sign, such as `cluster|migration`. Returns false if a feature has registered it.
  */
 export function isAbsent(name: string, catalog: CommandCatalog): boolean {
   const isListed = ABSENT.has(name) || (/^[\w.|]+$/.test(name) && absentCommands.some((names) => names.test(name)));
-  return isListed && (name.startsWith('@') ? catalog.inCategory(name.slice(1)) : catalog.find(name)) === null;
+  return isListed && catalog.find(name) === null;
 }

@@ -26,13 +26,14 @@ const LETTERS: readonly [letter: string, bit: number][] = [
   ['e', EVENT_CLASS.evicted],
   ['t', EVENT_CLASS.stream],
   ['d', EVENT_CLASS.module],
+  ['a', EVENT_CLASS.array],
   ['n', EVENT_CLASS.newKey],
   ['o', EVENT_CLASS.overwritten],
   ['c', EVENT_CLASS.typeChanged],
   ['m', EVENT_CLASS.miss],
 ];
 /** The letter A: all classes except misses, new keys, overwrites and changes of type. */
-const ALL_LETTERS = 'g$lshzxetd';
+const ALL_LETTERS = 'g$lshzxetda';
 
 /** Parses notify-keyspace-events to bits of EVENT_CLASS and CHANNELS. Returns 0 if no events are sent. */
 export function eventBitsOf(setting: string): number {

@@ -19,7 +19,7 @@ export function dialectWarnings(counters: Pick<ServerCounters, 'sum'>, log: Pick
     if (omissions === reported || nowMs < quietUntilMs) return;
     log.line(
       'warning',
-      `Hash field expiry times, stream producer ids or nacked entries were omitted from ${omissions - reported} values or changes sent to a peer, ` +
+      `Hash field expiry times, stream producer ids, nacked entries or arrays were omitted from ${omissions - reported} values or changes sent to a peer, ` +
         'because its dialect does not support them. See the settings repl-dialect and dump-dialect',
     );
     reported = omissions;

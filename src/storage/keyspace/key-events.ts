@@ -15,6 +15,7 @@ export const EVENT_CLASS = {
   newKey: 1 << 14,
   overwritten: 1 << 15,
   typeChanged: 1 << 16,
+  array: 1 << 17,
 } as const;
 
 export interface KeyEvent {

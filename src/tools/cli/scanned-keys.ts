@@ -32,6 +32,7 @@ const MEASURES: Readonly<Record<string, readonly [command: string, unit: string]
   set: ['SCARD', 'members'],
   zset: ['ZCARD', 'members'],
   stream: ['XLEN', 'entries'],
+  array: ['ARCOUNT', 'elements'],
   'ReJSON-RL': ['MEMORY USAGE', 'bytes'],
   'MBbloom--': ['BF.CARD', 'items'],
   MBbloomCF: ['MEMORY USAGE', 'bytes'],

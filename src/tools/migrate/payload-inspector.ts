@@ -71,9 +71,9 @@ export function hasSameBytes(one: string, other: string): boolean {
 /** Returns the name of the payload's data type if Skein does not support that type, otherwise null. */
 export function foreignTypeOf(payload: string): string | null {
   const form = formOf(payload);
-  if (form !== RDB_TYPE.moduleValue && form !== RDB_TYPE.array) return null;
+  if (form !== RDB_TYPE.moduleValue) return null;
   const from = readerOf(Buffer.from(payload, 'latin1'));
-  return isForeignRdbType(form, from) ? skipForeignValue(form, from) : null;
+  return isForeignRdbType(form, from) ? skipForeignValue(from) : null;
 }
 
 function readerOf(payload: Buffer): RdbReader {

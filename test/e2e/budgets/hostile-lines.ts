@@ -59,6 +59,8 @@ const HOSTILE: readonly (readonly [RegExp, readonly Value[]])[] = [
   [/^ft\.\S+ query$/, QUERIES],
   [/^ft\.\S+ expression$/, EXPRESSIONS],
   [/^vsim expression$/, FILTERS],
+  [/^argrep (match|glob)$/, fixed(`${'a'.repeat(20_000)}b`, `*${'a'.repeat(20_000)}b`)],
+  [/^argrep re$/, [() => '(a{1,250}){4}b', (n) => `${'[ab]{255}'.repeat(200)}${n}`]],
   [/ pattern$/, fixed(`${'*a'.repeat(200)}b`, `*${'a'.repeat(20_000)}b`, '#')],
   // Names, timeouts and script code get no hostile values.
   [/ (index|timeout|script|function|function-code|sha1)$/, []],
@@ -89,6 +91,7 @@ const ORDINARY: readonly (readonly [RegExp, Value])[] = [
   [/^json\.\S+ path$/, () => '$.*'],
   [/^json\.strappend value$/, () => '"x"'],
   [/^x\w+ id$/, () => '1-1'],
+  [/^ar\w+ end$/, () => '999999'],
   [/^xread id$/, () => '0'],
   [/^(xrange|xrevrange|vrange) start$/, () => '-'],
   [/^(xrange|xrevrange|vrange) end$/, () => '+'],

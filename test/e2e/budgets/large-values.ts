@@ -42,6 +42,7 @@ const KEYS: Readonly<Record<string, (key: string) => Command[]>> = {
     ['FT.SUGADD', key, 'a', 1, 'PAYLOAD', 'a'.repeat(2 ** 20)],
     ...numbers(ELEMENTS / 4).map((i) => ['FT.SUGADD', key, `a${i}`, i]),
   ],
+  array: (key) => [['ARINSERT', key, 'a'.repeat(2 ** 20), ...numbers(ELEMENTS)]],
   json: (key) => [['JSON.SET', key, '$', DOCUMENT]],
   stream: (key) => [
     ['XADD', key, '1-1', 'a', 'a'.repeat(2 ** 20)],

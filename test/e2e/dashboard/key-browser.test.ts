@@ -41,6 +41,7 @@ describeWith([CHROMIUM], 'the key browser', () => {
       ['set', ['SADD', 'a-set', 'one', 'two'], ['2 members', 'one', 'two']],
       ['zset', ['ZADD', 'a-zset', '1.5', 'one'], ['1 member', 'one', '1.5']],
       ['stream', ['XADD', 'a-stream', '1-1', 'colour', 'green'], ['1 entry', '1-1', 'colour: green']],
+      ['array', ['ARSET', 'an-array', '9007199254740993', 'far'], ['1 element', '9007199254740993', 'far']],
       ['vectorset', ['VADD', 'a-vector-set', 'VALUES', 2, 1, 0, 'east'], ['1 element', 'east']],
       ['trietype0', ['FT.SUGADD', 'a-dictionary', 'Oslo', 1, 'PAYLOAD', 'north'], ['1 suggestion', 'Oslo', 'north']],
       ['ReJSON-RL', ['JSON.SET', 'a-document', '$', '{"id":9007199254740993}'], ['"id": 9007199254740993']],

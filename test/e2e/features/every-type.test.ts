@@ -30,6 +30,7 @@ const SAMPLES: Readonly<Record<string, Sample>> = {
     show: (key) => ['HMGET', key, ...range(1100).map((n) => `field ${n}`)],
   },
   stream: { add: (key, n) => ['XADD', key, `${n + 1}-0`, 'n', n], show: (key) => ['XRANGE', key, '-', '+'] },
+  array: { add: (key, n) => ['ARSET', key, n * 7, `element ${n}`, n], show: (key) => ['ARSCAN', key, 0, 1e6] },
   'ReJSON-RL': {
     add: (key, n) => ['JSON.MERGE', key, '$', JSON.stringify({ map: { [`name ${n}`]: [n, 'text'] }, last: n })],
     show: (key) => ['JSON.GET', key],

@@ -76,6 +76,7 @@ const JSON_VALUES: ValuePool = {
 
 /** The first pattern that matches `<command> <argument>` decides. */
 const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
+  [/^ar\w+ (index|start|end)$/, { ordinary: words('0 1 2 3 5 40'), extreme: [...EXTREME_INTEGERS, `${MAX_U64 - 1n}`] }],
   [/^bf\.\S+ error-rate$/, { ordinary: words('0.01 0.5 0.001'), extreme: words('0 1 1e-19 5e-324 nan inf -1') }],
   // A sketch allocates all its memory at once, so a large valid size would only slow the run down.
   [

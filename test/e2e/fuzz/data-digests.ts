@@ -124,6 +124,13 @@ async function readValue(client: RespClient, type: string, key: string): Promise
 
 async function readPortableValue(client: RespClient, type: string, key: string): Promise<unknown> {
   if (type === 'stream') return readPortableStream(client, key);
+  if (type === 'array')
+    return client
+      .pipeline([
+        ['ARSCAN', key, 0, 2n ** 64n - 2n],
+        ['ARNEXT', key],
+      ])
+      .then(String);
   if (type === 'set') return [...((await client.must('SMEMBERS', key)) as string[])].sort();
   // Redis 8.8.0 does not replicate a VADD that replaces a vector, so only the elements are compared.
   if (type === 'vectorset') return client.must('VRANGE', key, '-', '+', -1);

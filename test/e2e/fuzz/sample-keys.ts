@@ -33,6 +33,11 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
     [...ENTRIES, 'XGROUP CREATE _ a 0', 'XGROUP CREATE _ b 0', 'XREADGROUP GROUP a b STREAMS _ >', 'XDEL 2-0'],
     ['XGROUP CREATE _ a $ MKSTREAM'],
   ],
+  array: [
+    ['ARINSERT a 12 1.5'],
+    ['ARRING 3 a b c 1', 'ARSET 9007199254740993 b'],
+    [`ARRING 100 ${MANY.join('-element ')}`],
+  ],
   json: [
     ['JSON.SET $ {"a":[1,2,{"a":[]}],"b":"x","c":true,"n":5}'],
     [`JSON.SET $ {"a":[${MANY.map((n) => `"${n.repeat(30)}",${n}`)}],"b":"x","c":false,"n":1.5}`],

@@ -54,9 +54,9 @@ describeWith([CHROMIUM, PROMTOOL], 'health reporting', () => {
     const link = await (await master.next()).fullSync(snapshotOf({}));
     await expectAlert('SkeinReplicaNotSynced', before, broken, await untilHealth(page, null));
     await page.getByText('last contact').waitFor();
-    link.send([['ARSET', 'array', 0, 'x']]);
+    link.send([['GRAPH.QUERY', 'graph', 'CREATE ()']]);
     master.close();
-    await page.getByText(/Not ready replica-stopped .*ARSET/).waitFor();
+    await page.getByText(/Not ready replica-stopped .*GRAPH.QUERY/).waitFor();
   });
 
   test('a slow disk leaves the server ready, but shows a banner and raises an alert', async () => {

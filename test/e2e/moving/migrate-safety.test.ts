@@ -1,6 +1,7 @@
 /** Tests the safety checks of `skein migrate`: what it reports, when it aborts, and that it never prints passwords. */
 import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
+import { sealed, TAIL_BYTES } from '../../support/module-payloads.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -23,6 +24,14 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
   const moveIn = (from: string, ...args: string[]) =>
     skein('migrate', '--from', from, '--to', urlOf(own), ...WITHOUT_USERS, ...args);
 
+  /** Adds a value that Skein cannot read: a vector set with another projection matrix than REDUCE creates. */
+  async function addForeignKey(): Promise<void> {
+    await atRedis.must('VADD', 'foreign', 'REDUCE', 1, 'VALUES', 4, 1, 2, 3, 5, 'e');
+    const body = Buffer.from(String(await atRedis.must('DUMP', 'foreign')), 'latin1').subarray(0, -TAIL_BYTES);
+    body.writeFloatLE(0.3, body.indexOf(Buffer.from(new Float32Array(4).fill(0.5).buffer)));
+    await atRedis.must('RESTORE', 'foreign', 0, sealed(body), 'REPLACE');
+  }
+
   beforeAll(async () => {
     const tls = await tlsOptions();
     tlsPort = tls['tls-port'];
@@ -44,18 +53,19 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
   afterAll(() => servers.removeAll());
 
   test('reports all obstacles and what does not move, and changes nothing', async () => {
-    await atRedis.must('ARSET', 'an array', 0, 'x');
+    await addForeignKey();
+    await atRedis.call('CLUSTER', 'MIGRATION', 'STATUS', 'ALL');
     await atRedis.must('SCRIPT', 'LOAD', 'return 1');
     await atOwn.must('SET', 'mine', 1);
     const { code, text } = await skein('migrate', '--from', asUser('mover'), '--to', urlOf(own), '--hand-over');
     expect(code).toBe(1);
     for (const part of [
-      'commands that the target lacks: arset',
+      'commands that the target lacks: cluster|migration',
       'maxmemory-policy is "allkeys-lru" at the source, and "noeviction" at the target',
       '2 users of the source: "cloud", "mover"',
       'cached 1 script',
       'The target has 1 key. --replace deletes them.',
-      '"an array" in database 0 (array)',
+      '"foreign" in database 0 (vectorset: ',
       'Nothing was changed.',
     ])
       expect(text.replace(/\n +/g, ' ')).toContain(part);
@@ -74,7 +84,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
   });
 
   test("replicates with a password, skips unknown types, prompts, and restores the target's settings", async () => {
-    await atRedis.must('ARSET', 'an array', 0, 'x');
+    await addForeignKey();
     const args = ['migrate', '--from', asUser('mover'), ...WITHOUT_USERS];
     const terminal = new TerminalProgram(
       SKEIN.program,
@@ -82,7 +92,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
       {},
     );
     const shown = await terminal.shows('hand over now?');
-    expect(shown).toMatch(/Comparing \[#+\] 100%[\s\S]*Left out.*\n {2}"an array" in database 0 \(array\)/);
+    expect(shown).toMatch(/Comparing \[#+\] 100%[\s\S]*Left out.*\n {2}"foreign" in database 0 \(vectorset: /);
     expect(shown).not.toContain('et-of-the');
     await atRedis.must('SET', 'late', 3);
     await terminal.type('y\n', 'Handed over');

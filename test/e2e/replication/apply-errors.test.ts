@@ -13,7 +13,7 @@ import { ScriptedReplicas } from './scripted-replicas.ts';
 const group = new ScriptedReplicas();
 const TEXT = snapshotOf({ text: 'x' });
 const LIBRARY = "#!lua name=lib\nredis.register_function('f', function() return 1 end)";
-const UNKNOWN: Command = ['ARSET', 'array', 0, 'x'];
+const UNKNOWN: Command = ['GRAPH.QUERY', 'graph', 'CREATE ()'];
 /** The key in this snapshot has a type that no released server writes. */
 const UNLOADABLE = Buffer.from(TEXT.toString('latin1').replace('\0\x04text', '\x06\x04text'), 'latin1');
 const inTransaction = (...commands: Command[]): Command[] => [['MULTI'], ['INCR', 'n'], ...commands, ['EXEC']];
@@ -31,7 +31,7 @@ async function reconnected(link: ScriptedLink): Promise<ScriptedLink> {
 }
 
 const FAILING: [Command[], RegExp][] = [
-  [[UNKNOWN], /'ARSET' .* unknown command/],
+  [[UNKNOWN], /'GRAPH.QUERY' .* unknown command/],
   [[['SET', 'a']], /wrong number of arguments/],
   [[['INCR', 'text']], /'incr' .* not an integer/],
   [[['SET', 'a', 1, 'NEWER']], /syntax error/],
@@ -118,7 +118,7 @@ test('the stopped state survives a crash and a snapshot with an older offset, an
   replica = group.servers.add(await replica.restart());
   client = await replica.connect();
   expect(await infoField(client, 'slave_priority')).toBe('0');
-  expect(await applyError(client)).toMatch(/ARSET/);
+  expect(await applyError(client)).toMatch(/GRAPH.QUERY/);
 
   await (await group.master.next()).fullSync(TEXT);
   await infoBecomes(client, 'slave_priority', 100);

@@ -112,7 +112,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     });
     await runLines(skein, 'SET marker 1', `WAIT 2 ${TIMEOUT_MS}`);
     await logs(skein, 'supports the dialect redis-8, but receives only the data that redis-7 can represent');
-    await logs(skein, 'Hash field expiry times, stream producer ids or nacked entries were omitted');
+    await logs(skein, 'Hash field expiry times, stream producer ids, nacked entries or arrays were omitted');
     await runLines(skein, 'CONFIG RESETSTAT', 'HPERSIST h FIELDS 1 f');
     await infoBecomes(skein.client, 'dialect_omissions', 1);
   });

@@ -86,7 +86,8 @@ test.runIf(referenceServer('redis-8.8'))('WAIT, WAITAOF and FAILOVER do not rely
   const [master, replica] = await startPair('redis-8.8');
   await master.must('SET', 'a', 1);
   expect(await master.must('WAITAOF', 0, 1, TIMEOUT_MS)).toEqual([expect.anything(), 1]);
-  await master.must('ARSET', 'array', 0, 'x');
+  // This key is too long for Skein.
+  await master.must('SET', Buffer.alloc(2 ** 24), 1);
   await infoBecomes(replica, 'slave_priority', 0);
   expect(await master.must('WAIT', 1, 300)).toBe(0);
   expect(await master.must('WAITAOF', 0, 1, 300)).toEqual([expect.anything(), 0]);

@@ -32,6 +32,11 @@ const TRIM: MethodArgument[] = [
   option('LIMIT', integer('count')),
 ];
 
+/** `{ match: ['a', 'b'] }` is `MATCH a MATCH b`. */
+const PREDICATES: MethodArgument[] = ['EXACT', 'MATCH', 'GLOB', 'RE'].map((word) =>
+  option(word, { ...text(word.toLowerCase()), multiple: true, multipleToken: true }),
+);
+
 /**
  * Overrides for the arguments that match `<command> <argument>`. An array replaces the argument, and an object
  * overrides some of its fields.
@@ -41,6 +46,9 @@ const CHANGES: [RegExp, MethodArgument[] | Partial<MethodArgument>][] = [
   [/^zadd member$/, { property: 'value' }],
   // Redis declares these arguments as integers or strings, but they can be floating-point scores.
   [/^(zincrby increment|z(union|inter)(store)? weight|zrange (start|stop)|zrangestore (min|max))$/, { type: 'double' }],
+  // The index is then the property name, as in node-redis: `{ 40: 'value' }`.
+  [/^armset index$/, { type: 'string' }],
+  [/^argrep predicate$/, PREDICATES],
   [/^json\.\S+ value$/, { encoding: 'json' }],
   // Remove the formatting options, which are meaningless because the method returns a parsed value.
   [/^json\.get (indent|newline|space)$/, []],

@@ -263,6 +263,22 @@ const SKETCH_RESULTS: [Entry, string][] = [
   ],
 ];
 
+/** An index of an array is a BigInt if a number cannot represent it exactly. */
+const INDEX = 'number | bigint';
+const ELEMENTS: Typed = [`{ index: ${INDEX}; value: S }[]`, each(withNames('index', 'value'))];
+
+const ARRAY_RESULTS: [Entry, string][] = [
+  ['number', 'arset armset ardel ardelrange arseek arcount'],
+  [[INDEX, unchanged], 'arinsert arring arlen'],
+  [[`${INDEX} | null`, unchanged], 'arnext'],
+  [TEXT, 'arget'],
+  ['(S | null)[]', 'armget argetrange arlastitems'],
+  [ELEMENTS, 'arscan'],
+  [{ withvalues: ELEMENTS, otherwise: `(${INDEX})[]` }, 'argrep'],
+  [['S | number | bigint | null', unchanged], 'arop'],
+  [`Record<string, ${INDEX}>`, 'arinfo'],
+];
+
 const RAW_VECTOR: Typed = [
   '{ quantization: string; raw: Buffer; l2Norm: number; quantizationRange?: number } | null',
   orNull(withNames('quantization', 'raw', 'l2Norm', 'quantizationRange')),
@@ -320,7 +336,7 @@ let byName: ReadonlyMap<string, readonly MethodResult[]> | null = null;
 export function methodResults(): ReadonlyMap<string, readonly MethodResult[]> {
   const core = [PLAIN_RESULTS, COLLECTION_RESULTS, STREAM_RESULTS];
   return (byName ??= new Map(
-    [...core, TIME_SERIES_RESULTS, JSON_RESULTS, SEARCH_RESULTS, BLOOM_RESULTS, SKETCH_RESULTS, VECTOR_RESULTS]
+    [...core, TIME_SERIES_RESULTS, ARRAY_RESULTS, JSON_RESULTS, SEARCH_RESULTS, BLOOM_RESULTS, SKETCH_RESULTS, VECTOR_RESULTS]
       .flat()
       .flatMap(([entry, names]) => names.split(' ').map((name) => [name, listOf(entry)] as const)),
   ));

@@ -36,7 +36,7 @@ const args = new Args();
 const entryId = new StreamId();
 const inner = new ReplyWriter(1024);
 
-/** Registers a record name that must be wrapped in every dialect (CommandSpec.isWrapped). */
+/** Registers a record name that must be wrapped in every dialect that lacks it (CommandSpec.isWrapped). */
 export function addWrappedRecord(name: string): void {
   NAMES.add(name.toUpperCase());
 }

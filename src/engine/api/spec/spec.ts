@@ -197,7 +197,8 @@ export interface CommandFacts {
    */
   handsOut?: true;
   /**
-   * Only Skein can execute records with this command's name, so the replication stream wraps them (wrapped-records.ts).
+   * The replication stream wraps the records with this command's name (wrapped-records.ts), so that only Skein executes
+   * them, unless its dialect lists the name in `records`.
    */
   isWrapped?: true;
   /** Additional lower-case names under which other servers record this command. Clients cannot use them. */

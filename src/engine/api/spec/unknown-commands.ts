@@ -19,12 +19,7 @@ function quotable(args: Args, index: number, maxBytes: number): string {
  * command.
  */
 export type MissingCommands = readonly [names: RegExp, reason: string];
-const missingCommands: MissingCommands[] = [
-  [
-    /^ar(count|del|delrange|m?[gs]et|getrange|grep|info|insert|lastitems|len|next|op|ring|scan|seek)$/,
-    'Skein has no arrays',
-  ],
-];
+const missingCommands: MissingCommands[] = [];
 
 /**
  * Registers unimplemented commands for this thread. The "unknown command" error then includes their explanation, and

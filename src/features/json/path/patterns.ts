@@ -28,10 +28,14 @@ afterEachServer(() => cache.clear());
 export function matchesPattern(subject: Buffer, pattern: Buffer, budget: Budget): boolean {
   if (pattern.length > MAX_PATTERN_BYTES)
     throw new JsonError(`ERR a regular expression can have at most ${MAX_PATTERN_BYTES} bytes`);
-  const source = pattern.toString();
-  const matcher = cache.get(source) ?? compile(source, budget);
+  const matcher = matcherFor(pattern.toString(), budget);
   budget.spend(WORK_PER_MATCH + pattern.length);
   return matcher.test(subject, budget);
+}
+
+/** Returns the matcher for a pattern in the syntax of RE2, whose length the caller has limited. Throws JsonError. */
+export function matcherFor(source: string, budget: Budget): PatternMatcher {
+  return cache.get(source) ?? compile(source, budget);
 }
 
 /** Returns an upper bound on the pattern's length after expanding its counted repetitions. */

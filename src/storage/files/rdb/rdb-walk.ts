@@ -92,7 +92,7 @@ export abstract class RdbWalk {
     if (!isKnownRdbType(rdbType, reader)) {
       const key = reader.sBuf.toString('latin1', reader.sStart, reader.sStart + Math.min(bytes, MAX_SKIPPED_KEY_BYTES));
       if (this.skipKey === null || !isForeignRdbType(rdbType, reader)) throwUnknownRdbType(rdbType, reader, key);
-      this.skipKey({ db, key, type: skipForeignValue(rdbType, reader) });
+      this.skipKey({ db, key, type: skipForeignValue(reader) });
       return;
     }
     if (bytes > MAX_KEY_BYTES) throw new UnknownRdbError(`a key of ${bytes} bytes is too long`, ADVICE_FOR_LONG_KEYS);

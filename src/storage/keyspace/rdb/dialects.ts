@@ -4,7 +4,8 @@
  *
  * Servers differ in their support for three kinds of data: expiry times of hash fields, ids of idempotent stream
  * producers, and nacked stream entries. A writer omits what its dialect cannot represent and reports this through
- * `RdbValueWriter.isLossy`; the caller must then fail the operation or count the loss.
+ * `RdbValueWriter.isLossy`; the caller must then fail the operation or count the loss. Arrays have no older form, so
+ * they are written in every dialect, and reported in the same way for servers that will reject them.
  */
 import { MIN_VALKEY_VERSION, RDB_TYPE, RDB_VERSION } from './rdb-types.ts';
 
@@ -37,8 +38,9 @@ export interface Dialect<Name extends DialectName = DialectName> {
 }
 
 const FIELD_RECORDS = ['HPEXPIREAT', 'HPERSIST'];
+const ARRAY_RECORDS = ['ARSET', 'ARMSET', 'ARINSERT', 'ARRING', 'ARSEEK', 'ARDEL', 'ARDELRANGE'];
 /** The commands of the replication stream that Redis 7.0 lacks. */
-export const NEWER_RECORDS: readonly string[] = [...FIELD_RECORDS, 'XCFGSET', 'XIDMPRECORD', 'XNACK'];
+export const NEWER_RECORDS: readonly string[] = [...FIELD_RECORDS, ...ARRAY_RECORDS, 'XCFGSET', 'XIDMPRECORD', 'XNACK'];
 const REDIS_7_4_VERSION = 12;
 
 const redisSignature = (version: number): string => `REDIS${String(version).padStart(4, '0')}`;
@@ -65,7 +67,7 @@ const REDIS_7_4: Dialect<'redis-7.4'> = {
 
 /**
  * The dialect of Redis 8.8 and later. It uses the signature of Redis 7.4, so that the versions in between can read a
- * file as long as no stream requires a newer RDB type.
+ * file as long as no value requires a newer RDB type.
  */
 const REDIS_8: Dialect<'redis-8'> = {
   ...REDIS_7_4,

@@ -58,7 +58,7 @@ export const RDB_TYPE = {
   streamListpacks4: 26,
   /** Streams since Redis 8.8, which also include nacked entries. */
   streamListpacks5: 27,
-  /** The arrays of Redis 8.8. They are not read, but can be skipped. */
+  /** The arrays of Redis 8.8. */
   array: 28,
   /** The compact hashes of Redis 8.10 (rdb-hash-templates.ts). The reference types occur only in files. */
   hashTemplateListpack: 29,

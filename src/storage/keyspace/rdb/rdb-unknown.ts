@@ -59,8 +59,6 @@ export function throwUnknownRdbType(rdbType: number, from: RdbReader, key = ''):
     const type = `${moduleName(id)} in version ${id & MODULE_VERSION_MASK}`;
     throw new UnknownRdbError(`a value of the module type ${type}${whose}`, ADVICE_FOR_FOREIGN_VALUES);
   }
-  if (rdbType === RDB_TYPE.array)
-    throw new UnknownRdbError(`a value of the type array${whose}`, ADVICE_FOR_FOREIGN_VALUES);
   const form = rdbType < VALKEY_FORM ? `${rdbType}` : `${rdbType - VALKEY_FORM} of Valkey`;
   throw new UnknownRdbError(`values of RDB type ${form} are not known${whose}`, ADVICE_FOR_NEWER_FILES);
 }

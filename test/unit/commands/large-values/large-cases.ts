@@ -3,6 +3,7 @@
  * test/unit/commands/large-data.test.ts reports commands that are in neither list.
  */
 
+import { LARGE_ARRAYS } from './large-arrays.ts';
 import { LARGE_BLOOM } from './large-bloom.ts';
 import { each, type LargeGroup, one, words } from './large-case.ts';
 import { LARGE_JSON } from './large-json.ts';
@@ -103,6 +104,7 @@ export const LARGE_GROUPS: readonly LargeGroup[] = [
   LARGE_SKETCHES,
   LARGE_SUGGESTIONS,
   LARGE_VECTOR_SETS,
+  LARGE_ARRAYS,
   LARGE_LISTS,
   LARGE_SETS,
   LARGE_HASHES,

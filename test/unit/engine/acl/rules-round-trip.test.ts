@@ -75,7 +75,7 @@ const word = fc
 const selectorRule = fc.oneof(
   fc.tuple(fc.constantFrom('~', '%R~', '%W~', '&', '+select|', '+debug|'), word).map((parts) => parts.join('')),
   fc.constantFrom('+get', '-get', '+select', '-select', '+@read', '-@fast', '+@all', '-@all', '+config|get', '-config'),
-  fc.constantFrom('resetkeys', 'resetchannels', 'resetdbs', 'alldbs', 'db=2,0', '-@array'),
+  fc.constantFrom('resetkeys', 'resetchannels', 'resetdbs', 'alldbs', 'db=2,0', '-@array', '-cluster|migration'),
 );
 const rules = fc
   .array(

@@ -89,8 +89,10 @@ const streamCommand: fc.Arbitrary<string[]> = fc.oneof(
 const path = fc.constantFrom('$', '$.list', '$.list[0]', '$.list[*]', '$.map', '$.map.new', '$.map.*', '$..*');
 const LONG_MEMBERS = ['a', 'b', 'c'].map((name) => `"${name}":"${LONG}"`);
 const json = fc.constantFrom('1', '"x"', `"${LONG}"`, `{${LONG_MEMBERS}}`, '{"a":null}');
-/** Commands on JSON documents and Bloom filters that have several blocks. */
+/** Commands on arrays, JSON documents and Bloom filters that have several blocks. */
 const moduleCommand: fc.Arbitrary<string[]> = fc.oneof(
+  fc.tuple(fc.constantFrom('ARSET', 'ARRING'), key, fc.constantFrom('3', '40'), many).map((parts) => parts.flat()),
+  key.map((k) => ['ARDELRANGE', k, '2', '35']),
   key.map((k) => ['JSON.SET', k, '$', `{"list":["${LONG}",1,"${LONG}"],"map":{${LONG_MEMBERS}}}`]),
   fc.tuple(fc.constantFrom('JSON.SET', 'JSON.MSET', 'JSON.MERGE'), key, path, json),
   fc.tuple(fc.constantFrom('JSON.ARRAPPEND', 'JSON.STRAPPEND', 'JSON.NUMINCRBY'), key, path, json),

@@ -185,8 +185,6 @@ describe('settings', () => {
     ['FT.CONFIG SET DEFAULT_DIALECT 0', /between 1 and 2/],
     ['FT.CONFIG SET ON_TIMEOUT RETURN', /no partial search results/],
     ['FT.CONFIG SET NOGC true', /Invalid option/],
-
-    ['ARMSET a 1 1', /unknown command 'ARMSET': Skein has no arrays/],
     ['BF.DEBUG a', /unknown command 'BF.DEBUG': BF.INFO shows/],
   ])('%s is refused', (line, error) => expect(new SearchServer().line(line)).toMatch(error));
 });

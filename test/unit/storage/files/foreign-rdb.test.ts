@@ -273,7 +273,6 @@ describe('unknown data is rejected with advice', () => {
       keyOf(7, MODULE),
       /type AAAAAAAAA in version 0 \(key 'key 0'\).*delete such keys/,
     ],
-    ['an array', 'REDIS0014', keyOf(28, value), /type array \(key 'key 0'\).*skip-unknown-types yes/],
     ['an opcode of Redis Enterprise', 'REDIS0012', (out) => out.byte(107), /opcode 107 is not known.*copy the keys/],
     ['slots on the move', 'VALKEY080', (out) => out.byte(243), /slots were being moved.*Save again/],
   ])('%s', (_, signature, write, message) => {

@@ -21,6 +21,7 @@ const SIZE_COMMANDS: Readonly<Record<string, string>> = {
   set: 'SCARD',
   zset: 'ZCARD',
   stream: 'XLEN',
+  array: 'ARCOUNT',
   vectorset: 'VCARD',
 };
 /**

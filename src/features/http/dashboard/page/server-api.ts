@@ -91,7 +91,10 @@ export class ServerApi {
   private async request(path: string, body?: string): Promise<unknown> {
     const response = await this.fetch(path, body);
     if (response.status === 401) throw new LoginError('Wrong user name or password.');
-    const answer: unknown = await response.json().catch(() => null);
+    const answer: unknown = await response
+      .text()
+      .then((text) => JSON.parse(text, path === '/pipeline' ? withExactIntegers : undefined))
+      .catch(() => null);
     if (response.ok && answer !== null) return answer;
     const error = (answer as { error?: unknown } | null)?.error;
     if (typeof error === 'string') throw new CommandError(error);
@@ -123,6 +126,14 @@ export class ServerApi {
 function encodeArgument(argument: Bytes | number): string | { base64: string } {
   if (typeof argument === 'number') return String(argument);
   return textOfBytes(argument) ?? { base64: btoa(argument) };
+}
+
+/**
+ * Turns an integer that a number would round, such as a large index of an array, into a string reply. In a browser that
+ * does not provide the source text it is marked with `~`, so that no command mistakes it for the exact value.
+ */
+function withExactIntegers(_name: string, value: unknown, context?: { source?: string }): unknown {
+  return typeof value === 'number' && !Number.isSafeInteger(value) ? btoa(context?.source ?? `~${value}`) : value;
 }
 
 /** Decodes a reply. Strings come in base64, except OK. */

@@ -39,6 +39,7 @@ const VALUES = {
     ['XGROUP', 'CREATE', 'b', 'g', 0],
     ['XREADGROUP', 'GROUP', 'g', 'c', 'STREAMS', 'b', '>'],
   ],
+  array: () => [['ARINSERT', 'b', ...times(COUNT, (n) => text(n))]],
   'JSON document': () => [
     ['JSON.SET', 'b', '$', '[]'],
     ['JSON.ARRAPPEND', 'b', '$', ...times(COUNT, (n) => `"${text(n)}"`)],

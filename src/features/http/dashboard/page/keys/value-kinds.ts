@@ -74,6 +74,27 @@ const list: ValueKind = {
   add: { columns: [1], write: (key, [value]) => ['RPUSH', key, value] },
 };
 
+/** Indexes of an array can exceed 2^53, so they are kept as text. */
+const array: ValueKind = {
+  columns: ['Index', 'Value'],
+  element: 'element',
+  count: (key) => ['ARCOUNT', key],
+  first: '0',
+  // The additional element is the start of the next page.
+  read: (key, from, max) => ['ARSCAN', key, from, '18446744073709551614', 'LIMIT', max + 1],
+  parse: (reply, _from, max) => {
+    const cells = (reply as [Reply, Bytes][]).map(([index, value]) => [String(index), value]);
+    return { rows: rowsOf(cells.slice(0, max)), next: cells[max]?.[0] ?? null };
+  },
+  edit: {
+    column: 1,
+    read: (key, { cells }) => ['ARGET', key, cells[0]],
+    write: (key, { cells }, value) => ['ARSET', key, cells[0], value],
+  },
+  remove: (key, { cells }) => ['ARDEL', key, cells[0]],
+  add: { columns: [0, 1], write: (key, [index, value]) => ['ARSET', key, index, value] },
+};
+
 const hash: ValueKind = {
   columns: ['Field', 'Value'],
   element: 'field',
@@ -189,6 +210,7 @@ export const VALUE_KINDS: Readonly<Record<string, ValueKind>> = {
   set,
   zset: sortedSet,
   stream,
+  array,
   vectorset: vectorSet,
   trietype0: suggestions,
 };

@@ -1,0 +1,112 @@
+/** Elements as numbers. Redis computes with long doubles, and keeps some decimal numbers as doubles. */
+import type { Budget } from '../../engine/api/budget.ts';
+import { type LongDouble, parseLongDouble } from '../../resp/long-double.ts';
+import { formatDouble, parseInteger } from '../../resp/numbers.ts';
+import type { Element } from './slices.ts';
+
+/** A `number` is a safe integer, which most elements are and which needs no emulated arithmetic. */
+export type ElementNumber = number | LongDouble;
+
+/** Redis does not treat a longer text as a number. */
+const MAX_NUMBER_BYTES = 5 * 1024 - 1;
+const SIGNIFICANT_DIGITS = 17;
+const WORK_PER_NUMBER = 200;
+const WORK_PER_DIGIT = 8;
+/** An exponent of four digits makes the parser compute a power of ten with thousands of digits. */
+const WORK_PER_LARGE_EXPONENT = 100_000;
+
+const scratch = new DataView(new ArrayBuffer(8));
+
+/** Clears the two lowest bits of the mantissa, which a double in an array of Redis does not have. */
+function truncated(x: number): number {
+  scratch.setFloat64(0, x);
+  scratch.setUint8(7, scratch.getUint8(7) & ~3);
+  return scratch.getFloat64(0);
+}
+
+/** Returns the text of an element that Redis keeps as the double `x`. */
+export function textOfDouble(x: number): string {
+  const text = formatDouble(truncated(x));
+  if (/^-?\d+$/.test(text)) return `${text}.0`;
+  return /^-?[\d.]+$/.test(text) ? (x < 0 ? '-' : '') + grisu2(truncated(Math.abs(x))) : text;
+}
+
+/**
+ * Formats a number from 10^-7 to 2^52 that has a fraction, with Grisu2 (Loitsch, 2010) and powers of ten in steps of 8.
+ * One result in a thousand is longer than necessary, and it is the text that a client has stored in Redis.
+ */
+function grisu2(x: number): string {
+  scratch.setFloat64(0, x);
+  const [f, e] = [BigInt.asUintN(52, scratch.getBigUint64(0)) + 2n ** 52n, (scratch.getUint16(0) >> 4) - 1086];
+  const k = [-12, -4, 4, 12].find((one) => e + Math.floor(one * Math.log2(10)) >= -61)!;
+  const bits = Math.floor(k * Math.log2(10));
+  const power = (((10n ** BigInt(k + 12)) << BigInt(64 - bits)) / 10n ** 12n + 1n) >> 1n;
+  // The factor 10^20 makes the unit of every possible digit an integer.
+  const scaled = (n: bigint, margin: bigint): bigint => (((n * power + 2n ** 63n) >> 64n) + margin) * 10n ** 20n;
+  const upper = scaled((f << 11n) + 1024n, -1n);
+  const width = upper - scaled((f << 11n) - (f === 2n ** 52n ? 512n : 1024n), 1n);
+  let [unit, decimals] = [(10n ** 30n) << BigInt(-e - bits - 1), k - 10];
+  for (; upper % unit > width; decimals++) unit /= 10n;
+  const distance = upper - scaled(f << 11n, 0n);
+  let rest = upper % unit;
+  while (width - rest >= unit && 2n * (distance - rest) > unit) rest += unit;
+  const digits = String((upper - rest) / unit).padStart(decimals + 1, '0');
+  return `${digits.slice(0, -decimals)}.${digits.slice(-decimals)}`;
+}
+
+function parseText(text: string): LongDouble | null {
+  return parseLongDouble(Buffer.from(text, 'latin1'), 0, text.length);
+}
+
+/** Returns the number that an element represents, or null. Throws BudgetError. */
+export function numberOf({ buf, start, end }: Element, budget: Budget): ElementNumber | null {
+  const integer = parseInteger(buf, start, end);
+  if (!Number.isNaN(integer)) return integer;
+  if (end - start > MAX_NUMBER_BYTES) return null;
+  const text = buf.toString('latin1', start, end);
+  if (!/^[+-]?(?:[\d.]|inf)/i.test(text)) return null;
+  budget.spend(WORK_PER_NUMBER + WORK_PER_DIGIT * text.length);
+  if (/e[+-]?\d{4}/i.test(text)) budget.spend(WORK_PER_LARGE_EXPONENT);
+  const x = /^-?\d+\.\d+$/.test(text) ? Number(text) : 0;
+  if (x === 0 || x !== truncated(x) || textOfDouble(x) !== text) return parseLongDouble(buf, start, end);
+  // The hexadecimal digits of a double are exact.
+  return parseText(`${x < 0 ? '-' : ''}0x${Math.abs(x).toString(16)}`);
+}
+
+/** Converts a number to a long double, exactly. */
+export function widened(value: ElementNumber): LongDouble {
+  return typeof value === 'number' ? parseText(String(value))! : value;
+}
+
+/** Rounds a number towards zero. Returns null for null, and outside the range of a signed 64-bit integer. */
+export function int64Of(value: ElementNumber | null): bigint | null {
+  if (value === null) return null;
+  if (typeof value === 'number') return BigInt(value);
+  const { negative, mantissa, exponent, range } = value;
+  if (range !== 'finite' || exponent > 0) return null;
+  const limit = negative ? 2n ** 63n : 2n ** 63n - 1n;
+  if (exponent >= -1 && mantissa > limit << BigInt(-exponent)) return null;
+  const magnitude = mantissa >> BigInt(-exponent);
+  return negative ? -magnitude : magnitude;
+}
+
+/** Formats like printf("%.17Lg") in C. */
+export function formatNumber(value: ElementNumber): string {
+  if (typeof value === 'number') return String(value);
+  const { negative, mantissa, exponent, range } = value;
+  const sign = negative ? '-' : '';
+  if (range !== 'finite') return range === 'nan' ? 'nan' : `${sign}inf`;
+  if (mantissa === 0n) return `${sign}0`;
+  // The value is exact * 10^min(exponent, 0), because 2^-n = 5^n * 10^-n.
+  const exact = exponent >= 0 ? mantissa << BigInt(exponent) : mantissa * 5n ** BigInt(-exponent);
+  const dropped = Math.max(String(exact).length - SIGNIFICANT_DIGITS, 0);
+  const unit = 10n ** BigInt(dropped);
+  const [kept, twiceRest] = [exact / unit, 2n * (exact % unit)];
+  const rounded = String(twiceRest > unit || (twiceRest === unit && kept % 2n === 1n) ? kept + 1n : kept);
+  const power = rounded.length - 1 + dropped + Math.min(exponent, 0);
+  const withPoint = (digits: string, at: number): string =>
+    `${sign}${digits.slice(0, at)}${`.${digits.slice(at)}`.replace(/\.?0*$/, '')}`;
+  if (power < -4 || power >= SIGNIFICANT_DIGITS)
+    return `${withPoint(rounded, 1)}e${power < 0 ? '-' : '+'}${String(Math.abs(power)).padStart(2, '0')}`;
+  return power < 0 ? withPoint('0'.repeat(-power) + rounded, 1) : withPoint(rounded, power + 1);
+}
