@@ -7,7 +7,7 @@ import { RenamesCodec, UsersCodec } from './settings-codec-security.ts';
 const PERMISSIONS = ['no', 'yes', 'local'];
 
 /** The flags of shutdown-on-sigterm and shutdown-on-sigint. Bit i of the setting's value corresponds to element i. */
-export const SHUTDOWN_WORDS = ['save', 'nosave', 'now', 'force'] as const;
+export const SHUTDOWN_WORDS = ['save', 'nosave', 'now', 'force', 'safe', 'failover'] as const;
 
 function shutdownFlags(): FlagsCodec {
   return new FlagsCodec('default', SHUTDOWN_WORDS, (has) =>

@@ -28,12 +28,6 @@ const VALKEY = referenceServer('valkey-9.1');
 const PROTECTS =
   /^(tls-(?!session-cache-size)|acl|enable-.*-(command|configs)|protected-mode|bind|unixsocket|min-(replicas|slaves)|maxmemory|hide-|import-mode|hash-seed|rdma-port|cluster-(announce|databases)|append|.*(pass|auth|user)$)/;
 
-/**
- * Enum values that select a feature which Skein lacks, although the setting itself is supported. They make startup
- * fail.
- */
-const REFUSED_WORDS = /^shutdown-on-sig(int|term) (safe|failover)$/;
-
 /** Valkey 9.1.0 does not check the ACL permission for the database from which these commands read keys. */
 const UNCHECKED = ['move', 'copy', 'cluster|getkeysinslot', 'cluster|countkeysinslot'];
 
@@ -93,7 +87,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
       expect(faults).toEqual([]);
     });
 
-    test('each value of an enum setting is accepted, except those listed as refused', async () => {
+    test('each value of an enum setting is accepted', async () => {
       const choices = settings.filter(([name]) => settingByName(name)?.codec.kind === 'number');
       const errors = await theirs.pipeline(choices.map(([name]) => ['CONFIG', 'SET', name, '?']));
       const lines = choices.flatMap(([name], i) => {
@@ -102,7 +96,7 @@ describe.skipIf(REDIS === null || VALKEY === null).each(PEERS)(
       });
       expect(lines.length).toBeGreaterThan(40);
       const refused = lines.filter(({ name, word }) => parseAlone(settingByName(name)!, word) instanceof Refusal);
-      expect(refused.filter(({ name, word }) => !REFUSED_WORDS.test(`${name} ${word}`))).toEqual([]);
+      expect(refused).toEqual([]);
     });
 
     test('each command and category can be named in an ACL rule', async () => {

@@ -254,11 +254,16 @@ export const SERVER_COMMANDS: CommandSpec[] = [
   command('shutdown', '1.0.0', -1, ['admin', 'noscript', 'loading', 'stale', 'no_multi', 'allow_busy'], [], {
     summary: 'Saves the data and shuts down the server.',
     complexity: 'O(N) for N keys when a snapshot is written, otherwise O(1)',
-    history: [['7.0.0', 'Added `NOW`, `FORCE` and `ABORT`.']],
+    history: [
+      ['7.0.0', 'Added `NOW`, `FORCE` and `ABORT`.'],
+      ['9.0.0', 'Added `SAFE` and `FAILOVER`.'],
+    ],
     arguments: [
       optional(oneOf('save-selector', token('NOSAVE'), token('SAVE'))),
       optionalToken('NOW', '7.0.0'),
       optionalToken('FORCE', '7.0.0'),
+      optionalToken('SAFE', '9.0.0'),
+      optionalToken('FAILOVER', '9.0.0'),
       optionalToken('ABORT', '7.0.0'),
     ],
     duringScript: true,

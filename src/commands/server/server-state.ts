@@ -1,6 +1,8 @@
 /** TIME, LASTSAVE, BGSAVE, LOLWUT and SHUTDOWN. */
 
+import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import type { ShutdownRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Args } from '../../resp/args.ts';
@@ -48,25 +50,24 @@ export function lolwut({ server }: Session, _args: Args, reply: ReplyWriter): vo
 }
 
 export function shutdown(session: Session, args: Args, reply: ReplyWriter): void {
-  let save: boolean | null = null;
-  let now = false;
-  let force = false;
+  const request: ShutdownRequest = { save: null, now: false, force: false };
   let abort = false;
+  let hasOptions = false;
   for (let i = 1; i < args.count; i++) {
-    const isSave = args.equalsIgnoreCase(i, 'save');
-    if (isSave || args.equalsIgnoreCase(i, 'nosave')) {
-      if (save !== null && save !== isSave) return reply.error(ERR.SYNTAX);
-      save = isSave;
-    } else if (args.equalsIgnoreCase(i, 'now')) now = true;
-    else if (args.equalsIgnoreCase(i, 'force')) force = true;
+    const word = SHUTDOWN_WORDS.find((one) => args.equalsIgnoreCase(i, one));
+    hasOptions ||= word !== undefined;
+    if (word === 'save' || word === 'nosave') {
+      if (request.save === (word !== 'save')) return reply.error(ERR.SYNTAX);
+      request.save = word === 'save';
+    } else if (word !== undefined) request[word] = true;
     else if (args.equalsIgnoreCase(i, 'abort')) abort = true;
     else return reply.error(ERR.SYNTAX);
   }
   const control = session.server.control;
-  const refusal = save === false ? null : slowScriptError(session);
+  const refusal = request.save === false ? null : slowScriptError(session);
   if (refusal !== null) return reply.error(refusal);
-  if (!abort) return control.ask(session, { kind: 'shutdown', request: { save, now, force } });
-  if (save !== null || now || force) return reply.error(ERR.SYNTAX);
+  if (!abort) return control.ask(session, { kind: 'shutdown', request });
+  if (hasOptions) return reply.error(ERR.SYNTAX);
   if (session.server.replication.shutdownMs === 0) return reply.error(ERR.NO_SHUTDOWN);
   control.ask(session, { kind: 'abort-shutdown' });
 }

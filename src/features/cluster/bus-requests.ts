@@ -9,7 +9,10 @@ export type LinkRequest =
 /** Workers omit `hasKeys`. The acceptor fills it in, because the value must remain true until the command completes. */
 type WithoutKeys<T> = T extends unknown ? Omit<T, 'hasKeys'> : never;
 
-export type BusRequest = WithoutKeys<BusCommand> | LinkRequest;
+export type BusRequest = (WithoutKeys<BusCommand> | LinkRequest) & {
+  /** The TIMEOUT of CLUSTER SETSLOT: how long the acceptor first waits for the replicas. 0 means no limit. */
+  ackTimeoutMs?: number;
+};
 
 /**
  * The cluster bus port is the client port plus this offset, unless a setting or CLUSTER MEET specifies the bus port.

@@ -37,6 +37,7 @@ import { isDaemon } from './daemon.ts';
 import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
+const NO_FAILOVER = '-ERR SHUTDOWN FAILOVER is only supported in cluster mode.\r\n';
 const INCOMPLETE = 'The AOF could not be written completely before exiting';
 const JOURNAL_STOP_MS = 60_000;
 /** An exiting host program waits at most this long for the final fsync of its embedded server. */
@@ -48,14 +49,19 @@ const JOURNAL_STOP_AT_EXIT_MS = 2000;
 const MAY_DUPLICATE_SIGNAL = process.env['npm_lifecycle_event'] === 'start';
 const DUPLICATE_SIGNAL_MS = 1000;
 
-/** A feature's hooks for a clean shutdown, in call order. SHUTDOWN NOW skips `drain` and `handOver`. */
+/**
+ * A feature's hooks for a clean shutdown, in call order. SHUTDOWN NOW skips `drain`, and without FAILOVER also
+ * `handOver`.
+ */
 export interface ShutdownHooks {
+  /** Returns the reason why other nodes depend on this one, or null. SHUTDOWN SAFE fails if there is a reason. */
+  stopRisk?(): string | null;
   /** Waits until other nodes have received the data that they need. Resolves with false if the wait was aborted. */
   drain?(): Promise<boolean>;
-  /** Interrupts `drain`. Returns false if `drain` is not running. */
+  /** Interrupts the wait of `drain` or `handOver`. Returns false if there is no wait that it can end. */
   interruptDrain?(how: 'hurried' | 'aborted'): boolean;
   /** Transfers this node's responsibilities to other nodes. Commands still run meanwhile. */
-  handOver?(): Promise<void>;
+  handOver?(request: ShutdownRequest): Promise<void>;
   /** Called if the shutdown has failed or was aborted, so that the server keeps running. */
   cancelStop?(): void;
   /** Called after writes have stopped and the listening sockets are closed. */
@@ -172,7 +178,21 @@ export class Shutdown {
     const bits = settings.number(name === 'SIGTERM' ? 'shutdown-on-sigterm' : 'shutdown-on-sigint');
     const has = (word: (typeof SHUTDOWN_WORDS)[number]) => (bits & (1 << SHUTDOWN_WORDS.indexOf(word))) !== 0;
     const save = has('save') ? true : has('nosave') ? false : null;
-    host.watch(this.request({ save, now: has('now'), force: has('force') }, () => {}));
+    const failover = has('failover') && this.canHandOver;
+    host.watch(this.request({ save, now: has('now'), force: has('force'), safe: has('safe'), failover }, () => {}));
+  }
+
+  private get canHandOver(): boolean {
+    return this.deps.hooks.some((hook) => hook.handOver !== undefined);
+  }
+
+  /** Returns the error reply if FAILOVER or SAFE prevents the shutdown, otherwise null. FORCE overrides SAFE. */
+  private refusalOf({ safe, failover, force }: ShutdownRequest): string | null {
+    if (failover && !this.canHandOver) return NO_FAILOVER;
+    const [risk] = safe ? this.deps.hooks.flatMap((hook) => hook.stopRisk?.() ?? []) : [];
+    if (risk === undefined) return null;
+    this.deps.log.line('warning', `${risk} ${force ? 'Exit anyway.' : "Can't exit."}`);
+    return force ? null : REFUSED;
   }
 
   /**
@@ -181,6 +201,8 @@ export class Shutdown {
    */
   async request(request: ShutdownRequest, refuse: (reply: string) => void): Promise<void> {
     const { log, access, supervisor, hooks } = this.deps;
+    const refusal = this.refusalOf(request);
+    if (refusal !== null) return refuse(refusal);
     if (this.isLoading) return this.exitWhileLoading();
     if (this.deps.isBusy()) {
       // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
@@ -210,7 +232,7 @@ export class Shutdown {
     log.line('warning', 'User requested shutdown...');
     if (!request.now) for (const hook of hooks) if ((await hook.drain?.()) === false) return this.resumeServing();
     this.isHandingOver = true;
-    if (!request.now) for (const hook of hooks) await hook.handOver?.();
+    if (!request.now || request.failover) for (const hook of hooks) await hook.handOver?.(request);
     this.isHandingOver = false;
     this.deps.manager.send('STOPPING=1\n');
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));

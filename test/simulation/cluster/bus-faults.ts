@@ -68,6 +68,9 @@ export const BUS_FAULTS: Record<string, Fault> = {
   'manual failover'({ time }, node) {
     node.ask({ name: 'failover', mode: time.pick(['default', 'default', 'force', 'takeover'] as const) });
   },
+  'hand-over'({ nodes, time }, node) {
+    node.ask({ name: 'hand-over', node: time.pick(nodes).id });
+  },
   'rival candidates'({ nodes }) {
     for (const node of nodes) node.ask({ name: 'failover', mode: 'force' });
   },

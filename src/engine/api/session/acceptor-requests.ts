@@ -50,6 +50,8 @@ export interface ShutdownRequest {
   save: boolean | null;
   now: boolean;
   force: boolean;
+  safe?: boolean;
+  failover?: boolean;
 }
 
 /** The command that made the request: SAVE, BGSAVE, BGSAVE SCHEDULE, BGSAVE CANCEL or BGREWRITEAOF. */

@@ -7,7 +7,7 @@ import type { BusCommand, BusReply } from './bus-types.ts';
 import { runElection } from './elections.ts';
 import { countReports } from './failure-detection.ts';
 import { closeLink } from './link-maintenance.ts';
-import { startManualFailover } from './manual-failover.ts';
+import { requestTakeOver, startManualFailover } from './manual-failover.ts';
 import { FORGET_SECONDS, forget, removePeer, startHandshake } from './membership.ts';
 import {
   assignSlots,
@@ -50,6 +50,10 @@ function change(state: BusState, command: BusCommand): string | undefined {
       return forgetNode(state, command.node);
     case 'replicate':
       return replicate(state, command.node, command.hasKeys);
+    case 'detach':
+      return detach(state);
+    case 'hand-over':
+      return handOver(state, command.node);
     case 'failover':
       return failOver(state, command.mode);
     case 'set-config-epoch':
@@ -94,6 +98,23 @@ function replicate(state: BusState, id: string, hasKeys: boolean): string | unde
   if (myself.isMaster && (hasKeys || myself.slots.length > 0))
     return 'To set a master the node must be empty and without assigned slots.';
   makeReplica(state, myself, master);
+}
+
+/** Turns a replica into an empty master in a group of its own. Does nothing on a master. */
+function detach(state: BusState): undefined {
+  const { myself } = state;
+  if (myself.isMaster) return;
+  state.log('notice', 'Stopping replication and becoming an empty master (user request).');
+  state.outputs.push({ type: 'promote', dropsData: true });
+  state.following = null;
+  makeMaster(state, myself);
+  myself.groupId = state.newId();
+}
+
+function handOver(state: BusState, id: string): string | undefined {
+  const replica = state.find(id);
+  if (replica?.master !== state.myself) return `Node ${id} is not my replica`;
+  requestTakeOver(state, replica);
 }
 
 function failOver(state: BusState, mode: 'default' | 'force' | 'takeover'): string | undefined {

@@ -106,6 +106,10 @@ export type BusCommand =
   | { name: 'meet'; address: Address }
   | { name: 'forget'; node: string }
   | { name: 'replicate'; node: string; hasKeys: boolean }
+  /** CLUSTER REPLICATE NO ONE. */
+  | { name: 'detach' }
+  /** SHUTDOWN FAILOVER: asks the replica `node` to replace this master. */
+  | { name: 'hand-over'; node: string }
   /** The slots are in the order given by the client, and may contain duplicates. */
   | { name: 'addslots' | 'delslots'; slots: SlotRange[] }
   | { name: 'flushslots'; hasKeys: boolean }

@@ -4,7 +4,7 @@ import { onVote, onVoteRequest } from './elections.ts';
 import { onFailPacket, recordPong } from './failure-detection.ts';
 import { type KnownNode, type Link, NEVER } from './known-node.ts';
 import { answerPing, bindAccepted, closeLink } from './link-maintenance.ts';
-import { onPauseRequest, recordFinalOffset } from './manual-failover.ts';
+import { onPauseRequest, onTakeOverRequest, recordFinalOffset } from './manual-failover.ts';
 import {
   addressOf,
   identify,
@@ -62,7 +62,7 @@ function onMemberPacket(state: BusState, sender: KnownNode, link: Link, packet: 
       return onVote(state, sender, header.currentEpoch);
     case 'mfstart':
       learnClaim(state, sender, header, link, NEVER);
-      return onPauseRequest(state, sender);
+      return header.master === null ? onTakeOverRequest(state, sender) : onPauseRequest(state, sender);
     case 'publish':
     case 'publishshard': {
       const { type, channel, message } = packet;

@@ -11,7 +11,7 @@ import type { Header } from './packet.ts';
  * The replica aborts a manual failover after this time. The master stays paused twice as long, so that it is still
  * paused when it learns of an election that was won late.
  */
-const ATTEMPT_MS = 5000;
+export const ATTEMPT_MS = 5000;
 
 /** Starts a manual failover on the replica. With `isForced` (FAILOVER FORCE), the master is not asked to pause. */
 export function startManualFailover(state: BusState, master: KnownNode, isForced: boolean): void {
@@ -19,6 +19,22 @@ export function startManualFailover(state: BusState, master: KnownNode, isForced
   state.election = null;
   state.log('notice', `${isForced ? 'Forced' : 'Manual'} failover user request accepted.`);
   if (!isForced) sendTo(state, master, { type: 'mfstart', header: headerOf(state) });
+}
+
+/**
+ * Asks a replica to start a manual failover (SHUTDOWN FAILOVER), by sending it MFSTART. Redis and Valkey ignore that
+ * packet if it comes from their master.
+ */
+export function requestTakeOver(state: BusState, replica: KnownNode): void {
+  state.log('notice', `Asking replica ${replica.id} to take over.`);
+  sendTo(state, replica, { type: 'mfstart', header: headerOf(state) });
+}
+
+/**
+ * Handles an MFSTART that a master has sent: starts a manual failover if the sender is this replica's master.
+ */
+export function onTakeOverRequest(state: BusState, sender: KnownNode): void {
+  if (sender === state.myself.master && !state.facts.hasApplyError) startManualFailover(state, sender, false);
 }
 
 /**

@@ -3,19 +3,22 @@
  * until the reply arrives.
  */
 
+import { msArgument } from '../../../commands/blocking/blocking.ts';
 import type { SessionHandler } from '../../../engine/api/command-spec.ts';
 import { ERR, wrongFormError } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { Args } from '../../../resp/args.ts';
+import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { isSlot, SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { BUS_PORT_OFFSET, type BusRequest, MAX_EPOCH } from '../bus-requests.ts';
 
-/** Parses a subcommand. Returns the request for the cluster thread, or an error message. */
-export type BusRequestParser = (args: Args, session: Session) => BusRequest | string;
+/** Parses a subcommand. Returns the request for the cluster thread, an error message, or null after an error reply. */
+export type BusRequestParser = (args: Args, session: Session, reply: ReplyWriter) => BusRequest | string | null;
 
 const MAX_ARGUMENT_BYTES = 256;
+const BAD_SETSLOT = 'ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP';
 
 /** Returns a handler that runs `handler` in cluster mode, and `otherwise` when cluster mode is disabled. */
 export function withBus(handler: SessionHandler, otherwise: SessionHandler): SessionHandler {
@@ -31,7 +34,8 @@ export function busRequestHandler(parse: BusRequestParser): SessionHandler {
     const { scripting, thread, features } = session.server;
     // A script cannot wait for another thread.
     if (scripting.store.runsOn(thread)) return reply.error('ERR The cluster cannot be changed from a script');
-    const order = parse(args, session);
+    const order = parse(args, session, reply);
+    if (order === null) return;
     if (typeof order === 'string') return reply.error(order);
     if (order.name === 'kill-link') features.cluster!.status.countLinkKill(1);
     features.cluster!.ask(session, order);
@@ -49,7 +53,7 @@ export function noArgumentParser(name: 'bumpepoch' | 'flushslots' | 'saveconfig'
 }
 
 /** Returns the parser of a subcommand whose argument is a node ID. The cluster thread validates the ID. */
-export function nodeIdParser(name: 'forget' | 'replicate' | 'count-failure-reports'): BusRequestParser {
+export function nodeIdParser(name: 'forget' | 'count-failure-reports'): BusRequestParser {
   return (args) => ({ name, node: stringArgument(args, 2) });
 }
 
@@ -70,15 +74,29 @@ export function slotListParser(name: 'addslots' | 'delslots', width: 1 | 2): Bus
   };
 }
 
-export const parseSetSlot: BusRequestParser = (args, { server }) => {
+export const parseReplicate: BusRequestParser = (args) => {
+  if (args.count === 3) return { name: 'replicate', node: stringArgument(args, 2) };
+  const isNoOne = args.count === 4 && args.equalsIgnoreCase(2, 'no') && args.equalsIgnoreCase(3, 'one');
+  return isNoOne ? { name: 'detach' } : wrongFormError(args, 'CLUSTER');
+};
+
+export const parseSetSlot: BusRequestParser = (args, { server, nowMs }, reply) => {
   if (server.replication.follows) return 'ERR Please use SETSLOT only with masters.';
   const slot = longAt(args, 2);
   if (!isSlot(slot)) return ERR.BAD_SLOT;
   const action = stringArgument(args, 3).toLowerCase();
-  if (args.count === 4 && action === 'stable') return { name: 'setslot-stable', slot };
-  if (args.count === 5 && (action === 'migrating' || action === 'importing' || action === 'node'))
-    return { name: `setslot-${action}`, slot, node: stringArgument(args, 4) };
-  return 'ERR Invalid CLUSTER SETSLOT action or number of arguments. Try CLUSTER HELP';
+  let order: BusRequest;
+  if (action === 'stable') order = { name: 'setslot-stable', slot };
+  else if (args.count > 4 && (action === 'migrating' || action === 'importing' || action === 'node'))
+    order = { name: `setslot-${action}`, slot, node: stringArgument(args, 4) };
+  else return BAD_SETSLOT;
+  for (let at = action === 'stable' ? 4 : 5; at < args.count; at += 2) {
+    if (!args.equalsIgnoreCase(at, 'timeout')) return BAD_SETSLOT;
+    if (at + 1 === args.count) return 'ERR Missing timeout value';
+    order.ackTimeoutMs = msArgument(args, at + 1, nowMs, reply);
+    if (Number.isNaN(order.ackTimeoutMs)) return null;
+  }
+  return order;
 };
 
 /** Parses CLUSTER MEET. The cluster thread checks the address. */

@@ -12,6 +12,7 @@ import {
   integer,
   NONDETERMINISTIC,
   oneOf,
+  option,
   optional,
   several,
   text,
@@ -28,6 +29,7 @@ import {
   parseConfigEpoch,
   parseFailover,
   parseMeet,
+  parseReplicate,
   parseReset,
   parseSetSlot,
   slotListParser,
@@ -209,7 +211,10 @@ const OF_BUS: CommandSpec[] = [
     arguments: [text('ip'), integer('port'), optional(integer('cluster-bus-port'), '4.0.0')],
     history: [['4.0.0', 'Added the cluster bus port argument.']],
   }),
-  change('replicate', 3, 'Makes this node a replica of a master.', nodeIdParser('replicate'), { arguments: [NODE_ID] }),
+  change('replicate', -3, 'Makes this node a replica of a master, or with NO ONE an empty master.', parseReplicate, {
+    arguments: [oneOf('master', NODE_ID, { ...block('no-one', token('NO'), token('ONE')), since: '9.0.0' })],
+    history: [['9.0.0', 'Added `NO ONE`.']],
+  }),
   change('reset', -2, 'Forgets all slots and other nodes. HARD also resets the ID and epochs.', parseReset, {
     arguments: [optional(oneOf('reset-type', token('HARD'), token('SOFT')))],
     flags: ['admin', 'noscript', 'stale'],
@@ -219,7 +224,12 @@ const OF_BUS: CommandSpec[] = [
     arguments: [integer('config-epoch')],
   }),
   change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', parseSetSlot, {
-    arguments: [SLOT, oneOf('subcommand', ...SLOT_STATES, token('STABLE'))],
+    arguments: [
+      SLOT,
+      oneOf('subcommand', ...SLOT_STATES, token('STABLE')),
+      option('TIMEOUT', integer('timeout'), '8.0.0'),
+    ],
+    history: [['8.0.0', 'Added `TIMEOUT`.']],
   }),
 ];
 

@@ -11,6 +11,7 @@ import { createBusStatus } from '../bus-status.ts';
 import type { ClusterFromWorker, ClusterRequest } from '../cluster-messages.ts';
 import { createSlotTable } from '../redirects/slot-table.ts';
 import { ClusterMember } from './cluster-member.ts';
+import { clusterShutdownHooks } from './cluster-shutdown.ts';
 
 export const CLUSTER_START: MainStart = {
   dataMode: { splitsBySlot: true },
@@ -29,6 +30,7 @@ function clusterMainPart(acceptor: Acceptor): MainPart {
     'slots-dropped': awaitedElsewhere,
   };
   return {
+    ...clusterShutdownHooks(acceptor),
     messages,
     recoverable: { cluster: ({ orders }) => orders.length, 'slot-migration': oneReply },
     tasks: [

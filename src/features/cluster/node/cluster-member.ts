@@ -35,6 +35,8 @@ import { commandOf, dependsOnKeys, slotsAtRisk } from './key-preconditions.ts';
 import { readNodesFile } from './nodes-file.ts';
 
 const SLOT_MOVES = { error: 'ERR The slot is being moved by CLUSTER MIGRATESLOTS' };
+const NO_REPLICAS = { error: 'NOREPLICAS Not enough good replicas to write.' };
+const ACK_POLL_MS = 2;
 
 /** The acceptor's handle on the cluster thread. Call `open` before the data is loaded, and `start` afterwards. */
 export class ClusterMember {
@@ -150,9 +152,32 @@ export class ClusterMember {
    * strings.
    */
   async answer(orders: readonly BusRequest[]): Promise<string[]> {
-    const isRefused = orders.map((order) => 'slot' in order && this.migrations.isMoving(order.slot));
-    const replies = (await this.run(orders.filter((_, i) => !isRefused[i]))).values();
-    return isRefused.map((refused) => respOf(refused ? SLOT_MOVES : replies.next().value!));
+    const lags: boolean[] = [];
+    for (const { ackTimeoutMs } of orders)
+      lags.push(ackTimeoutMs !== undefined && !(await this.awaitReplicas(ackTimeoutMs)));
+    const refusals = orders.map((order, i) => {
+      if (lags[i]) return NO_REPLICAS;
+      return 'slot' in order && this.migrations.isMoving(order.slot) ? SLOT_MOVES : null;
+    });
+    const replies = (await this.run(orders.filter((_, i) => refusals[i] === null))).values();
+    return refusals.map((refusal) => respOf(refusal ?? replies.next().value!));
+  }
+
+  /**
+   * Waits until the online replicas have acknowledged all writes so far, including the keys that a migration has
+   * moved. Returns false after `timeoutMs` (0 means no limit), or as soon as a replica has disconnected.
+   */
+  private async awaitReplicas(timeoutMs: number): Promise<boolean> {
+    const { stream, host } = this.acceptor;
+    const countOnline = (): number => stream.replicas.countAcked(Number.NEGATIVE_INFINITY);
+    const [offset, wanted] = [stream.changedNow(), countOnline()];
+    const endMs = host.clock.monotonicMs() + (timeoutMs || Number.POSITIVE_INFINITY);
+    while (stream.replicas.countAcked(offset) < wanted) {
+      if (host.clock.monotonicMs() >= endMs || countOnline() < wanted) return false;
+      stream.requestAck(offset);
+      await host.pause(ACK_POLL_MS);
+    }
+    return true;
   }
 
   /** Applies changed settings. Resolves when CLUSTER NODES shows the addresses that CONFIG SET has stored. */
