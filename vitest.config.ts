@@ -59,6 +59,7 @@ const QUICK = [
 const BEFORE_MERGE = [
   'test/compat/{command-metadata,newer-metadata,newer-reports,newer-scripts,old-files,replay-digests}.test.ts',
   'test/compat/{script-numbers,script-replies,single-server,states-go-round,stock-loads-files,unknown-types}.test.ts',
+  'test/compat/missing-commands.test.ts',
   'test/e2e/applications/{queue-patterns,scheduler-scripts}.test.ts',
   'test/e2e/attach/random-calls.test.ts',
   'test/e2e/backup/backup-guide.test.ts',

@@ -20,6 +20,7 @@ const REDIS_7_2: Readonly<Record<string, readonly string[]>> = {
   'acl|log': ['history'],
   'acl|save': ['tips'],
   'acl|setuser': ['tips'],
+  bgsave: ['arguments', 'history'],
   'client|list': ['arguments', 'history'],
   'client|kill': ['arguments', 'history'],
   'client|reply': ['arguments'],

@@ -224,8 +224,11 @@ export const SERVER_COMMANDS: CommandSpec[] = [
   command('bgsave', '1.0.0', -1, ['admin', 'noscript', 'no_async_loading'], [], {
     summary: 'Saves a snapshot to the RDB file in the background.',
     complexity: 'O(1)',
-    history: [['3.2.2', 'Added the `SCHEDULE` option.']],
-    arguments: [optionalToken('SCHEDULE', '3.2.2')],
+    history: [
+      ['3.2.2', 'Added the `SCHEDULE` option.'],
+      ['8.1.0', 'Added the `CANCEL` option.'],
+    ],
+    arguments: [optional(oneOf('operation', token('SCHEDULE', '3.2.2'), token('CANCEL', '8.1.0')))],
     session: bgsave,
   }),
   command('bgrewriteaof', '1.0.0', 1, ['admin', 'noscript', 'no_async_loading'], [], {
