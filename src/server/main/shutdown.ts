@@ -37,7 +37,7 @@ import { isDaemon } from './daemon.ts';
 import type { ServiceManager } from './service-manager.ts';
 
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
-const NO_FAILOVER = '-ERR SHUTDOWN FAILOVER is only supported in cluster mode.\r\n';
+const NO_FAILOVER = '-ERR SHUTDOWN FAILOVER needs other nodes that can take over.\r\n';
 const INCOMPLETE = 'The AOF could not be written completely before exiting';
 const JOURNAL_STOP_MS = 60_000;
 /** An exiting host program waits at most this long for the final fsync of its embedded server. */

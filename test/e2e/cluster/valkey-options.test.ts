@@ -53,9 +53,10 @@ describe.for([
 
   check('SHUTDOWN SAFE stops a replica, but a master with slots only with FORCE', async () => {
     const { cluster, master, replica } = await formed();
-    expect(await master.call('SHUTDOWN', 'SAFE')).toEqual(REFUSED);
-    expect(await master.call('SHUTDOWN', 'SAFE', 'FAILOVER', 'NOW')).toEqual(REFUSED);
-    expect(await master.call('SHUTDOWN', 'SAFE', 'ABORT')).toEqual(new ReplyError('ERR syntax error'));
+    const ask = async (...options: string[]) => (await master.server.connect()).call('SHUTDOWN', 'SAFE', ...options);
+    expect(await ask()).toEqual(REFUSED);
+    expect(await ask('FAILOVER')).toEqual(REFUSED);
+    expect(await ask('ABORT')).toEqual(new ReplyError('ERR syntax error'));
     await master.must('CONFIG', 'SET', 'shutdown-on-sigterm', 'safe');
     master.server.signal('SIGTERM');
     await cluster.until('the third refusal', () => master.server.log().split("Can't exit.").length === 4);
@@ -80,7 +81,7 @@ describe.for([
   check('without cluster mode, FAILOVER is an error for a client and is ignored for a signal', async () => {
     const server = await servers.start({ command: command!, options: { 'shutdown-on-sigterm': 'safe failover' } });
     const reply = await (await server.connect()).call('SHUTDOWN', 'FAILOVER');
-    expect(reply).toEqual(new ReplyError('ERR SHUTDOWN FAILOVER is only supported in cluster mode.'));
+    expect(reply).toEqual(new ReplyError(expect.stringMatching(/^ERR SHUTDOWN FAILOVER /)));
     server.signal('SIGTERM');
     expect((await server.exit()).code).toBe(0);
   });
@@ -88,7 +89,9 @@ describe.for([
   check('CLUSTER REPLICATE NO ONE makes a replica an empty master that stays in the cluster', async () => {
     const { cluster, master, other, replica } = await formed();
     expect(await master.must('CLUSTER', 'REPLICATE', 'NO', 'ONE')).toBe('OK');
-    expect(String(await replica.call('CLUSTER', 'REPLICATE', 'NO', 'TWO'))).toContain('wrong number of arguments');
+    expect(await replica.call('CLUSTER', 'REPLICATE', 'NO', 'TWO')).toEqual(
+      new ReplyError("ERR unknown subcommand or wrong number of arguments for 'REPLICATE'. Try CLUSTER HELP."),
+    );
     expect([await master.must('DBSIZE'), await replica.must('DBSIZE')]).toEqual([1, 1]);
     await replica.must('CLUSTER', 'REPLICATE', 'no', 'one');
     expect([await replica.isMaster(), await replica.must('DBSIZE')]).toEqual([true, 0]);
@@ -172,7 +175,7 @@ test('CLUSTER SETSLOT does not wait without TIMEOUT, or for a replica that has d
 
 test.skipIf(VALKEY === null)('a Skein replica lets these commands of a Valkey master pass', async () => {
   const { cluster, master, other, replicas } = await start(VALKEY!, SKEIN, VALKEY!);
-  expect(await master.call('CLUSTER', 'SETSLOT', 0, 'STABLE', 'TIMEOUT', 0)).toBe('OK');
+  expect(await master.call('CLUSTER', 'SETSLOT', 0, 'STABLE', 'TIMEOUT', 5000), cluster.logs()).toBe('OK');
   await shutDown(master, 'FAILOVER');
   await expectTakeOver(cluster, replicas[1], other);
   await replicas[1].must('SET', '{b}2', 0);

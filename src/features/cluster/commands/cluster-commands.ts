@@ -47,7 +47,7 @@ import {
   clusterSlots,
   inCluster,
 } from './cluster-topology.ts';
-import { FLUSHSLOT, SYNCSLOTS, TRIMSLOTS } from './foreign-slot-commands.ts';
+import { FLUSHSLOT, ignoredFromMaster, SYNCSLOTS, TRIMSLOTS } from './foreign-slot-commands.ts';
 import { askNext, replicaReads } from './redirect-options.ts';
 import { countKeysInSlot, getKeysInSlot, keySlot, shardOfSlotArgument } from './slot-keys.ts';
 import { slotStats } from './slot-stats.ts';
@@ -197,10 +197,12 @@ const OF_BUS: CommandSpec[] = [
   ),
   change('delslots', -3, 'Marks slots as unassigned.', slotListParser('delslots', 1), OF_SLOTS),
   change('delslotsrange', -4, 'Marks ranges of slots as unassigned.', slotListParser('delslots', 2), OF_RANGES),
-  change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', parseFailover, {
-    arguments: [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))],
-    ofRaft: takeOver,
-  }),
+  ignoredFromMaster(
+    change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', parseFailover, {
+      arguments: [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))],
+      ofRaft: takeOver,
+    }),
+  ),
   change('flushslots', 2, 'Marks all slots of this node as unassigned.', noArgumentParser('flushslots')),
   change('forget', 3, 'Removes a node from the cluster or Raft group.', nodeIdParser('forget'), {
     arguments: [NODE_ID],
@@ -223,14 +225,16 @@ const OF_BUS: CommandSpec[] = [
   change('set-config-epoch', 3, 'Sets the config epoch of a new node.', parseConfigEpoch, {
     arguments: [integer('config-epoch')],
   }),
-  change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', parseSetSlot, {
-    arguments: [
-      SLOT,
-      oneOf('subcommand', ...SLOT_STATES, token('STABLE')),
-      option('TIMEOUT', integer('timeout'), '8.0.0'),
-    ],
-    history: [['8.0.0', 'Added `TIMEOUT`.']],
-  }),
+  ignoredFromMaster(
+    change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', parseSetSlot, {
+      arguments: [
+        SLOT,
+        oneOf('subcommand', ...SLOT_STATES, token('STABLE')),
+        option('TIMEOUT', integer('timeout'), '8.0.0'),
+      ],
+      history: [['8.0.0', 'Added `TIMEOUT`.']],
+    }),
+  ),
 ];
 
 const OF_RAFT: CommandSpec[] = [

@@ -62,12 +62,28 @@ function flushSlot(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   deleteSlots(ctx, new Uint8Array(SLOTS).fill(1, slot, slot + 1), GENERIC_EVENT.del, reply);
 }
 
+function isFromMaster({ server, user }: Session): boolean {
+  return server.replication.follows && user === server.users.server;
+}
+
+/**
+ * Makes a replica ignore the command if its master sends it, because an error would stop replication. Valkey propagates
+ * CLUSTER SETSLOT, and for SHUTDOWN FAILOVER a CLUSTER FAILOVER that names one of its own replicas.
+ */
+export function ignoredFromMaster(spec: CommandSpec): CommandSpec {
+  const handler = spec.session!;
+  return {
+    ...spec,
+    session: (session, args, reply) => (isFromMaster(session) ? reply.ok() : handler(session, args, reply)),
+  };
+}
+
 /**
  * Accepts and ignores CLUSTER SYNCSLOTS, which reports the progress of an atomic slot migration. The migrated keys and
  * the deletions arrive as separate commands.
  */
 function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
-  if (session.server.replication.follows && session.user === session.server.users.server) reply.ok();
+  if (isFromMaster(session)) reply.ok();
   else reply.error(ONLY_FROM_MASTERS);
 }
 
