@@ -16,9 +16,10 @@ const PEERS = [referenceServer('redis-8.8'), referenceServer('valkey-9.1')];
 const servers = new ServerGroup();
 afterAll(() => servers.removeAll());
 
+/** Returns the tokens of an argument tree, without the empty key of MIGRATE, which is no option. */
 function tokensOf(docs: Docs): string[] {
   const parts = (docs.get('arguments') ?? []) as Docs[];
-  return parts.flatMap((part) => [...(part.has('token') ? [String(part.get('token'))] : []), ...tokensOf(part)]);
+  return parts.flatMap((part) => [...(part.get('token') ? [String(part.get('token'))] : []), ...tokensOf(part)]);
 }
 
 /** Returns an item for each command (`CLIENT KILL`) and for each of its options (`CLIENT KILL: USER`). */
