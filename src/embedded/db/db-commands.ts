@@ -334,7 +334,7 @@ export type FtCreateOptions = {
   skipinitialscan?: boolean;
 };
 export type FtDropindexOptions = { dd?: boolean };
-export type FtListOptions = { withcode?: boolean };
+export type FtListOptions = { withcode?: boolean; dictionaries?: boolean };
 export type FtSearchOptions = {
   nocontent?: boolean;
   withscores?: boolean;
@@ -2763,11 +2763,25 @@ export interface Commands<S, F extends Form> {
   ftAliasupdate(alias: Value, index: Value): Result<S, F, 'OK'>;
   /** FT.ALIASDEL: Deletes an alias. Complexity: O(1). */
   ftAliasdel(alias: Value): Result<S, F, 'OK'>;
-  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Complexity: O(N) for N indexes. */
+  /**
+   * FT._LIST: Returns the names of all indexes, or the commands that create the indexes or dictionaries. Complexity:
+   * O(N) for N indexes.
+   */
   ftList(options: FtListOptions & { withcode: true }): Result<S, F, S[][][]>;
-  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Complexity: O(N) for N indexes. */
-  ftList(options?: FtListOptions & { withcode?: false }): Result<S, F, S[]>;
-  /** FT._LIST: Returns the names of all indexes, or the commands that create them. Complexity: O(N) for N indexes. */
+  /**
+   * FT._LIST: Returns the names of all indexes, or the commands that create the indexes or dictionaries. Complexity:
+   * O(N) for N indexes.
+   */
+  ftList(options: FtListOptions & { withcode?: false; dictionaries: true }): Result<S, F, S[][][]>;
+  /**
+   * FT._LIST: Returns the names of all indexes, or the commands that create the indexes or dictionaries. Complexity:
+   * O(N) for N indexes.
+   */
+  ftList(options?: FtListOptions & { withcode?: false; dictionaries?: false }): Result<S, F, S[]>;
+  /**
+   * FT._LIST: Returns the names of all indexes, or the commands that create the indexes or dictionaries. Complexity:
+   * O(N) for N indexes.
+   */
   ftList(options?: FtListOptions): Result<S, F, S[][][] | S[]>;
   /** FT.SEARCH: Returns the documents that match a query. Complexity: O(N) for N documents, in steps. */
   ftSearch<T = SearchFields<S>>(

@@ -137,6 +137,8 @@ export function isOpenBlock({ type, arguments: inner }: MethodArgument): boolean
 export function nameInPair(argument: MethodArgument): number {
   const { type, arguments: inner } = argument;
   if (type !== 'block' || inner!.length !== 2 || isOpenBlock(argument)) return -1;
+  // A pair that begins with a keyword, such as `INCLUDE dict`, is no score with its member.
+  if (inner![0].type === 'oneof') return -1;
   return inner!.findIndex((one) => one.type === 'key' || one.type === 'string');
 }
 

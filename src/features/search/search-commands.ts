@@ -3,12 +3,17 @@ import { helpCommand } from '../../commands/server/help-command.ts';
 import { type CommandSpec, type DataHandler, replyingErrors } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, FlagName } from '../../engine/api/spec/spec.ts';
 import {
+  block,
   COUNT_OPTION,
   commandFamily,
   container,
   integer,
   NONDETERMINISTIC,
+  oneOf,
+  option,
+  optional,
   optionalToken,
+  several,
   text,
   token,
 } from '../../engine/api/spec-parts.ts';
@@ -19,6 +24,7 @@ import { ftConfigGet, ftConfigSet } from './commands/ft-config.ts';
 import { ftExplain, ftExplaincli } from './commands/ft-explain.ts';
 import { ftInfo, ftTagvals } from './commands/ft-info.ts';
 import { ftSearch } from './commands/ft-search.ts';
+import { ftSpellcheck } from './commands/ft-spellcheck.ts';
 import {
   createSteps,
   dropSteps,
@@ -29,7 +35,9 @@ import {
   ftCreate,
   ftDropindex,
   ftList,
+  UNKNOWN_INDEX,
 } from './definitions/define-indexes.ts';
+import { ftDictadd, ftDictdel, ftDictdump, ftSyndump, ftSynupdate } from './definitions/define-term-lists.ts';
 import { redisNamesOf } from './definitions/redis-records.ts';
 import { ftHybrid } from './hybrid/ft-hybrid.ts';
 import { type QueryCommand, queryHandlers } from './search-call.ts';
@@ -118,7 +126,73 @@ function cursorCommand(
   });
 }
 
+const DICTIONARY = text('dict');
+const TERMS = several(text('term'));
+const OF_DICTIONARY = { since: '1.4.0', complexity: 'O(N) for N terms in the dictionary' };
+const OF_SYNONYMS = { since: '1.2.0', complexity: 'O(N) for N synonyms of the index' };
+
+const SPELLING_COMMANDS: readonly CommandSpec[] = [
+  definitionCommand(
+    'ft.dictadd',
+    -3,
+    ['denyoom'],
+    ftDictadd,
+    'Adds terms to a dictionary.',
+    [DICTIONARY, TERMS],
+    OF_DICTIONARY,
+  ),
+  definitionCommand('ft.dictdel', -3, [], ftDictdel, 'Deletes terms from a dictionary.', [DICTIONARY, TERMS], {
+    ...OF_DICTIONARY,
+    freesOnly: true,
+  }),
+  family('ft.dictdump', '1.4.0', 2, ['readonly', 'module'], [], {
+    ...OF_DICTIONARY,
+    summary: 'Returns the terms of a dictionary.',
+    arguments: [DICTIONARY],
+    reach: 'all',
+    run: replyingErrors(ftDictdump),
+  }),
+  definitionCommand(
+    'ft.synupdate',
+    -4,
+    ['denyoom'],
+    ftSynupdate,
+    'Adds terms to a synonym group.',
+    [INDEX, text('synonym-group-id'), optionalToken('SKIPINITIALSCAN'), TERMS],
+    OF_SYNONYMS,
+  ),
+  {
+    ...query('ft.syndump', 2, ftSyndump, 'Returns the synonym groups of each term.', [INDEX], () => UNKNOWN_INDEX),
+    ...OF_SYNONYMS,
+  },
+  {
+    ...query(
+      'ft.spellcheck',
+      -3,
+      ftSpellcheck,
+      'Suggests corrections for the misspelled words of a query.',
+      [
+        INDEX,
+        text('query'),
+        option('DISTANCE', integer('distance')),
+        {
+          ...option(
+            'TERMS',
+            several(block('terms', oneOf('inclusion', token('INCLUDE'), token('EXCLUDE')), DICTIONARY)),
+          ),
+          multipleToken: true,
+        },
+        option('DIALECT', integer('dialect')),
+      ],
+      () => 'Unknown Index name',
+    ),
+    since: '1.4.0',
+    complexity: 'O(N) for N terms of the index, in steps',
+  },
+];
+
 export const SEARCH_COMMANDS: readonly CommandSpec[] = [
+  ...SPELLING_COMMANDS,
   definitionCommand(
     'ft.create',
     -5,
@@ -161,10 +235,10 @@ export const SEARCH_COMMANDS: readonly CommandSpec[] = [
   ]),
   definitionCommand('ft.aliasdel', 2, [], ftAliasdel, 'Deletes an alias.', [ALIAS]),
   family('ft._list', '2.0.0', -1, ['readonly', 'module'], [], {
-    summary: 'Returns the names of all indexes, or the commands that create them.',
+    summary: 'Returns the names of all indexes, or the commands that create the indexes or dictionaries.',
     complexity: 'O(N) for N indexes',
     acl: ADMIN,
-    arguments: [optionalToken('WITHCODE')],
+    arguments: [optional(oneOf('code', token('WITHCODE'), token('DICTIONARIES')))],
     reach: 'all',
     run: replyingErrors(ftList),
   }),

@@ -9,7 +9,7 @@ import { SUGGESTIONS_TYPE } from './suggestions/suggestions-type.ts';
 
 declare module '../../engine/stats/info-source.ts' {
   interface FeatureContext {
-    search?: { indexCount(): number };
+    search?: { indexCount(): number; dictionaryCount(): number };
   }
 }
 
@@ -29,10 +29,7 @@ export const SEARCH: Feature = {
       /^_ft\.|^ft\._\w+if(n?x)$|^search\.cluster/,
       'this is an internal command that only Redis servers send to each other',
     ],
-    [
-      /^ft\.(drop|add|m?get|del|profile|spellcheck|dict(add|del|dump)|syn(add|update|dump))$/,
-      'Skein does not implement this search command',
-    ],
+    [/^ft\.(drop|add|m?get|del|profile|synadd)$/, 'Skein does not implement this search command'],
   ],
   types: [SUGGESTIONS_TYPE],
   settings: SEARCH_SETTINGS,
@@ -52,6 +49,7 @@ export const SEARCH: Feature = {
         const sum = (of: (index: NonNullable<(typeof spaces)[number]['index']>) => number): number =>
           spaces.reduce((total, { index }) => total + (index ? of(index) : 0), 0);
         fields.add('search_number_of_indexes', features.search?.indexCount() ?? 0);
+        fields.add('search_number_of_dictionaries', features.search?.dictionaryCount() ?? 0);
         fields.bytes(
           'search_used_memory_indexes',
           sum((index) => index.arena.liveBytes()),

@@ -25,7 +25,10 @@ const STALLED_BITS = WAIT_BITS | STATE.loading | STATE.diskBroken;
 export function searchPart(worker: WorkerThread): WorkerPart {
   const maintenance = new IndexMaintenance(worker);
   worker.evictor.indexSome = () => maintenance.indexSome();
-  worker.server.features.search = { indexCount: () => catalogOf(worker.scripting.store).entries.size };
+  worker.server.features.search = {
+    indexCount: () => catalogOf(worker.scripting.store).entries.size,
+    dictionaryCount: () => catalogOf(worker.scripting.store).dictionaries.size,
+  };
   const graphs = graphMaintenance(worker, 'indexes', (ks) => ks.index!.arena);
   return {
     ...graphs,

@@ -5,7 +5,8 @@
  */
 import { quoteWord } from '../../config/settings-words.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
-import { IndexDefinition } from '../../features/search/definitions/schema.ts';
+import { IndexDefinition, lowerCase } from '../../features/search/definitions/schema.ts';
+import { Synonyms } from '../../features/search/definitions/term-lists.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import { fieldsOf } from '../cli/command-syntax.ts';
 import type { AskedServer, DescribedItems, Items } from './other-state.ts';
@@ -53,10 +54,16 @@ function fieldWords([, path = '', , name = '', , type = '', ...rest]: string[]):
   return [...head, rest[1], ...counted(named), ...rest.filter((word) => VECTOR_FLAGS.includes(word))];
 }
 
+/** Builds the FT.SYNUPDATE commands from a RESP2 reply to FT.SYNDUMP. */
+function synonymCommands(name: string, dump: Reply): (readonly string[])[] {
+  const synonyms = new Synonyms();
+  for (const [term, ids] of fieldsOf(dump)) for (const id of textsOf(ids)) synonyms.add(id, [lowerCase(term)]);
+  return synonyms.recordsFor(name);
+}
+
 /** Returns why Skein cannot create the index, or null. */
-function refusalOf(words: readonly string[], info: Reply, synonyms: Reply): string | null {
+function refusalOf(words: readonly string[], info: Reply): string | null {
   if (info.kind === 'error') return 'the source refuses FT.INFO';
-  if (synonyms.items.length > 0) return 'it has synonyms';
   try {
     const { fields } = new IndexDefinition(words);
     // The parser reads an unknown field option as the start of another field, so detect that by comparing the field
@@ -80,19 +87,22 @@ export async function describeIndexes(
   const synonyms = await ask('FT.SYNDUMP', names);
   const lists = await ask('FT.ALIASLIST', names);
   // Also consider the aliases at the target: while it is a replica, it receives aliases that are added at the source.
-  const replicated = [...atTarget.values()].flatMap((commands) => commands.slice(1).map(([, alias]) => alias));
+  const replicated = [...atTarget.values()]
+    .flat()
+    .flatMap(([command, alias]) => (command === 'FT.ALIASADD' ? [alias] : []));
   const candidates = [...new Set([...(aliases ?? []), ...replicated, ...lists.flatMap(textsOf)])].sort();
   const owners = (await ask('FT.INFO', candidates)).map((info) => fieldsOf(info).get('index_name')?.text);
   const found = candidates.filter((alias, i) => owners[i] !== undefined && owners[i] !== alias);
   const unknown = (aliases ?? []).filter((alias) => !found.includes(alias));
   const problems = unknown.map((alias) => `alias ${quoteWord(alias)} (the source does not have it)`);
   if (aliases === null && lists.some(({ kind }) => kind === 'error')) problems.push(HIDDEN_ALIASES);
-  const commands = new Map<string, string[][]>();
+  const commands = new Map<string, (readonly string[])[]>();
   for (const [i, name] of names.entries()) {
     const words = creationOf(name, infos[i]);
-    const refusal = refusalOf(words, infos[i], synonyms[i]);
+    const refusal = refusalOf(words, infos[i]);
     const own = found.filter((alias) => owners[candidates.indexOf(alias)] === name);
-    if (refusal === null) commands.set(name, [words, ...own.map((alias) => ['FT.ALIASADD', alias, name])]);
+    const additions = [...own.map((alias) => ['FT.ALIASADD', alias, name]), ...synonymCommands(name, synonyms[i])];
+    if (refusal === null) commands.set(name, [words, ...additions]);
     else problems.push(`search index ${quoteWord(name)} (${refusal})`);
   }
   return { commands, problems };

@@ -11,6 +11,7 @@ import type { ScriptStore } from '../../engine/scripting/script-store.ts';
 import type { UserLines } from '../../features/raft/core/raft-types.ts';
 import { catalogOf } from '../../features/search/definitions/catalog.ts';
 import { usableDefinition } from '../../features/search/definitions/schema.ts';
+import { dictionaryTerms } from '../../features/search/definitions/term-lists.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
 import { describeIndexes } from './described-indexes.ts';
@@ -73,7 +74,7 @@ export interface StateKind {
    * Returns the command that deletes an item. If this is absent, the kind is not considered data: its items are
    * compared, but never copied or deleted.
    */
-  readonly removal?: (name: string) => Words;
+  readonly removal?: (name: string, commands: readonly Words[]) => Words;
   /** Returns the names of the items in the files of a stopped server. */
   stored(state: StoredState): string[];
   /** True if Redis and Valkey load this kind from an RDB file. */
@@ -113,7 +114,7 @@ const FUNCTIONS: StateKind = {
 const INDEXES: StateKind = {
   name: 'indexes',
   title: ['search index', 'search indexes'],
-  changedBy: ['ft.create', 'ft.alter', 'ft.dropindex', 'ft.aliasadd', 'ft.aliasupdate', 'ft.aliasdel'],
+  changedBy: ['ft.create', 'ft.alter', 'ft.dropindex', 'ft.aliasadd', 'ft.aliasupdate', 'ft.aliasdel', 'ft.synupdate'],
   async read(server) {
     const exact = server.isSkein ? await server.tryAsk('FT._LIST', 'WITHCODE') : null;
     if (exact !== null) {
@@ -141,6 +142,24 @@ const INDEXES: StateKind = {
   isExported: false,
   advice:
     'Indexes can be migrated only to a Skein server that allows FT._LIST WITHCODE and supports their options. Recreate other indexes and their aliases manually afterwards.',
+};
+
+/** Redis cannot list its dictionaries, so only those of a Skein server are known. */
+const DICTIONARIES: StateKind = {
+  name: 'dictionaries',
+  title: ['spelling dictionary', 'spelling dictionaries'],
+  changedBy: ['ft.dictadd', 'ft.dictdel'],
+  async read(server) {
+    const count = (await server.info('search')).get('search_number_of_dictionaries');
+    if (count === undefined || count === '0') return { ...NONE, isExact: count === '0' };
+    const all = (await server.tryAsk('FT._LIST', 'DICTIONARIES'))?.items.map(({ items }) => items.map(textsOf));
+    if (all === undefined) return null;
+    return { commands: new Map(all.map((commands) => [commands[0][1], commands])), isExact: true };
+  },
+  removal: (name, commands) => ['FT.DICTDEL', name, ...dictionaryTerms(commands)],
+  stored: ({ store }) => [...catalogOf(store).dictionaries.keys()],
+  isExported: false,
+  advice: 'Dictionaries can be migrated only to a Skein server. Copy them with FT.DICTDUMP and FT.DICTADD.',
 };
 
 /** Rules that only some servers include in ACL LIST. They are ignored in comparisons. */
@@ -191,7 +210,7 @@ const USERS: StateKind = {
   advice: 'Users are not migrated. Create them on the new server with the same passwords and ACL rules.',
 };
 
-export const OTHER_STATE: readonly StateKind[] = [FUNCTIONS, INDEXES, USERS];
+export const OTHER_STATE: readonly StateKind[] = [FUNCTIONS, INDEXES, DICTIONARIES, USERS];
 
 /** Returns a text such as `2 search indexes`. */
 export function countedItems({ title }: StateKind, count: number): string {

@@ -24,7 +24,7 @@ interface MovingKind {
    * transfer these items.
    */
   readonly isDescribed: boolean;
-  removal(name: string): readonly string[];
+  readonly removal: NonNullable<StateKind['removal']>;
 }
 
 /** Returns the names of the items that `other` lacks, or has in another form. */
@@ -81,7 +81,7 @@ export async function copyState(ends: MigrationPeers, isReplica = false): Promis
   for (const { wanted, present, removal, isDescribed } of await surveyState(ends)) {
     if (isReplica && !isDescribed) continue;
     // Delete first, because an alias or a function name may have moved from one item to another.
-    await ends.target.writeAll(unmatched(present, wanted).map(removal));
+    await ends.target.writeAll(unmatched(present, wanted).map((name) => removal(name, present.get(name)!)));
     for (const name of unmatched(wanted, present)) await ends.target.writeAll(wanted.get(name)!);
   }
 }

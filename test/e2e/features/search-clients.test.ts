@@ -56,6 +56,20 @@ test.each([2, 3] as const)('node-redis 6 creates, queries, inspects and drops an
     'OK',
     'OK',
   ]);
+  expect([await ft.dictAdd('d', ['adam', 'x']), await ft.dictDel('d', 'x')]).toEqual([2, 1]);
+  expect([...(await ft.dictDump('d'))]).toEqual(['adam']);
+  expect(await ft.spellCheck('i', 'adan', { TERMS: { mode: 'INCLUDE', dictionary: 'd' } })).toEqual([
+    {
+      term: 'adan',
+      suggestions: [
+        { score: 0.5, suggestion: 'ada' },
+        { score: 0.5, suggestion: 'alan' },
+        { score: 0, suggestion: 'adam' },
+      ],
+    },
+  ]);
+  expect(await ft.synUpdate('i', 'g', ['ada', 'countess'])).toBe('OK');
+  expect(await ft.synDump('i')).toEqual({ ada: ['g'], countess: ['g'] });
   expect(await ft.dropIndex('b', { DD: true })).toBe('OK');
   expect(await client.dbSize()).toBe(0);
   await client.close();

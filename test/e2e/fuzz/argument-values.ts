@@ -88,6 +88,7 @@ const BY_NAME: readonly (readonly [RegExp, ValuePool])[] = [
     { ordinary: words('0.1 0.4 0.9'), extreme: words('0 1 0.01 1e-19 5e-324 nan inf -1') },
   ],
   [/^ft\.\S+ index$/, { ...TEXTS, ordinary: words('i i j alias') }],
+  [/^ft\.\S+ (dict|term)$/, { ...TEXTS, ordinary: words('a a b') }],
   [/^ft\.\S+ scorer$/, only('TFIDF', 'BM25STD.NORM', 'DISMAX')],
   [/^ft\.\S+ alias$/, { ...TEXTS, ordinary: words('alias alias other') }],
   [/^ft\.\S+ (identifier|field)$/, { ...TEXTS, ordinary: words('a a b c $.a $.b $..*') }],

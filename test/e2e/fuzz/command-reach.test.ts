@@ -27,6 +27,7 @@ test(`the generator makes each write command succeed and leave a record (FUZZ_SE
       for (const words of generator.sample(typeOfGroup(command.spec.group))) run(words);
       run(['FUNCTION', 'LOAD', 'REPLACE', LIBRARY]);
       run(['FT.CREATE', 'i', 'SCHEMA', 'z', 'TAG']);
+      run(['FT.DICTADD', 'a', 'b']);
       server.effects();
       // In a transaction no command blocks.
       const reply = [['MULTI'], generator.line(command), ['EXEC']].map(run)[2];

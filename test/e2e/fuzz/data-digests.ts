@@ -84,8 +84,9 @@ async function readIndexes(client: RespClient): Promise<string> {
     await waitUntil('a complete index', async () => !isIncomplete(await client.call('FT.INFO', name)));
     const info = (await client.must('FT.INFO', name)) as Map<string, Reply>;
     definitions.push(['index_name', 'index_definition', 'attributes', 'stopwords_list'].map((part) => info.get(part)));
+    definitions.push(await client.must('FT.SYNDUMP', name));
   }
-  return show(definitions);
+  return show([definitions, await client.must('FT._LIST', 'DICTIONARIES')]);
 }
 
 /** The expiry time is read last, so what has expired between two of the reads is left out. */

@@ -79,6 +79,19 @@ test('suggestions are migrated, and a search setting that differs at the target 
   expect(await must(target, 'FT.SUGGET cities o WITHPAYLOADS')).toEqual(['Oslo', 'north']);
 });
 
+test.each(['replica', 'scan'])('dictionaries and synonyms move by the method %s', async (method) => {
+  const [source, target] = await Promise.all([startSkein(), startSkein()]);
+  await fill(source);
+  for (const line of ['FT.SYNUPDATE shoes g red ruby', 'FT.DICTADD d a b', 'FT.DICTADD dropped x'])
+    await must(source, line);
+  const port = await withLateCommands(source, ['FT.DICTDEL d a', 'FT.DICTADD d c', 'FT.DICTDEL dropped x']);
+  const address = ['--source-address', `127.0.0.1:${source.port}`];
+  const { code, text } = await handOver(port, target, '--method', method, ...address);
+  expect([code, text]).toEqual([0, expect.stringContaining('Compared 1 spelling dictionary.')]);
+  expect(await must(target, 'FT._LIST DICTIONARIES')).toEqual([[['FT.DICTADD', 'd', 'b', 'c']]]);
+  expect(await must(target, 'FT.SEARCH shoes ruby NOCONTENT')).toEqual([1, 'shoe:1']);
+});
+
 test('a target that has an index needs --replace, and differing aliases block the handover', async () => {
   const [source, target] = await Promise.all([startSkein(), startSkein()]);
   await fill(source);
@@ -117,7 +130,7 @@ test("skein export lists a Raft member's indexes and users as not moved, and ske
     text: expect.stringContaining('Not moved\n  search index "shoes"\n  user "app"\n'),
   });
   expect((await skein('check', '--replay', member.directory)).text).toContain(
-    'besides the keys: 1 function library, 1 search index, 1 user\n',
+    'besides the keys: 1 function library, 1 search index, 0 spelling dictionaries, 1 user\n',
   );
 });
 

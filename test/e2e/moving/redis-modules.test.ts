@@ -48,7 +48,7 @@ async function withIndexes({ port }: ServerProcess, infos: Record<string, unknow
   const answering = (reply: unknown) => ['EVAL_RO', 'return cjson.decode(ARGV[1])', 0, JSON.stringify(reply)];
   function replaced([name, index]: string[]) {
     if (name === 'FT._LIST') return answering(Object.keys(infos).filter((one) => infos[one][1] === one));
-    if (name === 'FT.SYNDUMP') return answering([]);
+    if (name === 'FT.SYNDUMP') return answering(['ruby', ['2', '1'], 'red', ['1']]);
     return name === 'FT.INFO' ? answering(infos[index] ?? { err: 'Unknown index name' }) : null;
   }
   const relay = net.createServer((client) => {
@@ -100,12 +100,19 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
   });
   afterAll(() => servers.removeAll());
 
-  test.each(['replica', 'scan'])('an index and its alias move by the method %s', async (method) => {
+  test.each(['replica', 'scan'])('an index, its alias and its synonyms move by the method %s', async (method) => {
     const port = await withIndexes(redis, { shoes: SHOES, boots: SHOES });
     const { code, text } = await handOver(port, '--method', method, '--aliases', 'boots');
     expect([code, text]).toEqual([0, expect.stringContaining('Compared 1 search index')]);
-    expect(await atOwn.must('FT._LIST', 'WITHCODE')).toEqual([[words(SHOES_CODE), words('FT.ALIASADD boots shoes')]]);
-    expect(await atOwn.must('FT.SEARCH', 'boots', '@title:red @tags:{A}', 'NOCONTENT')).toEqual([1, 'shoe:1']);
+    expect(await atOwn.must('FT._LIST', 'WITHCODE')).toEqual([
+      [
+        SHOES_CODE,
+        'FT.ALIASADD boots shoes',
+        'FT.SYNUPDATE shoes 1 SKIPINITIALSCAN red ruby',
+        'FT.SYNUPDATE shoes 2 SKIPINITIALSCAN ruby',
+      ].map(words),
+    ]);
+    expect(await atOwn.must('FT.SEARCH', 'boots', '@title:ruby @tags:{A}', 'NOCONTENT')).toEqual([1, 'shoe:1']);
     expect(await atOwn.must('CONFIG', 'GET', 'replica-read-only')).toEqual(['replica-read-only', 'yes']);
   });
 

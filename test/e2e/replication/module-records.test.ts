@@ -114,7 +114,7 @@ test('an index with an option that Skein lacks is kept, and its queries say why 
   ]);
 });
 
-test('FT.SUGADD and _FT.SUGADD replicate and survive a reload, but _FT.SYNUPDATE stops the replica', async () => {
+test('FT.SUGADD and _FT.SUGADD replicate and survive a reload, but _FT.SYNADD stops the replica', async () => {
   replicas.master.version = '8.0.0';
   const { link, client } = await replicas.start({ appendonly: 'yes' });
   await link.apply(
@@ -122,8 +122,28 @@ test('FT.SUGADD and _FT.SUGADD replicate and survive a reload, but _FT.SYNUPDATE
   );
   await client.must('DEBUG', 'LOADAOF');
   expect(await client.must('FT.SUGGET', 's', 'a')).toEqual(['asp', 'ape']);
-  link.send(commandsOf('_FT.SYNUPDATE shoes group boot shoe'));
-  await waitUntil('the error', async () => /SYNUPDATE/.test((await infoField(client, 'master_apply_error')) ?? ''));
+  link.send(commandsOf('_FT.SYNADD shoes boot shoe'));
+  await waitUntil('the error', async () => /SYNADD/.test((await infoField(client, 'master_apply_error')) ?? ''));
+});
+
+test('synonyms and dictionaries replicate and survive a reload, and synonyms of a skipped index are ignored', async () => {
+  replicas.master.version = '8.0.0';
+  const { link, client } = await replicas.start({ appendonly: 'yes' });
+  await link.apply(
+    ...commandsOf('FT._CREATEIFNX i SCHEMA t TEXT', 'FT.SYNUPDATE i g boot', '_FT.SYNUPDATE i g SKIPINITIALSCAN Shoe'),
+    ...commandsOf(
+      'FT.SYNUPDATE skipped g a',
+      'FT.DICTADD d a b',
+      '_FT.DICTADD d c',
+      '_FT.DICTDEL d a',
+      'HSET k t shoe',
+    ),
+  );
+  await client.must('DEBUG', 'LOADAOF');
+  expect(await client.pipeline(commandsOf('FT.DICTDUMP d', 'FT.SEARCH i boot NOCONTENT'))).toEqual([
+    ['b', 'c'],
+    [1, 'k'],
+  ]);
 });
 
 test('records that a promoted replica got from Redis have the same effect after a partial resync', async () => {

@@ -8,6 +8,8 @@ import { SearchServer } from './search/search-server.ts';
  */
 const CATEGORIES: [redis: string, added: string, commands: string][] = [
   ['search', 'write slow', 'ft.create ft.alter ft.aliasadd ft.aliasupdate ft.aliasdel'],
+  ['search', 'write slow', 'ft.dictadd ft.dictdel ft.synupdate'],
+  ['search', 'read slow', 'ft.dictdump ft.syndump ft.spellcheck'],
   ['search write slow dangerous', '', 'ft.dropindex'],
   ['search read slow dangerous', '', 'ft.tagvals'],
   ['search admin slow', 'read', 'ft._list'],

@@ -8,6 +8,7 @@ import {
   allExact,
   attributes,
   coordinates,
+  corrections,
   each,
   exact,
   hits,
@@ -213,13 +214,18 @@ const INDEX_FACTS = [
 
 const SEARCH_RESULTS: [Entry, string][] = [
   [OK, 'ft.create ft.alter ft.dropindex ft.aliasadd ft.aliasupdate ft.aliasdel ft.cursor|del'],
-  [{ withcode: 'S[][][]', otherwise: 'S[]' }, 'ft._list'],
+  [{ withcode: 'S[][][]', dictionaries: 'S[][][]', otherwise: 'S[]' }, 'ft._list'],
   [['SearchResult<S, T>', hits], 'ft.search'],
   [{ withcursor: CURSOR, otherwise: ['AggregateResult<S>', rows] }, 'ft.aggregate'],
   [CURSOR, 'ft.cursor|read'],
   [`{ ${INDEX_FACTS.join('; ')} }`, 'ft.info'],
   ['S[]', 'ft.tagvals ft.explaincli'],
   ['S', 'ft.explain'],
+  [OK, 'ft.synupdate'],
+  ['number', 'ft.dictadd ft.dictdel'],
+  ['S[]', 'ft.dictdump'],
+  ['Record<string, S[]>', 'ft.syndump'],
+  [['{ term: S; suggestions: { suggestion: S; score: number }[] }[]', corrections], 'ft.spellcheck'],
   [['AggregateResult<S>', mergedRows], 'ft.hybrid'],
   ['number', 'ft.sugadd ft.sugdel ft.suglen'],
   [

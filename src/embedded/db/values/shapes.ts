@@ -90,6 +90,16 @@ const streamEntry = named({
 });
 export const streamEntries = each(streamEntry);
 
+/** Converts the reply of FT.SPELLCHECK into an array of `{ term, suggestions }`. */
+export function corrections({ results }: { results: Fields }, wantsBuffers: boolean): unknown {
+  return entriesOf(results, wantsBuffers).map(([term, maps]) => ({
+    term,
+    suggestions: (maps as Fields[])
+      .flatMap((one) => entriesOf(one, wantsBuffers))
+      .map(([suggestion, score]) => ({ suggestion, score })),
+  }));
+}
+
 /** Converts the map reply of XREAD and XREADGROUP into an array of `{ name, messages }`. */
 export function streams(reply: Fields, wantsBuffers: boolean): unknown {
   return entriesOf(reply, wantsBuffers).map(([name, entries]) => ({

@@ -2,7 +2,7 @@
 import { fixedDigits } from '../../../lua/runtime/number-digits.ts';
 import type { IndexDefinition } from '../definitions/schema.ts';
 import { MISSING_SPACE, TEXT_SPACE, tagSpace } from '../index/contents.ts';
-import { parseQuery } from '../query/parse-query.ts';
+import { hasStemmedField, parseQuery } from '../query/parse-query.ts';
 import type { Node, Query, Scope, VectorQuery, WordNode } from '../query/syntax.ts';
 import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
@@ -122,15 +122,15 @@ function* withSuffix(lines: Lines, suffix: string): Lines {
 
 /**
  * Explains a term and its stem expansion. `+stem` denotes all terms with that stem. A stem that differs from the term
- * also matches as a literal term.
+ * also matches as a literal term. `~id` denotes a synonym group.
  */
-function wordLines({ text, stem, scope }: WordNode, index: IndexDefinition): Lines {
+function wordLines({ text, stem, synonyms, scope }: WordNode, index: IndexDefinition): Lines {
   const prefix = scopeText(scope, index);
-  const hasStems = index.fields.some(
-    ({ type, number, flags }) => type === 'TEXT' && (scope?.has(number) ?? true) && !flags.has('NOSTEM'),
-  );
-  if (stem === null || !hasStems) return [prefix + (text || '""')];
-  const terms = [text, `+${stem}(expanded)`, ...(stem === text ? [] : [`${stem}(expanded)`])];
+  const hasStems = hasStemmedField(index, scope);
+  const groups = synonyms === undefined ? [] : index.synonyms.groupsOfTerm.get(text)!.map((id) => `~${id}`);
+  const stems = stem === null || !hasStems ? [] : [`+${stem}`, ...(stem === text ? [] : [stem])];
+  if (groups.length + stems.length === 0) return [prefix + (text || '""')];
+  const terms = [text, ...[...groups, ...stems].map((term) => `${term}(expanded)`)];
   return block(
     `${prefix}UNION {`,
     terms.map((term) => prefix + term),

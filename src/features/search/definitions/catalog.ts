@@ -1,6 +1,7 @@
 /**
  * A thread's view of the indexes and their aliases. Each index is one definition in the shared store
- * (src/storage/keyspace/definitions.ts), whose records are its FT.CREATE and one FT.ALIASADD per alias.
+ * (src/storage/keyspace/definitions.ts), whose records are its FT.CREATE, one FT.ALIASADD per alias, and its
+ * FT.SYNUPDATE commands. Each spelling dictionary is a definition too.
  */
 import { createHash } from 'node:crypto';
 import type { ScriptStore } from '../../../engine/scripting/script-store.ts';
@@ -8,8 +9,11 @@ import type { Definition } from '../../../storage/keyspace/definitions.ts';
 import { SearchError } from '../search-error.ts';
 import { PrefixTable } from './prefix-table.ts';
 import { IndexDefinition } from './schema.ts';
+import { heapBytesOf, type TermRecord } from './term-lists.ts';
 
 const NAME_PREFIX = 'search:';
+const DICTIONARY_PREFIX = 'dictionary:';
+export const CATALOG_FULL = 'OOM the definition of the index exceeds the memory available for definitions';
 
 export interface CatalogEntry {
   readonly index: IndexDefinition;
@@ -18,10 +22,11 @@ export interface CatalogEntry {
   readonly aliases: readonly string[];
 }
 
-/** The stored FT.CREATE arguments and aliases of an index, whether or not this version can use its definition. */
+/** The stored FT.CREATE arguments, aliases and synonyms of an index, even if this version cannot use it. */
 export interface StoredIndex {
   readonly words: readonly string[];
   readonly aliases: readonly string[];
+  readonly synonyms: readonly TermRecord[];
 }
 
 const catalogs = new WeakMap<ScriptStore, Catalog>();
@@ -36,8 +41,9 @@ export function catalogOf(store: ScriptStore): Catalog {
   return catalog;
 }
 
-function storedIndex({ records: [words, ...aliasRecords] }: Definition): StoredIndex {
-  return { words, aliases: aliasRecords.map((record) => record[1]) };
+function storedIndex({ records: [words, ...rest] }: Definition): StoredIndex {
+  const aliases = rest.filter(([command]) => command === 'FT.ALIASADD').map(([, alias]) => alias);
+  return { words, aliases, synonyms: rest.slice(aliases.length) };
 }
 
 /** A cache of the parsed definitions. It sees the changes of other threads only after `refresh`. */
@@ -53,6 +59,8 @@ export class Catalog {
    * version of Skein.
    */
   readonly errors = new Map<string, string>();
+  /** The FT.DICTADD records of each spelling dictionary, by its name. */
+  readonly dictionaries = new Map<string, readonly TermRecord[]>();
   private readonly store: ScriptStore;
   private readonly parsed = new WeakMap<Definition, CatalogEntry>();
   /** Maps each alias to its index name. */
@@ -72,9 +80,14 @@ export class Catalog {
     const entries = new Map<string, CatalogEntry>();
     this.byAlias.clear();
     this.errors.clear();
+    this.dictionaries.clear();
     this.signature = this.heapBytes = 0;
     this.prefixTable = null;
     for (const [name, definition] of store.definitions) {
+      if (name.startsWith(DICTIONARY_PREFIX)) {
+        this.dictionaries.set(name.slice(DICTIONARY_PREFIX.length), definition.records);
+        this.heapBytes += heapBytesOf(definition.records);
+      }
       if (!name.startsWith(NAME_PREFIX)) continue;
       for (const alias of storedIndex(definition).aliases) this.byAlias.set(alias, name.slice(NAME_PREFIX.length));
       const entry = this.entryOf(definition);
@@ -93,10 +106,10 @@ export class Catalog {
   private entryOf(definition: Definition): CatalogEntry | null {
     const known = this.parsed.get(definition);
     if (known !== undefined) return known;
-    const { words, aliases } = storedIndex(definition);
+    const { words, aliases, synonyms } = storedIndex(definition);
     try {
       const id = createHash('sha1').update(JSON.stringify(words)).digest().readUIntLE(0, 6) + 1;
-      const entry = { index: new IndexDefinition(words), id, aliases };
+      const entry = { index: new IndexDefinition(words, synonyms), id, aliases };
       this.parsed.set(definition, entry);
       return entry;
     } catch (error) {
@@ -134,14 +147,22 @@ export class Catalog {
   }
 
   /**
-   * Stores or replaces an index, given its FT.CREATE command (`words`) and its aliases. Throws SearchError if the store
-   * is full.
+   * Stores or replaces an index, given its FT.CREATE command (`words`) and its aliases. By default it keeps its
+   * synonyms. Throws SearchError if the store is full.
    */
-  put(words: readonly string[], aliases: readonly string[]): void {
-    const name = NAME_PREFIX + words[1];
-    const records = [words, ...aliases.map((alias) => ['FT.ALIASADD', alias, words[1]])];
-    if (!this.store.putDefinition(name, { name, records }))
-      throw new SearchError('OOM the definition of the index exceeds the memory available for definitions');
+  put(words: readonly string[], aliases: readonly string[], synonyms = this.stored(words[1])?.synonyms ?? []): void {
+    const aliasRecords = aliases.map((alias) => ['FT.ALIASADD', alias, words[1]]);
+    this.putRecords(NAME_PREFIX + words[1], [words, ...aliasRecords, ...synonyms]);
+  }
+
+  /** Replaces a dictionary, or removes it if it has no records. Throws SearchError if the store is full. */
+  putDictionary(name: string, records: readonly TermRecord[]): void {
+    this.putRecords(DICTIONARY_PREFIX + name, records);
+  }
+
+  private putRecords(name: string, records: Definition['records']): void {
+    if (!this.store.putDefinition(name, records.length === 0 ? null : { name, records }))
+      throw new SearchError(CATALOG_FULL);
     this.refresh();
   }
 

@@ -19,7 +19,7 @@ import { createEmpty, deleteDocuments, takeChangedKeys } from '../commands/index
 import { checkRights } from '../index-rights.ts';
 import { checkAllShards } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
-import { type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
+import { CATALOG_FULL, type Catalog, type CatalogEntry, catalogOf } from './catalog.ts';
 import { translateRedisRecord } from './redis-records.ts';
 import { IndexDefinition, usableDefinition } from './schema.ts';
 
@@ -29,17 +29,21 @@ const MAX_ALIASES = 64;
 const MAX_NAME_BYTES = 1024;
 const MAX_DEFINITION_BYTES = 128 * 1024;
 const MAX_CATALOG_BYTES = 8 * 2 ** 20;
-const CATALOG_FULL = 'OOM the definition of the index exceeds the memory available for definitions';
-const UNKNOWN_INDEX = 'Unknown index name';
+export const UNKNOWN_INDEX = 'Unknown index name';
 
 /** Changes the catalog. Returns the command to journal, or null if nothing changed. */
 type Change = (ctx: CommandContext, catalog: Catalog, texts: string[], prepared: Prepared) => readonly string[] | null;
 
 /**
  * Wraps `change` in a command handler that journals its result in all shards. `worksInCluster` allows the command in
- * cluster mode: a loaded data set can contain an index, and it must be possible to drop it there.
+ * cluster mode: a loaded data set can contain an index, and it must be possible to drop it there. `answer` writes the
+ * reply.
  */
-function definitionHandler(change: Change, worksInCluster = false): DataHandler {
+export function definitionHandler(
+  change: Change,
+  worksInCluster = false,
+  answer = (reply: ReplyWriter, _record: readonly string[] | null): void => reply.ok(),
+): DataHandler {
   return replyingErrors((ctx, args, reply, prepared) => {
     if (ctx.origin.replaysRecords && ctx.commandShards.ids[0] !== 0) return reply.ok();
     if (!ctx.isRecord && !(worksInCluster && ctx.splitsBySlot)) checkAllShards(ctx);
@@ -51,12 +55,15 @@ function definitionHandler(change: Change, worksInCluster = false): DataHandler 
       for (const word of record) effect.argText(word);
       ctx.countChanges();
     }
-    reply.ok();
+    answer(reply, record);
   });
 }
 
 /** Checks the client's ACL permissions for an index. Replayed records and internal commands are exempt. */
-function checkClient(ctx: CommandContext, entry: { index: Pick<IndexDefinition, 'prefixes'> } | undefined): void {
+export function checkClient(
+  ctx: CommandContext,
+  entry: { index: Pick<IndexDefinition, 'prefixes'> } | undefined,
+): void {
   if (!ctx.isRecord && ctx.session !== null && entry !== undefined) checkRights(ctx.session, ctx.args, entry.index);
 }
 
@@ -64,7 +71,7 @@ function checkClient(ctx: CommandContext, entry: { index: Pick<IndexDefinition, 
  * Like `checkClient`, for an index given by name. An unusable definition has unknown prefixes, so it requires access to
  * all keys.
  */
-function checkClientOf(ctx: CommandContext, catalog: Catalog, name: string | undefined): void {
+export function checkClientOf(ctx: CommandContext, catalog: Catalog, name: string | undefined): void {
   if (name !== undefined) checkClient(ctx, catalog.entries.get(name) ?? { index: { prefixes: [''] } });
 }
 
@@ -78,7 +85,7 @@ function existing(catalog: Catalog, name: string): CatalogEntry {
  * Throws SearchError if a new name or definition exceeds the size limits, or if the catalog is full. Replayed records
  * are exempt.
  */
-function checkSize(ctx: CommandContext, name: string, words: readonly string[]): void {
+export function checkSize(ctx: CommandContext, name: string, words: readonly string[]): void {
   if (ctx.isRecord) return;
   if (name.length > MAX_NAME_BYTES) throw new SearchError(`ERR a name can have at most ${MAX_NAME_BYTES} bytes`);
   if (words.reduce((bytes, word) => bytes + word.length + 4, 0) > MAX_DEFINITION_BYTES)
@@ -90,7 +97,7 @@ function checkSize(ctx: CommandContext, name: string, words: readonly string[]):
  * Throws SearchError if adding `bytes` would exceed the heap limit for definitions, which every thread keeps parsed,
  * also after each restart. Replayed records are exempt.
  */
-function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
+export function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
   if (!ctx.isRecord && catalog.heapBytes + bytes > ctx.scripting!.store.maxDefinitionHeapBytes)
     throw new SearchError(CATALOG_FULL);
 }
@@ -105,14 +112,14 @@ export const ftCreate = definitionHandler((ctx, catalog, [, ...rest], prepared) 
   // Store the definition without validation for a replayed record, and for an unusable definition that an internal
   // command restores from a snapshot (it originally arrived as a record).
   if (ctx.isRecord || (ctx.session === null && usableDefinition(words) === null)) {
-    catalog.put(words, []);
+    catalog.put(words, [], []);
     return words;
   }
   if (catalog.entries.size >= MAX_INDEXES) throw new SearchError(`ERR there can be at most ${MAX_INDEXES} indexes`);
   const index = new IndexDefinition(words);
   checkClient(ctx, { index });
   checkHeap(ctx, catalog, index.heapBytes);
-  const create = (): void => catalog.put(words, []);
+  const create = (): void => catalog.put(words, [], []);
   if (index.skipsAt.size > 0) {
     // An internal command (no session) is restoring a snapshot, so there are no queued keys to drain.
     if (ctx.session !== null) resultOfSteps(ctx, prepared, () => createSteps(ctx));
@@ -157,7 +164,7 @@ export const ftAlter = definitionHandler((ctx, catalog, texts) => {
   // Parse the new arguments on their own to verify that they define new fields, rather than extending the options of
   // the last existing field.
   const added = new IndexDefinition(['FT.CREATE', '', 'SCHEMA', ...texts.slice(4)]).fields.length;
-  const altered = new IndexDefinition(words);
+  const altered = new IndexDefinition(words, catalog.stored(index.name)!.synonyms);
   checkHeap(ctx, catalog, altered.heapBytes - index.heapBytes);
   if (altered.fields.length !== index.fields.length + added)
     throw new SearchError('ERR a new field cannot have the same name as a field option');
@@ -247,22 +254,33 @@ export function ftList(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   checkClient(ctx, { index: { prefixes: [] } });
   const catalog = catalogOf(ctx.scripting!.store);
   const names = [...catalog.entries.keys(), ...catalog.errors.keys()].sort();
+  if (args.count === 2 && args.equalsIgnoreCase(1, 'dictionaries')) return listDictionaries(catalog, reply);
   if (args.count > 1) return listWithCode(ctx, catalog, names, reply);
   reply.set(names.length);
   for (const name of names) reply.bulkText(name);
 }
 
-/** Replies with the commands that recreate each index and its aliases. Identical indexes produce identical commands. */
+/** Replies with the commands that recreate each spelling dictionary. */
+function listDictionaries({ dictionaries }: Catalog, reply: ReplyWriter): void {
+  reply.array(dictionaries.size);
+  for (const name of [...dictionaries.keys()].sort()) {
+    reply.array(dictionaries.get(name)!.length);
+    for (const record of dictionaries.get(name)!) reply.bulkTexts(record);
+  }
+}
+
+/** Replies with the commands that recreate each index, its aliases and its synonyms, always in the same order. */
 function listWithCode(ctx: CommandContext, catalog: Catalog, names: readonly string[], reply: ReplyWriter): void {
   if (ctx.args.count > 2 || !ctx.args.equalsIgnoreCase(1, 'withcode')) throw new SearchError(ERR.SYNTAX);
   for (const name of names) checkClientOf(ctx, catalog, name);
   reply.array(names.length);
   for (const name of names) {
-    const { words, aliases } = catalog.stored(name)!;
-    reply.array(1 + aliases.length);
+    const { words, aliases, synonyms } = catalog.stored(name)!;
+    reply.array(1 + aliases.length + synonyms.length);
     // Omit SKIPINITIALSCAN: a copy created with it would lack the documents that this index has gained since its
     // creation.
     reply.bulkTexts(words.filter((_, at) => !catalog.entries.get(name)?.index.skipsAt.has(at)));
     for (const alias of aliases.toSorted()) reply.bulkTexts(['FT.ALIASADD', alias, name]);
+    for (const record of synonyms) reply.bulkTexts(record);
   }
 }

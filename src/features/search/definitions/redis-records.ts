@@ -17,6 +17,7 @@ const CONDITIONAL_NAMES: Readonly<Record<string, readonly string[]>> = {
   'ft.dropindex': ['ft._dropindexifx', 'ft._dropifx'],
   'ft.aliasadd': ['ft._aliasaddifnx'],
   'ft.aliasupdate': [],
+  'ft.synupdate': [],
   'ft.aliasdel': ['ft._aliasdelifx'],
 };
 
@@ -50,6 +51,8 @@ export function translateRedisRecord(ctx: CommandContext, catalog: Catalog, word
       return has(words[2]) && !isAlias ? words : null;
     case 'ft.aliasupdate':
       return has(words[2]) || isAlias ? words : null;
+    case 'ft.synupdate':
+      return has(words[1]) || isAlias ? words : null;
     case 'ft.aliasdel':
       return isAlias ? words : null;
     default:

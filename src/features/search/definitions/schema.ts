@@ -9,6 +9,7 @@ import type { GraphOptions } from '../../vectors/graph-layout.ts';
 import { ArgumentCursor, numberOf } from '../argument-cursor.ts';
 import { ENGLISH, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
+import { heapBytesOf, Synonyms, type TermRecord } from './term-lists.ts';
 
 export const MAX_FIELDS = 1024;
 const MAX_PREFIXES = 128;
@@ -123,12 +124,14 @@ export class IndexDefinition {
   temporarySeconds = 0;
   /** The estimated heap usage of this definition, including `words`. */
   readonly heapBytes: number;
+  readonly synonyms: Synonyms;
   /** The positions of the option SKIPINITIALSCAN in `words`. */
   readonly skipsAt = new Set<number>();
   private readonly byName = new Map<string, Field>();
 
   /** Throws SearchError if the arguments are invalid or unsupported. */
-  constructor(words: readonly string[]) {
+  constructor(words: readonly string[], synonyms: readonly TermRecord[] = []) {
+    this.synonyms = new Synonyms(synonyms);
     this.name = words[1];
     this.words = words;
     const rest = new ArgumentCursor(words, 2);
@@ -138,6 +141,7 @@ export class IndexDefinition {
     if (this.fields.reduce((sum, { vector }) => sum + (vector?.dimensions ?? 0), 0) > MAX_TOTAL_DIMENSIONS)
       throw new SearchError(`ERR the DIM of all vector fields can add up to at most ${MAX_TOTAL_DIMENSIONS}`);
     this.heapBytes =
+      2 * heapBytesOf(synonyms) +
       words.reduce((sum, word) => sum + HEAP_BYTES_PER_WORD + 2 * word.length, 0) +
       this.fields.reduce((sum, { jsonPath }) => sum + HEAP_BYTES_PER_FIELD + (jsonPath?.heapBytes ?? 0), 0);
   }

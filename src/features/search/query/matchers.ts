@@ -39,6 +39,7 @@ export interface TermMatcher extends Matcher {
 /** Returns true if an occurrence of a query term in this field counts as a match. */
 type Counts = (term: Handle, field: number) => boolean;
 
+const NO_SYNONYMS: ReadonlySet<string> = new Set();
 const UNKNOWN = Number.POSITIVE_INFINITY;
 /**
  * A pattern with this many expansions, or a larger numeric range, supplies no candidates, because every step would have
@@ -53,7 +54,7 @@ const MAX_REMEMBERED_TERMS = 2 ** 16;
  * The work charged per item examined. Every access is charged, because a query can examine the same document thousands
  * of times.
  */
-const WORK = { term: 4, number: 2, vector: 64, patternTest: 64, patternByte: 8, phraseByte: 16 } as const;
+const WORK = { term: 4, lookup: 32, number: 2, vector: 64, patternTest: 64, patternByte: 8, phraseByte: 16 } as const;
 /** A document with more terms or numbers than this, or a term with more bytes, raises the budget's work limit. */
 const MANY_ITEMS = 1024;
 
@@ -125,18 +126,23 @@ export class Binder {
     }
   }
 
-  word({ text, stem, scope }: WordNode): TermMatcher {
+  word({ text, stem, synonyms = NO_SYNONYMS, scope }: WordNode): TermMatcher {
     const { dictionary } = this.part.tools;
     const { fields, language } = this.part.index;
     const root = this.part.get(PART.dictionary);
     const exact = dictionary.find(root, TEXT_SPACE, text);
+    const alike = new Set<Handle>();
+    for (const synonym of synonyms) {
+      this.budget.spend(WORK.lookup + synonym.length);
+      alike.add(dictionary.find(root, TEXT_SPACE, synonym));
+    }
     const counts = (term: Handle, field: number): boolean =>
-      isIn(scope, field) && (term === exact || !fields[field].flags.has('NOSTEM'));
-    if (stem === null) return this.ofTerms([exact], counts);
+      isIn(scope, field) && (term === exact || !fields[field].flags.has('NOSTEM') || alike.has(term));
+    if (stem === null) return this.ofTerms([exact, ...alike], counts);
     // Also look up the stem as a literal term: stemming is not idempotent, and the query's language may differ from the
     // index's.
     const spelled = stem === text ? [exact] : [exact, dictionary.find(root, TEXT_SPACE, stem)];
-    return this.ofTerms([...spelled, ...dictionary.withStem(root, stem, language)], counts);
+    return this.ofTerms([...spelled, ...alike, ...dictionary.withStem(root, stem, language)], counts);
   }
 
   /**

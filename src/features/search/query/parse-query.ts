@@ -24,6 +24,7 @@ import { affixPattern, fuzzyPattern, type WordPattern, wildcardPattern } from '.
  */
 const MAX_NODES = 4096;
 const MAX_TAGS = 32_768;
+const MAX_SYNONYMS = 32_768;
 /** The number of patterns is limited because each one is compared with hundreds of terms in a single step. */
 const MAX_PATTERNS = 128;
 const MAX_DEPTH = 128;
@@ -37,6 +38,13 @@ const NONE: Node = { kind: 'none' };
 /** Throws SearchError. */
 export function parseQuery(text: string, index: IndexDefinition, options: QueryOptions): Query {
   return new QueryParser(text, index, options).whole();
+}
+
+/** Returns true if the scope includes a TEXT field without NOSTEM. */
+export function hasStemmedField({ fields }: IndexDefinition, scope: Scope): boolean {
+  return fields.some(
+    ({ type, number, flags }) => type === 'TEXT' && (scope?.has(number) ?? true) && !flags.has('NOSTEM'),
+  );
 }
 
 function joined(kind: 'and' | 'or', nodes: readonly (Node | null)[]): Node | null {
@@ -57,6 +65,7 @@ class QueryParser {
   private readonly vectors: VectorQuery[] = [];
   private nodes = 0;
   private tags = 0;
+  private synonyms = 0;
   private patterns = 0;
   private depth = 0;
   /** The number of `@field:` modifiers that enclose the current operand. */
@@ -189,7 +198,18 @@ class QueryParser {
   private word(text: string, scope: Scope, isStemmed: boolean): WordNode | null {
     const { index, options } = this;
     if (index.stopWords.has(text) && !options.keepsStopWords) return null;
-    return { kind: 'word', text, stem: isStemmed ? (options.language ?? index.language).queryStem(text) : null, scope };
+    if (!isStemmed) return { kind: 'word', text, stem: null, scope };
+    const word: WordNode = { kind: 'word', text, stem: (options.language ?? index.language).queryStem(text), scope };
+    const ids = index.synonyms.groupsOfTerm.get(text);
+    // As in Redis, a word is not expanded if none of its fields is stemmed.
+    return ids === undefined || !hasStemmedField(index, scope) ? word : { ...word, synonyms: this.termsOfGroups(ids) };
+  }
+
+  private termsOfGroups(ids: readonly string[]): Set<string> {
+    const groups = ids.map((id) => this.index.synonyms.groups.get(id)!);
+    this.synonyms += groups.reduce((count, { size }) => count + size, 0);
+    if (this.synonyms > MAX_SYNONYMS) throw this.in.error(`a query can have at most ${MAX_SYNONYMS} synonyms`);
+    return new Set(groups.flatMap((group) => [...group]));
   }
 
   private emptyWord(scope: Scope): WordNode {

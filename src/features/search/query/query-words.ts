@@ -68,7 +68,8 @@ export class WordFinder {
       if (node.kind === 'pattern') {
         this.budget.spend(WORK.pattern + word.length * (WORK.patternByte + (node.passes ?? 0)));
         if (node.fits(word)) found.push(i);
-      } else if (node.text === word || (stem !== null && (node.stem === stem || node.stem === word))) found.push(i);
+      } else if (node.text === word || node.synonyms?.has(word) === true) found.push(i);
+      else if (stem !== null && (node.stem === stem || node.stem === word)) found.push(i);
     }
     return found;
   }

@@ -27,7 +27,8 @@ const MAX_SCORE = 1e100;
  */
 function spellingsOf(binder: Binder, { node }: QueryWord): readonly [own: TermMatcher, stem: TermMatcher] | null {
   if (node.kind !== 'word' || node.stem === null) return null;
-  return [binder.word({ ...node, stem: null }), binder.word({ ...node, text: node.stem, stem: null })];
+  const spelled = (text: string): TermMatcher => binder.word({ kind: 'word', text, stem: null, scope: node.scope });
+  return [spelled(node.text), spelled(node.stem)];
 }
 
 /** Scores the documents of one query. `count` and `score` require the latch of the partition's shard. */

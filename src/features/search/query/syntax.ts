@@ -10,6 +10,8 @@ export interface WordNode {
   readonly text: string;
   /** The stem to expand, or null if only the exact word matches. */
   readonly stem: string | null;
+  /** The terms of the word's synonym groups. They match only as they are spelled. */
+  readonly synonyms?: ReadonlySet<string>;
   readonly scope: Scope;
 }
 

@@ -132,6 +132,12 @@ export const WITHOUT_CASE: Readonly<Record<string, string>> = {
       .split(' ')
       .map((name) => [`ft.${name}`, 'needs an index, and works in steps: bench/features/search.ts']),
   ),
+  ...Object.fromEntries(
+    ['dictadd', 'dictdel', 'dictdump', 'synupdate', 'syndump', 'spellcheck'].map((name) => [
+      `ft.${name}`,
+      'uses no key: test/unit/features/search/spelling.test.ts has the limits',
+    ]),
+  ),
   migrate: 'needs a second server: test/e2e/migrate/long-payloads.test.ts',
   'restore-asking': 'has the handler of RESTORE',
   trimslots: 'only a master or a file can send it',
