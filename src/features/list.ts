@@ -10,8 +10,8 @@ import { NODES } from './nodes/nodes-feature.ts';
 import { RAFT } from './raft/raft-feature.ts';
 import { REPLICATION } from './replication/replication-feature.ts';
 import { SEARCH } from './search/search-feature.ts';
-import { TIME_SERIES } from './time-series/time-series-feature.ts';
 import { SKETCHES } from './sketches/sketches-feature.ts';
+import { TIME_SERIES } from './time-series/time-series-feature.ts';
 import { VECTOR_SETS } from './vector-sets/vector-sets-feature.ts';
 import { VECTORS } from './vectors/vectors-feature.ts';
 

@@ -4,8 +4,8 @@ import { ARRAY_TYPE } from './arrays/array-type.ts';
 import { BLOOM_TYPE } from './bloom/bloom-type.ts';
 import { JSON_TYPE } from './json/json-type.ts';
 import { SUGGESTIONS_TYPE } from './search/suggestions/suggestions-type.ts';
-import { TIME_SERIES_TYPE } from './time-series/series-type.ts';
 import { SKETCH_TYPES } from './sketches/sketch-types.ts';
+import { TIME_SERIES_TYPE } from './time-series/series-type.ts';
 import { VECTOR_SET_TYPE } from './vector-sets/vector-set-type.ts';
 
 export const FEATURE_TYPES: readonly DataType[] = [
@@ -15,4 +15,5 @@ export const FEATURE_TYPES: readonly DataType[] = [
   SUGGESTIONS_TYPE,
   VECTOR_SET_TYPE,
   TIME_SERIES_TYPE,
- ARRAY_TYPE];
+  ARRAY_TYPE,
+];

@@ -13,7 +13,10 @@ const PEERS = ['Redis 8.8', 'Valkey 9.1'];
 const read = (path: string): string => readFileSync(join(PROJECT_DIRECTORY, path), 'utf8');
 const find = (pattern: string): string[] => projectFiles(PROJECT_DIRECTORY, pattern).sort();
 const PAGE = read('bench/results/README.md');
-const SECTIONS = Array.from(PAGE.matchAll(/<!-- measured: (.*?) -->(.*?)<!-- end -->/gs), ([, name, text]) => ({ name, text }));
+const SECTIONS = Array.from(PAGE.matchAll(/<!-- measured: (.*?) -->(.*?)<!-- end -->/gs), ([, name, text]) => ({
+  name,
+  text,
+}));
 
 test('each result, and each guide with measured tables, names its commit, date, Node.js and cores', () => {
   const guides = find('docs/guide/*.md').map((name) => ({ name, text: read(name) }));

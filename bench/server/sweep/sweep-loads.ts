@@ -295,7 +295,8 @@ export const WITHOUT_LOAD: Readonly<Record<string, readonly string[]>> = {
     'client|snapshot',
   ],
   'Redis needs modules for them, which the installed build lacks': [
-    'ts.*', 'json.*',
+    'ts.*',
+    'json.*',
     'ft.*',
     'bf.*',
     'cf.*',

@@ -325,6 +325,16 @@ export type CmsMergeOptions = { weights?: List<Integer> };
 export type TopkListOptions = { withcount?: boolean };
 export type TdigestCreateOptions = { compression?: Integer };
 export type TdigestMergeOptions = { compression?: Integer; override?: boolean };
+export type FtSynupdateOptions = { skipinitialscan?: boolean };
+export type FtSpellcheckOptions = {
+  distance?: Integer;
+  terms?:
+    | Iterable<
+        readonly [inclusion: 'INCLUDE' | 'EXCLUDE', dict: Value] | { inclusion: 'INCLUDE' | 'EXCLUDE'; dict: Value }
+      >
+    | { inclusion: 'INCLUDE' | 'EXCLUDE'; dict: Value };
+  dialect?: Integer;
+};
 export type FtCreateOptions = {
   on?: 'HASH' | 'JSON';
   prefix?: List<Value>;
@@ -595,6 +605,30 @@ export type TsMrevrangeOptions = {
 };
 export type TsMgetOptions = { latest?: boolean; withlabels?: boolean; selectedLabels?: List<Value> };
 export type TsQuerylabelsOptions = { labels?: boolean; values?: Value; filter?: List<Value> };
+export type ArlastitemsOptions = { rev?: boolean };
+export type ArscanOptions = { limit?: Integer };
+export type ArgrepOptions = {
+  exact?: List<Value>;
+  match?: List<Value>;
+  glob?: List<Value>;
+  re?: List<Value>;
+  and?: boolean;
+  or?: boolean;
+  limit?: Integer;
+  withvalues?: boolean;
+  nocase?: boolean;
+};
+export type AropOptions = {
+  sum?: boolean;
+  min?: boolean;
+  max?: boolean;
+  and?: boolean;
+  or?: boolean;
+  xor?: boolean;
+  match?: Value;
+  used?: boolean;
+};
+export type ArinfoOptions = { full?: boolean };
 
 export interface Commands<S, F extends Form> {
   /** GET: Returns the string at a key. Complexity: O(1). */
@@ -2749,6 +2783,29 @@ export interface Commands<S, F extends Form> {
   tdigestMax(key: Value): Result<S, F, number>;
   /** TDIGEST.INFO: Returns the properties of a t-digest. Complexity: O(1). */
   tdigestInfo(key: Value): Result<S, F, Record<string, number>>;
+  /** FT.DICTADD: Adds terms to a dictionary. Complexity: O(N) for N terms in the dictionary. */
+  ftDictadd(dict: Value, ...term: Value[]): Result<S, F, number>;
+  /** FT.DICTADD: Adds terms to a dictionary. Complexity: O(N) for N terms in the dictionary. */
+  ftDictadd(dict: Value, term: List<Value>): Result<S, F, number>;
+  /** FT.DICTDEL: Deletes terms from a dictionary. Complexity: O(N) for N terms in the dictionary. */
+  ftDictdel(dict: Value, ...term: Value[]): Result<S, F, number>;
+  /** FT.DICTDEL: Deletes terms from a dictionary. Complexity: O(N) for N terms in the dictionary. */
+  ftDictdel(dict: Value, term: List<Value>): Result<S, F, number>;
+  /** FT.DICTDUMP: Returns the terms of a dictionary. Complexity: O(N) for N terms in the dictionary. */
+  ftDictdump(dict: Value): Result<S, F, S[]>;
+  /** FT.SYNUPDATE: Adds terms to a synonym group. Complexity: O(N) for N synonyms of the index. */
+  ftSynupdate(index: Value, synonymGroupId: Value, term: List<Value>, options?: FtSynupdateOptions): Result<S, F, 'OK'>;
+  /** FT.SYNDUMP: Returns the synonym groups of each term. Complexity: O(N) for N synonyms of the index. */
+  ftSyndump(index: Value): Result<S, F, Record<string, S[]>>;
+  /**
+   * FT.SPELLCHECK: Suggests corrections for the misspelled words of a query. Complexity: O(N) for N terms of the index,
+   * in steps.
+   */
+  ftSpellcheck(
+    index: Value,
+    query: Value,
+    options?: FtSpellcheckOptions,
+  ): Result<S, F, { term: S; suggestions: { suggestion: S; score: number }[] }[]>;
   /**
    * FT.CREATE: Creates an index of hashes or JSON documents. Complexity: O(1); existing keys are indexed incrementally.
    */
@@ -3201,6 +3258,127 @@ export interface Commands<S, F extends Form> {
    * the N series with the rarest label of the filter, and their samples, in steps.
    */
   tsQuerylabels(options?: TsQuerylabelsOptions): Result<S, F, S[]>;
+  /** ARSET: Stores values at consecutive indexes of an array. Complexity: O(M log N) for M arguments and N elements. */
+  arset(key: Value, index: Integer, ...value: Value[]): Result<S, F, number>;
+  /** ARSET: Stores values at consecutive indexes of an array. Complexity: O(M log N) for M arguments and N elements. */
+  arset(key: Value, index: Integer, value: List<Value>): Result<S, F, number>;
+  /** ARMSET: Stores values by index. Complexity: O(M log N) for M arguments and N elements. */
+  armset<D>(
+    key: Value,
+    data: Iterable<readonly [index: Value, value: Value] | { index: Value; value: Value }> | Named<D, Value>,
+  ): Result<S, F, number>;
+  /** ARMSET: Stores values by index. Complexity: O(M log N) for M arguments and N elements. */
+  armset(key: Value, index: Value, value: Value): Result<S, F, number>;
+  /** ARINSERT: Stores values at the cursor of an array. Complexity: O(M log N) for M arguments and N elements. */
+  arinsert(key: Value, ...value: Value[]): Result<S, F, number | bigint>;
+  /** ARINSERT: Stores values at the cursor of an array. Complexity: O(M log N) for M arguments and N elements. */
+  arinsert(key: Value, value: List<Value>): Result<S, F, number | bigint>;
+  /** ARSEEK: Moves the cursor of an array, at which ARINSERT and ARRING store. Complexity: O(1). */
+  arseek(key: Value, index: Integer): Result<S, F, number>;
+  /**
+   * ARDEL: Deletes elements of an array by index. Complexity: O(M log N) for M indexes or ranges and deleted elements,
+   * and N elements.
+   */
+  ardel(key: Value, ...index: Integer[]): Result<S, F, number>;
+  /**
+   * ARDEL: Deletes elements of an array by index. Complexity: O(M log N) for M indexes or ranges and deleted elements,
+   * and N elements.
+   */
+  ardel(key: Value, index: List<Integer>): Result<S, F, number>;
+  /** ARGET: Returns an element of an array. Complexity: O(log N) for N elements. */
+  arget(key: Value, index: Integer): Result<S, F, S | null>;
+  /** ARMGET: Returns elements of an array by index. Complexity: O(M log N) for M arguments and N elements. */
+  armget(key: Value, ...index: Integer[]): Result<S, F, (S | null)[]>;
+  /** ARMGET: Returns elements of an array by index. Complexity: O(M log N) for M arguments and N elements. */
+  armget(key: Value, index: List<Integer>): Result<S, F, (S | null)[]>;
+  /** ARCOUNT: Returns the number of elements in an array. Complexity: O(1). */
+  arcount(key: Value): Result<S, F, number>;
+  /** ARLEN: Returns the highest index of an array + 1. Complexity: O(1). */
+  arlen(key: Value): Result<S, F, number | bigint>;
+  /** ARNEXT: Returns the index at which ARINSERT would store. Complexity: O(1). */
+  arnext(key: Value): Result<S, F, number | bigint | null>;
+  /**
+   * ARRING: Stores values in an array as a ring buffer. Complexity: O(M log N) for M arguments and N elements, and O(N)
+   * if the size changes.
+   */
+  arring(key: Value, size: Integer, ...value: Value[]): Result<S, F, number | bigint>;
+  /**
+   * ARRING: Stores values in an array as a ring buffer. Complexity: O(M log N) for M arguments and N elements, and O(N)
+   * if the size changes.
+   */
+  arring(key: Value, size: Integer, value: List<Value>): Result<S, F, number | bigint>;
+  /**
+   * ARDELRANGE: Deletes ranges of an array. Complexity: O(M log N) for M indexes or ranges and deleted elements, and N
+   * elements.
+   */
+  ardelrange(
+    key: Value,
+    range:
+      | Iterable<readonly [start: Integer, end: Integer] | { start: Integer; end: Integer }>
+      | { start: Integer; end: Integer },
+  ): Result<S, F, number>;
+  /**
+   * ARDELRANGE: Deletes ranges of an array. Complexity: O(M log N) for M indexes or ranges and deleted elements, and N
+   * elements.
+   */
+  ardelrange(key: Value, start: Integer, end: Integer): Result<S, F, number>;
+  /**
+   * ARGETRANGE: Returns the value or null for each index in a range. Complexity: O(log N + M) for N elements and M
+   * returned values.
+   */
+  argetrange(key: Value, start: Integer, end: Integer): Result<S, F, (S | null)[]>;
+  /**
+   * ARLASTITEMS: Returns the values that were inserted last. Complexity: O(log N + M) for N elements and M returned
+   * values.
+   */
+  arlastitems(key: Value, count: Integer, options?: ArlastitemsOptions): Result<S, F, (S | null)[]>;
+  /**
+   * ARSCAN: Returns the elements in a range, with their indexes. Complexity: O(log N + M) for N elements, of which M
+   * are in the range.
+   */
+  arscan(
+    key: Value,
+    start: Integer,
+    end: Integer,
+    options?: ArscanOptions,
+  ): Result<S, F, { index: number | bigint; value: S }[]>;
+  /**
+   * ARGREP: Finds the elements in a range that satisfy predicates. Complexity: O(log N + M) for N elements, of which M
+   * are in the range.
+   */
+  argrep(
+    key: Value,
+    start: Value,
+    end: Value,
+    options: ArgrepOptions & { withvalues: true },
+  ): Result<S, F, { index: number | bigint; value: S }[]>;
+  /**
+   * ARGREP: Finds the elements in a range that satisfy predicates. Complexity: O(log N + M) for N elements, of which M
+   * are in the range.
+   */
+  argrep(
+    key: Value,
+    start: Value,
+    end: Value,
+    options?: ArgrepOptions & { withvalues?: false },
+  ): Result<S, F, (number | bigint)[]>;
+  /**
+   * ARGREP: Finds the elements in a range that satisfy predicates. Complexity: O(log N + M) for N elements, of which M
+   * are in the range.
+   */
+  argrep(
+    key: Value,
+    start: Value,
+    end: Value,
+    options?: ArgrepOptions,
+  ): Result<S, F, { index: number | bigint; value: S }[] | (number | bigint)[]>;
+  /**
+   * AROP: Reduces the elements in a range to one number. Complexity: O(log N + M) for N elements, of which M are in the
+   * range.
+   */
+  arop(key: Value, start: Integer, end: Integer, options?: AropOptions): Result<S, F, S | number | bigint | null>;
+  /** ARINFO: Returns the size, cursor and layout of an array. Complexity: O(1). */
+  arinfo(key: Value, options?: ArinfoOptions): Result<S, F, Record<string, number | bigint>>;
 }
 
 export interface BlockingCommands<S, F extends Form> {

@@ -5,10 +5,7 @@
  */
 import type { CommandCatalog } from './command-catalog.ts';
 
-const ABSENT: ReadonlySet<string> = new Set([
-  'client|import-source',
-  'cluster|migration',
-]);
+const ABSENT: ReadonlySet<string> = new Set(['client|import-source', 'cluster|migration']);
 
 const absentCommands: RegExp[] = [];
 

@@ -41,7 +41,12 @@ test('a full cache evicts no job, a full queue refuses jobs, and a kill loses on
 
   await server.kill();
   const client = await servers.add(await server.restart()).connect();
-  expect(await client.pipeline([['KEYS', 'cache:*'], ['GET', 'lock:a']])).toEqual([[], 'holder']);
+  expect(
+    await client.pipeline([
+      ['KEYS', 'cache:*'],
+      ['GET', 'lock:a'],
+    ]),
+  ).toEqual([[], 'holder']);
   // BullMQ's scripts add data when they start a job, so the workers of a full queue need a higher limit.
   await client.must('CONFIG', 'SET', 'memory-rule', 'queue:* 8mb noeviction');
   const done: string[] = [];

@@ -27,11 +27,7 @@ test('a config file may contain Redis modules, their settings and ACL rules; CON
   const user = 'user app on nopass ~* +@all -@cuckoo -@timeseries -cf.add +ts.get -@json';
   const server = await servers.start({ command: SKEIN, config: `${[...LINES, user].join('\n')}\n` });
   const [warning] = /Settings without effect.*/.exec(server.log())!;
-  for (const part of [
-    'some arguments of loadmodule redisearch.so',
-    'search-workers',
-  ])
-    expect(warning).toContain(part);
+  for (const part of ['some arguments of loadmodule redisearch.so', 'search-workers']) expect(warning).toContain(part);
   expect(warning).not.toMatch(/rejson|redisbloom|redistimeseries/);
   const client = await server.connect();
   expect(await client.must('ACL', 'DRYRUN', 'app', 'JSON.GET', 'k')).toContain('no permissions');

@@ -342,7 +342,16 @@ let byName: ReadonlyMap<string, readonly MethodResult[]> | null = null;
 export function methodResults(): ReadonlyMap<string, readonly MethodResult[]> {
   const core = [PLAIN_RESULTS, COLLECTION_RESULTS, STREAM_RESULTS];
   return (byName ??= new Map(
-    [...core, TIME_SERIES_RESULTS, ARRAY_RESULTS, JSON_RESULTS, SEARCH_RESULTS, BLOOM_RESULTS, SKETCH_RESULTS, VECTOR_RESULTS]
+    [
+      ...core,
+      TIME_SERIES_RESULTS,
+      ARRAY_RESULTS,
+      JSON_RESULTS,
+      SEARCH_RESULTS,
+      BLOOM_RESULTS,
+      SKETCH_RESULTS,
+      VECTOR_RESULTS,
+    ]
       .flat()
       .flatMap(([entry, names]) => names.split(' ').map((name) => [name, listOf(entry)] as const)),
   ));

@@ -95,7 +95,8 @@ describe.runIf(DATA.isThere)(`RedisTimeSeries${DATA.note}`, () => {
 
   test('restores the recorded payloads', () => {
     const server = new SeriesServer({ journalled: false });
-    const withoutSizes = (reply: unknown): string => JSON.stringify(reply).replace(/"(memoryUsage|chunkCount)",\d+/g, '');
+    const withoutSizes = (reply: unknown): string =>
+      JSON.stringify(reply).replace(/"(memoryUsage|chunkCount)",\d+/g, '');
     let compared = 0;
     for (const { setup, command, reply } of linesOf('time-series-payloads.jsonl.gz')) {
       if (setup !== undefined) expect(run(server, setup[0])).toBe('+OK\r\n');
