@@ -2,6 +2,7 @@
  * The commands that create series and change their samples. Each is its own record, unless it has used the clock, the
  * settings or several shards, or has stored only some of its samples.
  */
+import { BudgetError } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -307,6 +308,8 @@ export function tsMadd(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
       if (ctx.isRecord) reply.rewind(start);
       error.writeTo(reply);
       if (ctx.isRecord) return;
+      // The budget checks its limit only at intervals, so it would let most of the remaining samples pass.
+      if (error instanceof BudgetError) while ((arg += 3) < args.count) error.writeTo(reply);
     }
   }
 }

@@ -198,3 +198,17 @@ test('a transaction and a script run the rules, and a watcher of the destination
   server.runAs(watcher, 'MULTI');
   expect(server.runAs(watcher, 'EXEC')).toBe('*-1\r\n');
 });
+
+/** Adds `count` samples with one TS.MADD, and returns for each whether it was stored. */
+function addMany(server: SeriesServer, key: string, count: number, sampleAt: (i: number) => string[]): boolean[] {
+  const replies = server.call('TS.MADD', ...Array.from({ length: count }, (_, i) => [key, ...sampleAt(i)]).flat());
+  return (replies as unknown[]).map((reply) => typeof reply === 'number');
+}
+
+test('TS.MADD stores nothing more once it has reached its work limit', () => {
+  const server = new SeriesServer({ journalled: false });
+  server.must('TS.CREATE k DUPLICATE_POLICY LAST');
+  addMany(server, 'k', 9000, (i) => [`${i}`, '1']);
+  const stored = addMany(server, 'k', 2000, () => ['5', '1']);
+  expect(stored.indexOf(false)).toBe(stored.lastIndexOf(true) + 1);
+});
