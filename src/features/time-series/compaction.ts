@@ -9,7 +9,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { EVENT_CLASS, type KeyEvent, keyEvents } from '../../storage/keyspace/key-events.ts';
 import { Aggregate, bucketEnd, bucketStart, NO_BUCKET } from './aggregate.ts';
-import type { Sample } from './gorilla.ts';
+import { MAX_CHUNK_SAMPLES, type Sample } from './gorilla.ts';
 import { type Change, changeSeries, reserveChanges } from './linked-changes.ts';
 import { findDestination, type Series } from './series-access.ts';
 import type { Rule } from './series-links.ts';
@@ -26,6 +26,12 @@ const isNumber = (_timestamp: number, value: number): boolean => !Number.isNaN(v
 /** Returns true if a sample with this timestamp can change the rule's destination. */
 export function reachesDestination(rule: Rule, timestamp: number): boolean {
   return bucketStart(rule, timestamp) !== rule.openStart;
+}
+
+/** Charges the work of encoding a chunk again, if the timestamp is before the newest. Throws BudgetError. */
+export function chargeUpsert({ budget }: CommandContext, { store, root }: Series, timestamp: number): void {
+  if (timestamp < store.lastTimestamp(root))
+    budget.spend(WORK_PER_SAMPLE * (store.samplesNear(root, timestamp, timestamp) || MAX_CHUNK_SAMPLES / 4));
 }
 
 /** One rule of a series, for one change of that series. Create it before the change. */
@@ -49,19 +55,24 @@ export class Compaction {
     if (ctx.origin.hasClosedRecords) return;
     this.destinationKey = this.source.store.links.destinationOf(this.rule);
     const found = this.destinationKey === sourceKey ? null : findDestination(ctx, sourceKey, this.destinationKey);
-    if (found !== null) reserveChanges(ctx, found.ks, rules);
+    if (found === null) return;
+    reserveChanges(ctx, found.ks, rules);
+    // A client may have added later samples to the destination, so that closing the open bucket is no append.
+    chargeUpsert(ctx, found, this.rule.openStart);
     this.destination = found;
   }
 
   /** Charges the work of computing the bucket with this timestamp again. Throws BudgetError. */
   chargeBucket(timestamp: number): void {
-    const { rule, destination } = this;
+    const { ctx, rule, destination } = this;
     const { store, root } = this.source;
-    const start = bucketStart(rule, timestamp);
-    const samples = store.samplesNear(root, start - 1, bucketEnd(rule, timestamp));
-    this.ctx.budget.spend(
-      WORK_PER_SAMPLE * (samples + (destination?.store.samplesNear(destination.root, start, start) ?? 0)),
-    );
+    let [from, to] = [bucketStart(rule, timestamp) - 1, bucketEnd(rule, timestamp)];
+    if (destination !== null) chargeUpsert(ctx, destination, from + 1);
+    if (rule.aggregator === 'twa') {
+      from = store.findSample(root, 0, from, true, isNumber)?.timestamp ?? 0;
+      to = store.findSample(root, to, Number.POSITIVE_INFINITY, false, isNumber)?.timestamp ?? Number.POSITIVE_INFINITY;
+    }
+    ctx.budget.spend(WORK_PER_SAMPLE * store.samplesNear(root, from, to));
   }
 
   private write(change: Change, event: KeyEvent | null = null): void {

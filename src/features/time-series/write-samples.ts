@@ -11,8 +11,7 @@ import { STAR } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
-import { ALLOWED_BYTES_PER_SAMPLE, Compaction, reachesDestination, WORK_PER_SAMPLE } from './compaction.ts';
-import { MAX_CHUNK_SAMPLES } from './gorilla.ts';
+import { ALLOWED_BYTES_PER_SAMPLE, Compaction, chargeUpsert, reachesDestination } from './compaction.ts';
 import type { Labels } from './label-index.ts';
 import { reserveChanges } from './linked-changes.ts';
 import { peekSeries, requireSeries, type Series, seriesAt, seriesError } from './series-access.ts';
@@ -159,8 +158,7 @@ function chargeRewrite(
   const { ks, store, entry, root } = series;
   sampleBuffer();
   ctx.budget.allowFor(ks.hashOf(entry), ALLOWED_BYTES_PER_SAMPLE * store.count(root));
-  if (timestamp < store.lastTimestamp(root))
-    ctx.budget.spend(WORK_PER_SAMPLE * (store.samplesNear(root, timestamp, timestamp) || MAX_CHUNK_SAMPLES / 4));
+  chargeUpsert(ctx, series, timestamp);
   for (const compaction of compactions) compaction.chargeBucket(timestamp);
 }
 

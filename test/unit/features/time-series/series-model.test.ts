@@ -212,3 +212,15 @@ test('TS.MADD stores nothing more once it has reached its work limit', () => {
   const stored = addMany(server, 'k', 2000, () => ['5', '1']);
   expect(stored.indexOf(false)).toBe(stored.lastIndexOf(true) + 1);
 });
+
+test('the work limit covers insertions into a destination, and the search of `twa` for a number', () => {
+  const server = new SeriesServer({ journalled: false });
+  server.must('TS.CREATE a', 'TS.CREATE sum', 'TS.CREATERULE a sum AGGREGATION sum 1');
+  addMany(server, 'sum', 9000, (i) => [`${i}`, '1']);
+  expect(addMany(server, 'a', 2000, (i) => [`${i}`, '1'])).toContain(false);
+
+  server.must('TS.CREATE b CHUNK_SIZE 48 DUPLICATE_POLICY LAST', 'TS.CREATE twa');
+  addMany(server, 'b', 9000, (i) => [`${i}`, 'nan']);
+  server.must('TS.CREATERULE b twa AGGREGATION twa 1');
+  expect(addMany(server, 'b', 2000, () => ['4000', 'nan'])).toContain(false);
+});
