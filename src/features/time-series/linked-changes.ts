@@ -71,6 +71,7 @@ export function changeSeries(
   const { db } = ctx;
   ctx.changes?.addKey(ks.shard, ks.hashOf(entry));
   ctx.versions?.markEntry(ks, db, entry);
+  if (!ctx.noTouch) ks.touchWritten(entry);
   ks.charge(db, entry);
   applyChange(series, change);
   const record = ctx.records.journals.start(ctx, ks, db, 2 + change.length);

@@ -224,3 +224,11 @@ test('the work limit covers insertions into a destination, and the search of `tw
   server.must('TS.CREATERULE b twa AGGREGATION twa 1');
   expect(addMany(server, 'b', 2000, () => ['4000', 'nan'])).toContain(false);
 });
+
+test('a compaction counts as a use of its destination, so that eviction does not prefer it', () => {
+  const server = new SeriesServer();
+  server.must('TS.ADD k 1 1', 'TS.CREATE sum', 'TS.CREATERULE k sum AGGREGATION sum 1', 'TS.ADD k 2 1');
+  server.nowMs += 100_000;
+  server.must('TS.ADD k 3 1');
+  expect(server.call('OBJECT IDLETIME sum')).toBe(0);
+});
