@@ -14,6 +14,7 @@ import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
 import { ALLOWED_BYTES_PER_SAMPLE, Compaction, chargeUpsert, reachesDestination } from './compaction.ts';
 import type { Labels } from './label-index.ts';
 import { reserveChanges } from './linked-changes.ts';
+import { destinationsOf } from './rule-handlers.ts';
 import { peekSeries, requireSeries, type Series, seriesAt, seriesError } from './series-access.ts';
 import {
   arityErrorOf,
@@ -317,7 +318,8 @@ export function tsDel(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   const series = requireSeries(ctx, ctx.findWrite(1));
   const { store, root } = series;
   // The buckets before the retention period could not be computed again.
-  if (from < store.oldestRetained(root) && store.arena.word(root, ROOT.rules) !== 0 && !ctx.isRecord)
+  const isBeforeRetention = from < store.oldestRetained(root) && !ctx.isRecord;
+  if (isBeforeRetention && destinationsOf(ctx, series, args.text(1)).some(([, active]) => active !== null))
     throw seriesError(
       "Can't delete samples that are older than the retention period of a series with compaction rules",
     );

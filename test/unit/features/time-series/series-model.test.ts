@@ -232,3 +232,10 @@ test('a compaction counts as a use of its destination, so that eviction does not
   server.must('TS.ADD k 3 1');
   expect(server.call('OBJECT IDLETIME sum')).toBe(0);
 });
+
+test('a rule that is not active does not restrict TS.DEL', () => {
+  const server = new SeriesServer();
+  server.must('TS.CREATE k RETENTION 10', 'TS.CREATE sum', 'TS.CREATERULE k sum AGGREGATION sum 10', 'TS.ADD k 100 1');
+  expect(server.call('TS.DEL k - +')).toMatch(/older than the retention period/);
+  expect(server.must('DEL sum', 'TS.DEL k - +')).toBe(1);
+});
