@@ -51,13 +51,14 @@ export function shardOfName(ctx: CommandContext, key: string): number {
 
 /**
  * Returns the series with this key, or null. A write command deletes an expired key, so that its replicas see the same.
- * Throws a CommandError if the command does not hold the key's latch, which happens only if a split of a Raft region
- * has separated two linked series.
+ * A key in another Raft region counts as missing: a split can separate two linked series, and no command could then
+ * delete their rule. Throws a CommandError if the command does not hold the key's latch.
  */
 export function findSeries(ctx: CommandContext, name: string): Series | null {
   const key = Buffer.from(name, 'latin1');
   const shard = ctx.shardOfKey(key, 0, key.length);
-  if (!ctx.commandShards.has(shard) || !ctx.mayUse(shard)) throw new CommandError(ERR.CROSS_REGION);
+  if (!ctx.mayUse(shard)) return null;
+  if (!ctx.commandShards.has(shard)) throw new CommandError(ERR.CROSS_REGION);
   const ks = ctx.spaces[shard];
   const hash = ks.hasher.hash(key, 0, key.length);
   if (ctx.readView !== null) {

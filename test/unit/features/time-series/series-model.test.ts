@@ -239,3 +239,12 @@ test('a rule that is not active does not restrict TS.DEL', () => {
   expect(server.call('TS.DEL k - +')).toMatch(/older than the retention period/);
   expect(server.must('DEL sum', 'TS.DEL k - +')).toBe(1);
 });
+
+test('a source accepts samples after a split has put its destination into another region', () => {
+  const server = new SeriesServer();
+  server.must('TS.CREATE a', 'TS.CREATE b', 'TS.CREATERULE a b AGGREGATION sum 10');
+  const { ctx } = server.parts().executor;
+  ctx.mayUse = (shard) => shard !== ctx.shardOfKey(Buffer.from('b'), 0, 1);
+  server.must('TS.MADD a 1 1 a 11 1');
+  expect(server.info('a')).toMatchObject({ totalSamples: 2, rules: [] });
+});
