@@ -102,7 +102,7 @@ export function parseValue(args: Args, arg: number): number {
   const { buf } = args;
   const first = args.starts[arg] + Number(buf[args.starts[arg]] === MINUS);
   const value = doubleAt(args, arg);
-  const isHexadecimal = (buf[first + 1] | 0x20) === 0x78;
+  const isHexadecimal = first + 1 < args.ends[arg] && (buf[first + 1] | 0x20) === 0x78;
   if (Number.isFinite(value) && isDigit(buf[first]) && isDigit(buf[args.ends[arg] - 1]) && !isHexadecimal) return value;
   if (/^[-+]?nan$/i.test(args.textPrefix(arg, 5))) return Number.NaN;
   throw seriesError('invalid value');

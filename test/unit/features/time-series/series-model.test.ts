@@ -248,3 +248,10 @@ test('a source accepts samples after a split has put its destination into anothe
   server.must('TS.MADD a 1 1 a 11 1');
   expect(server.info('a')).toMatchObject({ totalSamples: 2, rules: [] });
 });
+
+test('the bytes after a value of one digit do not make it hexadecimal', () => {
+  const server = new SeriesServer();
+  server.must('TS.CREATE x');
+  expect(server.call('EVAL', "return redis.call('TS.MADD', 'x', 1, 1, 'x', 2, 1)", '1', 'x')).toEqual([1, 2]);
+  expect(server.call('TS.ADD x 3 0x10')).toMatch(/invalid value/);
+});
