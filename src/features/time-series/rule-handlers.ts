@@ -99,7 +99,9 @@ export function tsDeleterule(ctx: CommandContext, args: Args, reply: ReplyWriter
   reply.ok();
 }
 
-function hasLinks(series: Series | null): boolean {
+/** CommandSpec.usesLinkedKeys of RENAME and TS.INFO: true if key argument 1 is a series with a source or a rule. */
+export function hasLinks(ctx: CommandContext): boolean {
+  const series = peekSeries(ctx, 1);
   const word = (index: number): number => series!.store.arena.word(series!.root, index);
   return series !== null && (word(ROOT.rules) !== 0 || word(ROOT.source) !== 0);
 }
@@ -122,12 +124,11 @@ function changesOfRename(ctx: CommandContext, args: Args): [key: string, change:
 
 /** Extends RENAME or RENAMENX, so that the rules of a renamed series stay active. */
 export function withRenamedLinks(spec: CommandSpec): CommandSpec {
-  const usesLinkedKeys = (ctx: CommandContext): boolean => hasLinks(peekSeries(ctx, 1));
   return {
     ...spec,
-    usesLinkedKeys,
+    usesLinkedKeys: hasLinks,
     run(ctx, args, reply, prepared) {
-      if (ctx.origin.hasClosedRecords || !usesLinkedKeys(ctx)) return spec.run!(ctx, args, reply, prepared);
+      if (ctx.origin.hasClosedRecords || !hasLinks(ctx)) return spec.run!(ctx, args, reply, prepared);
       const changes = changesOfRename(ctx, args);
       spec.run!(ctx, args, reply, prepared);
       if (ctx.dirty === 0) return;

@@ -33,7 +33,7 @@ import {
   tsInfo,
   tsRead,
 } from './read-series.ts';
-import { tsCreaterule, tsDeleterule } from './rule-handlers.ts';
+import { hasLinks, tsCreaterule, tsDeleterule } from './rule-handlers.ts';
 import { type Query, queryHandlers } from './series-query.ts';
 import { POLICIES } from './series-root.ts';
 import {
@@ -234,7 +234,7 @@ export const TIME_SERIES_COMMANDS: CommandSpec[] = [
     acl: ['timeseries', 'fast'],
     tips: ['dont_cache'],
     run: tsInfo,
-    usesLinkedKeys: () => true,
+    usesLinkedKeys: hasLinks,
   }),
   read('ts.read', -3, [KEY, TIMESTAMP, option('MAX_COUNT', integer('count'))], {
     ...ONE_RANGE,
