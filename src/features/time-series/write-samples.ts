@@ -177,7 +177,7 @@ function addSample(
   value: number,
   onDuplicate: DuplicatePolicy | undefined,
 ): boolean {
-  const { ks, store, root } = series;
+  const { store, root } = series;
   const options = store.optionsOf(root);
   const policy = onDuplicate ?? options.policy;
   const last = store.lastTimestamp(root);
@@ -195,7 +195,6 @@ function addSample(
     if (timestamp > last) compaction.afterAppend({ timestamp, value });
     else compaction.afterUpsert(timestamp);
   }
-  if (hasRules) ks.charge(ctx.db, series.entry);
   return true;
 }
 
