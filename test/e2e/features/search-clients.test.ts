@@ -68,6 +68,7 @@ test.each([2, 3] as const)('node-redis 6 creates, queries, inspects and drops an
       ],
     },
   ]);
+  expect(await ft.dictDel('d', 'adam')).toBe(1);
   expect(await ft.synUpdate('i', 'g', ['ada', 'countess'])).toBe('OK');
   expect(await ft.synDump('i')).toEqual({ ada: ['g'], countess: ['g'] });
   expect(await ft.dropIndex('b', { DD: true })).toBe('OK');

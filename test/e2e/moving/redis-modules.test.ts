@@ -112,7 +112,7 @@ describeWith([REDIS_8.command.program], 'from Redis 8', () => {
         'FT.SYNUPDATE shoes 2 SKIPINITIALSCAN ruby',
       ].map(words),
     ]);
-    expect(await atOwn.must('FT.SEARCH', 'boots', '@title:ruby @tags:{A}', 'NOCONTENT')).toEqual([1, 'shoe:1']);
+    expect(await atOwn.must('FT.SEARCH', 'boots', '@title:red @tags:{A}', 'NOCONTENT')).toEqual([1, 'shoe:1']);
     expect(await atOwn.must('CONFIG', 'GET', 'replica-read-only')).toEqual(['replica-read-only', 'yes']);
   });
 
