@@ -114,7 +114,7 @@ export function* openSeries(ctx: CommandContext, key: string, isLatest: boolean)
 }
 
 /** Writes the value of a sample: a double in RESP3, and in RESP2 a simple string in Redis's notation. */
-export function writeValue(reply: ReplyWriter, value: number): void {
+function writeValue(reply: ReplyWriter, value: number): void {
   if (reply.resp === 3) return reply.double(value);
   const size = Math.abs(value);
   if (size === 0) reply.simple(1 / value < 0 ? '-0' : '0');

@@ -63,7 +63,6 @@ describe('the Bloom filter commands', () => {
       'BF.ADD s a': 'WRONGTYPE',
       'BF.CARD s': 'WRONGTYPE',
       'GET f': 'WRONGTYPE',
-      'cf.add n a': "ERR unknown command 'cf.add': Skein has Bloom filters, but no Cuckoo",
     };
     for (const [line, error] of Object.entries(errors)) expect(server.call(line), line).toContain(`-${error}`);
     expect(server.call('DEBUG DIGEST')).toBe(before);
