@@ -1,6 +1,6 @@
 /**
- * Writes benchmark results. Every run writes its complete page to a directory that git ignores. A run without options on
- * committed code also updates the repository: its section of bench/results/README.md, or the tables of a guide.
+ * Writes benchmark results. Every run writes its complete page to a directory that git ignores. A run without options
+ * on committed code also updates the repository: its section of bench/results/README.md, or the tables of a guide.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';

@@ -248,7 +248,12 @@ export class Run {
 
   private async checkRestart(): Promise<void> {
     const omitted = new Set<string>();
-    const before = await this.describeSources(omitted);
+    let before: string | null = null;
+    // A worker that had no memory to compile a library tries again only after a delay.
+    await this.until('the libraries to load', async () => {
+      before = await this.describeSources(omitted);
+      return before?.includes('load_error') ? before : null;
+    });
     await this.until('the rewrites', () => findPendingRewrite(this));
     const findChangedKey = recordKeys(this);
     await this.restartAll();
