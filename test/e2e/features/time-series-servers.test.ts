@@ -130,14 +130,20 @@ describe('a source and its compaction agree', () => {
     await expectCompacted(again);
   });
 
-  test('after RENAME of either key', async () => {
+  // A series of 50,000 samples is large enough to be copied in steps if it has no rule.
+  test.each([0, 50_000])('after RENAME of either key, with %i more samples', async (count) => {
     const client = await (await start()).connect();
     await mustAll(client, createSeries());
     await write(client, 0, 50);
+    const more = Array.from(
+      { length: count },
+      (_, i): Command => ['TS.ADD', 'a', 1000 + i, ((i * 2654435761) % 2 ** 32) * 2 ** 5 + i],
+    );
     await mustAll(client, [
+      ...more,
       ['RENAME', 'a', 'x'],
       ['RENAME', 'a:sum', 'y'],
-      ['TS.ADD', 'x', 200, 1],
+      ['TS.ADD', 'x', 100_000, 1],
       ['RENAME', 'y', 'a:sum'],
       ['RENAME', 'x', 'a'],
     ]);

@@ -164,8 +164,9 @@ export class Executor {
   }
 
   /**
-   * Returns true if the routed command must run as `command.wide` (rule "linked keys"). Its latches must be held. The
-   * records of a journal never do, because each linked key has records of its own.
+   * Returns true if the routed command must run as `command.wide` (rule "linked keys"). Its latches must be held, and
+   * the context must have its arguments and database. The records of a journal never do, because each linked key has
+   * records of its own.
    */
   needsAllShards({ wide, spec }: Command, args: Args): boolean {
     return wide !== null && !this.ctx.origin.hasClosedRecords && spec.usesLinkedKeys!(this.ctx, args);
