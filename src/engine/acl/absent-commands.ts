@@ -16,7 +16,7 @@ export function addAbsentCommands(names: readonly RegExp[]): void {
 
 /**
  * Returns true if `name` is a known Redis or Valkey command that this server does not implement. `name` is
- * a lower-case rule without its sign, such as `cluster|migration`. Returns false if a feature has registered it.
+ * a lower-case rule without its sign, such as `client|import-source`. Returns false if a feature has registered it.
  */
 export function isAbsent(name: string, catalog: CommandCatalog): boolean {
   const isListed = ABSENT.has(name) || (/^[\w.|]+$/.test(name) && absentCommands.some((names) => names.test(name)));

@@ -34,7 +34,7 @@ import { ServerGroup, ServerProcess } from '../../support/server-process.ts';
  * Matches the values that Skein's error messages list in addition to Redis 7's: newer eviction policies, snapshot
  * loading modes and keyspace event classes.
  */
-const NEWER_VALUES = /(volatile|allkeys)-lrm, |, flushdb, flush-before-load|(?<=KEtmdn)oca/g;
+const NEWER_VALUES = /, safe, failover|(volatile|allkeys)-lrm, |, flushdb, flush-before-load|(?<=KEtmdn)oca/g;
 
 const DEBIAN_CONF = '/etc/redis/redis.conf';
 /** Redis's default, which ServerProcess would replace by 0. */
