@@ -146,7 +146,8 @@ export class SparseArrays implements ValueKind, TieBreak {
     const word = slotWord(mask, this.bit);
     if (isNew && sliceBytes(popCount(mask) + 1) > arena.blockBytes(slice))
       slice = this.resize(root, slice, popCount(mask) + 1);
-    arena.changeWord(slice, SLICE.mask, mask | (1 << this.bit));
+    arena.willChange(slice);
+    arena.setWord(slice, SLICE.mask, mask | (1 << this.bit));
     if (isNew) {
       const [words, at] = [arena.i32[segmentOf(slice)], wordIndex(slice)];
       for (let i = at + sliceBytes(popCount(mask)) / 4 - 1; i >= at + word; i--) words[i + 2] = words[i];
@@ -277,7 +278,8 @@ export class SparseArrays implements ValueKind, TieBreak {
     const { arena } = this;
     const mask = arena.word(slice, SLICE.mask);
     if ((mask & bits) === 0) return popCount(mask);
-    arena.changeWord(slice, SLICE.mask, mask & ~bits);
+    arena.willChange(slice);
+    arena.setWord(slice, SLICE.mask, mask & ~bits);
     for (let rest = mask, from = SLICE.slots, to = from; rest !== 0; rest &= rest - 1, from += 2) {
       if ((rest & -rest & bits) !== 0) this.releaseValue(root, slice, from);
       else for (let i = 0; i < 2; i++) arena.setWord(slice, to++, arena.word(slice, from + i));
