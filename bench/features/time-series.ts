@@ -1,4 +1,8 @@
-/** Checks the goals of time series on a real server with default settings: memory, CPU time, and pauses. */
+/**
+ * Checks the goals of time series on a real server with default settings.
+ *
+ *   node bench/features/time-series.ts [memory|cpu|pauses]
+ */
 import { type Command, frame, type RespClient } from '../../test/support/resp-client.ts';
 import { run } from '../../test/support/run-program.ts';
 import { ServerGroup, type ServerProcess } from '../../test/support/server-process.ts';
@@ -101,9 +105,10 @@ try {
   const server = await servers.start({ command, options: { appendonly: 'yes', 'auto-aof-rewrite-percentage': 0 } });
   const client = await server.connect();
   print(tableHead(['', 'measured', 'goal']));
-  await memory(client);
-  await cpu(server, client);
-  await pauses(await servers.start({ command, skeinOptions: { workers: 1 } }));
+  const runs = (part: string): boolean => (process.argv[2] ?? part) === part;
+  if (runs('memory')) await memory(client);
+  if (runs('cpu')) await cpu(server, client);
+  if (runs('pauses')) await pauses(await servers.start({ command, skeinOptions: { workers: 1 } }));
 } finally {
   await servers.removeAll();
 }
