@@ -41,6 +41,7 @@ export const SEARCH: Feature = {
       after: 'modules',
       isDefault: false,
       descriptions: {
+        search_number_of_dictionaries: 'The number of spelling dictionaries.',
         search_number_of_indexes: 'The number of indexes.',
         search_used_memory_indexes: 'Their memory.',
         search_pending_keys: 'The changed keys that have not been indexed yet.',
