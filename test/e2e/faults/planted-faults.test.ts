@@ -156,5 +156,5 @@ test.each(CONTROLS)('no violation is reported for the same delays without the fa
 
 test('planting a fault throws if its source text is missing', () => {
   const nowhere: Plant = { file: EXECUTOR, text: 'no such text', replacement: '' };
-  expect(() => planted([nowhere])).toThrow(/plant: src\/engine\/dispatch\/executor.ts has 0 times/);
+  expect(() => planted([nowhere])).toThrow(`plant: ${EXECUTOR} has 0 times`);
 });
