@@ -4,6 +4,7 @@
  *
  *   npm run test:long -- plants
  */
+import { readFileSync } from 'node:fs';
 import { describe, expect, test } from 'vitest';
 import { type Plant, planted } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
@@ -39,7 +40,7 @@ const FAULTS: [string, Plant[], RegExp][] = [
         replacement: 'if (ctx.rules!.hasDatabases && otherDatabase !== undefined) {',
       },
     ],
-    /the data differs.*\bCOPY \S*cache:\S+ \S+ .*DB/s,
+    /the data differs:\n'(\S+)' in database.*"COPY","[^"]*cache:[^"]*","\1",("REPLACE",)?"DB"/s,
   ],
 ];
 
@@ -56,7 +57,9 @@ describe('the fuzzer finds', () => {
         (error: Error) => error.message,
       );
       console.log(report);
-      expect(report).toMatch(symptom);
+      // The report shows only the last commands on a key, which may not include the cause.
+      const file = /^All commands: (.*)/m.exec(report)?.[1];
+      expect(symptom.test(report + (file === undefined ? '' : readFileSync(file, 'utf8'))), report).toBe(true);
     },
     3_600_000,
   );
