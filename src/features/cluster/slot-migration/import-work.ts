@@ -3,6 +3,7 @@
  * journals.
  */
 
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { areSynced, endPositions } from '../../../engine/api/records/journal-positions.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { Args } from '../../../resp/args.ts';
@@ -72,7 +73,10 @@ function* checkedRecords(worker: WorkerThread, slots: SlotRange[], frames: Buffe
     at = reader.read(frames, at, frames.length, args);
     args.located = 0;
     const command = args.count === 0 ? null : commands.lookupOwn(args);
-    if (command === null || keysInSlots(command, args, slots) !== 'all')
+    let isInSlots = false;
+    if (!tryAllocate(() => (isInSlots = keysInSlots(command, args, slots) === 'all')))
+      throw new MigrationError(NO_MEMORY);
+    if (command === null || !isInSlots)
       throw new MigrationError('The source sent an unknown command, or a command with keys in other slots');
     if (!memory.isLimited || (command.flagBits & FLAG.denyoom) === 0) continue;
     evictor.ensureCapacity();
