@@ -155,7 +155,8 @@ export class Probe {
     for (const id of new Set([...before.keys(), ...after.keys()]))
       this.access(execution, id, ABSENT).after = after.get(id) ?? ABSENT;
     if (ctx.dirty === 0) return;
-    execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
+    // As in Redis, PFCOUNT updates its cache without counting as the first write of a script.
+    if (command.fullName !== 'pfcount') execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
     if (ctx.isBatch) this.afterWriteInBatch(life);
   }
 
