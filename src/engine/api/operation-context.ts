@@ -684,8 +684,8 @@ export class OperationContext implements RecordingOperation {
   signalModified(arg: number, event: KeyEvent, changes = 1, db: number = this.db): void {
     this.dirty += changes;
     if (this.listening === 0) return;
-    const { args } = this;
-    this.signalKeyEvent(this.spaces[this.shardOfArg[arg]], db, args.buf, args.starts[arg], args.ends[arg], event);
+    const { buf, starts, ends } = this.args;
+    this.modified.add(this.spaces[this.shardOfArg[arg]], db, this.hashes[arg], buf, starts[arg], ends[arg], event);
   }
 
   /** Counts changes that modify no key argument, or whose keys are signalled separately. */
@@ -703,7 +703,7 @@ export class OperationContext implements RecordingOperation {
    * already counted. The key's shard must be latched. `buf` may be a buffer of the keyspace.
    */
   signalKeyEvent(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
-    if (this.listening !== 0) this.modified.add(ks, db, buf, start, end, event);
+    if (this.listening !== 0) this.modified.add(ks, db, ks.hasher.hash(buf, start, end), buf, start, end, event);
   }
 
   /** Enables or disables the `new` keyspace event (flag n of notify-keyspace-events). */
@@ -720,7 +720,7 @@ export class OperationContext implements RecordingOperation {
     if (this.placement?.follows(ks.shard) || this.placement?.isLoading(ks.shard)) return;
     const { kBuf, kStart, kEnd } = ks;
     ks.key(h);
-    this.modified.add(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.new);
+    this.modified.add(ks, db, ks.hashOf(h), ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.new);
     ks.kBuf = kBuf;
     ks.kStart = kStart;
     ks.kEnd = kEnd;

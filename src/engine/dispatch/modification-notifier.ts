@@ -64,7 +64,6 @@ export class ModificationNotifier implements ChangeListeners {
 
   touched(ctx: OperationContext): void {
     const { modified } = ctx;
-    let hash = 0;
     let localEvents = 0;
     let invalidatedBy = Number.NaN;
     for (let i = 0; i < modified.count; i++) {
@@ -73,11 +72,9 @@ export class ModificationNotifier implements ChangeListeners {
       if (event === FLUSHED) continue;
       const start = modified.starts[i];
       const end = modified.ends[i];
-      // Reuse the hash if the key repeats, because a script may change the same key many times.
-      if (!modified.repeatsKey(i) || modified.dbs[i] !== modified.dbs[i - 1]) {
-        hash = ks.hasher.hash(modified.bytes, start, end);
-        invalidatedBy = Number.NaN;
-      }
+      const hash = modified.hashes[i];
+      // Invalidate a repeated key only once, because a script may change the same key many times.
+      if (!modified.repeatsKey(i) || modified.dbs[i] !== modified.dbs[i - 1]) invalidatedBy = Number.NaN;
       if (this.watchesIn(ctx, ks.shard))
         this.tables[ks.shard].touched(modified.dbs[i], hash, modified.bytes, start, end);
       if (waitersIn(ctx, ks.shard)) this.readyKeys.changed(ks.shard, modified.dbs[i], hash, modified.bytes, start, end);

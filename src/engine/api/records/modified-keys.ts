@@ -28,6 +28,7 @@ export class ModifiedKeys {
   count = 0;
   readonly spaces: Keyspace[] = [];
   readonly dbs: number[] = [];
+  readonly hashes: number[] = [];
   readonly starts: number[] = [];
   readonly ends: number[] = [];
   /** What happened to the key, or null for a change that has no keyspace event. */
@@ -36,7 +37,7 @@ export class ModifiedKeys {
   bytes: Buffer = Buffer.alloc(FIRST_BYTES);
   private used = 0;
 
-  add(ks: Keyspace, db: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
+  add(ks: Keyspace, db: number, hash: number, buf: Buffer, start: number, end: number, event: KeyEvent | null): void {
     const isRepeat = end - start >= MIN_SHARED_BYTES && this.isLastKey(buf, start, end);
     const at = isRepeat ? this.starts[this.count - 1] : this.used;
     const until = at + end - start;
@@ -45,6 +46,7 @@ export class ModifiedKeys {
     const i = this.count++;
     this.spaces[i] = ks;
     this.dbs[i] = db;
+    this.hashes[i] = hash;
     this.starts[i] = at;
     this.ends[i] = this.used = until;
     this.events[i] = event;
@@ -62,7 +64,7 @@ export class ModifiedKeys {
 
   clear(): void {
     if (this.count > KEPT_KEYS)
-      for (const list of [this.spaces, this.dbs, this.starts, this.ends, this.events]) list.length = 0;
+      for (const list of [this.spaces, this.dbs, this.hashes, this.starts, this.ends, this.events]) list.length = 0;
     this.count = 0;
     this.used = 0;
     if (this.bytes.length > KEPT_BYTES) this.bytes = Buffer.alloc(FIRST_BYTES);
