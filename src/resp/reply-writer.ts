@@ -321,8 +321,9 @@ export class ReplyWriter {
 
   /** Appends bytes that are already RESP-encoded, such as one or more complete replies. */
   raw(bytes: Buffer, start: number, end: number): void {
-    if (!this.reserve(end - start)) return;
-    this.pos += bytes.copy(this.buf, this.pos, start, end);
+    if (end <= start || !this.reserve(end - start)) return;
+    copyInto(this.buf, this.pos, bytes, start, end - start);
+    this.pos += end - start;
   }
 
   // ---- aggregates: these methods write only the header; the caller then writes the elements

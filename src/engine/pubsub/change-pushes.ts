@@ -28,6 +28,7 @@ const FIRST_KEY_BYTES = 4096;
 class Change {
   shard = 0;
   db = 0;
+  /** Null unless the event is enabled and may have a subscriber. */
   event: KeyEvent | null = null;
   hash = 0;
   start = 0;
@@ -88,11 +89,13 @@ export class ChangePushes {
     change.invalidates = !isInvalidated && changesValue(event);
     // Always remove the key from the tracking table, even if the clients that tracked it have disconnected.
     change.isTracked = change.invalidates && this.table.take(shard, hash);
-    const hasEvent = event !== null && (this.eventBits & event.classBit) !== 0;
+    const { eventBits } = this;
+    const hasEvent =
+      event !== null && (eventBits & event.classBit) !== 0 && (eventBits & this.registry.eventChannels) !== 0;
     if (!(hasEvent || change.isTracked || (change.invalidates && this.log.wanted(WANT.prefixes)))) return;
     change.shard = shard;
     change.db = db;
-    change.event = event;
+    change.event = hasEvent ? event : null;
     change.hash = hash;
     change.by = by;
     if (!this.isDeferring) return this.append(change, bytes, start, end);
@@ -110,8 +113,7 @@ export class ChangePushes {
       log.wanted(WANT.prefixes) &&
       registry.publishChange(log, shard, db, hash, by, bytes, start, end);
     if (change.isTracked && !hasPrefix) log.append(EVENT.invalidateRead, shard, hash, by, NOTHING, 0, 0);
-    if (event !== null && this.eventBits !== 0 && registry.anyKeyEvents)
-      appendKeyEvent(registry, log, this.eventBits, shard, db, event, bytes, start, end);
+    if (event !== null) appendKeyEvent(registry, log, this.eventBits, shard, db, event, bytes, start, end);
   }
 
   // ---- the changes of a sorted batch

@@ -7,11 +7,7 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { EVENT_CLASS, KEY_EVENTS, type KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { NodeShare } from '../../storage/shard/topology.ts';
 import type { EventLog, LogRecord } from './event-log.ts';
-import { type SubscriptionRegistry, TOPIC } from './subscription-registry.ts';
-
-/** Bits for the two channels (letters K and E). They do not overlap with EVENT_CLASS. */
-const CHANNELS = { keyspace: 1, keyevent: 2 } as const;
-const CHANNEL_BITS = CHANNELS.keyspace | CHANNELS.keyevent;
+import { BOTH_CHANNELS, CHANNELS, type SubscriptionRegistry, TOPIC } from './subscription-registry.ts';
 
 const LETTERS: readonly [letter: string, bit: number][] = [
   ['K', CHANNELS.keyspace],
@@ -40,14 +36,11 @@ export function eventBitsOf(setting: string): number {
   const letters = setting.replace('A', ALL_LETTERS);
   let bits = 0;
   for (const [letter, bit] of LETTERS) if (letters.includes(letter)) bits |= bit;
-  const channels = bits & CHANNEL_BITS;
+  const channels = bits & BOTH_CHANNELS;
   return channels === 0 || bits === channels ? 0 : bits;
 }
 
-/**
- * Appends an event of the key bytes[start, end), if `bits` (from eventBitsOf) include its class and somebody has
- * subscribed to it.
- */
+/** Appends an event of the key bytes[start, end), if somebody has subscribed to it. `bits` is from eventBitsOf. */
 export function appendKeyEvent(
   registry: SubscriptionRegistry,
   log: EventLog,
@@ -59,12 +52,12 @@ export function appendKeyEvent(
   start: number,
   end: number,
 ): void {
-  if ((bits & event.classBit) === 0) return;
+  const wanted = bits & registry.eventChannels;
   channels.rewind(0);
-  if ((bits & CHANNELS.keyspace) !== 0) writeKeyspaceChannel(channels, db, bytes, start, end);
+  if ((wanted & CHANNELS.keyspace) !== 0) writeKeyspaceChannel(channels, db, bytes, start, end);
   const middle = channels.pos;
-  if ((bits & CHANNELS.keyevent) !== 0) writeKeyeventChannel(channels, db, event.nameBytes);
-  const extra = event.index * 4 + (bits & CHANNEL_BITS);
+  if ((wanted & CHANNELS.keyevent) !== 0) writeKeyeventChannel(channels, db, event.nameBytes);
+  const extra = event.index * 4 + (bits & BOTH_CHANNELS);
   registry.publishKeyEvent(log, channels.buf, middle, channels.pos, shard, db, extra, bytes, start, end);
 }
 

@@ -6,7 +6,7 @@
  * Writers also use the registry to check whether any client wants a keyspace event, or the change of a key with a
  * tracked prefix.
  *
- *   control   Int32: lock | roots of the tables, 0 before their first name | their counts of names | channels of keyspace events | prefixes of each length
+ *   control   Int32: lock | roots of the tables, 0 before their first name | their counts of names | keyspace channels | keyevent channels | prefixes of each length
  *   arena     entries: hash, bytes of the name, topic, 1: overrun, position of the last record + 1 (two words), one
  *             count per worker, name
  *
@@ -42,13 +42,17 @@ export const MAX_PREFIX_BYTES = 255;
 const EVENT_PATTERNS = 4;
 const TABLES = 5;
 const EVENT_CHANNEL_START = '__key';
+/** Bits for the two channels of a keyspace event (letters K and E). They do not overlap with EVENT_CLASS. */
+export const CHANNELS = { keyspace: 1, keyevent: 2 } as const;
+export const BOTH_CHANNELS = CHANNELS.keyspace | CHANNELS.keyevent;
 /** Scratch buffer for the database number, which is field `b` of an EVENT.invalidate record. */
 const DATABASE = Buffer.alloc(4);
 
 const LOCK = 0;
 const ROOTS = 1;
 const COUNTS = ROOTS + TABLES;
-const EVENT_CHANNELS = COUNTS + TABLES;
+const KEYSPACE_CHANNELS = COUNTS + TABLES;
+const KEYEVENT_CHANNELS = KEYSPACE_CHANNELS + 1;
 const PREFIX_LENGTHS = 16;
 const CONTROL_WORDS = PREFIX_LENGTHS + MAX_PREFIX_BYTES + 1;
 
@@ -85,8 +89,8 @@ function mayMatchEvents(pattern: Buffer): boolean {
   return EVENT_CHANNEL_START.startsWith(literal);
 }
 
-function isEventChannel(name: Buffer): boolean {
-  return name.toString('latin1', 0, EVENT_CHANNEL_START.length) === EVENT_CHANNEL_START;
+function startsWith(name: Buffer, prefix: string): boolean {
+  return name.toString('latin1', 0, prefix.length) === prefix;
 }
 
 function tableOf(topic: number, name: Buffer): number {
@@ -176,7 +180,8 @@ export class SubscriptionRegistry {
     const { words } = this;
     Atomics.add(words, COUNTS + tableOf(topic, name), by);
     if (topic === PREFIX_TOPIC) words[PREFIX_LENGTHS + name.length] += by;
-    if (topic === TOPIC.channel && isEventChannel(name)) Atomics.add(words, EVENT_CHANNELS, by);
+    if (topic === TOPIC.channel && startsWith(name, '__keyspace@')) Atomics.add(words, KEYSPACE_CHANNELS, by);
+    if (topic === TOPIC.channel && startsWith(name, '__keyevent@')) Atomics.add(words, KEYEVENT_CHANNELS, by);
   }
 
   private create(root: Handle, hash: number, name: Buffer): Handle {
@@ -259,15 +264,18 @@ export class SubscriptionRegistry {
     return receivers;
   }
 
-  /** True if a subscription may cover channels of keyspace events. Takes no lock. */
-  get anyKeyEvents(): boolean {
-    return this.words[EVENT_CHANNELS] !== 0 || this.words[COUNTS + EVENT_PATTERNS] !== 0;
+  /** The bits of CHANNELS for the kinds of channel that a subscription may cover. Takes no lock. */
+  get eventChannels(): number {
+    const { words } = this;
+    if (words[COUNTS + EVENT_PATTERNS] !== 0) return BOTH_CHANNELS;
+    const keyspace = words[KEYSPACE_CHANNELS] === 0 ? 0 : CHANNELS.keyspace;
+    return keyspace | (words[KEYEVENT_CHANNELS] === 0 ? 0 : CHANNELS.keyevent);
   }
 
   /**
    * Appends an EVENT.keyEvent for key[start, end) if its keyspace or keyevent channel has a subscriber. `channels`
    * contains the two channel names, split at `middle` and ending at `channelsEnd`. An empty name means that the channel
-   * is disabled.
+   * is disabled or has no subscriber.
    */
   publishKeyEvent(
     log: EventLog,
@@ -317,7 +325,7 @@ export class SubscriptionRegistry {
 
   private matchEventChannel(buf: Buffer, start: number, end: number): void {
     if (start === end) return;
-    if (this.words[EVENT_CHANNELS] !== 0) this.matchName(TOPIC.channel, buf, start, end);
+    if (this.names(TOPIC.channel) !== 0) this.matchName(TOPIC.channel, buf, start, end);
     this.matchPatterns(EVENT_PATTERNS, buf, start, end);
   }
 
