@@ -25,7 +25,7 @@ export function hasLatest(_ctx: CommandContext, args: Args): boolean {
 
 /** CommandSpec.needsSteps of the commands that read a range of one series. */
 export function isLongRange(ctx: CommandContext): boolean {
-  const series = peekSeries(ctx, 1);
+  const series = peekSeries(ctx, ctx.args, 1);
   return (
     series !== null && (series.store.count(series.root) > MAX_QUICK_SAMPLES || findKeyword(ctx.args, 4, 'empty') >= 0)
   );

@@ -100,8 +100,8 @@ export function tsDeleterule(ctx: CommandContext, args: Args, reply: ReplyWriter
 }
 
 /** CommandSpec.usesLinkedKeys of RENAME and TS.INFO: true if key argument 1 is a series with a source or a rule. */
-export function hasLinks(ctx: CommandContext): boolean {
-  const series = peekSeries(ctx, 1);
+export function hasLinks(ctx: CommandContext, args: Args): boolean {
+  const series = peekSeries(ctx, args, 1);
   const word = (index: number): number => series!.store.arena.word(series!.root, index);
   return series !== null && (word(ROOT.rules) !== 0 || word(ROOT.source) !== 0);
 }
@@ -128,7 +128,7 @@ export function withRenamedLinks(spec: CommandSpec): CommandSpec {
     ...spec,
     usesLinkedKeys: hasLinks,
     run(ctx, args, reply, prepared) {
-      if (ctx.origin.hasClosedRecords || !hasLinks(ctx)) return spec.run!(ctx, args, reply, prepared);
+      if (ctx.origin.hasClosedRecords || !hasLinks(ctx, args)) return spec.run!(ctx, args, reply, prepared);
       const changes = changesOfRename(ctx, args);
       spec.run!(ctx, args, reply, prepared);
       if (ctx.dirty === 0) return;

@@ -4,6 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { removeExpiredKey } from '../../engine/api/records/expired-keys.ts';
+import type { Args } from '../../resp/args.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { Rule } from './series-links.ts';
 import { TYPE_TIME_SERIES } from './series-root.ts';
@@ -39,7 +40,7 @@ export function requireSeries({ ks }: CommandContext, entry: Handle): Series {
 }
 
 /** Returns the series at key argument `arg`, even if it has expired, or null. The lookup has no side effects. */
-export function peekSeries({ spaces, shardOfArg, hashes, args, db }: CommandContext, arg: number): Series | null {
+export function peekSeries({ spaces, shardOfArg, hashes, db }: CommandContext, args: Args, arg: number): Series | null {
   const ks = spaces[shardOfArg[arg]];
   return seriesAt(ks, ks.find(db, hashes[arg], args.buf, args.starts[arg], args.ends[arg]));
 }

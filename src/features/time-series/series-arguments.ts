@@ -84,7 +84,7 @@ export function isSign(args: Args, arg: number, byte: number): boolean {
 }
 
 /** Returns the timestamp in argument `arg`, where `*` is the current time, without checking its range. */
-export function timestampAt({ args, nowMs }: CommandContext, arg: number): number {
+export function timestampAt({ nowMs }: CommandContext, args: Args, arg: number): number {
   return isSign(args, arg, STAR) ? nowMs : integerAt(args, arg);
 }
 

@@ -198,24 +198,26 @@ function addSample(
   return true;
 }
 
-/** Returns true if a sample with this timestamp can change a destination of the series at key argument 1. */
-function reachesAnyDestination(ctx: CommandContext, timestampOf: (ctx: CommandContext) => number): boolean {
-  const series = peekSeries(ctx, 1);
-  if (series === null || series.store.arena.word(series.root, ROOT.rules) === 0) return false;
-  const timestamp = timestampOf(ctx);
-  return series.store.links.rulesOf(series.root).some((rule) => reachesDestination(rule, timestamp));
+/** Returns the series at key argument `arg` if it has rules, and otherwise null. The lookup has no side effects. */
+function peekSource(ctx: CommandContext, args: Args, arg: number): Series | null {
+  const series = peekSeries(ctx, args, arg);
+  return series === null || series.store.arena.word(series.root, ROOT.rules) === 0 ? null : series;
 }
 
-const timestampOfAdd = (ctx: CommandContext): number => timestampAt(ctx, 2);
+/** Returns true if a sample with this timestamp can change a destination of the series. */
+function reachesAnyDestination({ store, root }: Series, timestamp: number): boolean {
+  return store.links.rulesOf(root).some((rule) => reachesDestination(rule, timestamp));
+}
 
 /** CommandSpec.usesLinkedKeys of TS.ADD. */
-export function addUsesLinks(ctx: CommandContext): boolean {
-  return reachesAnyDestination(ctx, timestampOfAdd);
+export function addUsesLinks(ctx: CommandContext, args: Args): boolean {
+  const source = peekSource(ctx, args, 1);
+  return source !== null && reachesAnyDestination(source, timestampAt(ctx, args, 2));
 }
 
 export function tsAdd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const value = parseValue(args, 3);
-  const timestamp = checkTimestamp(timestampOfAdd(ctx));
+  const timestamp = checkTimestamp(timestampAt(ctx, args, 2));
   const policy = args.count === 4 ? undefined : parsePolicy(args, 4, 'on_duplicate');
   const isRewritten = ctx.isCrossShard || isSign(args, 2, STAR);
   const entry = ctx.findWrite(1);
@@ -230,16 +232,17 @@ export function tsAdd(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   reply.integer(timestamp);
 }
 
-function timestampOfIncrement(ctx: CommandContext): number {
-  const at = findKeyword(ctx.args, 3, 'timestamp');
-  const timestamp = at < 0 ? ctx.nowMs : timestampAt(ctx, at + 1);
+function timestampOfIncrement(ctx: CommandContext, args: Args): number {
+  const at = findKeyword(args, 3, 'timestamp');
+  const timestamp = at < 0 ? ctx.nowMs : timestampAt(ctx, args, at + 1);
   // Redis accepts a negative timestamp here, and takes it as a huge one.
   return timestamp < 0 && ctx.isRecord ? MAX_TIMESTAMP : timestamp;
 }
 
 /** CommandSpec.usesLinkedKeys of TS.INCRBY and TS.DECRBY. */
-export function incrementUsesLinks(ctx: CommandContext): boolean {
-  return reachesAnyDestination(ctx, timestampOfIncrement);
+export function incrementUsesLinks(ctx: CommandContext, args: Args): boolean {
+  const source = peekSource(ctx, args, 1);
+  return source !== null && reachesAnyDestination(source, timestampOfIncrement(ctx, args));
 }
 
 /** Returns the handler of TS.INCRBY or TS.DECRBY. */
@@ -249,7 +252,7 @@ export function incrementHandler(name: 'ts.incrby' | 'ts.decrby') {
     const found = entry === 0 ? null : requireSeries(ctx, entry);
     const change = doubleAt(args, 2);
     if (Number.isNaN(change)) throw seriesError('invalid increase/decrease value');
-    const timestamp = checkTimestamp(timestampOfIncrement(ctx));
+    const timestamp = checkTimestamp(timestampOfIncrement(ctx, args));
     const at = findKeyword(args, 3, 'timestamp');
     const isRewritten = ctx.isCrossShard || at < 0 || isSign(args, at + 1, STAR);
     // Redis appends the current time to its record, even after the labels.
@@ -270,18 +273,15 @@ export function incrementHandler(name: 'ts.incrby' | 'ts.decrby') {
 // ---- many samples
 
 /** CommandSpec.usesLinkedKeys of TS.MADD and TS.DEL: true if one of the series has rules. */
-export function anyHasRules(ctx: CommandContext, { count }: Args): boolean {
-  for (let arg = 1; arg + 2 < count; arg += 3) {
-    const series = peekSeries(ctx, arg);
-    if (series !== null && series.store.arena.word(series.root, ROOT.rules) !== 0) return true;
-  }
+export function anyHasRules(ctx: CommandContext, args: Args): boolean {
+  for (let arg = 1; arg + 2 < args.count; arg += 3) if (peekSource(ctx, args, arg) !== null) return true;
   return false;
 }
 
 /** Adds the sample in the three arguments from `arg` on, and replies. Each sample is a record of its own. */
 function addTriple(ctx: CommandContext, args: Args, arg: number, reply: ReplyWriter): void {
   const value = parseValue(args, arg + 2);
-  const timestamp = checkTimestamp(timestampAt(ctx, arg + 1));
+  const timestamp = checkTimestamp(timestampAt(ctx, args, arg + 1));
   const entry = ctx.findWrite(arg);
   const series = seriesAt(ctx.ks, entry);
   if (series === null) throw seriesError(NOT_A_SERIES);

@@ -165,7 +165,7 @@ export class Executor {
 
   /**
    * Returns true if the routed command must run as `command.wide` (rule "linked keys"). Its latches must be held, and
-   * the context must have its arguments and database. The records of a journal never do, because each linked key has
+   * the context must have its database. The records of a journal never do, because each linked key has
    * records of its own.
    */
   needsAllShards({ wide, spec }: Command, args: Args): boolean {

@@ -376,7 +376,6 @@ export class SteppedCopies {
       const acquired = executor.latching.acquire(executor.ctx.commandShards, true, gateBits, attempt);
       if (acquired !== DONE) return acquired;
       executor.ctx.db = db;
-      executor.ctx.args = args;
       if (!needsSteps(executor.ctx, call) || executor.needsAllShards(command, args))
         return executor.runExclusive(command, args, reply, db, noTouch, gateBits, attempt);
       executor.latched.release();
