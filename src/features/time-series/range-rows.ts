@@ -239,6 +239,10 @@ class BucketRows {
 
   /** Reports the buckets after the one that was closed last, up to the one with the timestamp `last`. */
   private *reportEmpty(last: number): Steps {
+    const { aggregation, query } = this;
+    // A reverse query returns only its last COUNT rows, so it skips the earlier buckets of a long gap.
+    if (query.isReverse)
+      this.end = Math.max(this.end, bucketStart(aggregation, last) - query.count * aggregation.duration);
     while (this.end <= last && this.rows.count < this.limit) {
       this.open(this.end);
       this.close();
