@@ -60,8 +60,10 @@ function writeCopy(
   const stepped = stepsResult as SteppedCopy | undefined;
   const parts = stepped?.parts ?? 0;
   if (from !== to && parts === 0) {
+    const type = from.typeOf(h);
+    const bound = type === TYPE_STRING ? undefined : dataTypeOf(type).payloadBytes?.(from, from.structure(h));
     // Measure all elements (0 samples): with sampling, one long element would inflate the estimate for all of them.
-    if (!reservePayloadRecord(ctx, to, 1, stepped?.bytes ?? from.memoryOf(h, 0), reply, true)) return false;
+    if (!reservePayloadRecord(ctx, to, 1, bound ?? stepped?.bytes ?? from.memoryOf(h, 0), reply, true)) return false;
   }
   const copied =
     build === null && isSingleBlock(from, h)

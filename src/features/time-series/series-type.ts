@@ -73,6 +73,7 @@ const ELEMENTS_PER_CHUNK = 16;
 const MAX_SAVED_CHUNK_BYTES = 2 * MAX_CHUNK_SIZE;
 /** The bytes that a ChunkReader may read beyond the end of a corrupt bit stream. */
 const STREAM_PADDING_BYTES = 32;
+const MAX_PADDED_BYTES = 4096;
 const SAMPLES_PER_DIGEST = 4096;
 
 export const TIME_SERIES_TYPE: DataType = {
@@ -82,11 +83,18 @@ export const TIME_SERIES_TYPE: DataType = {
   writer: (blocks, out) => new SeriesWriter(blocks, out),
   ...moduleReaders(MODULE_ID, readSeries),
   copy: () => 'whole',
+  payloadBytes: (ks, root) => payloadBytes(seriesStoreOf(ks), root),
   digest: (digest, ks, h) => digestSeries(digest, ks, ks.structure(h)),
   defragment: (ks, root, _encoding, mover) => seriesStoreOf(ks).defragment(root, mover),
 };
 
 // ---- writing
+
+/** Implements DataType.payloadBytes. Each chunk is padded, and an uncompressed series is compressed in memory. */
+function payloadBytes(store: SeriesStore, root: Handle): number {
+  const samplesBytes = store.optionsOf(root).isUncompressed ? store.count(root) * UNCOMPRESSED_SAMPLE_BYTES : 0;
+  return store.memoryBytes(root) + (store.chunkCount(root) + 1) * MAX_PADDED_BYTES + samplesBytes;
+}
 
 class SeriesWriter implements StructureWriter {
   private readonly blocks: BlockView;
@@ -181,7 +189,7 @@ class SeriesWriter implements StructureWriter {
 
   /** Returns a zeroed buffer for the data of a chunk, with the size that Redis would allocate for up to 4 KiB. */
   private bufferFor(bytes: number): Buffer {
-    const size = Math.max(8 * Math.ceil(bytes / 8), Math.min(this.options.chunkSize, 4096));
+    const size = Math.max(8 * Math.ceil(bytes / 8), Math.min(this.options.chunkSize, MAX_PADDED_BYTES));
     if (this.padded.length < size) this.padded = newBuffer(size);
     return this.padded.subarray(0, size).fill(0);
   }

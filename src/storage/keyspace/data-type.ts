@@ -59,6 +59,8 @@ export interface DataType {
    * is absent or returns null, COPY and RENAME serialize the value and read it again.
    */
   clone?(from: Keyspace, value: Structure, sink: ValueSink): Iterable<void> | null;
+  /** Returns an upper bound on the size of a value's DUMP payload, for a type whose payload can exceed its memory. */
+  payloadBytes?(ks: Keyspace, root: Handle): number;
   /** Adds the value of entry `h` to `digest`, with the functions of value-digest.ts. */
   digest(digest: Buffer, ks: Keyspace, h: Handle): void;
   /**
