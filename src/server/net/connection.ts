@@ -451,11 +451,17 @@ export class Connection implements Peer, OutputOwner {
     const replyBytes = spliced === null ? answer : spliced.fill(answer);
     if (replyBytes === null) return;
     session.spliced = null;
-    const { reply, batchClock } = this.thread;
-    batchClock.expire();
+    const { reply } = this.thread;
     const start = reply.pos;
     reply.rawOrTruncate(replyBytes);
     spliced?.show(session, start, reply.pos);
+    this.completeInPlace(start);
+  }
+
+  completeInPlace(start: number): void {
+    const { session } = this;
+    if (this.closed) return this.thread.reply.rewind(start);
+    this.thread.batchClock.expire();
     session.parked = false;
     this.parkedBytes = 0;
     if (session.closeAfterReply) this.ending = true;

@@ -99,6 +99,8 @@ export interface Peer extends PushPeer {
   readonly isLocal?: boolean;
   /** Sends the reply of a parked command and reads the next commands. */
   complete(replyBytes: Buffer): void;
+  /** Works like `complete` without a copy, for the reply from offset `start` of the thread's reply buffer. */
+  completeInPlace?(start: number): void;
   /**
    * Signals that the parked command is blocked (`Session.isBlocked`), so the connection must keep detecting a client
    * disconnect.

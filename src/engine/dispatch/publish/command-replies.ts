@@ -116,6 +116,8 @@ export class CommandReplies {
   complete(session: Session, start: number): void {
     const { reply, batch } = this;
     const { peer } = session;
+    if (peer?.completeInPlace !== undefined && session.spliced === null && !reply.isTruncated)
+      return peer.completeInPlace(start);
     const bytes = peer === null ? null : reply.copyFrom(start);
     reply.rewind(start);
     if (bytes !== null) return peer!.complete(bytes);
