@@ -159,6 +159,7 @@ export const TIME_SERIES_COMMANDS: CommandSpec[] = [
       summary: 'Adds a sample to a time series, creating the series if it does not exist.',
       complexity: ONE_SAMPLE,
       run: tsAdd,
+      isQuick: true,
       usesLinkedKeys: addUsesLinks,
     },
   ),
