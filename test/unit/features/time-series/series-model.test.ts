@@ -2,6 +2,7 @@
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AGGREGATORS } from '../../../../src/features/time-series/aggregate.ts';
+import { TIME_SERIES_TYPE } from '../../../../src/features/time-series/series-type.ts';
 import { damagedPayloads, TAIL_BYTES } from '../../../support/module-payloads.ts';
 import { SeriesServer } from './series-server.ts';
 
@@ -255,3 +256,38 @@ test('the bytes after a value of one digit do not make it hexadecimal', () => {
   expect(server.call('EVAL', "return redis.call('TS.MADD', 'x', 1, 1, 'x', 2, 1)", '1', 'x')).toEqual([1, 2]);
   expect(server.call('TS.ADD x 3 0x10')).toMatch(/invalid value/);
 });
+
+test('a reverse query with EMPTY and COUNT returns the last rows of the forward query, however long a gap is', () => {
+  const server = new SeriesServer();
+  const samples = fc.uniqueArray(fc.nat(300), { minLength: 1 });
+  const aggregator = fc.constantFrom(...AGGREGATORS);
+  const positive = fc.integer({ min: 1, max: 12 });
+  fc.assert(
+    fc.property(samples, aggregator, positive, positive, fc.nat(350), (timestamps, name, duration, count, to) => {
+      server.must('DEL k', ...timestamps.map((timestamp) => `TS.ADD k ${timestamp} ${timestamp % 7}`));
+      const options = `ALIGN 5 AGGREGATION ${name} ${duration} EMPTY`;
+      const all = server.must(`TS.RANGE k 3 ${to} ${options}`) as unknown[];
+      expect(server.must(`TS.REVRANGE k 3 ${to} COUNT ${count} ${options}`)).toEqual(all.reverse().slice(0, count));
+    }),
+  );
+  server.must('TS.ADD gap 1 1', 'TS.ADD gap 1000000000000 2');
+  expect(server.must('TS.REVRANGE gap - + COUNT 2 AGGREGATION sum 1 EMPTY')).toEqual([
+    [1e12, '2'],
+    [1e12 - 1, '0'],
+  ]);
+});
+
+test.each(['UNCOMPRESSED', 'UNCOMPRESSED CHUNK_SIZE 65536', 'COMPRESSED'])(
+  'the payload of a series with %s is within the bound that RENAME reserves',
+  (options) => {
+    const server = new SeriesServer({ shards: 1, settings: { rdbcompression: 'no' } });
+    server.must(`TS.CREATE k ${options}`);
+    for (let from = 0; from < 40_000; from += 1000)
+      server.must(`TS.MADD ${Array.from({ length: 1000 }, (_, i) => `k ${from + i} 1`).join(' ')}`);
+    const [ks] = server.access.spaces;
+    const key = Buffer.from('k');
+    const root = ks.structure(ks.find(0, ks.hasher.hash(key, 0, 1), key, 0, 1));
+    expect(server.dump('k').length).toBeGreaterThan(server.call('MEMORY USAGE k') as number);
+    expect(server.dump('k').length).toBeLessThanOrEqual(TIME_SERIES_TYPE.payloadBytes!(ks, root));
+  },
+);
