@@ -326,6 +326,20 @@ export class ReplyWriter {
     this.pos += end - start;
   }
 
+  /**
+   * Appends the output of another writer, which must not be used again. A long output keeps its buffer if that has
+   * space for the earlier bytes, because filling a new buffer would cause a page fault for each page.
+   */
+  adopt({ buf, pos: bytes }: ReplyWriter): void {
+    const { floor, pos } = this;
+    if (bytes <= KEPT_BYTES || this.isTruncated || pos + bytes > Math.min(this.max, buf.length))
+      return this.raw(buf, 0, bytes);
+    buf.copyWithin(pos, 0, bytes);
+    this.buf.copy(buf, floor, floor, pos);
+    this.use(buf);
+    this.pos += bytes;
+  }
+
   // ---- aggregates: these methods write only the header; the caller then writes the elements
 
   array(count: number): void {
@@ -532,11 +546,15 @@ export class ReplyWriter {
   }
 
   private replace(size: number): void {
-    this.buf = newBuffer(size);
-    this.view = new DataView(this.buf.buffer, this.buf.byteOffset, size);
-    this.limit = size;
+    this.use(newBuffer(size));
     this.floor = 0;
     this.pos = 0;
+  }
+
+  private use(buf: Buffer): void {
+    this.buf = buf;
+    this.view = new DataView(buf.buffer, buf.byteOffset, buf.length);
+    this.limit = buf.length;
   }
 
   // ---- encoding helpers; the caller must have reserved the space

@@ -1,5 +1,5 @@
 /**
- * Runs a query in steps (CommandSpec.steps). The steps write to a private reply buffer, and the handler copies that
+ * Runs a query in steps (CommandSpec.steps). The steps write to a private reply buffer, and the handler takes that
  * reply under the command's latches, so it waits for durability like any other. Each series is read at one point in
  * time, but different series may be read at different times.
  */
@@ -39,7 +39,8 @@ export interface OpenSeries extends Series {
 }
 
 interface Outcome {
-  readonly reply: ReplyWriter | CommandError;
+  /** Null once the handler has taken the reply. The handler runs again if it needs an exclusive latch. */
+  reply: ReplyWriter | CommandError | null;
   /** The state generation at the first step. A later one means that the steps may have seen discarded writes. */
   readonly generation: number;
 }
@@ -75,10 +76,14 @@ export function queryHandlers(
     run(ctx, args, reply, { stepsResult }) {
       check(ctx, args);
       const outcome = stepsResult as Outcome | undefined;
-      if (outcome?.generation !== generationOf(ctx)) for (const _ of query({ ctx, args, budget: ctx.budget, reply }));
-      else if (outcome.reply instanceof CommandError) throw outcome.reply;
-      else if (outcome.reply.isTruncated) reply.truncate(outcome.reply.pos);
-      else reply.raw(outcome.reply.buf, 0, outcome.reply.pos);
+      const written = outcome?.generation === generationOf(ctx) ? outcome.reply : null;
+      if (written === null) for (const _ of query({ ctx, args, budget: ctx.budget, reply }));
+      else if (written instanceof CommandError) throw written;
+      else if (written.isTruncated) reply.truncate(written.pos);
+      else {
+        outcome!.reply = null;
+        reply.adopt(written);
+      }
     },
   };
 }

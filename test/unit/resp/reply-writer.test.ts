@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
@@ -169,6 +170,23 @@ describe('ReplyWriter', () => {
     expect(writer.buf).not.toBe(given);
     expect(writer.buf.toString('latin1', start, writer.pos)).toBe(`$600000\r\n${'z'.repeat(600_000)}\r\n`);
     expect(given.toString('latin1', 0, 5)).toBe('+OK\r\n');
+  });
+
+  it.each([100, 5 << 20, 8 << 20])('adopts an output of %i bytes after its own', (length) => {
+    const bytes = randomBytes(length);
+    const other = new ReplyWriter(1024);
+    other.raw(bytes, 0, length);
+    const writer = new ReplyWriter();
+    writer.simple('given');
+    const given = writer.takeOver();
+    const start = writer.mark();
+    writer.simple('before');
+    writer.adopt(other);
+    writer.simple('after');
+    const expected = Buffer.concat([Buffer.from('+before\r\n'), bytes, Buffer.from('+after\r\n')]);
+    expect(writer.buf.subarray(start, writer.pos).equals(expected)).toBe(true);
+    expect(writer.buf === other.buf).toBe(length === 5 << 20);
+    expect(given.toString('latin1', 0, start)).toBe('+given\r\n');
   });
 
   it('frees the memory of a huge reply', () => {
