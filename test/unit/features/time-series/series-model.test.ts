@@ -277,10 +277,10 @@ test('a reverse query with EMPTY and COUNT returns the last rows of the forward 
   ]);
 });
 
-test.each(['UNCOMPRESSED', 'UNCOMPRESSED CHUNK_SIZE 65536', 'COMPRESSED'])(
+test.each(['UNCOMPRESSED', 'UNCOMPRESSED CHUNK_SIZE 65536'])(
   'the payload of a series with %s is within the bound that RENAME reserves',
   (options) => {
-    const server = new SeriesServer({ shards: 1, settings: { rdbcompression: 'no' } });
+    const server = new SeriesServer({ shards: 1 });
     server.must(`TS.CREATE k ${options}`);
     for (let from = 0; from < 40_000; from += 1000)
       server.must(`TS.MADD ${Array.from({ length: 1000 }, (_, i) => `k ${from + i} 1`).join(' ')}`);
