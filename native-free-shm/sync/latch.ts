@@ -101,7 +101,7 @@ export const SPINS_PER_STEP = 16;
 /** The number of attempts after which enqueueAll rings its own doorbell and returns, so that the event loop can run. */
 const ENQUEUE_ATTEMPTS = 8;
 
-/** One thread's access to the lock of a shard. It never blocks for another holder, and is not re-entrant. */
+/** One thread's access to the latch of a shard. It never blocks for another holder, and is not re-entrant. */
 export class Latch {
   /** The number of failed first attempts of this thread, for statistics. It is not shared. */
   collisions = 0;

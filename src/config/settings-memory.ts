@@ -105,7 +105,7 @@ export const MEMORY_SETTINGS = [
     1000,
     1,
     LONG_MAX,
-    'Maximum number of keys or elements that activedefrag scans while it holds the lock of a shard. Effectively capped at about 128.',
+    'Maximum number of keys or elements that activedefrag scans while it holds the latch of a shard. Effectively capped at about 128.',
     { implemented: true },
   ),
   yesNo('jemalloc-bg-thread', 'yes', 'Let jemalloc return memory in a background thread. Skein does not use jemalloc.'),

@@ -37,10 +37,10 @@ function keysText({ keys }: Evidence): string {
 /** Describes the busiest latch, and the number of workers that it allows. */
 export function busiestLatchText(evidence: Evidence): string {
   const utilization = busiestLatch(evidence);
-  if (utilization < MIN_LATCH_UTILIZATION) return 'The locks do not limit the number of workers.';
+  if (utilization < MIN_LATCH_UTILIZATION) return 'The latches do not limit the number of workers.';
   const workers = allowedWorkers(evidence);
   return (
-    `The busiest lock was held ${percent(utilization)} of the time, ` +
+    `The busiest latch was held ${percent(utilization)} of the time, ` +
     `which allows about ${workers < 10 ? workers.toFixed(1) : integer(workers)} busy workers.`
   );
 }
@@ -62,9 +62,9 @@ export function evidenceLines(evidence: Evidence): string[] {
     `Cores: ${evidence.serverCores.toFixed(1)} used by the server, ${evidence.freeCores.toFixed(1)} free.`,
     `Shards: the busiest of ${evidence.shards} had ${percent(evidence.hottestShare)} of the command time, ` +
       `and was busy ${percent(evidence.hottestBusy)} of the time.`,
-    `Shard locks: ${evidence.commandsPerHold.toFixed(1)} commands per acquisition. ` +
+    `Shard latches: ${evidence.commandsPerHold.toFixed(1)} commands per acquisition. ` +
       `Time spent waiting for them: workers ${percent(evidence.spinning)}, clients ${percent(evidence.parked)}.`,
-    `Lock utilization by shard: ${evidence.latchUtilizations.map(percent).join(', ')}. ${busiestLatchText(evidence)}`,
+    `Latch utilization by shard: ${evidence.latchUtilizations.map(percent).join(', ')}. ${busiestLatchText(evidence)}`,
     `Pipeline batches: ${batchesText(evidence)}`,
     `Keys: ${keysText(evidence)}.`,
     `Calls of 1 ms or more: ${slow ? `${commandName(slow.name)} took ${percent(slow.load)} of a worker's time` : 'none'}.`,

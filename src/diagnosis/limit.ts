@@ -205,7 +205,7 @@ function programOrder(evidence: Evidence): Limit | null {
     kind: 'program-order',
     reason:
       `${percent(share)} of the pipeline batches kept program order, mostly because ${cause} ` +
-      `(batches_in_order_${reason} in INFO). Such a batch locks all its shards together. ${busiestLatchText(evidence)}`,
+      `(batches_in_order_${reason} in INFO). Such a batch latches all its shards together. ${busiestLatchText(evidence)}`,
     nextStep,
   };
 }
@@ -225,7 +225,7 @@ function hotSpot(evidence: Evidence): Limit | null {
   if (!standsOut)
     return {
       kind: 'hot-shard',
-      reason: `Waiting for shard locks took ${percent(evidence.spinning)} of the workers' time and ${percent(evidence.parked)} of the clients' time.`,
+      reason: `Waiting for shard latches took ${percent(evidence.spinning)} of the workers' time and ${percent(evidence.parked)} of the clients' time.`,
       nextStep: 'Use more shards, and give the keys of a multi-key command the same hash tag.',
     };
   const reason =

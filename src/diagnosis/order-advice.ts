@@ -1,6 +1,6 @@
 /** Explains each reason for which pipeline batches keep program order. docs/guide/sizing.md lists the same reasons. */
 
-const ONE_TAG = 'Give the keys of each pipeline the same hash tag, so that its batches lock only one shard.';
+const ONE_TAG = 'Give the keys of each pipeline the same hash tag, so that its batches latch only one shard.';
 
 /** The keys are the reasons in INFO's `batches_in_order_<reason>`. `cause` continues a sentence after "because". */
 export const ORDER_ADVICE = {

@@ -206,7 +206,7 @@ export interface ServerSettings {
   'active-defrag-cycle-min'?: number;
   /** Share of a worker's time for activedefrag at the upper threshold, in percent. Effectively capped at about 50. Default: 25. */
   'active-defrag-cycle-max'?: number;
-  /** Maximum number of keys or elements that activedefrag scans while it holds the lock of a shard. Effectively capped at about 128. Default: 1000. */
+  /** Maximum number of keys or elements that activedefrag scans while it holds the latch of a shard. Effectively capped at about 128. Default: 1000. */
   'active-defrag-max-scan-fields'?: number;
   /** Maximum number of fields in a hash with the listpack encoding. Default: 512. */
   'hash-max-listpack-entries'?: number;

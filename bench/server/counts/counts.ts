@@ -54,11 +54,11 @@ async function measure(server: ServerProcess, template: string): Promise<string>
   return (await readTotals(server)).map((total, i) => fixed((total - before[i]) / (perClient * CLIENTS))).join(', ');
 }
 
-const page = new ResultPage('counts', 'Locks, atomic writes and system calls');
+const page = new ResultPage('counts', 'Latches, atomic writes and system calls');
 page.add(
   '',
   `${SETTINGS_NOTE} ${CLIENTS} clients, spread evenly over the workers, send pipelines of ${PIPELINE} operations.`,
-  'Each cell shows four counts per operation: latch acquisitions (one can cover several shards), individual shard locks taken, atomic writes, and write calls outside io_uring. One run each.',
+  'Each cell shows four counts per operation: latch acquisitions (one can cover several shards), individual latches taken, atomic writes, and write calls outside io_uring. One run each.',
   '',
   tableHead(['', 'workers', ...Object.keys(LOADS)]),
 );

@@ -347,7 +347,7 @@ export const CAUSES: ReadonlyMap<string, string> = new Map([
     'Redis counts bits with AVX instructions. JavaScript has no population count, so Skein uses shifts and additions on 32-bit words.',
   ],
   ['PFCOUNT dense0 dense1', 'Skein merges the registers four at a time; Redis uses AVX2 instructions.'],
-  ['DBSIZE', 'DBSIZE locks every shard to count its keys, whereas Redis reads one counter.'],
+  ['DBSIZE', 'DBSIZE latches every shard to count its keys, whereas Redis reads one counter.'],
   [
     'INFO',
     'Each call reads the resident memory from the kernel, which Redis does ten times a second, and adds up the statistics of all shards. The remaining time is spread over formatting the fields.',

@@ -223,7 +223,7 @@ export class Snapshots {
     saves[SAVE.lastKeptBytes] = result.keptBytes;
     log.line(
       'notice',
-      `DB saved on disk: ${result.keys} keys, ${result.fileBytes} bytes, longest shard lock time ${result.longestSliceMs.toFixed(3)} ms`,
+      `DB saved on disk: ${result.keys} keys, ${result.fileBytes} bytes, longest shard latch time ${result.longestSliceMs.toFixed(3)} ms`,
     );
     return null;
   }

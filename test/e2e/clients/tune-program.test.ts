@@ -49,7 +49,7 @@ test('measures a saved workload, and a server starts with the suggested config',
   expect(text.match(/^ +[12] +2 +slot +auto +always +[\d,.]+\*?( +\d+\.\d\d){3} /gm)?.length).toBeGreaterThanOrEqual(2);
   expect(text).toContain('Skipped for lack of time');
   expect(text).toMatch(
-    /The (limit|server) is .*Cores: \d\.\d used by the server.*Shard locks: 1\.0 commands per acquisition/s,
+    /The (limit|server) is .*Cores: \d\.\d used by the server.*Shard latches: 1\.0 commands per acquisition/s,
   );
   rmSync(join(directory, 'load.json'));
   expectUntouched();

@@ -144,12 +144,12 @@ test('the number of allowed workers is the busy workers that do not wait, divide
   expect(text(2, 0, 0.04, 0.05)).toContain('held 5 % of the time, which allows about 40 busy workers');
   expect(text(8, 0.75, 0.8, 0.1)).toContain('about 2.5 busy workers');
   expect(text(0.5, 0, 0.6)).toContain('about 1.0 busy workers');
-  expect(text(2, 0, 0, 0.001)).toBe('The locks do not limit the number of workers.');
+  expect(text(2, 0, 0, 0.001)).toBe('The latches do not limit the number of workers.');
 });
 
 test('the evidence lists the utilization of each latch, and the batches by their order', () => {
   const text = evidenceLines({ ...BUSY, orderedBatches: [{ reason: 'consensus', count: 1200 }] }).join('\n');
-  expect(text).toContain('Lock utilization by shard: 25 %, 20 %. The busiest lock');
+  expect(text).toContain('Latch utilization by shard: 25 %, 20 %. The busiest latch');
   expect(text).toContain('30,000 sorted by shard. In program order: 1,200 (consensus).');
 });
 

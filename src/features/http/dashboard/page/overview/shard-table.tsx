@@ -10,17 +10,17 @@ interface Snapshots {
   readonly now: ServerSnapshot;
 }
 
-/** Shows the latch overhead, summed over all shards. The labels say "lock", the term that users know. */
+/** Shows the latch overhead, summed over all shards. */
 function LatchFacts({ before, now }: Snapshots) {
   const { commandsPerHold, spinning, waitingClients } = latchRates(before ?? now, now);
   return (
     <div class="part">
       <dl>
-        <Fact name="Commands per lock acquisition">
+        <Fact name="Commands per latch acquisition">
           {commandsPerHold === null ? '–' : shortNumber(commandsPerHold)}
         </Fact>
-        <Fact name="Busy time lost to locks">{percent(spinning)}</Fact>
-        <Fact name="Average clients waiting for locks">{shortNumber(waitingClients)}</Fact>
+        <Fact name="Busy time lost to latches">{percent(spinning)}</Fact>
+        <Fact name="Average clients waiting for latches">{shortNumber(waitingClients)}</Fact>
       </dl>
     </div>
   );
@@ -46,10 +46,10 @@ export function ShardTable({ before, now }: Snapshots) {
             </th>
             <th scope="col">Load</th>
             <th scope="col" class="number">
-              Locked
+              Latched
             </th>
             <th scope="col" class="number">
-              Lock waits/s
+              Latch waits/s
             </th>
           </tr>
         </thead>
