@@ -1,4 +1,5 @@
 /** Errors that a handler can throw, at any call depth, to send an error reply to its client. */
+import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 
 /**
@@ -10,4 +11,9 @@ export class CommandError extends Error {
   writeTo(reply: ReplyWriter): void {
     reply.error(this.message);
   }
+}
+
+/** Returns the error for a number of arguments that is wrong although the command's arity allows it. */
+export function arityErrorOf(args: Args): CommandError {
+  return new CommandError(`ERR wrong number of arguments for '${args.textPrefix(0, 32).toLowerCase()}' command`);
 }

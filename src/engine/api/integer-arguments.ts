@@ -1,6 +1,6 @@
-/** Integer arguments with Redis's checks. On errors these functions write the error reply and return NaN. */
+/** Numeric arguments with Redis's checks. On errors these functions return NaN, and most write the error reply. */
 import type { Args } from '../../resp/args.ts';
-import { parseInt64, parseLong } from '../../resp/numbers.ts';
+import { parseFloatStrict, parseInt64, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
@@ -8,9 +8,14 @@ import { ERR } from './errors.ts';
 const INT32_MIN = -2147483648;
 const INT32_MAX = 2147483647;
 
-/** Parses an integer like `longArgument`, but writes no reply. */
+/** Parses an integer like `longArgument`, but writes no reply. A missing argument gives NaN. */
 export function longAt(args: Args, index: number): number {
-  return parseLong(args.buf, args.starts[index], args.ends[index]);
+  return index < args.count ? parseLong(args.buf, args.starts[index], args.ends[index]) : Number.NaN;
+}
+
+/** Works like `longAt`, for a double. */
+export function floatAt(args: Args, index: number): number {
+  return index < args.count ? parseFloatStrict(args.buf, args.starts[index], args.ends[index]) : Number.NaN;
 }
 
 /**

@@ -4,6 +4,9 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 
+/** The memory to reserve besides a value, for a new key's entry and for growth of the keyspace's hash table. */
+export const KEY_SLACK_BYTES = 1 << 20;
+
 /**
  * Looks up key argument `arg`, and sets `ctx.ks` and `ctx.entry` (0 if it does not exist). Replies WRONGTYPE and
  * returns false if the type is wrong.

@@ -1,9 +1,10 @@
 /** AROP, which reduces a range of an array to one number. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { arityErrorOf } from '../../engine/api/command-error.ts';
 import type { Args } from '../../resp/args.ts';
 import { addLongDoubles, compareLongDoubles } from '../../resp/long-double.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { indexArgument, scanKey, wrongArity } from './array-access.ts';
+import { indexArgument, scanKey } from './array-access.ts';
 import { type ElementNumber, formatNumber, int64Of, numberOf, widened } from './element-numbers.ts';
 import type { Element } from './slices.ts';
 
@@ -39,7 +40,7 @@ export function arop(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   if (name === 'match') {
     if (args.count !== 6) return reply.error('ERR MATCH requires a value argument');
   } else if (name !== 'used' && !arithmetic && !bitwise) return reply.error('ERR unknown operation');
-  else if (args.count !== 5) throw wrongArity('arop');
+  else if (args.count !== 5) throw arityErrorOf(args);
 
   /** Combines the values of the elements in the range, except null. Returns null if there is none. */
   function reduce<Value>(valueIn: (element: Element) => Value | null, combine: Combine<Value>): Value | null {

@@ -5,7 +5,7 @@ import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
-import { MAX_INT64, parseInteger } from '../../resp/numbers.ts';
+import { digitsValue, MAX_INT64, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Element } from './slices.ts';
 import { arraysOf, MAX_INDEX, type SparseArrays, TYPE_ARRAY } from './sparse-arrays.ts';
@@ -37,11 +37,6 @@ export function scanKey(ctx: CommandContext, from: bigint, to: bigint, visit: (e
   array.arrays.scan(array.root, from, to, visit);
 }
 
-/** Returns Redis's error for a wrong number of arguments, for the caller to throw. */
-export function wrongArity(name: string): CommandError {
-  return new CommandError(`ERR wrong number of arguments for '${name}' command`);
-}
-
 /** Parses an index from 0 to `max`. */
 export function indexArgument(args: Args, arg: number, max = MAX_INDEX): bigint {
   const plain = parseInteger(args.buf, args.starts[arg], args.ends[arg]);
@@ -53,9 +48,9 @@ export function indexArgument(args: Args, arg: number, max = MAX_INDEX): bigint 
 
 /** Parses like strtoull in C. Redis accepts these spellings, and propagates them unchanged. */
 function parseUnsigned(text: string): bigint | null {
-  const [, sign, digits] = /^[ \t-\r]*([+-]?)0*(\d{1,20})(?:\0|$)/.exec(text) ?? [];
-  if (digits === undefined || BigInt(digits) >= 2n ** 64n) return null;
-  return BigInt.asUintN(64, sign === '-' ? -BigInt(digits) : BigInt(digits));
+  const [, sign, digits] = /^[ \t-\r]*([+-]?)(\d+)(?:\0|$)/.exec(text) ?? [];
+  const value = digits === undefined ? null : digitsValue(digits);
+  return value === null || value >= 2n ** 64n ? null : BigInt.asUintN(64, sign === '-' ? -value : value);
 }
 
 /** Writes an index or a length. As in Redis, one that exceeds a signed 64-bit integer is a big number. */

@@ -1,19 +1,18 @@
 /** The handlers of the commands that change an array. Each is deterministic, so the command itself is its record. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { CommandError } from '../../engine/api/command-error.ts';
+import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { KEY_SLACK_BYTES } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { EVENT_CLASS, GENERIC_EVENT, type KeyEvent, keyEvents } from '../../storage/keyspace/key-events.ts';
-import { indexArgument, type OpenArray, openArray, replyIndex, wrongArity } from './array-access.ts';
+import { indexArgument, type OpenArray, openArray, replyIndex } from './array-access.ts';
 import { SLICE_SIZE } from './slices.ts';
 import { arraysOf, MAX_INDEX, TYPE_ARRAY } from './sparse-arrays.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.array, ['arset', 'armset', 'arinsert', 'arring', 'arseek', 'ardel', 'ardelrange']);
-/** Extra memory to reserve for the key's entry and for growth of the keyspace's hash table. */
-const SLACK_BYTES = 1 << 20;
 
 /** Returns an upper bound on the slices that `count` consecutive indexes touch, even if they wrap around in a ring. */
 function slicesOfRun(count: number): number {
@@ -33,7 +32,7 @@ function prepare(ctx: CommandContext, array: OpenArray | null, count: number, sl
     longest = Math.max(longest, args.length(arg));
   }
   const growth = arrays.growthBytes(array?.root ?? 0, count, slices, bytes);
-  if (!ks.reserve(growth + SLACK_BYTES, longest + SLACK_BYTES)) throw new CommandError(ERR.OOM);
+  if (!ks.reserve(growth + KEY_SLACK_BYTES, longest + KEY_SLACK_BYTES)) throw new CommandError(ERR.OOM);
   if (array !== null) return array;
   const root = arrays.create();
   const { buf, starts, ends } = args;
@@ -69,7 +68,7 @@ export function arset(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 
 /** ARMSET key index value [index value …] */
 export function armset(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (args.count % 2 !== 0) throw wrongArity('armset');
+  if (args.count % 2 !== 0) throw arityErrorOf(args);
   for (let arg = 2; arg < args.count; arg += 2) indexArgument(args, arg);
   const count = args.count / 2 - 1;
   const array = prepare(ctx, openArray(ctx, ctx.findWrite(1)), count, count);
@@ -168,7 +167,7 @@ export function ardel(ctx: CommandContext, _args: Args, reply: ReplyWriter): voi
 
 /** ARDELRANGE key start end [start end …] */
 export function ardelrange(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (args.count % 2 !== 0) throw wrongArity('ardelrange');
+  if (args.count % 2 !== 0) throw arityErrorOf(args);
   reply.integer(deleteRanges(ctx, 2, EVENT.ardelrange));
 }
 

@@ -1,11 +1,11 @@
 /** The handlers of the commands that read an array by index. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { CommandError } from '../../engine/api/command-error.ts';
+import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { indexArgument, type OpenArray, readArray, replyIndex, replyValue, wrongArity } from './array-access.ts';
+import { indexArgument, type OpenArray, readArray, replyIndex, replyValue } from './array-access.ts';
 import { SLICE_SIZE } from './slices.ts';
 import { MAX_INDEX } from './sparse-arrays.ts';
 
@@ -60,7 +60,7 @@ export function arlastitems(ctx: CommandContext, args: Args, reply: ReplyWriter)
   const wanted = longArgument(args, 2, reply, 'ERR invalid COUNT');
   if (Number.isNaN(wanted)) return;
   if (wanted <= 0) return reply.emptyArray();
-  if (args.count > 4) throw wrongArity('arlastitems');
+  if (args.count > 4) throw arityErrorOf(args);
   const isReverse = args.count === 4;
   if (isReverse && !args.equalsIgnoreCase(3, 'rev')) return reply.error(ERR.SYNTAX);
   const array = readArray(ctx);

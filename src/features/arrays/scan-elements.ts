@@ -1,14 +1,14 @@
 /** ARSCAN and ARGREP, which list all elements in a range, or those that satisfy predicates on their bytes. */
 import type { Budget } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { CommandError } from '../../engine/api/command-error.ts';
+import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { STAR } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
-import { indexArgument, replyIndex, replyValue, scanKey, wrongArity } from './array-access.ts';
+import { globMatch, lower } from '../../storage/keyspace/patterns/glob.ts';
+import { indexArgument, replyIndex, replyValue, scanKey } from './array-access.ts';
 import { MAX_REGEX_BYTES, regexPredicate } from './posix-regex.ts';
 import type { Element } from './slices.ts';
 import { MAX_INDEX } from './sparse-arrays.ts';
@@ -31,7 +31,7 @@ const WORK_PER_TEST = 8;
 /** ARSCAN key start end [LIMIT limit] */
 export function arscan(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   const range = { from: indexArgument(args, 2), to: indexArgument(args, 3) };
-  if (args.count !== 4 && args.count !== 6) throw wrongArity('arscan');
+  if (args.count !== 4 && args.count !== 6) throw arityErrorOf(args);
   if (args.count === 6 && !args.equalsIgnoreCase(4, 'limit')) return reply.error(ERR.SYNTAX);
   const limit = args.count === 6 ? limitArgument(args, 5) : Number.POSITIVE_INFINITY;
   replyMatches(ctx, { ...range, limit, withValues: true }, () => true, reply);
@@ -94,10 +94,6 @@ function parseOptions(args: Args) {
   }
   if (patterns.length === 0) throw new CommandError(ERR.SYNTAX);
   return options;
-}
-
-function lower(byte: number): number {
-  return byte >= 65 && byte <= 90 ? byte + 32 : byte;
 }
 
 /** Returns true if `pattern` occurs at offset `at` of `buf`, and charges the bytes that were compared. */

@@ -1,6 +1,7 @@
 /** The layout of a slice (see sparse-arrays.ts), and reading its elements. */
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
+import { popcount } from '../../storage/types/strings/bit-ranges.ts';
 
 /** The number of indexes that a slice covers: one for each bit of its mask. */
 export const SLICE_SIZE = 32;
@@ -15,16 +16,9 @@ export function sliceBytes(count: number): number {
   return 4 * SLICE.slots + 8 * count;
 }
 
-/** Returns the number of set bits in a 32-bit word. */
-export function popCount(bits: number): number {
-  const pairs = bits - ((bits >>> 1) & 0x55555555);
-  const nibbles = (pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333);
-  return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
-}
-
 /** Returns the word index of the slot for position `bit`, in a slice with this mask. */
 export function slotWord(mask: number, bit: number): number {
-  return SLICE.slots + 2 * popCount(mask & ~(-1 << bit));
+  return SLICE.slots + 2 * popcount(mask & ~(-1 << bit));
 }
 
 /** Returns the mask of the indexes from `min` to `max` in the slice whose first index is `first`. */

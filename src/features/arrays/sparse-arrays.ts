@@ -19,8 +19,9 @@ import { LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { OrderedTree, type TieBreak } from '../../../native-free-shm/tables/ordered-tree.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { popcount } from '../../storage/types/strings/bit-ranges.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
-import { bitsBetween, Element, INLINE, popCount, SLICE, SLICE_SIZE, sliceBytes, slotWord } from './slices.ts';
+import { bitsBetween, Element, INLINE, SLICE, SLICE_SIZE, sliceBytes, slotWord } from './slices.ts';
 
 export const TYPE_ARRAY = 8;
 export const MAX_INDEX = 2n ** 64n - 2n;
@@ -144,13 +145,13 @@ export class SparseArrays implements ValueKind, TieBreak {
     const mask = arena.word(slice, SLICE.mask);
     const isNew = (mask & (1 << this.bit)) === 0;
     const word = slotWord(mask, this.bit);
-    if (isNew && sliceBytes(popCount(mask) + 1) > arena.blockBytes(slice))
-      slice = this.resize(root, slice, popCount(mask) + 1);
+    if (isNew && sliceBytes(popcount(mask) + 1) > arena.blockBytes(slice))
+      slice = this.resize(root, slice, popcount(mask) + 1);
     arena.willChange(slice);
     arena.setWord(slice, SLICE.mask, mask | (1 << this.bit));
     if (isNew) {
       const [words, at] = [arena.i32[segmentOf(slice)], wordIndex(slice)];
-      for (let i = at + sliceBytes(popCount(mask)) / 4 - 1; i >= at + word; i--) words[i + 2] = words[i];
+      for (let i = at + sliceBytes(popcount(mask)) / 4 - 1; i >= at + word; i--) words[i + 2] = words[i];
       this.addTo(root, ROOT.count, 1);
     } else this.releaseValue(root, slice, word);
     this.fillSlot(root, slice, word, bytes, start, end);
@@ -251,7 +252,7 @@ export class SparseArrays implements ValueKind, TieBreak {
   private resize(root: Handle, slice: Handle, count: number): Handle {
     const { arena, bit } = this;
     const resized = this.allocate(root, sliceBytes(CAPACITIES.find((capacity) => capacity >= count)!));
-    const words = sliceBytes(popCount(arena.word(slice, SLICE.mask))) / 4;
+    const words = sliceBytes(popcount(arena.word(slice, SLICE.mask))) / 4;
     for (let i = 0; i < words; i++) arena.setWord(resized, i, arena.word(slice, i));
     this.tree.replaceEntry(arena.word(root, TREE), this.aim(this.firstIndex(slice) + BigInt(bit)), resized);
     this.release(root, slice);
@@ -277,15 +278,15 @@ export class SparseArrays implements ValueKind, TieBreak {
   private clearSlots(root: Handle, slice: Handle, bits: number): number {
     const { arena } = this;
     const mask = arena.word(slice, SLICE.mask);
-    if ((mask & bits) === 0) return popCount(mask);
+    if ((mask & bits) === 0) return popcount(mask);
     arena.willChange(slice);
     arena.setWord(slice, SLICE.mask, mask & ~bits);
     for (let rest = mask, from = SLICE.slots, to = from; rest !== 0; rest &= rest - 1, from += 2) {
       if ((rest & -rest & bits) !== 0) this.releaseValue(root, slice, from);
       else for (let i = 0; i < 2; i++) arena.setWord(slice, to++, arena.word(slice, from + i));
     }
-    this.addTo(root, ROOT.count, -popCount(mask & bits));
-    return popCount(mask & ~bits);
+    this.addTo(root, ROOT.count, -popcount(mask & bits));
+    return popcount(mask & ~bits);
   }
 
   /** Frees the block of the slot at `word`, unless the value is inline, which makes the second word negative. */
@@ -329,7 +330,7 @@ export class SparseArrays implements ValueKind, TieBreak {
     while (tree.count(slices) > 0) {
       if (budget <= 0) return true;
       const slice = tree.removeRank(slices, tree.count(slices) - 1);
-      budget -= popCount(arena.word(slice, SLICE.mask));
+      budget -= popcount(arena.word(slice, SLICE.mask));
       this.clearSlots(root, slice, -1);
       this.release(root, slice);
     }
@@ -346,7 +347,7 @@ export class SparseArrays implements ValueKind, TieBreak {
   defragment(root: Handle, mover: BlockMover): boolean {
     const { arena } = this;
     return mover.moveTree(this.tree, mover.moveAt(root, TREE), (slice) => {
-      const end = sliceBytes(popCount(arena.word(slice, SLICE.mask))) / 4;
+      const end = sliceBytes(popcount(arena.word(slice, SLICE.mask))) / 4;
       for (let word = SLICE.slots; word < end; word += 2)
         if (arena.word(slice, word + 1) >= 0) mover.moveAt(slice, word);
       return mover.move(slice);

@@ -4,7 +4,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { MIN_REFUSED_VALUE_BYTES, TOO_MUCH_WORK } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
+import { KEY_SLACK_BYTES, typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
@@ -24,8 +24,6 @@ import { ADD, filtersOf, ROOT, TYPE_BLOOM } from './filters.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['bf.reserve', 'bf.add', 'bf.madd', 'bf.insert'] as const);
 export const NOT_FOUND = 'ERR not found';
-/** Extra memory to reserve for a new key's entry and for growth of the keyspace's hash table. */
-export const SLACK_BYTES = 1 << 20;
 /** The insertion options of BF.ADD and BF.MADD when the filter already exists. */
 const INTO_EXISTING: Insertion = { shape: null, firstItem: 2 };
 
@@ -57,7 +55,7 @@ function prepare(ctx: CommandContext, newShape: Shape | null, count: number, rep
   // Check the filter's full size: pages are allocated lazily, but a few thousand items touch all of them.
   const { bytes } = extentFor(shape, count + (found === 0 ? 0 : filters.count(found)));
   if (bytes >= MIN_REFUSED_VALUE_BYTES) ctx.budget.checkValue(ks, bytes);
-  const keyBytes = args.length(1) + SLACK_BYTES;
+  const keyBytes = args.length(1) + KEY_SLACK_BYTES;
   if (!ks.reserve(filters.growthBytes(found, shape, count) + keyBytes, keyBytes)) return reply.reject(ERR.OOM, 0);
   return found !== 0 ? found : createFilter(ctx, shape, 0);
 }
@@ -134,7 +132,7 @@ function insert(
  * omitted.
  */
 function recordUpTo(ctx: CommandContext, name: string, end: number): void {
-  record(ctx, name.toUpperCase(), [], 2, end);
+  record(ctx, name, [], 2, end);
 }
 
 /** Journals the items in arguments [firstItem, end) as a BF.INSERT with all parameters explicit. */
@@ -147,10 +145,10 @@ function recordInsert(ctx: CommandContext, shape: NewFilter | null, firstItem: n
 }
 
 /** Journals the command `name key words…`, followed by arguments [first, end) of the running command. */
-function record(ctx: CommandContext, name: string, words: (string | number)[], first = 0, end = 0): void {
+export function record(ctx: CommandContext, name: string, words: (string | number)[], first = 0, end = 0): void {
   const { buf, starts, ends } = ctx.args;
   const effect = ctx.effect(1, 2 + words.length + end - first);
-  effect.argText(name);
+  effect.argText(name.toUpperCase());
   effect.arg(buf, starts[1], ends[1]);
   for (const word of words) effect.argText(String(word));
   for (let arg = first; arg < end; arg++) effect.arg(buf, starts[arg], ends[arg]);

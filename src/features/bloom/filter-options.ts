@@ -3,8 +3,8 @@
  * string for invalid arguments.
  */
 import type { SettingsStore } from '../../config/settings-store.ts';
+import { floatAt, longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseFloatStrict, parseLong } from '../../resp/numbers.ts';
 import { extentFor, MAX_EXPANSION, MAX_HASHES, type Shape, shapeFor } from './filter-shape.ts';
 
 /** The parameters of a new filter. An expansion of 0 means NONSCALING. */
@@ -67,14 +67,6 @@ export interface Insertion {
   readonly isRewritten?: boolean;
 }
 
-function integerAt({ buf, starts, ends, count }: Args, arg: number): number {
-  return arg < count ? parseLong(buf, starts[arg], ends[arg]) : Number.NaN;
-}
-
-function floatAt({ buf, starts, ends, count }: Args, arg: number): number {
-  return arg < count ? parseFloatStrict(buf, starts[arg], ends[arg]) : Number.NaN;
-}
-
 /** Fills in omitted options from `defaults` and validates them. Returns the filter to create, or an error message. */
 export function shapeOf(options: Options, defaults: FilterParameters): NewFilter | string {
   const { errorRate = defaults.errorRate, capacity = defaults.capacity, isFixed = false } = options;
@@ -103,9 +95,9 @@ function withinLimits(shape: NewFilter): NewFilter {
  */
 export function parseReserve(args: Args, defaults: FilterParameters, isRecord: boolean): NewFilter | string {
   if (args.count > MAX_RESERVE_ARGUMENTS && !isRecord) return "ERR wrong number of arguments for 'bf.reserve' command";
-  const options: Options = { errorRate: floatAt(args, 2), capacity: integerAt(args, 3), isRecord };
+  const options: Options = { errorRate: floatAt(args, 2), capacity: longAt(args, 3), isRecord };
   for (let arg = 4; arg < args.count; arg++) {
-    if (args.equalsIgnoreCase(arg, 'expansion')) options.expansion = integerAt(args, ++arg);
+    if (args.equalsIgnoreCase(arg, 'expansion')) options.expansion = longAt(args, ++arg);
     else if (args.equalsIgnoreCase(arg, 'nonscaling')) options.isFixed = true;
   }
   return shapeOf(options, defaults);
@@ -137,9 +129,9 @@ export function parseInsert(args: Args, defaults: FilterParameters, isRecord: bo
   for (; arg < args.count; arg++) {
     const name = insertOptionAt(args, arg, isRecord);
     if (name === 'items') break;
-    if (name === 'capacity') options.capacity = integerAt(args, ++arg);
+    if (name === 'capacity') options.capacity = longAt(args, ++arg);
     else if (name === 'error') options.errorRate = floatAt(args, ++arg);
-    else if (name === 'expansion') options.expansion = integerAt(args, ++arg);
+    else if (name === 'expansion') options.expansion = longAt(args, ++arg);
     else if (name === 'nonscaling') options.isFixed = true;
     else if (name === 'nocreate') creates = false;
     else return 'ERR unknown argument received';

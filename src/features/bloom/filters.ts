@@ -74,7 +74,8 @@ const FREE_PROBES = 64;
 const FREE_PROBES_PER_LAYER = 2;
 const WORK_PER_PROBE = 32;
 
-function mix(x: number): number {
+/** The finalizer of MurmurHash3, which spreads every bit of an int32 over all bits of the result. */
+export function mix(x: number): number {
   x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);
   x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35);
   return x ^ (x >>> 16);

@@ -3,8 +3,9 @@ import { BudgetError } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { floatAt, longAt } from '../../engine/api/integer-arguments.ts';
+import { KEY_SLACK_BYTES } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseFloatStrict, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
@@ -13,30 +14,23 @@ import { frameBytes, MAX_SKETCH_BYTES, PAGE_BYTES, Sketch } from './sketch.ts';
 import type { SketchShape } from './sketch-type.ts';
 
 export const TOO_LARGE = 'ERR the sketch would be larger than 512 MiB';
-/** Extra memory to reserve for a new key's entry and for growth of the keyspace's hash table. */
-const SLACK_BYTES = 1 << 20;
 
 /** Rejects the command with this error. Call it only before the first change. */
 export function fail(error: string): never {
   throw new CommandError(error);
 }
 
-/** Rejects a number of arguments that the command's arity does not rule out. */
-export function failArity(name: string): never {
-  fail(`ERR wrong number of arguments for '${name}' command`);
-}
-
 // ---- arguments
 
 /** Parses an integer argument. Fails with `error` if it is malformed or less than `min`. */
 export function integerAt(args: Args, arg: number, error: string, min = Number.NEGATIVE_INFINITY): number {
-  const value = parseLong(args.buf, args.starts[arg], args.ends[arg]);
+  const value = longAt(args, arg);
   return value >= min ? value : fail(error);
 }
 
 /** Parses a floating point argument. Fails with `error` if it is malformed. */
 export function doubleAt(args: Args, arg: number, error: string): number {
-  const value = parseFloatStrict(args.buf, args.starts[arg], args.ends[arg]);
+  const value = floatAt(args, arg);
   return Number.isNaN(value) ? fail(error) : value;
 }
 
@@ -52,7 +46,7 @@ export function findSketch(ctx: CommandContext, type: DataType, use: 'read' | 'w
 
 /** Reserves memory for `addedBytes` of pages, and for the frame and the key of a sketch of this shape. */
 export function reserveSketch(ctx: CommandContext, shape: Omit<SketchShape, 'fields'>, addedBytes: number): boolean {
-  const otherBytes = frameBytes(shape.bytes, shape.strings) + ctx.args.length(1) + SLACK_BYTES;
+  const otherBytes = frameBytes(shape.bytes, shape.strings) + ctx.args.length(1) + KEY_SLACK_BYTES;
   return ctx.ks.reserve(addedBytes + PAGE_BYTES + otherBytes, otherBytes);
 }
 
@@ -90,16 +84,6 @@ export function trySpend(ctx: CommandContext, work: number): boolean {
     if (error instanceof BudgetError) return false;
     throw error;
   }
-}
-
-/** Journals the command `name key words…`, followed by arguments [first, end) of the running command. */
-export function record(ctx: CommandContext, name: string, words: (string | number)[], first = 0, end = 0): void {
-  const { buf, starts, ends } = ctx.args;
-  const effect = ctx.effect(1, 2 + words.length + end - first);
-  effect.argText(name.toUpperCase());
-  effect.arg(buf, starts[1], ends[1]);
-  for (const word of words) effect.argText(String(word));
-  for (let arg = first; arg < end; arg++) effect.arg(buf, starts[arg], ends[arg]);
 }
 
 /** Writes the reply of an INFO command: a map of integers, to which the caller adds `more` pairs. */

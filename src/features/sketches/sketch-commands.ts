@@ -1,20 +1,7 @@
 /** The tables of the CF, CMS, TOPK and TDIGEST commands. As in Redis, `since` is a RedisBloom version. */
 import type { CommandSpec, DataHandler } from '../../engine/api/command-spec.ts';
 import type { CommandDocArgument, CommandGroup, FlagName } from '../../engine/api/spec/spec.ts';
-import {
-  block,
-  commandFamily,
-  double,
-  integer,
-  keyArgument,
-  numberedKeys,
-  oneKey,
-  option,
-  optional,
-  optionalToken,
-  several,
-  text,
-} from '../../engine/api/spec-parts.ts';
+import * as parts from '../../engine/api/spec-parts.ts';
 import * as cms from './count-min/count-min-handlers.ts';
 import { cfLoadchunk, cfScandump } from './cuckoo/cuckoo-chunks.ts';
 import * as cf from './cuckoo/cuckoo-handlers.ts';
@@ -29,6 +16,8 @@ declare module '../../engine/api/spec/spec.ts' {
     tdigest: true;
   }
 }
+
+const { block, double, integer, keyArgument, oneKey, option, optional, optionalToken, several, text } = parts;
 
 type Row = [name: string, arity: number, run: DataHandler, args: CommandDocArgument[], cost: string, summary: string];
 
@@ -48,10 +37,10 @@ type Table = Partial<Record<keyof typeof KINDS, Row[]>>;
 function specsOf(group: CommandGroup, category: string, since: string, table: Table): CommandSpec[] {
   return Object.entries(table).flatMap(([kind, rows]) => {
     const [flags, ...acl] = KINDS[kind as keyof Table];
-    const command = commandFamily(group, category, ...acl);
+    const command = parts.commandFamily(group, category, ...acl);
     return rows.map(([name, arity, run, args, complexity, summary]) => {
       const keys = [flags[0] === 'write' ? oneKey(1, 'RW', 'access', 'update') : oneKey(1, 'RO', 'access')];
-      if (args.includes(NUMKEYS)) keys.push(numberedKeys(2, 'RO', 'access'));
+      if (args.includes(NUMKEYS)) keys.push(parts.numberedKeys(2, 'RO', 'access'));
       const details = { module: 'bf', run, arguments: [keyArgument(), ...args], complexity, summary };
       return command(`${group}.${name}`, since, arity, [...flags, 'module'], keys, details);
     });

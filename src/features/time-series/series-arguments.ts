@@ -4,10 +4,10 @@
  * LABELS.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { CommandError } from '../../engine/api/command-error.ts';
+import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
+import { floatAt as doubleAt, longAt as integerAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { MINUS, PLUS, STAR, ZERO } from '../../resp/ascii.ts';
-import { parseFloatStrict, parseLong } from '../../resp/numbers.ts';
 import { areWithinLimits, type Labels, MAX_LABEL_BYTES, MAX_LABELS } from './label-index.ts';
 import { seriesError } from './series-access.ts';
 import {
@@ -18,6 +18,8 @@ import {
   POLICIES,
   type SeriesOptions,
 } from './series-root.ts';
+
+export { arityErrorOf, doubleAt, integerAt };
 
 export const MAX_TIMESTAMP = Number.MAX_SAFE_INTEGER;
 /** The defaults for options that a record omits, independent of the settings. They are part of the journal format. */
@@ -57,25 +59,10 @@ export function wordsOf(options: SeriesOptions, labels: Labels): string[] {
   ].map(String);
 }
 
-/** Returns the error for a command with too few or too many arguments. */
-export function arityErrorOf(args: Args): CommandError {
-  return new CommandError(`ERR wrong number of arguments for '${args.textPrefix(0, 32).toLowerCase()}' command`);
-}
-
 /** Returns the index of the first argument from `first` on that is this lower-case keyword, or -1. */
 export function findKeyword(args: Args, first: number, keyword: string): number {
   for (let arg = first; arg < args.count; arg++) if (args.equalsIgnoreCase(arg, keyword)) return arg;
   return -1;
-}
-
-/** Returns argument `arg` as an integer, or NaN if it is missing or no 64-bit integer. */
-export function integerAt({ buf, starts, ends, count }: Args, arg: number): number {
-  return arg < count ? parseLong(buf, starts[arg], ends[arg]) : Number.NaN;
-}
-
-/** Returns argument `arg` as a double, or NaN if it is missing or no number. */
-export function doubleAt({ buf, starts, ends, count }: Args, arg: number): number {
-  return arg < count ? parseFloatStrict(buf, starts[arg], ends[arg]) : Number.NaN;
 }
 
 /** Returns true if argument `arg` exists and is this one byte. */

@@ -1,5 +1,6 @@
 /** The handlers of the CMS commands. Row `r` selects an item's counter by MurmurHash2 with seed `r`, as in Redis. */
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { arityErrorOf } from '../../../engine/api/command-error.ts';
 import { reservePayloadRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MAX_INT64 } from '../../../resp/numbers.ts';
@@ -7,16 +8,7 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, type KeyEvent, keyEvents } from '../../../storage/keyspace/key-events.ts';
 import { hashWork, murmurHash32 } from '../murmur-hash-32.ts';
 import { PAGE_BYTES, type Sketch } from '../sketch.ts';
-import {
-  createSketch,
-  doubleAt,
-  fail,
-  failArity,
-  findSketch,
-  integerAt,
-  replyInfo,
-  signalChange,
-} from '../sketch-access.ts';
+import { createSketch, doubleAt, fail, findSketch, integerAt, replyInfo, signalChange } from '../sketch-access.ts';
 import { COUNT_MIN, COUNT_MIN_TYPE, countMinShape, setTotal, totalOf } from './count-min-type.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['cms.initbydim', 'cms.initbyprob', 'cms.incrby', 'cms.merge'] as const);
@@ -73,7 +65,7 @@ function increase(sketch: Sketch, { buf, starts, ends }: Args, arg: number, incr
 }
 
 export function cmsIncrby(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (args.count % 2 === 1) failArity('cms.incrby');
+  if (args.count % 2 === 1) throw arityErrorOf(args);
   const sketch = find(ctx, 'write');
   const incrementAt = (arg: number): number => integerAt(args, arg, 'CMS: Cannot parse number');
   let total = totalOf(sketch);

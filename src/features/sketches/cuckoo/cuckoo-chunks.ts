@@ -8,10 +8,11 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../../storage/keyspace/key-events.ts';
+import { NOT_FOUND } from '../../bloom/filter-handlers.ts';
 import type { Sketch } from '../sketch.ts';
 import { createSketch, fail, findSketch, integerAt, signalChange } from '../sketch-access.ts';
 import { type CuckooHeader, cuckooShape, filterSizes, headerOf, isValidHeader } from './cuckoo-filter.ts';
-import { EXISTS, NOT_FOUND } from './cuckoo-handlers.ts';
+import { EXISTS } from './cuckoo-handlers.ts';
 import { CUCKOO_TYPE } from './cuckoo-type.ts';
 
 const EVENT = keyEvents(EVENT_CLASS.module, ['cf.loadchunk'] as const);

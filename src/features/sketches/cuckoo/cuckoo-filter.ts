@@ -21,11 +21,7 @@ export const CUCKOO = {
 } as const;
 export type CuckooHeader = Record<keyof typeof CUCKOO, number>;
 
-export const MAX_CAPACITY = 2 ** 30;
-export const MAX_BUCKET_SIZE = 255;
-export const MAX_ITERATIONS = 65535;
-export const MAX_EXPANSION = 32768;
-export const MAX_FILTERS = 65535;
+export const MAX = { capacity: 2 ** 30, bucketSize: 255, iterations: 65535, expansion: 32768, filters: 65535 };
 /** A deletion compacts the filter once the deletions since the last compaction exceed this share of the items. */
 const COMPACTED_SHARE = 0.1;
 /** A compaction stops after this much work. The limit is a constant, so that a replay stops at the same slot. */
@@ -50,11 +46,11 @@ export function isValidHeader(header: CuckooHeader): boolean {
   const isUpTo = (value: number, max: number): boolean => value >= 1 && value <= max;
   return (
     Object.values(header).every(Number.isSafeInteger) &&
-    isUpTo(filters, expansion === 0 ? 1 : MAX_FILTERS) &&
-    isUpTo(buckets, MAX_CAPACITY) &&
-    isUpTo(bucketSize, MAX_BUCKET_SIZE) &&
-    isUpTo(iterations, MAX_ITERATIONS) &&
-    expansion <= MAX_EXPANSION &&
+    isUpTo(filters, expansion === 0 ? 1 : MAX.filters) &&
+    isUpTo(buckets, MAX.capacity) &&
+    isUpTo(bucketSize, MAX.bucketSize) &&
+    isUpTo(iterations, MAX.iterations) &&
+    expansion <= MAX.expansion &&
     [buckets, expansion].every((n) => n === ceilPowerOfTwo(n))
   );
 }

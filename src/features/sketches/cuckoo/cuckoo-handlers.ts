@@ -1,44 +1,32 @@
 /** The handlers of the CF commands, except CF.SCANDUMP and CF.LOADCHUNK. */
 import { NEVER_FITS, TOO_MUCH_WORK } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { arityErrorOf } from '../../../engine/api/command-error.ts';
 import type { DataHandler } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../../storage/keyspace/key-events.ts';
+import { NOT_FOUND, record } from '../../bloom/filter-handlers.ts';
 import { MAX_SKETCH_BYTES, Sketch } from '../sketch.ts';
 import {
   createSketch,
   fail,
-  failArity,
   findSketch,
   integerAt,
-  record,
   replyInfo,
   reserveSketch,
   signalChange,
   TOO_LARGE,
   trySpend,
 } from '../sketch-access.ts';
-import {
-  CUCKOO,
-  CuckooFilter,
-  ceilPowerOfTwo,
-  cuckooShape,
-  headerOf,
-  MAX_BUCKET_SIZE,
-  MAX_CAPACITY,
-  MAX_EXPANSION,
-  MAX_FILTERS,
-  MAX_ITERATIONS,
-} from './cuckoo-filter.ts';
+import { CUCKOO, CuckooFilter, ceilPowerOfTwo, cuckooShape, headerOf, MAX } from './cuckoo-filter.ts';
 import { type CuckooParameters, RECORD_DEFAULTS } from './cuckoo-settings.ts';
 import { CUCKOO_TYPE } from './cuckoo-type.ts';
 
 const INSERTIONS = ['cf.add', 'cf.addnx', 'cf.insert', 'cf.insertnx'] as const;
 type Insertion = (typeof INSERTIONS)[number];
 const EVENT = keyEvents(EVENT_CLASS.module, [...INSERTIONS, 'cf.reserve', 'cf.del', 'cf.compact'] as const);
-export const NOT_FOUND = 'ERR not found';
 export const EXISTS = 'ERR item exists';
 const MAX_EXPANSIONS = 'Maximum expansions reached';
 /** The outcomes of inserting an item, as CF.INSERTNX reports them. */
@@ -47,9 +35,9 @@ const OUTCOME = { added: 1, known: 0, full: -1 } as const;
 // ---- creating a filter
 
 const RESERVE_OPTIONS = [
-  ['bucketsize', 'bucketSize', 1, MAX_BUCKET_SIZE],
-  ['maxiterations', 'iterations', 1, MAX_ITERATIONS],
-  ['expansion', 'expansion', 0, MAX_EXPANSION],
+  ['bucketsize', 'bucketSize', 1],
+  ['maxiterations', 'iterations', 1],
+  ['expansion', 'expansion', 0],
 ] as const;
 
 /** Returns the defaults for omitted parameters: RECORD_DEFAULTS itself in a replay, or if the settings equal it. */
@@ -67,8 +55,8 @@ function defaultsOf({ isRecord, settings }: CommandContext): CuckooParameters {
 
 /** Fails if a capacity is out of range. A record may come from a server with a smaller default bucket size. */
 function checkCapacity(ctx: CommandContext, capacity: number, bucketSize: number, minimum: string): void {
-  if (capacity < (ctx.isRecord ? 1 : 2 * bucketSize) || capacity > MAX_CAPACITY)
-    fail(`Capacity must be in the range [${minimum}, ${MAX_CAPACITY}]`);
+  if (capacity < (ctx.isRecord ? 1 : 2 * bucketSize) || capacity > MAX.capacity)
+    fail(`Capacity must be in the range [${minimum}, ${MAX.capacity}]`);
 }
 
 function createFilter(ctx: CommandContext, { capacity, bucketSize, iterations, expansion }: CuckooParameters): Sketch {
@@ -84,15 +72,16 @@ function recordReserve(ctx: CommandContext, parameters: CuckooParameters): void 
 }
 
 export function cfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (args.count % 2 === 0) failArity('cf.reserve');
+  if (args.count % 2 === 0) throw arityErrorOf(args);
   const defaults = defaultsOf(ctx);
   const parameters = { ...defaults, capacity: integerAt(args, 2, 'Bad capacity') };
   for (let arg = 3; arg < args.count; arg += 2) {
     const option = RESERVE_OPTIONS.find(([word]) => args.equalsIgnoreCase(arg, word));
     if (option === undefined && ctx.isRecord) continue;
-    const [word, name, min, max] = option ?? fail(ERR.SYNTAX);
+    const [word, name, min] = option ?? fail(ERR.SYNTAX);
     const value = (parameters[name] = integerAt(args, arg + 1, `Couldn't parse ${word.toUpperCase()}`));
-    if (value < min || value > max) fail(`${word.toUpperCase()}: value must be in the range [${min}, ${max}]`);
+    if (value < min || value > MAX[name])
+      fail(`${word.toUpperCase()}: value must be in the range [${min}, ${MAX[name]}]`);
   }
   checkCapacity(ctx, parameters.capacity, parameters.bucketSize, '2 * BUCKETSIZE');
   if (findSketch(ctx, CUCKOO_TYPE, 'write') !== null) fail(EXISTS);
@@ -110,7 +99,7 @@ interface InsertOptions {
   capacity?: number;
 }
 
-function parseInsert(args: Args, name: Insertion): InsertOptions {
+function parseInsert(args: Args): InsertOptions {
   const options: InsertOptions = { firstItem: 0, mayCreate: true };
   for (let arg = 2; arg < args.count - 1; arg++) {
     if (args.equalsIgnoreCase(arg, 'items')) return { ...options, firstItem: arg + 1 };
@@ -118,7 +107,7 @@ function parseInsert(args: Args, name: Insertion): InsertOptions {
     else if (args.equalsIgnoreCase(arg, 'capacity')) options.capacity = integerAt(args, ++arg, 'Bad capacity');
     else fail(ERR.SYNTAX);
   }
-  failArity(name);
+  throw arityErrorOf(args);
 }
 
 /** Inserts the selected item, and adds a sub-filter if necessary. Returns an OUTCOME, or an error with no change. */
@@ -129,7 +118,7 @@ function insertItem(ctx: CommandContext, filter: CuckooFilter, onlyNew: boolean)
   const { sketch } = filter;
   const bytes = filter.grownBytes();
   if (bytes === sketch.bytes) return OUTCOME.full;
-  if (sketch.get(CUCKOO.filters) === MAX_FILTERS) return MAX_EXPANSIONS;
+  if (sketch.get(CUCKOO.filters) === MAX.filters) return MAX_EXPANSIONS;
   if (bytes > MAX_SKETCH_BYTES) return TOO_LARGE;
   if (bytes > ctx.budget.maxValueBytes(ctx.ks)) return NEVER_FITS;
   if (!reserveSketch(ctx, { bytes }, bytes - sketch.bytes)) return ERR.OOM;
@@ -169,7 +158,7 @@ function insertItems(ctx: CommandContext, sketch: Sketch, name: Insertion, first
 export function cfInsertion(name: Insertion): DataHandler {
   const isSingle = name.startsWith('cf.add');
   return (ctx, args, reply) => {
-    const options: InsertOptions = isSingle ? { firstItem: 2, mayCreate: true } : parseInsert(args, name);
+    const options: InsertOptions = isSingle ? { firstItem: 2, mayCreate: true } : parseInsert(args);
     const { firstItem, mayCreate, capacity } = options;
     if (capacity !== undefined) checkCapacity(ctx, capacity, defaultsOf(ctx).bucketSize, 'cf-bucket-size * 2');
     const found = findSketch(ctx, CUCKOO_TYPE, 'write');

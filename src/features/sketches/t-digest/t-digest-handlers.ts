@@ -1,22 +1,14 @@
 /** The handlers of the TDIGEST commands. */
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { arityErrorOf } from '../../../engine/api/command-error.ts';
 import type { DataHandler } from '../../../engine/api/command-spec.ts';
 import { reservePayloadRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../../storage/keyspace/key-events.ts';
 import type { Sketch } from '../sketch.ts';
-import {
-  createSketch,
-  doubleAt,
-  fail,
-  failArity,
-  findSketch,
-  integerAt,
-  replyInfo,
-  signalChange,
-} from '../sketch-access.ts';
+import { createSketch, doubleAt, fail, findSketch, integerAt, replyInfo, signalChange } from '../sketch-access.ts';
 import {
   addObservations,
   capacityOf,
@@ -60,7 +52,7 @@ function checkWeight(weight: number): void {
 // ---- writing
 
 export function tdigestCreate(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (args.count !== 2 && args.count !== 4) failArity('tdigest.create');
+  if (args.count !== 2 && args.count !== 4) throw arityErrorOf(args);
   if (args.count === 4 && !args.equalsIgnoreCase(2, 'compression')) fail(BAD_KEYWORD);
   const compression = args.count === 4 ? compressionAt(args, 3) : DEFAULT_COMPRESSION;
   if (findSketch(ctx, T_DIGEST_TYPE, 'write') !== null) fail(`${PREFIX} key already exists`);
@@ -101,14 +93,15 @@ const NODES_PER_SOURCE = 64;
 function parseMerge(args: Args): { end: number; compression: number | null; overrides: boolean } {
   const end = FIRST_SOURCE + integerAt(args, 2, `${PREFIX} error parsing numkeys`);
   if (end <= FIRST_SOURCE) fail(`${PREFIX} numkeys needs to be a positive integer`);
-  if (end > args.count) failArity('tdigest.merge');
+  if (end > args.count) throw arityErrorOf(args);
   let compression: number | null = null;
   let overrides = false;
   for (let arg = end; arg < args.count; arg++) {
     if (args.equalsIgnoreCase(arg, 'override')) overrides = true;
-    else if (args.equalsIgnoreCase(arg, 'compression'))
-      compression = ++arg < args.count ? compressionAt(args, arg) : failArity('tdigest.merge');
-    else if (!overrides) fail(BAD_KEYWORD);
+    else if (args.equalsIgnoreCase(arg, 'compression')) {
+      if (++arg === args.count) throw arityErrorOf(args);
+      compression = compressionAt(args, arg);
+    } else if (!overrides) fail(BAD_KEYWORD);
   }
   return { end, compression, overrides };
 }

@@ -7,6 +7,7 @@
  * The hash functions and the order of equal counts in the heap are those that reproduce sketches recorded from Redis.
  * Decay uses a pseudo-random sequence whose position is saved, so that copies and replays stay equal.
  */
+import { mix } from '../../bloom/filters.ts';
 import { murmurHash32 } from '../murmur-hash-32.ts';
 import type { Sketch } from '../sketch.ts';
 import type { SketchShape } from '../sketch-type.ts';
@@ -18,6 +19,8 @@ export const CELL_BYTES = 8;
 export const MAX_K = 100_000;
 export const MAX_DEPTH = 100;
 const FINGERPRINT_SEED = 1919;
+/** 2^32 divided by the golden ratio, which spreads the consecutive states of the generator before they are mixed. */
+const GOLDEN_RATIO = 0x9e3779b9;
 const MAX_COUNT = 2 ** 32 - 1;
 const WORK_PER_DRAW = 2;
 const WORK_PER_POWER = 16;
@@ -32,14 +35,6 @@ function power(base: number, exponent: number): number {
   let result = 1;
   for (; exponent > 0; exponent >>>= 1, base *= base) if (exponent & 1) result *= base;
   return result;
-}
-
-/** Maps consecutive integers to pseudo-random unsigned 32-bit integers, with the finalizer of MurmurHash3. */
-function scramble(position: number): number {
-  let x = Math.imul(position, 0x9e3779b9);
-  x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);
-  x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35);
-  return (x ^ (x >>> 16)) >>> 0;
 }
 
 /** Operations on one sketch. `select` chooses the item on which `estimate`, `heapIndex` and `add` work. */
@@ -137,7 +132,7 @@ export class HeavyKeeper {
     for (let threshold = Math.floor(power(base, count) * 2 ** 32); left > 0 && threshold > 0; left--) {
       this.work += WORK_PER_DRAW;
       random = (random + 1) >>> 0;
-      if (scramble(random) >= threshold) continue;
+      if (mix(Math.imul(random, GOLDEN_RATIO)) >>> 0 >= threshold) continue;
       if (--count === 0) break;
       this.work += WORK_PER_POWER;
       threshold = Math.floor(power(base, count) * 2 ** 32);

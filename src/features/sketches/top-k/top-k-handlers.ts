@@ -1,21 +1,21 @@
 /** The handlers of the TOPK commands. */
 import { TOO_MUCH_WORK } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
+import { arityErrorOf } from '../../../engine/api/command-error.ts';
 import type { DataHandler } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { longAt } from '../../../engine/api/integer-arguments.ts';
 import type { Args } from '../../../resp/args.ts';
-import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../../storage/keyspace/key-events.ts';
+import { record } from '../../bloom/filter-handlers.ts';
 import { hashWork } from '../murmur-hash-32.ts';
 import {
   createSketch,
   doubleAt,
   fail,
-  failArity,
   findSketch,
   integerAt,
-  record,
   replyInfo,
   signalChange,
   trySpend,
@@ -36,7 +36,7 @@ function find(ctx: CommandContext, use: 'read' | 'write'): HeavyKeeper {
 }
 
 export function topkReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (args.count !== 3 && args.count !== 6) failArity('topk.reserve');
+  if (args.count !== 3 && args.count !== 6) throw arityErrorOf(args);
   const k = integerAt(args, 2, 'TopK: invalid k', 1);
   let { width, depth, decay } = DEFAULTS;
   if (args.count === 6) {
@@ -71,14 +71,14 @@ export function topkAddition(name: 'topk.add' | 'topk.incrby'): DataHandler {
   const step = name === 'topk.add' ? 1 : 2;
   return (ctx, args, reply) => {
     const { buf, starts, ends, count } = args;
-    if (count % step !== 0) failArity(name);
+    if (count % step !== 0) throw arityErrorOf(args);
     const keeper = find(ctx, 'write');
     reserveItems(ctx, step);
     const mark = reply.mark();
     const replyItem = (item: Buffer | null): void => (item === null ? reply.null() : reply.bulk(item, 0, item.length));
     let end = 2;
     for (; end < count; end += step) {
-      const increment = step === 1 ? 1 : parseLong(buf, starts[end + 1], ends[end + 1]);
+      const increment = step === 1 ? 1 : longAt(args, end + 1);
       const isValid = increment >= 0 && increment <= MAX_INCREMENT;
       if (!isValid || !trySpend(ctx, keeper.takeWork() + hashWork(keeper.depth, args.length(end)))) {
         reply.error(isValid ? TOO_MUCH_WORK : BAD_INCREMENT);
@@ -111,7 +111,7 @@ export const topkQuery = itemQuery((keeper, reply) => reply.boolean(keeper.heapI
 export const topkCount = itemQuery((keeper, reply) => reply.integer(keeper.estimate()));
 
 export function topkList(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  if (args.count > 3) failArity('topk.list');
+  if (args.count > 3) throw arityErrorOf(args);
   const withCounts = args.count === 3;
   if (withCounts && !args.equalsIgnoreCase(2, 'withcount')) fail(ERR.SYNTAX);
   const keeper = find(ctx, 'read');

@@ -9,7 +9,7 @@ import { BACKSLASH, CARET, CLOSE_BRACKET, MINUS, OPEN_BRACKET, STAR } from '../.
 const QUESTION = 0x3f;
 
 /** Returns the ASCII lower case of a byte. */
-function lower(byte: number): number {
+export function lower(byte: number): number {
   return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
 }
 

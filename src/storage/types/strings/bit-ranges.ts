@@ -12,7 +12,7 @@ const ZEROS = Buffer.alloc(LONG_BLOCK_BYTES);
 const ALL_ONES = Buffer.alloc(LONG_BLOCK_BYTES, 0xff);
 
 /** Counts the set bits of an int32. */
-function popcount(word: number): number {
+export function popcount(word: number): number {
   const pairs = (word - ((word >>> 1) & 0x55555555)) | 0;
   const nibbles = ((pairs & 0x33333333) + ((pairs >>> 2) & 0x33333333)) | 0;
   return Math.imul((nibbles + (nibbles >>> 4)) & 0x0f0f0f0f, 0x01010101) >>> 24;
