@@ -15,7 +15,7 @@ import {
   writeNumberPart,
 } from '../../../storage/keyspace/rdb/module-values.ts';
 import { buildSketch, check, ELEMENTS_PER_PAGE, sketchType } from '../sketch-type.ts';
-import { capacityOf, DIGEST, digestShape, MAX_COMPRESSION, sortedNodes } from './centroids.ts';
+import { capacityOf, DIGEST, digestShape, includeRange, MAX_COMPRESSION, sortedNodes } from './centroids.ts';
 
 const NUMBERS_PER_STEP = 1024;
 
@@ -51,16 +51,15 @@ export const T_DIGEST_TYPE = sketchType({
         nodes[at] = readDoublePart(from);
         if (at % (2 * NUMBERS_PER_STEP) === first) yield;
       }
-    let [weight, lowest, highest] = [0, min, max];
+    let weight = 0;
     for (let at = 0; at < nodes.length; at += 2) {
-      check(Number.isInteger(nodes[at + 1]) && nodes[at + 1] > 0, 'an invalid weight');
+      check(Number.isFinite(nodes[at]) && Number.isInteger(nodes[at + 1]) && nodes[at + 1] > 0, 'an invalid node');
       weight += nodes[at + 1];
-      // Rounding may have moved a mean that Redis computed just outside the range.
-      lowest = Math.min(lowest, nodes[at]);
-      highest = Math.max(highest, nodes[at]);
     }
-    check(weight === total && Number.isFinite(lowest) && Number.isFinite(highest), 'inconsistent nodes');
-    const fields = [compression, lowest, highest, nodes.length / 2, weight, compressions];
-    yield* buildSketch(sink, { ...digestShape(compression), fields }, [Buffer.from(nodes.buffer)]);
+    check(weight === total && Number.isFinite(min) && Number.isFinite(max), 'inconsistent nodes');
+    const fields = [compression, min, max, nodes.length / 2, weight, compressions];
+    const sketch = yield* buildSketch(sink, { ...digestShape(compression), fields }, [Buffer.from(nodes.buffer)]);
+    // Rounding may have moved a mean that Redis computed just outside the range.
+    for (let at = 0; at < nodes.length; at += 2) includeRange(sketch, nodes[at], nodes[at]);
   },
 });

@@ -173,6 +173,13 @@ test('the empty string stays in a top-k list when it is restored', () => {
   expect(server.call('TOPK.LIST b WITHCOUNT')).toEqual(['', 2, 'x\0y', 1]);
 });
 
+test.each(['0 -0', '-0 0'])('the extremes of a t-digest of %s keep their signs when it is restored', (values) => {
+  const server = new BloomServer();
+  for (const line of ['CREATE a', `ADD a ${values}`]) server.call(`TDIGEST.${line}`);
+  server.call('RESTORE b 0', server.dump('a'));
+  for (const name of ['MIN', 'MAX']) expect(server.call(`TDIGEST.${name} b`)).toBe(server.call(`TDIGEST.${name} a`));
+});
+
 test('sizes beyond the limits are refused', () => {
   const server = new BloomServer();
   const lines = ['CF.RESERVE k 1073741824', 'CMS.INITBYDIM k 4294967296 4294967296', 'CMS.INITBYPROB k 5e-324 0.5'];
