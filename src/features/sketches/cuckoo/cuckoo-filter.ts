@@ -6,7 +6,7 @@
  * of filters recorded from Redis.
  */
 import { MurmurHash64 } from '../../../storage/types/hyper-log-log/murmur-hash.ts';
-import type { Sketch, SketchView } from '../sketch.ts';
+import { PAGE_BYTES, type Sketch, type SketchView } from '../sketch.ts';
 import type { SketchShape } from '../sketch-type.ts';
 
 /** The fields of the sketch, in the order of Redis's format. `buckets` is the size of the first sub-filter. */
@@ -27,6 +27,9 @@ const COMPACTED_SHARE = 0.1;
 /** A compaction stops after this much work. The limit is a constant, so that a replay stops at the same slot. */
 const MAX_COMPACTION_WORK = 2 ** 24;
 const WORK_PER_BUCKET = 4;
+/** A compaction skips empty pages at so little cost that it can reach the end of the largest filter. */
+const WORK_PER_EMPTY_PAGE = 256;
+const EMPTY_PAGE = Buffer.alloc(PAGE_BYTES);
 
 const hasher = new MurmurHash64(0);
 
@@ -258,20 +261,24 @@ export class CuckooFilter {
   /** Moves each fingerprint of the current sub-filter to the oldest one with room. Returns true if none is left. */
   private moveToOlderFilters(): boolean {
     const { sketch, start, buckets, bucketSize } = this;
-    let left = buckets * bucketSize;
-    for (let slot = 0; slot < buckets * bucketSize && this.work++ < MAX_COMPACTION_WORK; slot++) {
-      this.fingerprint = sketch.byte(start + slot);
-      if (this.fingerprint !== 0) {
-        this.hash = Math.floor(slot / bucketSize);
-        let free = -1;
-        for (this.openFirst(); free < 0 && this.start < start; this.openNext()) free = this.findInFilter(0);
-        if (free < 0) continue;
-        sketch.setByte(free, this.fingerprint);
-        sketch.setByte(start + slot, 0);
+    const end = start + buckets * bucketSize;
+    let [at, isEmptied] = [start, true];
+    for (; at < end && this.work++ < MAX_COMPACTION_WORK; at++) {
+      if (at % PAGE_BYTES === 0 && sketch.part(at, end).equals(EMPTY_PAGE)) {
+        this.work += WORK_PER_EMPTY_PAGE;
+        at += PAGE_BYTES - 1;
       }
-      left--;
+      this.fingerprint = sketch.byte(at);
+      if (this.fingerprint === 0) continue;
+      this.hash = Math.floor((at - start) / bucketSize);
+      let free = -1;
+      for (this.openFirst(); free < 0 && this.start < start; this.openNext()) free = this.findInFilter(0);
+      isEmptied &&= free >= 0;
+      if (free < 0) continue;
+      sketch.setByte(free, this.fingerprint);
+      sketch.setByte(at, 0);
     }
     [this.start, this.buckets] = [start, buckets];
-    return left === 0;
+    return isEmptied && at === end;
   }
 }

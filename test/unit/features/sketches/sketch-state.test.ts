@@ -180,6 +180,13 @@ test.each(['0 -0', '-0 0'])('the extremes of a t-digest of %s keep their signs w
   for (const name of ['MIN', 'MAX']) expect(server.call(`TDIGEST.${name} b`)).toBe(server.call(`TDIGEST.${name} a`));
 });
 
+test('a compaction frees a sub-filter that has more slots than it may visit one by one', () => {
+  const server = new BloomServer({ journalled: false });
+  for (const line of ['RESERVE f 30000000', 'INSERT f ITEMS a a a a a b', 'DEL f a']) server.call(`CF.${line}`);
+  expect(server.call('CF.DEBUG f')).toContain('filters:1 ');
+  expect([server.call('CF.COUNT f a'), server.call('CF.COUNT f b')]).toEqual([4, 1]);
+});
+
 test('sizes beyond the limits are refused', () => {
   const server = new BloomServer();
   const lines = ['CF.RESERVE k 1073741824', 'CMS.INITBYDIM k 4294967296 4294967296', 'CMS.INITBYPROB k 5e-324 0.5'];
