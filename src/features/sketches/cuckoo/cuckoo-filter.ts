@@ -5,6 +5,7 @@
  * The hash function and the order in which slots are searched, evicted and compacted are those that reproduce the bytes
  * of filters recorded from Redis.
  */
+import type { Budget } from '../../../engine/api/budget.ts';
 import { MurmurHash64 } from '../../../storage/types/hyper-log-log/murmur-hash.ts';
 import { PAGE_BYTES, type Sketch, type SketchView } from '../sketch.ts';
 import type { SketchShape } from '../sketch-type.ts';
@@ -81,7 +82,7 @@ export class CuckooFilter {
   readonly sketch: Sketch;
   private readonly bucketSize: number;
   private readonly expansion: number;
-  private work = 0;
+  private readonly budget: Budget;
   // ---- the selected item
   private fingerprint = 0;
   private hash = 0;
@@ -89,17 +90,12 @@ export class CuckooFilter {
   private start = 0;
   private buckets = 0;
 
-  constructor(sketch: Sketch) {
+  /** The methods add their work to `budget`, but never throw. The caller checks the limit between two items. */
+  constructor(sketch: Sketch, budget: Budget) {
     this.sketch = sketch;
+    this.budget = budget;
     this.bucketSize = sketch.get(CUCKOO.bucketSize);
     this.expansion = sketch.get(CUCKOO.expansion);
-  }
-
-  /** Returns the work done since the last call. */
-  takeWork(): number {
-    const { work } = this;
-    this.work = 0;
-    return work;
   }
 
   select(buf: Buffer, start: number, end: number): void {
@@ -136,7 +132,7 @@ export class CuckooFilter {
   }
 
   private bucketAt(hash: number): number {
-    this.work += WORK_PER_BUCKET + this.bucketSize;
+    this.budget.work += WORK_PER_BUCKET + this.bucketSize;
     return this.start + (hash & (this.buckets - 1)) * this.bucketSize;
   }
 
@@ -246,9 +242,9 @@ export class CuckooFilter {
   compact(isThorough: boolean): void {
     const { sketch } = this;
     let bytes = sketch.bytes;
-    this.work = 0;
-    for (this.openLast(); this.start > 0 && this.work < MAX_COMPACTION_WORK; this.openPrevious()) {
-      const isEmptied = this.moveToOlderFilters();
+    const maxWork = this.budget.work + MAX_COMPACTION_WORK;
+    for (this.openLast(); this.start > 0 && this.budget.work < maxWork; this.openPrevious()) {
+      const isEmptied = this.moveToOlderFilters(maxWork);
       if (!isEmptied && !isThorough) break;
       if (!isEmptied || this.start + this.buckets * this.bucketSize < bytes) continue;
       bytes = this.start;
@@ -259,13 +255,13 @@ export class CuckooFilter {
   }
 
   /** Moves each fingerprint of the current sub-filter to the oldest one with room. Returns true if none is left. */
-  private moveToOlderFilters(): boolean {
+  private moveToOlderFilters(maxWork: number): boolean {
     const { sketch, start, buckets, bucketSize } = this;
     const end = start + buckets * bucketSize;
     let [at, isEmptied] = [start, true];
-    for (; at < end && this.work++ < MAX_COMPACTION_WORK; at++) {
+    for (; at < end && this.budget.work++ < maxWork; at++) {
       if (at % PAGE_BYTES === 0 && sketch.part(at, end).equals(EMPTY_PAGE)) {
-        this.work += WORK_PER_EMPTY_PAGE;
+        this.budget.work += WORK_PER_EMPTY_PAGE;
         at += PAGE_BYTES - 1;
       }
       this.fingerprint = sketch.byte(at);

@@ -112,7 +112,7 @@ function parseInsert(args: Args): InsertOptions {
 
 /** Inserts the selected item, and adds a sub-filter if necessary. Returns an OUTCOME, or an error with no change. */
 function insertItem(ctx: CommandContext, filter: CuckooFilter, onlyNew: boolean): number | string {
-  if (!trySpend(ctx, filter.takeWork())) return TOO_MUCH_WORK;
+  if (!trySpend(ctx, 0)) return TOO_MUCH_WORK;
   if (onlyNew && filter.has()) return OUTCOME.known;
   if (filter.insert()) return OUTCOME.added;
   const { sketch } = filter;
@@ -133,7 +133,7 @@ function insertItem(ctx: CommandContext, filter: CuckooFilter, onlyNew: boolean)
  */
 function insertItems(ctx: CommandContext, sketch: Sketch, name: Insertion, firstItem: number, reply: ReplyWriter) {
   const { buf, starts, ends, count } = ctx.args;
-  const filter = new CuckooFilter(sketch);
+  const filter = new CuckooFilter(sketch, ctx.budget);
   const [mark, isSingle, onlyNew] = [reply.mark(), name.startsWith('cf.add'), name.endsWith('nx')];
   let [end, added] = [firstItem, 0];
   for (; end < count; end++) {
@@ -183,7 +183,7 @@ export function cfInsertion(name: Insertion): DataHandler {
 function findFilter(ctx: CommandContext, use: 'read' | 'write'): CuckooFilter | null {
   const h = (ctx.entry = use === 'read' ? ctx.findRead(1) : ctx.findWrite(1));
   if (h === 0 || ctx.ks.typeOf(h) !== CUCKOO_TYPE.id) return null;
-  return new CuckooFilter(new Sketch(ctx.ks.arena, ctx.ks.structure(h)));
+  return new CuckooFilter(new Sketch(ctx.ks.arena, ctx.ks.structure(h)), ctx.budget);
 }
 
 export function cfDel(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -207,7 +207,7 @@ export function cfCompact(ctx: CommandContext, _args: Args, reply: ReplyWriter):
 export function cfExists(ctx: CommandContext, { buf, starts, ends, count }: Args, reply: ReplyWriter): void {
   const filter = findFilter(ctx, 'read');
   for (let arg = 2; arg < count; arg++) {
-    ctx.budget.spend(filter?.takeWork() ?? 0);
+    ctx.budget.spend(1);
     filter?.select(buf, starts[arg], ends[arg]);
     reply.boolean(filter?.has() ?? false);
   }

@@ -144,6 +144,13 @@ export function tdigestMerge(ctx: CommandContext, args: Args, reply: ReplyWriter
 
 // ---- reading
 
+/** Looks up the digest, and charges the work of sorting and compressing its nodes. */
+function distributionOf(ctx: CommandContext): Distribution {
+  const sketch = find(ctx, 'read');
+  ctx.budget.spend(sketch.get(DIGEST.nodes) * WORK_PER_NODE);
+  return new Distribution(sketch);
+}
+
 /** Returns the handler of TDIGEST.MIN or TDIGEST.MAX. */
 export function tdigestExtreme(field: 'min' | 'max'): DataHandler {
   return (ctx, _args, reply) => {
@@ -159,7 +166,7 @@ function estimates(
   estimate: (distribution: Distribution, input: number) => number,
 ): DataHandler {
   return (ctx, args, reply) => {
-    const distribution = new Distribution(find(ctx, 'read'));
+    const distribution = distributionOf(ctx);
     const isEmpty = distribution.total === 0;
     reply.array(args.count - 2);
     for (let arg = 2; arg < args.count; arg++) {
@@ -201,7 +208,7 @@ export const tdigestByrevrank = estimates('values', rankAt, (digest, rank) =>
 );
 
 export function tdigestTrimmedMean(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const distribution = new Distribution(find(ctx, 'read'));
+  const distribution = distributionOf(ctx);
   const low = doubleAt(args, 2, `${PREFIX} error parsing low_cut_percentile`);
   const high = doubleAt(args, 3, `${PREFIX} error parsing high_cut_percentile`);
   if (Math.min(low, high) < 0 || Math.max(low, high) > 1)

@@ -7,6 +7,7 @@
  * The hash functions and the order of equal counts in the heap are those that reproduce sketches recorded from Redis.
  * Decay uses a pseudo-random sequence whose position is saved, so that copies and replays stay equal.
  */
+import type { Budget } from '../../../engine/api/budget.ts';
 import { mix } from '../../bloom/filters.ts';
 import { murmurHash32 } from '../murmur-hash-32.ts';
 import type { Sketch } from '../sketch.ts';
@@ -43,25 +44,20 @@ export class HeavyKeeper {
   readonly k: number;
   readonly depth: number;
   private readonly width: number;
-  private work = 0;
+  private readonly budget: Budget;
   // ---- the selected item
   private buf!: Buffer;
   private start = 0;
   private end = 0;
   private fingerprint = 0;
 
-  constructor(sketch: Sketch) {
+  /** Decay and heap searches add their work to `budget`, but never throw. The caller checks it between two items. */
+  constructor(sketch: Sketch, budget: Budget) {
     this.sketch = sketch;
+    this.budget = budget;
     this.k = sketch.get(TOP_K.k);
     this.width = sketch.get(TOP_K.width);
     this.depth = sketch.get(TOP_K.depth);
-  }
-
-  /** Returns the work for decay and heap searches since the last call. */
-  takeWork(): number {
-    const { work } = this;
-    this.work = 0;
-    return work;
   }
 
   select(buf: Buffer, start: number, end: number): void {
@@ -130,11 +126,11 @@ export class HeavyKeeper {
     const base = sketch.get(TOP_K.decay);
     let [random, count, left] = [sketch.get(TOP_K.random), this.countAt(cell), increment];
     for (let threshold = Math.floor(power(base, count) * 2 ** 32); left > 0 && threshold > 0; left--) {
-      this.work += WORK_PER_DRAW;
+      this.budget.work += WORK_PER_DRAW;
       random = (random + 1) >>> 0;
       if (mix(Math.imul(random, GOLDEN_RATIO)) >>> 0 >= threshold) continue;
       if (--count === 0) break;
-      this.work += WORK_PER_POWER;
+      this.budget.work += WORK_PER_POWER;
       threshold = Math.floor(power(base, count) * 2 ** 32);
     }
     sketch.set(TOP_K.random, random);
@@ -146,10 +142,10 @@ export class HeavyKeeper {
 
   /** Returns the item's position in the heap, or -1. */
   heapIndex(): number {
-    this.work += this.k;
+    this.budget.work += this.k;
     for (let index = this.k - 1; index >= 0; index--) {
       if (this.fingerprintAt(index) !== this.fingerprint) continue;
-      this.work += 64 + (this.end - this.start) / 8;
+      this.budget.work += 64 + (this.end - this.start) / 8;
       if (this.sketch.string(index)?.compare(this.buf, this.start, this.end) === 0) return index;
     }
     return -1;

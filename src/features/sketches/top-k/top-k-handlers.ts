@@ -32,7 +32,7 @@ const BAD_DECAY = "TopK: invalid decay value. must be '<= 1' & '> 0'";
 const ITEM_OVERHEAD_BYTES = 16;
 
 function find(ctx: CommandContext, use: 'read' | 'write'): HeavyKeeper {
-  return new HeavyKeeper(findSketch(ctx, TOP_K_TYPE, use) ?? fail('TopK: key does not exist'));
+  return new HeavyKeeper(findSketch(ctx, TOP_K_TYPE, use) ?? fail('TopK: key does not exist'), ctx.budget);
 }
 
 export function topkReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
@@ -80,7 +80,7 @@ export function topkAddition(name: 'topk.add' | 'topk.incrby'): DataHandler {
     for (; end < count; end += step) {
       const increment = step === 1 ? 1 : longAt(args, end + 1);
       const isValid = increment >= 0 && increment <= MAX_INCREMENT;
-      if (!isValid || !trySpend(ctx, keeper.takeWork() + hashWork(keeper.depth, args.length(end)))) {
+      if (!isValid || !trySpend(ctx, hashWork(keeper.depth, args.length(end)))) {
         reply.error(isValid ? TOO_MUCH_WORK : BAD_INCREMENT);
         break;
       }
@@ -100,7 +100,7 @@ function itemQuery(answer: (keeper: HeavyKeeper, reply: ReplyWriter) => void): D
     const keeper = find(ctx, 'read');
     reply.array(args.count - 2);
     for (let arg = 2; arg < args.count; arg++) {
-      ctx.budget.spend(keeper.takeWork() + hashWork(keeper.depth, args.length(arg)));
+      ctx.budget.spend(hashWork(keeper.depth, args.length(arg)));
       keeper.select(args.buf, args.starts[arg], args.ends[arg]);
       answer(keeper, reply);
     }

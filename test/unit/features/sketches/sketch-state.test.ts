@@ -187,6 +187,16 @@ test('a compaction frees a sub-filter that has more slots than it may visit one 
   expect([server.call('CF.COUNT f a'), server.call('CF.COUNT f b')]).toEqual([4, 1]);
 });
 
+test.each([
+  ['CF.RESERVE k 2 BUCKETSIZE 1 MAXITERATIONS 65535 EXPANSION 0', 'CF.INSERT k ITEMS', 'CF.ADD k x'],
+  ['TOPK.RESERVE k 1 1 2 1', 'TOPK.INCRBY k a 100000 b 0 c 0 d', 'TOPK.INCRBY k x 100000'],
+  ['TDIGEST.CREATE k COMPRESSION 1000', `TDIGEST.ADD k${' 1'.repeat(5000)}`, 'TDIGEST.QUANTILE k 0.5'],
+])('a slow command for one item makes its pipeline yield: %s', (create, fill, slow) => {
+  const server = new BloomServer();
+  for (const line of [create, `${fill} 1 2 3`, slow]) server.call(line);
+  expect(server.parts().executor.ctx.takeLongWork()).toBe(true);
+});
+
 test('sizes beyond the limits are refused', () => {
   const server = new BloomServer();
   const lines = ['CF.RESERVE k 1073741824', 'CMS.INITBYDIM k 4294967296 4294967296', 'CMS.INITBYPROB k 5e-324 0.5'];
