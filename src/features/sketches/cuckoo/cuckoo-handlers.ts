@@ -4,6 +4,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { arityErrorOf } from '../../../engine/api/command-error.ts';
 import type { DataHandler } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
+import { reserveRecord } from '../../../engine/api/long-records.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../../storage/keyspace/key-events.ts';
@@ -167,6 +168,8 @@ export function cfInsertion(name: Insertion): DataHandler {
       fail(MAX_EXPANSIONS);
     const defaults = found === null ? defaultsOf(ctx) : RECORD_DEFAULTS;
     const parameters = capacity === undefined ? defaults : { ...defaults, capacity };
+    // A new filter may need two records, each of which contains the key.
+    if (found === null && !reserveRecord(ctx, ctx.ks, 0, args.length(1), reply)) return;
     const sketch = found ?? createFilter(ctx, parameters);
     const { end, added } = insertItems(ctx, sketch, name, firstItem, reply);
     if (added === 0) return;

@@ -1,8 +1,10 @@
 /** Checks that copies and replays of sketches stay equal, and the limits on their size and work. */
 import { describe, expect, test } from 'vitest';
 import { TOO_MUCH_WORK } from '../../../../src/engine/api/budget.ts';
+import { ERR } from '../../../../src/engine/api/errors.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { damagedPayloads, TAIL_BYTES } from '../../../support/module-payloads.ts';
+import { WorkerRig } from '../../engine/dispatch/worker-rig.ts';
 import { BloomServer, items, ones } from '../bloom/bloom-server.ts';
 import { partsOf, payloadOf } from './module-parts.ts';
 
@@ -195,6 +197,13 @@ test.each([
   const server = new BloomServer();
   for (const line of [create, `${fill} 1 2 3`, slow]) server.call(line);
   expect(server.parts().executor.ctx.takeLongWork()).toBe(true);
+});
+
+test('an insertion that creates a cuckoo filter reserves journal space for its key in both records', () => {
+  const rig = new WorkerRig();
+  const [worker] = rig.workers;
+  for (const journal of rig.journals) journal.reserve = (bytes) => bytes < 4e6;
+  expect(worker.send(worker.connect(), 'CF.ADD', 'k'.repeat(2e6), 'x')).toBe(`-${ERR.OOM}\r\n`);
 });
 
 test('sizes beyond the limits are refused', () => {
