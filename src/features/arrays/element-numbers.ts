@@ -1,6 +1,6 @@
 /** Elements as numbers. Redis computes with long doubles, and keeps some decimal numbers as doubles. */
 import type { Budget } from '../../engine/api/budget.ts';
-import { type LongDouble, parseLongDouble } from '../../resp/long-double.ts';
+import { LONG_DOUBLE_ZERO, type LongDouble, parseLongDouble } from '../../resp/long-double.ts';
 import { formatDouble, parseInteger } from '../../resp/numbers.ts';
 import type { Element } from './slices.ts';
 
@@ -12,8 +12,21 @@ const MAX_NUMBER_BYTES = 5 * 1024 - 1;
 const SIGNIFICANT_DIGITS = 17;
 const WORK_PER_NUMBER = 200;
 const WORK_PER_DIGIT = 8;
-/** An exponent of four digits makes the parser compute a power of ten with thousands of digits. */
-const WORK_PER_LARGE_EXPONENT = 100_000;
+/** For a large exponent, the parser computes a power of ten with that many digits, but at most MAX_EXPONENT. */
+const WORK_PER_POWER_OF_TEN = 8;
+const MAX_EXPONENT = 20_000;
+const WORK_PER_GRISU = 1000;
+/** Half the gap between two doubles, in units of the last bit of a long double, and far more than Grisu2's error. */
+const HALF_GAP = 1024;
+const GRISU_MARGIN = 32;
+/** At most one decimal number of this length rounds to a given double. */
+const MAX_UNIQUE_BYTES = 16;
+
+/** The powers 10^k that Grisu2 needs here, each as `power` * 2^(`bits` - 63). */
+const CACHED_POWERS = [-12, -4, 4, 12].map((k) => {
+  const bits = Math.floor(k * Math.log2(10));
+  return { k, bits, power: (((10n ** BigInt(k + 12)) << BigInt(64 - bits)) / 10n ** 12n + 1n) >> 1n };
+});
 
 const scratch = new DataView(new ArrayBuffer(8));
 
@@ -36,26 +49,19 @@ export function textOfDouble(x: number): string {
  * One result in a thousand is longer than necessary, and it is the text that a client has stored in Redis.
  */
 function grisu2(x: number): string {
-  scratch.setFloat64(0, x);
-  const [f, e] = [BigInt.asUintN(52, scratch.getBigUint64(0)) + 2n ** 52n, (scratch.getUint16(0) >> 4) - 1086];
-  const k = [-12, -4, 4, 12].find((one) => e + Math.floor(one * Math.log2(10)) >= -61)!;
-  const bits = Math.floor(k * Math.log2(10));
-  const power = (((10n ** BigInt(k + 12)) << BigInt(64 - bits)) / 10n ** 12n + 1n) >> 1n;
+  const { mantissa, exponent } = widened(x);
+  const { k, bits, power } = CACHED_POWERS.find((one) => exponent + one.bits >= -61)!;
   // The factor 10^20 makes the unit of every possible digit an integer.
   const scaled = (n: bigint, margin: bigint): bigint => (((n * power + 2n ** 63n) >> 64n) + margin) * 10n ** 20n;
-  const upper = scaled((f << 11n) + 1024n, -1n);
-  const width = upper - scaled((f << 11n) - (f === 2n ** 52n ? 512n : 1024n), 1n);
-  let [unit, decimals] = [(10n ** 30n) << BigInt(-e - bits - 1), k - 10];
+  const upper = scaled(mantissa + 1024n, -1n);
+  const width = upper - scaled(mantissa - (mantissa === 2n ** 63n ? 512n : 1024n), 1n);
+  let [unit, decimals] = [(10n ** 30n) << BigInt(-exponent - bits - 1), k - 10];
   for (; upper % unit > width; decimals++) unit /= 10n;
-  const distance = upper - scaled(f << 11n, 0n);
+  const distance = upper - scaled(mantissa, 0n);
   let rest = upper % unit;
   while (width - rest >= unit && 2n * (distance - rest) > unit) rest += unit;
   const digits = String((upper - rest) / unit).padStart(decimals + 1, '0');
   return `${digits.slice(0, -decimals)}.${digits.slice(-decimals)}`;
-}
-
-function parseText(text: string): LongDouble | null {
-  return parseLongDouble(Buffer.from(text, 'latin1'), 0, text.length);
 }
 
 /** Returns the number that an element represents, or null. Throws BudgetError. */
@@ -66,16 +72,30 @@ export function numberOf({ buf, start, end }: Element, budget: Budget): ElementN
   const text = buf.toString('latin1', start, end);
   if (!/^[+-]?(?:[\d.]|inf)/i.test(text)) return null;
   budget.spend(WORK_PER_NUMBER + WORK_PER_DIGIT * text.length);
-  if (/e[+-]?\d{4}/i.test(text)) budget.spend(WORK_PER_LARGE_EXPONENT);
-  const x = /^-?\d+\.\d+$/.test(text) ? Number(text) : 0;
-  if (x === 0 || x !== truncated(x) || textOfDouble(x) !== text) return parseLongDouble(buf, start, end);
-  // The hexadecimal digits of a double are exact.
-  return parseText(`${x < 0 ? '-' : ''}0x${Math.abs(x).toString(16)}`);
+  const exponent = /e[+-]?(\d{3,})/i.exec(text)?.[1];
+  if (exponent !== undefined) budget.spend(WORK_PER_POWER_OF_TEN * Math.min(Number(exponent), MAX_EXPONENT));
+  const parsed = parseLongDouble(buf, start, end);
+  return parsed !== null && isRoundedToDouble(text, parsed, budget) ? widened(Number(text)) : parsed;
 }
 
-/** Converts a number to a long double, exactly. */
+/** Returns true if Redis keeps the element `text` as a double that differs from the long double `parsed`. */
+function isRoundedToDouble(text: string, parsed: LongDouble, budget: Budget): boolean {
+  // A truncated double lacks the 13 lowest bits of a long double, so they are the distance to the nearest one.
+  const distance = Math.abs(Number(BigInt.asIntN(13, parsed.mantissa)));
+  if (distance === 0 || distance > HALF_GAP || !/^-?\d+\.\d+$/.test(text)) return false;
+  // Grisu2 finds the shortest text unless that text lies almost halfway between two doubles.
+  if (text.length <= MAX_UNIQUE_BYTES && distance < HALF_GAP - GRISU_MARGIN) return formatDouble(Number(text)) === text;
+  budget.spend(WORK_PER_GRISU);
+  return textOfDouble(Number(text)) === text;
+}
+
+/** Converts a number to a long double, exactly. A double must be finite and not subnormal. */
 export function widened(value: ElementNumber): LongDouble {
-  return typeof value === 'number' ? parseText(String(value))! : value;
+  if (typeof value !== 'number') return value;
+  if (value === 0) return LONG_DOUBLE_ZERO;
+  scratch.setFloat64(0, Math.abs(value));
+  const mantissa = BigInt.asUintN(64, (scratch.getBigUint64(0) << 11n) | (1n << 63n));
+  return { negative: value < 0, mantissa, exponent: (scratch.getUint16(0) >> 4) - 1086, range: 'finite' };
 }
 
 /** Rounds a number towards zero. Returns null for null, and outside the range of a signed 64-bit integer. */

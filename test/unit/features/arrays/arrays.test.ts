@@ -141,10 +141,20 @@ describe('ARGREP and AROP', () => {
     expect(call('ARGREP', 'a', '-', '+', predicate, pattern)).toBe(TOO_MUCH_WORK);
   });
 
-  test('stop a sum of numbers with huge exponents at the work limit', () => {
+  test.each(['1e-4900', '1e-999'])('stop a sum of numbers such as %s at the work limit', (number) => {
     const { call } = newServer();
-    call('ARSET', 'a', 0, ...Array.from({ length: 10_000 }, () => '1e-4900'));
+    call('ARSET', 'a', 0, ...Array.from({ length: 10_000 }, () => number));
     expect(call('AROP', 'a', 0, LAST_INDEX, 'SUM')).toBe(TOO_MUCH_WORK);
+  });
+
+  // The shorter text is almost halfway between two doubles, so Redis 8.8 keeps only the longer one as a double.
+  test.each([
+    ['76.972793523', '76.972793523'],
+    ['76.97279352300001', '76.972793523000007'],
+  ])('read %s with the precision that Redis does', (text, sum) => {
+    const { call } = newServer();
+    call('ARSET', 'a', 0, text);
+    expect(call('AROP', 'a', 0, 0, 'SUM')).toBe(sum);
   });
 
   test.each([
