@@ -1,5 +1,4 @@
 /** Builds the DataType of a kind of sketch from the reader and the writer of Redis's module format for it. */
-import { LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { DataType, ValueSink } from '../../storage/keyspace/data-type.ts';
 import {
   expectPart,
@@ -69,7 +68,7 @@ export function sketchType({ id, name, version, write, read }: SketchFormat): Da
     digest(digest, ks, h) {
       const out = new RdbWriter();
       out.packs = false;
-      const steps = write(new SketchView(new LiveView(ks.arena), ks.structure(h)), out, true);
+      const steps = write(new Sketch(ks.arena, ks.structure(h)), out, true);
       for (let isDone = false; !isDone; out.pos = 0) {
         isDone = steps.next().done === true;
         mixInto(digest, out.buf.subarray(0, out.pos));

@@ -94,18 +94,13 @@ export function cfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): 
 
 // ---- inserting
 
-interface InsertOptions {
-  firstItem: number;
-  mayCreate: boolean;
-  capacity?: number;
-}
-
-function parseInsert(args: Args): InsertOptions {
-  const options: InsertOptions = { firstItem: 0, mayCreate: true };
+function parseInsert(args: Args): { firstItem: number; mayCreate: boolean; capacity?: number } {
+  let mayCreate = true;
+  let capacity: number | undefined;
   for (let arg = 2; arg < args.count - 1; arg++) {
-    if (args.equalsIgnoreCase(arg, 'items')) return { ...options, firstItem: arg + 1 };
-    if (args.equalsIgnoreCase(arg, 'nocreate')) options.mayCreate = false;
-    else if (args.equalsIgnoreCase(arg, 'capacity')) options.capacity = integerAt(args, ++arg, 'Bad capacity');
+    if (args.equalsIgnoreCase(arg, 'items')) return { firstItem: arg + 1, mayCreate, capacity };
+    if (args.equalsIgnoreCase(arg, 'nocreate')) mayCreate = false;
+    else if (args.equalsIgnoreCase(arg, 'capacity')) capacity = integerAt(args, ++arg, 'Bad capacity');
     else fail(ERR.SYNTAX);
   }
   throw arityErrorOf(args);
@@ -159,8 +154,7 @@ function insertItems(ctx: CommandContext, sketch: Sketch, name: Insertion, first
 export function cfInsertion(name: Insertion): DataHandler {
   const isSingle = name.startsWith('cf.add');
   return (ctx, args, reply) => {
-    const options: InsertOptions = isSingle ? { firstItem: 2, mayCreate: true } : parseInsert(args);
-    const { firstItem, mayCreate, capacity } = options;
+    const { firstItem, mayCreate, capacity } = isSingle ? { firstItem: 2, mayCreate: true } : parseInsert(args);
     if (capacity !== undefined) checkCapacity(ctx, capacity, defaultsOf(ctx).bucketSize, 'cf-bucket-size * 2');
     const found = findSketch(ctx, CUCKOO_TYPE, 'write');
     if (found === null && !mayCreate) fail(NOT_FOUND);
