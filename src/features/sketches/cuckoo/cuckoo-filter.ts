@@ -5,8 +5,9 @@
  * The hash function and the order in which slots are searched, evicted and compacted are those that reproduce the bytes
  * of filters recorded from Redis.
  */
+import type { Budget } from '../../../engine/api/budget.ts';
 import { MurmurHash64 } from '../../../storage/types/hyper-log-log/murmur-hash.ts';
-import type { Sketch, SketchView } from '../sketch.ts';
+import { PAGE_BYTES, type Sketch, type SketchView } from '../sketch.ts';
 import type { SketchShape } from '../sketch-type.ts';
 
 /** The fields of the sketch, in the order of Redis's format. `buckets` is the size of the first sub-filter. */
@@ -21,16 +22,15 @@ export const CUCKOO = {
 } as const;
 export type CuckooHeader = Record<keyof typeof CUCKOO, number>;
 
-export const MAX_CAPACITY = 2 ** 30;
-export const MAX_BUCKET_SIZE = 255;
-export const MAX_ITERATIONS = 65535;
-export const MAX_EXPANSION = 32768;
-export const MAX_FILTERS = 65535;
+export const MAX = { capacity: 2 ** 30, bucketSize: 255, iterations: 65535, expansion: 32768, filters: 65535 };
 /** A deletion compacts the filter once the deletions since the last compaction exceed this share of the items. */
 const COMPACTED_SHARE = 0.1;
 /** A compaction stops after this much work. The limit is a constant, so that a replay stops at the same slot. */
 const MAX_COMPACTION_WORK = 2 ** 24;
 const WORK_PER_BUCKET = 4;
+/** A compaction skips empty pages at so little cost that it can reach the end of the largest filter. */
+const WORK_PER_EMPTY_PAGE = 256;
+const EMPTY_PAGE = Buffer.alloc(PAGE_BYTES);
 
 const hasher = new MurmurHash64(0);
 
@@ -50,11 +50,11 @@ export function isValidHeader(header: CuckooHeader): boolean {
   const isUpTo = (value: number, max: number): boolean => value >= 1 && value <= max;
   return (
     Object.values(header).every(Number.isSafeInteger) &&
-    isUpTo(filters, expansion === 0 ? 1 : MAX_FILTERS) &&
-    isUpTo(buckets, MAX_CAPACITY) &&
-    isUpTo(bucketSize, MAX_BUCKET_SIZE) &&
-    isUpTo(iterations, MAX_ITERATIONS) &&
-    expansion <= MAX_EXPANSION &&
+    isUpTo(filters, expansion === 0 ? 1 : MAX.filters) &&
+    isUpTo(buckets, MAX.capacity) &&
+    isUpTo(bucketSize, MAX.bucketSize) &&
+    isUpTo(iterations, MAX.iterations) &&
+    expansion <= MAX.expansion &&
     [buckets, expansion].every((n) => n === ceilPowerOfTwo(n))
   );
 }
@@ -82,7 +82,7 @@ export class CuckooFilter {
   readonly sketch: Sketch;
   private readonly bucketSize: number;
   private readonly expansion: number;
-  private work = 0;
+  private readonly budget: Budget;
   // ---- the selected item
   private fingerprint = 0;
   private hash = 0;
@@ -90,17 +90,12 @@ export class CuckooFilter {
   private start = 0;
   private buckets = 0;
 
-  constructor(sketch: Sketch) {
+  /** The methods add their work to `budget`, but never throw. The caller checks the limit between two items. */
+  constructor(sketch: Sketch, budget: Budget) {
     this.sketch = sketch;
+    this.budget = budget;
     this.bucketSize = sketch.get(CUCKOO.bucketSize);
     this.expansion = sketch.get(CUCKOO.expansion);
-  }
-
-  /** Returns the work done since the last call. */
-  takeWork(): number {
-    const { work } = this;
-    this.work = 0;
-    return work;
   }
 
   select(buf: Buffer, start: number, end: number): void {
@@ -137,7 +132,7 @@ export class CuckooFilter {
   }
 
   private bucketAt(hash: number): number {
-    this.work += WORK_PER_BUCKET + this.bucketSize;
+    this.budget.work += WORK_PER_BUCKET + this.bucketSize;
     return this.start + (hash & (this.buckets - 1)) * this.bucketSize;
   }
 
@@ -247,9 +242,9 @@ export class CuckooFilter {
   compact(isThorough: boolean): void {
     const { sketch } = this;
     let bytes = sketch.bytes;
-    this.work = 0;
-    for (this.openLast(); this.start > 0 && this.work < MAX_COMPACTION_WORK; this.openPrevious()) {
-      const isEmptied = this.moveToOlderFilters();
+    const maxWork = this.budget.work + MAX_COMPACTION_WORK;
+    for (this.openLast(); this.start > 0 && this.budget.work < maxWork; this.openPrevious()) {
+      const isEmptied = this.moveToOlderFilters(maxWork);
       if (!isEmptied && !isThorough) break;
       if (!isEmptied || this.start + this.buckets * this.bucketSize < bytes) continue;
       bytes = this.start;
@@ -260,22 +255,26 @@ export class CuckooFilter {
   }
 
   /** Moves each fingerprint of the current sub-filter to the oldest one with room. Returns true if none is left. */
-  private moveToOlderFilters(): boolean {
+  private moveToOlderFilters(maxWork: number): boolean {
     const { sketch, start, buckets, bucketSize } = this;
-    let left = buckets * bucketSize;
-    for (let slot = 0; slot < buckets * bucketSize && this.work++ < MAX_COMPACTION_WORK; slot++) {
-      this.fingerprint = sketch.byte(start + slot);
-      if (this.fingerprint !== 0) {
-        this.hash = Math.floor(slot / bucketSize);
-        let free = -1;
-        for (this.openFirst(); free < 0 && this.start < start; this.openNext()) free = this.findInFilter(0);
-        if (free < 0) continue;
-        sketch.setByte(free, this.fingerprint);
-        sketch.setByte(start + slot, 0);
+    const end = start + buckets * bucketSize;
+    let [at, isEmptied] = [start, true];
+    for (; at < end && this.budget.work++ < maxWork; at++) {
+      if (at % PAGE_BYTES === 0 && sketch.part(at, end).equals(EMPTY_PAGE)) {
+        this.budget.work += WORK_PER_EMPTY_PAGE;
+        at += PAGE_BYTES - 1;
       }
-      left--;
+      this.fingerprint = sketch.byte(at);
+      if (this.fingerprint === 0) continue;
+      this.hash = Math.floor((at - start) / bucketSize);
+      let free = -1;
+      for (this.openFirst(); free < 0 && this.start < start; this.openNext()) free = this.findInFilter(0);
+      isEmptied &&= free >= 0;
+      if (free < 0) continue;
+      sketch.setByte(free, this.fingerprint);
+      sketch.setByte(at, 0);
     }
     [this.start, this.buckets] = [start, buckets];
-    return left === 0;
+    return isEmptied && at === end;
   }
 }

@@ -7,6 +7,8 @@
  * The hash functions and the order of equal counts in the heap are those that reproduce sketches recorded from Redis.
  * Decay uses a pseudo-random sequence whose position is saved, so that copies and replays stay equal.
  */
+import type { Budget } from '../../../engine/api/budget.ts';
+import { mix } from '../../bloom/filters.ts';
 import { murmurHash32 } from '../murmur-hash-32.ts';
 import type { Sketch } from '../sketch.ts';
 import type { SketchShape } from '../sketch-type.ts';
@@ -18,6 +20,8 @@ export const CELL_BYTES = 8;
 export const MAX_K = 100_000;
 export const MAX_DEPTH = 100;
 const FINGERPRINT_SEED = 1919;
+/** 2^32 divided by the golden ratio, which spreads the consecutive states of the generator before they are mixed. */
+const GOLDEN_RATIO = 0x9e3779b9;
 const MAX_COUNT = 2 ** 32 - 1;
 const WORK_PER_DRAW = 2;
 const WORK_PER_POWER = 16;
@@ -34,39 +38,26 @@ function power(base: number, exponent: number): number {
   return result;
 }
 
-/** Maps consecutive integers to pseudo-random unsigned 32-bit integers, with the finalizer of MurmurHash3. */
-function scramble(position: number): number {
-  let x = Math.imul(position, 0x9e3779b9);
-  x = Math.imul(x ^ (x >>> 16), 0x85ebca6b);
-  x = Math.imul(x ^ (x >>> 13), 0xc2b2ae35);
-  return (x ^ (x >>> 16)) >>> 0;
-}
-
 /** Operations on one sketch. `select` chooses the item on which `estimate`, `heapIndex` and `add` work. */
 export class HeavyKeeper {
   readonly sketch: Sketch;
   readonly k: number;
   readonly depth: number;
   private readonly width: number;
-  private work = 0;
+  private readonly budget: Budget;
   // ---- the selected item
   private buf!: Buffer;
   private start = 0;
   private end = 0;
   private fingerprint = 0;
 
-  constructor(sketch: Sketch) {
+  /** Decay and heap searches add their work to `budget`, but never throw. The caller checks it between two items. */
+  constructor(sketch: Sketch, budget: Budget) {
     this.sketch = sketch;
+    this.budget = budget;
     this.k = sketch.get(TOP_K.k);
     this.width = sketch.get(TOP_K.width);
     this.depth = sketch.get(TOP_K.depth);
-  }
-
-  /** Returns the work for decay and heap searches since the last call. */
-  takeWork(): number {
-    const { work } = this;
-    this.work = 0;
-    return work;
   }
 
   select(buf: Buffer, start: number, end: number): void {
@@ -135,11 +126,11 @@ export class HeavyKeeper {
     const base = sketch.get(TOP_K.decay);
     let [random, count, left] = [sketch.get(TOP_K.random), this.countAt(cell), increment];
     for (let threshold = Math.floor(power(base, count) * 2 ** 32); left > 0 && threshold > 0; left--) {
-      this.work += WORK_PER_DRAW;
+      this.budget.work += WORK_PER_DRAW;
       random = (random + 1) >>> 0;
-      if (scramble(random) >= threshold) continue;
+      if (mix(Math.imul(random, GOLDEN_RATIO)) >>> 0 >= threshold) continue;
       if (--count === 0) break;
-      this.work += WORK_PER_POWER;
+      this.budget.work += WORK_PER_POWER;
       threshold = Math.floor(power(base, count) * 2 ** 32);
     }
     sketch.set(TOP_K.random, random);
@@ -151,10 +142,10 @@ export class HeavyKeeper {
 
   /** Returns the item's position in the heap, or -1. */
   heapIndex(): number {
-    this.work += this.k;
+    this.budget.work += this.k;
     for (let index = this.k - 1; index >= 0; index--) {
       if (this.fingerprintAt(index) !== this.fingerprint) continue;
-      this.work += 64 + (this.end - this.start) / 8;
+      this.budget.work += 64 + (this.end - this.start) / 8;
       if (this.sketch.string(index)?.compare(this.buf, this.start, this.end) === 0) return index;
     }
     return -1;

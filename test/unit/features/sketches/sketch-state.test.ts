@@ -1,8 +1,10 @@
 /** Checks that copies and replays of sketches stay equal, and the limits on their size and work. */
 import { describe, expect, test } from 'vitest';
 import { TOO_MUCH_WORK } from '../../../../src/engine/api/budget.ts';
+import { ERR } from '../../../../src/engine/api/errors.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { damagedPayloads, TAIL_BYTES } from '../../../support/module-payloads.ts';
+import { WorkerRig } from '../../engine/dispatch/worker-rig.ts';
 import { BloomServer, items, ones } from '../bloom/bloom-server.ts';
 import { partsOf, payloadOf } from './module-parts.ts';
 
@@ -171,6 +173,37 @@ test('the empty string stays in a top-k list when it is restored', () => {
   server.call('TOPK.ADD a', '', 'x\0y', '');
   server.call('RESTORE b 0', server.dump('a'));
   expect(server.call('TOPK.LIST b WITHCOUNT')).toEqual(['', 2, 'x\0y', 1]);
+});
+
+test.each(['0 -0', '-0 0'])('the extremes of a t-digest of %s keep their signs when it is restored', (values) => {
+  const server = new BloomServer();
+  for (const line of ['CREATE a', `ADD a ${values}`]) server.call(`TDIGEST.${line}`);
+  server.call('RESTORE b 0', server.dump('a'));
+  for (const name of ['MIN', 'MAX']) expect(server.call(`TDIGEST.${name} b`)).toBe(server.call(`TDIGEST.${name} a`));
+});
+
+test('a compaction frees a sub-filter that has more slots than it may visit one by one', () => {
+  const server = new BloomServer({ journalled: false });
+  for (const line of ['RESERVE f 30000000', 'INSERT f ITEMS a a a a a b', 'DEL f a']) server.call(`CF.${line}`);
+  expect(server.call('CF.DEBUG f')).toContain('filters:1 ');
+  expect([server.call('CF.COUNT f a'), server.call('CF.COUNT f b')]).toEqual([4, 1]);
+});
+
+test.each([
+  ['CF.RESERVE k 2 BUCKETSIZE 1 MAXITERATIONS 65535 EXPANSION 0', 'CF.INSERT k ITEMS', 'CF.ADD k x'],
+  ['TOPK.RESERVE k 1 1 2 1', 'TOPK.INCRBY k a 100000 b 0 c 0 d', 'TOPK.INCRBY k x 100000'],
+  ['TDIGEST.CREATE k COMPRESSION 1000', `TDIGEST.ADD k${' 1'.repeat(5000)}`, 'TDIGEST.QUANTILE k 0.5'],
+])('a slow command for one item makes its pipeline yield: %s', (create, fill, slow) => {
+  const server = new BloomServer();
+  for (const line of [create, `${fill} 1 2 3`, slow]) server.call(line);
+  expect(server.parts().executor.ctx.takeLongWork()).toBe(true);
+});
+
+test('an insertion that creates a cuckoo filter reserves journal space for its key in both records', () => {
+  const rig = new WorkerRig();
+  const [worker] = rig.workers;
+  for (const journal of rig.journals) journal.reserve = (bytes) => bytes < 4e6;
+  expect(worker.send(worker.connect(), 'CF.ADD', 'k'.repeat(2e6), 'x')).toBe(`-${ERR.OOM}\r\n`);
 });
 
 test('sizes beyond the limits are refused', () => {
