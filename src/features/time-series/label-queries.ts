@@ -3,7 +3,7 @@
  * for samples fails if it matches a key that the user may not read, and a query for keys or labels omits that key.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { CommandError } from '../../engine/api/command-error.ts';
+import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 import { keyReadCheck } from '../../engine/api/session/permission.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -14,7 +14,6 @@ import { ITEM_BYTES, parseRange, parseSelection, type RangeQuery, textsOf } from
 import { copyRange, mergeRows, mustPause, Rows, rowsOf } from './range-rows.ts';
 import { writeLabels } from './read-series.ts';
 import { seriesError } from './series-access.ts';
-import { arityErrorOf } from './series-arguments.ts';
 import { type OpenSeries, openSeries, type Query, type QueryCall, writeLastSample, writeRows } from './series-query.ts';
 
 const NOT_ALL_KEYS = 'NOPERM This user has no permissions to read one or more keys that match the filter';

@@ -1,10 +1,12 @@
 /** Parses the options of the range commands and TS.MGET. The parsers throw a CommandError. */
 import type { Budget } from '../../engine/api/budget.ts';
+import { arityErrorOf } from '../../engine/api/command-error.ts';
+import { floatAt, longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { MINUS, PLUS } from '../../resp/ascii.ts';
 import { type Aggregator, aggregatorOf, type Buckets } from './aggregate.ts';
 import { seriesError } from './series-access.ts';
-import { arityErrorOf, doubleAt, integerAt, isSign, MAX_TIMESTAMP, parseBound } from './series-arguments.ts';
+import { isSign, MAX_TIMESTAMP, parseBound } from './series-arguments.ts';
 
 const MAX_AGGREGATORS = 16;
 /** The heap of a string or a number in a Set or an array, without the string's characters. */
@@ -115,16 +117,16 @@ class QueryParser {
 
   private readTimestamps(): void {
     const timestamps = (this.query.timestamps = new Set());
-    for (; integerAt(this.args, this.at) >= 0; this.at++) {
+    for (; longAt(this.args, this.at) >= 0; this.at++) {
       this.budget.hold(ITEM_BYTES);
-      timestamps.add(integerAt(this.args, this.at));
+      timestamps.add(longAt(this.args, this.at));
     }
     if (timestamps.size === 0) throw seriesError('FILTER_BY_TS one or more arguments are missing');
   }
 
   private readValues(): void {
     if (this.at + 2 > this.args.count) throw seriesError('FILTER_BY_VALUE one or more arguments are missing');
-    const [min, max] = [doubleAt(this.args, this.at++), doubleAt(this.args, this.at++)];
+    const [min, max] = [floatAt(this.args, this.at++), floatAt(this.args, this.at++)];
     if (Number.isNaN(min) || Number.isNaN(max))
       throw seriesError(`Couldn't parse ${Number.isNaN(min) ? 'MIN' : 'MAX'}`);
     this.query.values = [min, max];
@@ -132,13 +134,13 @@ class QueryParser {
 
   private readCount(): void {
     if (this.at === this.args.count) throw seriesError('COUNT argument is missing');
-    const count = (this.query.count = integerAt(this.args, this.at++));
+    const count = (this.query.count = longAt(this.args, this.at++));
     if (!(count > 0)) throw seriesError(Number.isNaN(count) ? "Couldn't parse COUNT" : 'Invalid COUNT value');
   }
 
   private readAggregation(): void {
     const { args, at } = this;
-    const duration = Math.min(integerAt(args, at + this.lists), MAX_TIMESTAMP);
+    const duration = Math.min(longAt(args, at + this.lists), MAX_TIMESTAMP);
     if (Number.isNaN(duration)) throw seriesError("Couldn't parse AGGREGATION");
     const lists = textsOf(args, at, at + this.lists, this.budget).map((list) => {
       const aggregators = list.split(',', MAX_AGGREGATORS + 1).map(aggregatorOf);
@@ -188,7 +190,7 @@ class QueryParser {
     const word = args.textPrefix(alignAt, 8).toLowerCase();
     if (word === '-' || word === 'start') return explicit('start', fromAt, MINUS, query.from);
     if (word === '+' || word === 'end') return explicit('end', fromAt + 1, PLUS, query.to);
-    const alignment = integerAt(args, alignAt);
+    const alignment = longAt(args, alignAt);
     if (!(alignment >= 0 && alignment <= MAX_TIMESTAMP)) throw seriesError('unknown ALIGN parameter');
     return alignment;
   }

@@ -1,7 +1,9 @@
 /** The commands that read series by their keys. */
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { arityErrorOf } from '../../engine/api/command-error.ts';
 import type { Steps } from '../../engine/api/command-steps.ts';
+import { longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { MINUS, PLUS } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -11,7 +13,7 @@ import { ITEM_BYTES, parseRange, RangeQuery } from './range-query.ts';
 import { copyRange, mergeRows, Rows, rowsOf } from './range-rows.ts';
 import { destinationsOf, sourceOf } from './rule-handlers.ts';
 import { peekSeries, requireSeries, type Series, seriesError } from './series-access.ts';
-import { arityErrorOf, findKeyword, integerAt, isSign } from './series-arguments.ts';
+import { findKeyword, isSign } from './series-arguments.ts';
 import { openSeries, type Query, type QueryCall, writeLastSample, writeRows } from './series-query.ts';
 
 /** A series with up to this many samples is read without steps. */
@@ -73,10 +75,10 @@ export function* tsRead(call: QueryCall): Steps {
   const query = new RangeQuery();
   if (findKeyword(args, 3, 'block') >= 0) throw seriesError('Skein does not support the option BLOCK');
   if (args.count !== 3 && !(args.count === 5 && args.equalsIgnoreCase(3, 'max_count'))) throw arityErrorOf(args);
-  if (args.count === 5) query.count = integerAt(args, 4);
+  if (args.count === 5) query.count = longAt(args, 4);
   if (!(query.count > 0)) throw seriesError('MAX_COUNT must be a positive integer');
   const isRelative = isSign(args, 2, PLUS) || isSign(args, 2, DOLLAR);
-  if (!isRelative && !isSign(args, 2, MINUS)) query.from = integerAt(args, 2);
+  if (!isRelative && !isSign(args, 2, MINUS)) query.from = longAt(args, 2);
   if (!(query.from >= 0)) throw seriesError('invalid timestamp');
   const series = yield* openSeries(ctx, args.text(1), false);
   if (series === null) return reply.emptyArray();
@@ -85,7 +87,7 @@ export function* tsRead(call: QueryCall): Steps {
 }
 
 function keyCountOf(args: Args): number {
-  const keys = integerAt(args, 1);
+  const keys = longAt(args, 1);
   if (!(keys > 0)) throw seriesError('numkeys must be a positive integer');
   if (keys + 4 > args.count) throw arityErrorOf(args);
   return keys;

@@ -1,6 +1,8 @@
 /** The commands that link and unlink series: TS.CREATERULE, TS.DELETERULE, and RENAME of a linked series. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { arityErrorOf } from '../../engine/api/command-error.ts';
 import type { CommandSpec } from '../../engine/api/command-spec.ts';
+import { longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
@@ -16,7 +18,7 @@ import {
   seriesAt,
   seriesError,
 } from './series-access.ts';
-import { arityErrorOf, integerAt, MAX_TIMESTAMP } from './series-arguments.ts';
+import { MAX_TIMESTAMP } from './series-arguments.ts';
 import { MAX_LINKED_KEY_BYTES, MAX_RULES, type RuleDefinition } from './series-links.ts';
 import { ROOT } from './series-root.ts';
 
@@ -45,13 +47,13 @@ export function sourceOf(ctx: CommandContext, { store, root }: Series, key: stri
 
 function parseRule(args: Args): RuleDefinition {
   if (args.count < 6 || args.count > 7) throw arityErrorOf(args);
-  const duration = integerAt(args, 5);
+  const duration = longAt(args, 5);
   if (!args.equalsIgnoreCase(3, 'aggregation') || Number.isNaN(duration))
     throw seriesError("Couldn't parse AGGREGATION");
   const aggregator = aggregatorOf(args.textPrefix(4, 16));
   if (aggregator === undefined) throw seriesError('Unknown aggregation type');
   if (duration <= 0) throw seriesError('bucketDuration must be greater than zero');
-  const alignment = args.count === 7 ? integerAt(args, 6) : 0;
+  const alignment = args.count === 7 ? longAt(args, 6) : 0;
   if (!(alignment >= 0 && alignment <= MAX_TIMESTAMP)) throw seriesError("Couldn't parse alignTimestamp");
   return { aggregator, duration: Math.min(duration, MAX_TIMESTAMP), alignment };
 }

@@ -5,7 +5,7 @@
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
-import { floatAt as doubleAt, longAt as integerAt } from '../../engine/api/integer-arguments.ts';
+import { floatAt, longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { MINUS, PLUS, STAR, ZERO } from '../../resp/ascii.ts';
 import { areWithinLimits, type Labels, MAX_LABEL_BYTES, MAX_LABELS } from './label-index.ts';
@@ -18,8 +18,6 @@ import {
   POLICIES,
   type SeriesOptions,
 } from './series-root.ts';
-
-export { arityErrorOf, doubleAt, integerAt };
 
 export const MAX_TIMESTAMP = Number.MAX_SAFE_INTEGER;
 /** The defaults for options that a record omits, independent of the settings. They are part of the journal format. */
@@ -72,7 +70,7 @@ export function isSign(args: Args, arg: number, byte: number): boolean {
 
 /** Returns the timestamp in argument `arg`, where `*` is the current time, without checking its range. */
 export function timestampAt({ nowMs }: CommandContext, args: Args, arg: number): number {
-  return isSign(args, arg, STAR) ? nowMs : integerAt(args, arg);
+  return isSign(args, arg, STAR) ? nowMs : longAt(args, arg);
 }
 
 /** Returns `timestamp` if a sample can have it. */
@@ -88,7 +86,7 @@ const isDigit = (byte: number): boolean => (byte - ZERO) >>> 0 <= 9;
 export function parseValue(args: Args, arg: number): number {
   const { buf } = args;
   const first = args.starts[arg] + Number(buf[args.starts[arg]] === MINUS);
-  const value = doubleAt(args, arg);
+  const value = floatAt(args, arg);
   const isHexadecimal = first + 1 < args.ends[arg] && (buf[first + 1] | 0x20) === 0x78;
   if (Number.isFinite(value) && isDigit(buf[first]) && isDigit(buf[args.ends[arg] - 1]) && !isHexadecimal) return value;
   if (/^[-+]?nan$/i.test(args.textPrefix(arg, 5))) return Number.NaN;
@@ -97,7 +95,7 @@ export function parseValue(args: Args, arg: number): number {
 
 /** Parses one end of a range: `-`, `+` or a timestamp. `name` is for the error. */
 export function parseBound(args: Args, arg: number, name: 'fromTimestamp' | 'toTimestamp'): number {
-  const bound = isSign(args, arg, MINUS) ? 0 : isSign(args, arg, PLUS) ? MAX_TIMESTAMP : integerAt(args, arg);
+  const bound = isSign(args, arg, MINUS) ? 0 : isSign(args, arg, PLUS) ? MAX_TIMESTAMP : longAt(args, arg);
   if (!(bound >= 0)) throw seriesError(`wrong ${name}`);
   return bound;
 }
@@ -123,11 +121,11 @@ function parseEncoding(args: Args, first: number): boolean | undefined {
 
 /** Returns `defaults`, overridden by the options from argument `first` on. */
 export function parseOptions(args: Args, first: number, defaults: SeriesOptions): SeriesOptions {
-  const after = (keyword: string, fallback: number, parse = integerAt, offset = 1): number => {
+  const after = (keyword: string, fallback: number, parse = longAt, offset = 1): number => {
     const at = findKeyword(args, first, keyword);
     const number = at < 0 ? fallback : parse(args, at + offset);
     if (Number.isNaN(number)) throw seriesError(`Couldn't parse ${keyword.toUpperCase()}`);
-    return parse === integerAt ? Math.min(number, MAX_TIMESTAMP) : number;
+    return parse === longAt ? Math.min(number, MAX_TIMESTAMP) : number;
   };
   const retention = after('retention', defaults.retention);
   if (retention < 0) throw new CommandError("TSDB: Couldn't parse RETENTION");
@@ -137,7 +135,7 @@ export function parseOptions(args: Args, first: number, defaults: SeriesOptions)
   const isUncompressed = parseEncoding(args, first) ?? defaults.isUncompressed;
   const policy = parsePolicy(args, first, 'duplicate_policy') ?? defaults.policy;
   const ignoredTime = after('ignore', defaults.ignoredTime);
-  const ignoredValue = after('ignore', defaults.ignoredValue, doubleAt, 2);
+  const ignoredValue = after('ignore', defaults.ignoredValue, floatAt, 2);
   if (ignoredTime < 0 || ignoredValue < 0) throw seriesError('IGNORE arguments cannot be negative');
   return { retention, isUncompressed, chunkSize, policy, ignoredTime, ignoredValue };
 }

@@ -4,8 +4,10 @@
  */
 import { BudgetError } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
-import { CommandError } from '../../engine/api/command-error.ts';
+import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
+import { floatAt } from '../../engine/api/integer-arguments.ts';
+import { KEY_SLACK_BYTES } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import { STAR } from '../../resp/ascii.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -17,10 +19,8 @@ import { reserveChanges } from './linked-changes.ts';
 import { destinationsOf } from './rule-handlers.ts';
 import { peekSeries, requireSeries, type Series, seriesAt, seriesError } from './series-access.ts';
 import {
-  arityErrorOf,
   checkTimestamp,
   defaultsOf,
-  doubleAt,
   findKeyword,
   isSign,
   MAX_TIMESTAMP,
@@ -42,8 +42,6 @@ const EVENT = keyEvents(EVENT_CLASS.module, [
 const NOT_A_SERIES = 'the key is not a TSDB key';
 const BLOCKED =
   'Error at upsert, update is not supported when DUPLICATE_POLICY is set to BLOCK mode, or either current or new value is NaN and DUPLICATE_POLICY is MAX/MIN/SUM';
-/** Memory for a new key's entry and for growth of the keyspace's hash table. */
-const SLACK_BYTES = 1 << 20;
 
 /** Journals `name key words…` instead of the command. A number among `words` is the index of an argument. */
 function record(ctx: CommandContext, name: string, keyArg: number, words: readonly (string | number)[]): void {
@@ -59,7 +57,7 @@ function record(ctx: CommandContext, name: string, keyArg: number, words: readon
 // ---- series
 
 function reserveLabels(ctx: CommandContext, labels: Labels): void {
-  const keyBytes = ctx.args.length(1) + SLACK_BYTES;
+  const keyBytes = ctx.args.length(1) + KEY_SLACK_BYTES;
   const bytes = MAX_CHANGE_BYTES + seriesStoreOf(ctx.ks).index.growthBytes(labels) + keyBytes;
   if (!ctx.ks.reserve(bytes, keyBytes)) throw new CommandError(ERR.OOM);
 }
@@ -250,7 +248,7 @@ export function incrementHandler(name: 'ts.incrby' | 'ts.decrby') {
   return (ctx: CommandContext, args: Args, reply: ReplyWriter): void => {
     const entry = ctx.findWrite(1);
     const found = entry === 0 ? null : requireSeries(ctx, entry);
-    const change = doubleAt(args, 2);
+    const change = floatAt(args, 2);
     if (Number.isNaN(change)) throw seriesError('invalid increase/decrease value');
     const timestamp = checkTimestamp(timestampOfIncrement(ctx, args));
     const at = findKeyword(args, 3, 'timestamp');
