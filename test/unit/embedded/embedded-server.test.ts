@@ -276,6 +276,21 @@ describe('helpers for application tests', () => {
     }
   });
 
+  test('a snapshot restores an index after dictionaries that have filled the memory for definitions', async () => {
+    const server = await start();
+    const { db } = server;
+    const names = Array.from({ length: 34 }, (_, i) => `d${i}`);
+    for (const name of names) db.ftDictadd(name, 'a');
+    db.ftCreate('i', [['t', 'TEXT']]);
+    db.ftSynupdate('i', 'g', ['boot', 'shoe']);
+    db.ftAliasadd('alias', 'i');
+    db.hset('k', { t: 'boot' });
+    for (const name of names) db.ftDictadd(name, 'x'.repeat(250_000));
+    expect(() => db.ftDictadd('last', 'a')).toThrow(/^OOM/);
+    await server.restore(await server.snapshot());
+    expect([db.ftSearch('alias', 'shoe').total, db.ftDictdump('d33').length]).toEqual([1, 2]);
+  });
+
   test('a snapshot restores an unsupported index from a Redis AOF, although FT.CREATE rejects its schema', async () => {
     const dir = mkdtempSync(join(tmpdir(), 'skein-embedded-'));
     directories.push(dir);

@@ -59,6 +59,11 @@ export function definitionHandler(
   });
 }
 
+/** Returns false for a record, and for an internal command that restores a snapshot. Neither may be refused. */
+export function isLimited(ctx: CommandContext): boolean {
+  return !ctx.isRecord && ctx.session !== null;
+}
+
 /** Checks the client's ACL permissions for an index. Replayed records and internal commands are exempt. */
 export function checkClient(
   ctx: CommandContext,
@@ -81,12 +86,9 @@ function existing(catalog: Catalog, name: string): CatalogEntry {
   return entry;
 }
 
-/**
- * Throws SearchError if a new name or definition exceeds the size limits, or if the catalog is full. Replayed records
- * are exempt.
- */
+/** Throws SearchError if a client's new name or definition exceeds the size limits, or if the catalog is full. */
 export function checkSize(ctx: CommandContext, name: string, words: readonly string[]): void {
-  if (ctx.isRecord) return;
+  if (!isLimited(ctx)) return;
   if (name.length > MAX_NAME_BYTES) throw new SearchError(`ERR a name can have at most ${MAX_NAME_BYTES} bytes`);
   if (words.reduce((bytes, word) => bytes + word.length + 4, 0) > MAX_DEFINITION_BYTES)
     throw new SearchError(`ERR the definition of an index can have at most ${MAX_DEFINITION_BYTES} bytes`);
@@ -94,11 +96,11 @@ export function checkSize(ctx: CommandContext, name: string, words: readonly str
 }
 
 /**
- * Throws SearchError if adding `bytes` would exceed the heap limit for definitions, which every thread keeps parsed,
- * also after each restart. Replayed records are exempt.
+ * Throws SearchError if a client's `bytes` more would exceed the heap limit for definitions, which every thread keeps
+ * parsed, also after each restart.
  */
 export function checkHeap(ctx: CommandContext, catalog: Catalog, bytes: number): void {
-  if (!ctx.isRecord && catalog.heapBytes + bytes > ctx.scripting!.store.maxDefinitionHeapBytes)
+  if (isLimited(ctx) && catalog.heapBytes + bytes > ctx.scripting!.store.maxDefinitionHeapBytes)
     throw new SearchError(CATALOG_FULL);
 }
 

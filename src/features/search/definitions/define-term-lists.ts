@@ -6,8 +6,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { ArgumentCursor, textsOf } from '../argument-cursor.ts';
-import type { SearchCall, Steps } from '../search-call.ts';
-import { NO_LATCH } from '../search-call.ts';
+import { NO_LATCH, type SearchCall, type Steps } from '../search-call.ts';
 import { SearchError } from '../search-error.ts';
 import { type Catalog, catalogOf } from './catalog.ts';
 import {
@@ -16,6 +15,7 @@ import {
   checkHeap,
   checkSize,
   definitionHandler,
+  isLimited,
   UNKNOWN_INDEX,
 } from './define-indexes.ts';
 import { lowerCase } from './schema.ts';
@@ -27,11 +27,6 @@ const MAX_LIST_BYTES = 256 * 1024;
 const TOO_LARGE = `ERR a dictionary or the synonyms of an index can have at most ${MAX_LIST_BYTES} bytes`;
 /** A dictionary belongs to no keys, so it requires only access to database 0. */
 const WITHOUT_KEYS = { index: { prefixes: [] } };
-
-/** Returns false for a record, and for an internal command that restores a snapshot. Both must not be refused. */
-function isLimited(ctx: CommandContext): boolean {
-  return !ctx.isRecord && ctx.session !== null;
-}
 
 /** Throws SearchError if a client's command has too many terms. Call it before processing them. */
 function checkCommand(ctx: CommandContext, name: string, terms: readonly string[]): void {
