@@ -70,7 +70,7 @@ function* checkedRecords(worker: WorkerThread, slots: SlotRange[], frames: Buffe
   const reader = recordReader();
   const args = new Args();
   for (let at = 0; at < frames.length; yield args) {
-    at = reader.read(frames, at, frames.length, args);
+    if (!tryAllocate(() => (at = reader.read(frames, at, frames.length, args)))) throw new MigrationError(NO_MEMORY);
     args.located = 0;
     const command = args.count === 0 ? null : commands.lookupOwn(args);
     let isInSlots = false;

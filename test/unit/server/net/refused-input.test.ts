@@ -1,13 +1,17 @@
 import { Socket } from 'node:net';
-import { afterEach, expect, test, vi } from 'vitest';
+import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { oldValueOf } from '../../../../src/engine/api/records/key-history.ts';
 import type { Session } from '../../../../src/engine/api/session/session.ts';
 import { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
 import { PacketSocket } from '../../../../src/features/cluster/node/packet-socket.ts';
 import { ImportFrames } from '../../../../src/features/cluster/slot-migration/import-frames.ts';
+import { runImportStep } from '../../../../src/features/cluster/slot-migration/import-work.ts';
 import { MigrationError } from '../../../../src/features/cluster/slot-migration/migration-job.ts';
+import { COMMANDS } from '../../../../src/features/list.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { PendingPushes } from '../../../../src/server/net/pending-pushes.ts';
+import type { WorkerThread } from '../../../../src/server/worker/worker-thread.ts';
+import { frame } from '../../../support/resp-client.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 const BYTES = Buffer.alloc(2 ** 20);
@@ -41,6 +45,29 @@ test('a failed allocation for a record fails the slot migration', () => {
   const frames = new ImportFrames();
   refuseNext('allocUnsafeSlow');
   expect(() => frames.add(BYTES)).toThrow(MigrationError);
+});
+
+test.each(['Args.grow', 'keysInSlots'])('a failed allocation in %s fails the slot import', async (caller) => {
+  const worker = {
+    commands: COMMANDS,
+    executor: new InProcess().parts().executor,
+    access: { shardOfSlot: [0] },
+    // The slot has its marker key.
+    shardSteps: { read: async () => 1 },
+    host: { clock: { uptimeMs: () => 0 } },
+    readClock() {},
+    durability: { drainAll() {} },
+    dispatcher: { notifyThreads() {} },
+  } as unknown as WorkerThread;
+  const frames = new Uint8Array(frame(['DEL', ...Array(999).fill('k')]));
+  const construct = (type: Int32ArrayConstructor, args: [number]): Int32Array => {
+    const error = new RangeError('Array buffer allocation failed');
+    if (error.stack!.includes(caller)) throw error;
+    return new type(...args);
+  };
+  vi.stubGlobal('Int32Array', new Proxy(Int32Array, { construct }));
+  onTestFinished(() => void vi.unstubAllGlobals());
+  expect(await runImportStep(worker, { type: 'apply', slots: [[0, 16383]], frames })).toMatch(/out of memory/);
 });
 
 test('a history does not keep an old value whose buffer is refused', () => {
