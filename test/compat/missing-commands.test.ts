@@ -1,7 +1,6 @@
 /**
  * Compares the commands, subcommands and options in COMMAND DOCS with those of Redis 8.8 and Valkey 9.1. What Skein
- * lacks must be exactly what the section "Missing" of docs/guide/differences.md lists: in its table, or as a family of
- * commands such as `TS.…`.
+ * lacks must be exactly what the section "Missing" of docs/guide/differences.md lists in its table.
  */
 import { readFileSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
@@ -37,21 +36,17 @@ function ownItems(): Set<string> {
   return new Set(itemsOf(decodeReply(Buffer.from(server.run('COMMAND', 'DOCS'), 'latin1'))));
 }
 
-/** Returns the items of the document's table, and the name prefixes of the families that it lists as missing. */
-function documented(): { items: string[]; families: string[] } {
+function documentedItems(): string[] {
   const text = readFileSync(`${PROJECT_DIRECTORY}docs/guide/differences.md`, 'utf8');
   const [, section] = /^## Missing$(.*?)^#/ms.exec(text)!;
-  const items = [...section.matchAll(/^\|[^|]*\| `([^`]+)` \|(.*)\|$/gm)].flatMap(([, name, rest]) => {
+  return [...section.matchAll(/^\|[^|]*\| `([^`]+)` \|(.*)\|$/gm)].flatMap(([, name, rest]) => {
     const options = [...rest.matchAll(/`([^`]+)`/g)].map(([, token]) => `${name}: ${token}`);
     return options.length > 0 ? options : [name];
   });
-  return { items, families: [...section.matchAll(/`([A-Z.]+)…`/g)].map(([, prefix]) => prefix) };
 }
 
 describe.skipIf(PEERS.includes(null))('the list of missing commands and options', () => {
   const own = ownItems();
-  const { items, families } = documented();
-  const isInFamily = (item: string) => families.some((prefix) => item.startsWith(prefix));
   const theirs = new Set<string>();
 
   beforeAll(async () => {
@@ -69,11 +64,6 @@ describe.skipIf(PEERS.includes(null))('the list of missing commands and options'
   test('names exactly what Skein lacks', () => {
     // The options of a missing command are not listed.
     const isMissing = (item: string) => !own.has(item) && (!item.includes(': ') || own.has(item.split(': ')[0]));
-    const missing = [...theirs].filter((item) => isMissing(item) && !isInFamily(item));
-    expect(items.toSorted()).toEqual(missing.toSorted());
-  });
-
-  test('names no family of which Skein has a command', () => {
-    expect([...own].filter(isInFamily)).toEqual([]);
+    expect(documentedItems().sort()).toEqual([...theirs].filter(isMissing).sort());
   });
 });
