@@ -27,6 +27,11 @@ const NO_STREAM_RECORD: Plant = {
   text: "if (!pairsComplete(args, reply, 'mset') ||",
   replacement: "if (ctx.origin.obeysUpstream) return reply.ok(); if (!pairsComplete(args, reply, 'mset') ||",
 };
+const NO_COPIED_SYNONYMS: Plant = {
+  file: 'src/features/search/definitions/define-term-lists.ts',
+  text: 'synonyms.add(group, added);',
+  replacement: 'if (!ctx.isRecord) synonyms.add(group, added);',
+};
 const KEPT_CLIENT_RECORD: Plant = {
   file: 'src/server/worker/worker-clients.ts',
   text: 'this.records.close(session.record);',
@@ -66,6 +71,7 @@ test.each([
   ['recovery', 0, REPLY_BEFORE_SYNC],
   ['recovery', 0, RECOVERY_WITHOUT_CUT],
   ['copies', 1, NO_STREAM_RECORD],
+  ['copies', 1, NO_COPIED_SYNONYMS],
   ['key history', 2, NO_STREAM_RECORD],
   ['key history', 2, NO_RECEIPTS],
   ['liveness', 0, NO_BLOCKING_TIMEOUT],

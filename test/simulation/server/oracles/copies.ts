@@ -39,7 +39,7 @@ export async function findDifference(run: Run): Promise<string | null> {
     const texts = await Promise.all(servers.map((server) => describeOtherState(run, server)));
     const other = texts.findIndex((text) => text !== texts[0]);
     if (other > 0)
-      return `libraries or indexes differ\n  ${servers[0].name}: ${texts[0]}\n  ${servers[other].name}: ${texts[other]}`;
+      return `libraries or definitions differ\n  ${servers[0].name}: ${texts[0]}\n  ${servers[other].name}: ${texts[other]}`;
   }
   return null;
 }
@@ -103,16 +103,22 @@ function isExempt({ settings }: Server, id: string): boolean {
 }
 
 /**
- * Describes the function libraries, the definitions of the indexes, and the keys that some queries find. The keys that
- * are left out are added to `omitted`, so that a later description also omits a hash whose fields have expired since.
+ * Describes the function libraries, the dictionaries, the definitions and synonyms of the indexes, and the keys that
+ * some queries find. The keys that are left out are added to `omitted`, so that a later description also omits a hash
+ * whose fields have expired since.
  */
 export async function describeOtherState(run: Run, server: Server, omitted = new Set<string>()): Promise<string> {
   // With READONLY, a follower answers from its own data.
   const call = async (commands: Words[]) =>
     (await callAll(run, server.ip, [['READONLY'], ...commands], 5000))?.slice(1) ?? [];
-  const [libraries, names] = await call([['FUNCTION', 'LIST', 'WITHCODE'], ['FT._LIST']]);
+  const [libraries, dictionaries, names] = await call([
+    ['FUNCTION', 'LIST', 'WITHCODE'],
+    ['FT._LIST', 'DICTIONARIES'],
+    ['FT._LIST'],
+  ]);
   const indexes = Array.isArray(names) ? (names as string[]).filter((name) => name !== OWN_INDEX).sort() : [];
   const infos = await call(indexes.map((name) => ['FT.INFO', name]));
+  const synonyms = await call(indexes.map((name) => ['FT.SYNDUMP', name]));
   const complete = indexes.filter((name) => !maySkipKeys(run, name));
   const found = await call(complete.flatMap((name) => QUERIES.map((query) => search(name, query))));
   // Keys that no query finds count too, because a hash is not indexed until its malformed field has expired.
@@ -125,9 +131,11 @@ export async function describeOtherState(run: Run, server: Server, omitted = new
   const definitionOf = (info: Reply) =>
     info instanceof Map ? ['index_name', 'index_definition', 'attributes'].map((part) => info.get(part)) : info;
   const show = (value: unknown): string =>
-    inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null });
+    inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null, maxStringLength: null });
   return show([
     Array.isArray(libraries) ? libraries.map(show).sort() : libraries,
+    dictionaries,
+    synonyms,
     infos.map(definitionOf),
     found.map(keysOf),
   ]);

@@ -19,7 +19,7 @@ import { ABSENT, isServersOwn, type Meaning, parseKeyId, type Value, type ValueR
 /** Commands whose result depends on chance, on the memory layout, or on state other than keys. */
 const NOT_REPEATABLE = new RegExp(
   `^(${[
-    'spop|[hsz]rand\\w+|vrandmember|randomkey|[hsz]?scan|dump|object|memory|json\\.debug|pfdebug|xinfo|ts\\.info',
+    'spop|[hsz]rand\\w+|vrandmember|randomkey|[hsz]?scan|dump|object|memory|json\\.debug|pfdebug|xinfo',
     'eval\\w*|fcall\\w*|function|script|ft\\.(?!sug)\\w+|dbsize|watch|wait\\w*|s?publish|vsim|vlinks|vinfo',
     // The order of members with different scores, or of equal weights, is undefined.
     'z\\w*lex\\w*|sort\\w*',
@@ -32,6 +32,8 @@ const NOT_REPEATABLE_OPTION = /^(~|bylex|reduce)$/i;
 const OF_TOPOLOGY = /^-ERR .*(cluster|region|slot|DB index|Function not found)/im;
 /** These fields of XINFO STREAM describe the layout, activity that is not replicated, or ids that expire. */
 const LOCAL_STREAM_FIELDS = /^(radix-tree-.*|seen-time|active-time|[pi]ids-.*)$/;
+/** These fields of TS.INFO describe the chunks, which the twin has built anew from a payload. */
+const LOCAL_SERIES_FIELDS: readonly Reply[] = ['memoryUsage', 'chunkCount', 'Chunks'];
 
 const show = (value: unknown): string =>
   inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null, maxStringLength: null });
@@ -210,7 +212,8 @@ function isSameReply(real: Buffer, expected: Buffer, lines: readonly Words[]): b
     // Some errors repeat the command's name as it was spelled.
     if (items instanceof ReplyError) return items.message.toLowerCase();
     if (!Array.isArray(items)) return show(items === '-0' || Object.is(items, -0) ? 0 : items === '0' ? 0 : items);
-    return `[${isUnordered ? items.map(normal).sort() : items.map(normal)}]`;
+    const kept = items.filter((_, i) => !LOCAL_SERIES_FIELDS.includes(items[i - 1])).map(normal);
+    return `[${isUnordered ? kept.sort() : kept}]`;
   };
   return normal(decodeReply(real)) === normal(decodeReply(expected));
 }

@@ -228,6 +228,7 @@ export class UnitGenerator {
         ),
       ];
     if (draws('queue workers', 0.1 * this.pushShare)) return [single(this.place(this.push(), choice.one(this.tags)))];
+    if (draws('search', 0.03)) return this.termChanges().map(single);
     if (draws('many keys', 0.05)) return this.manyKeys().map(single);
     if (choice.chance(0.03)) return Array.from({ length: choice.between(2, 6) }, () => this.multiKeyWrite());
     // Only some clients block, so that the others can serve them.
@@ -321,6 +322,18 @@ export class UnitGenerator {
       type === 'hash' ? 'HSET' : 'ZADD',
       key,
       ...items.flatMap((item, i) => (type === 'hash' ? [item, item] : [String(i), item])),
+    ];
+  }
+
+  /** Changes a dictionary and a synonym group. The new term never repeats, which makes a loss easy to see. */
+  private termChanges(): Words[] {
+    const { choice } = this;
+    const [list, term] = [choice.one(['a', 'b']), `term${++this.serial}`];
+    const known = (): string => choice.one(['a', 'B', 'x', '12']);
+    return [
+      ['FT.DICTADD', list, term, known()],
+      ['FT.DICTDEL', list, known()],
+      ['FT.SYNUPDATE', 'i', list, term, known()],
     ];
   }
 
