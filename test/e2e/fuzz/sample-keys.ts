@@ -69,6 +69,8 @@ const SAMPLES: Readonly<Record<string, readonly (readonly string[])[]>> = {
       'TS.CREATERULE _ * AGGREGATION twa 3',
       'TS.ADD 2 7',
     ],
+    // A generated TS.DELETERULE rarely names both keys of a rule.
+    ['TS.ADD 1 1', 'DEL *', 'TS.CREATE *', 'TS.CREATERULE _ * AGGREGATION avg 2', 'TS.ADD 5 2', 'TS.DELETERULE _ *'],
   ],
   suggestion: [
     ['FT.SUGADD a 1', 'FT.SUGADD B 2.5 PAYLOAD x', 'FT.SUGADD b inf'],
