@@ -248,6 +248,11 @@ export class CommandTiming {
     return (this.lastReadingMs = this.uptimeMs());
   }
 
+  /** Returns the time since the last clock reading in ms, and leaves that reading unchanged. */
+  msSinceReading(): number {
+    return this.uptimeMs() - this.lastReadingMs;
+  }
+
   /** Stops timing a client's call. Returns its duration in ms, for `record`. */
   stop(began: number): number {
     const ms = this.now() - began;

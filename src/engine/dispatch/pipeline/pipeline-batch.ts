@@ -505,9 +505,12 @@ export class PipelineBatch {
     const { timing } = this.calls;
     for (let i = 0; i < this.keptCount; i++) {
       const { command, args, ms, isExact, replyBytes } = this.kept[i];
+      // A sorted batch copies large values after its last command, so each large reply gets its share of that time.
+      const isCopied = replyBytes >= LARGE_CALL_BYTES && this.plan.order === 'sorted';
+      const copyMs = isCopied ? (timing.msSinceReading() * replyBytes) / this.runs.bytes : 0;
       if (Number.isNaN(ms)) timing.end(command, args, UNTIMED, client, replyBytes, BATCHED);
       // The time of a cross-shard command counts for all shards of its batch.
-      else timing.record(command, args, ms, isExact, client, replyBytes, BATCHED, this.plan.shards);
+      else timing.record(command, args, ms + copyMs, isExact, client, replyBytes, BATCHED, this.plan.shards);
     }
     this.keptCount = 0;
   }
