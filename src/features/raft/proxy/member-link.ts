@@ -19,6 +19,8 @@ export const FIRST_ADOPT_REPLY = 1;
 const HANDSHAKE_MS = 5000;
 const KEEP_ALIVE_MS = 5000;
 const PUSH = 62;
+/** The errors of a member that is starting, and does not know its group or its id yet. A retry may succeed. */
+const STARTING = /^(LOADING|NOTMEMBER) /;
 /** The buffer into which all links of a thread read. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024);
 
@@ -195,8 +197,7 @@ export class MemberLink {
     if (error !== null && error === outputLimitError(this.nonce)) return void this.closeClient();
     if (buf[start] !== PUSH) this.replies++;
     if (this.isReady || buf[start] === PUSH) this.events.reply(buf, start, end);
-    // NOTMEMBER can be retried: a member that is starting does not know its id yet.
-    else if (error !== null) this.end({ ranNothing: true, refusal: error.startsWith('NOTMEMBER') ? null : error });
+    else if (error !== null) this.end({ ranNothing: true, refusal: STARTING.test(error) ? null : error });
     else if (this.phase === 'challenge') {
       this.nonce = buf.toString('latin1', start + 1, end - 2);
       this.sendState();
