@@ -227,8 +227,8 @@ export function parseCliOptions(args: readonly string[], { env, isTerminal }: Su
  * null if neither is set.
  */
 function passwordOf({ REDISCLI_AUTH: text, SKEIN_AUTH_FILE: path }: Surroundings['env']): string | null {
-  if (text !== undefined) return toByteString(text);
-  if (!path) return null;
+  // Container platforms pass an unset variable on as an empty one.
+  if (text || !path) return text === undefined ? null : toByteString(text);
   try {
     return readFileSync(path, 'latin1').replace(/\r?\n$/, '');
   } catch (error) {

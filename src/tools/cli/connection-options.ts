@@ -41,9 +41,9 @@ export function connectionOf(
   return { host, port, socket, tls: usesTls ? tls : null, user: toByteString(user), password };
 }
 
-/** Returns the path in SKEIN_AUTH_FILE, unless REDISCLI_AUTH is set, which takes precedence as in `skein cli`. */
+/** Returns the path in SKEIN_AUTH_FILE, unless REDISCLI_AUTH has a value, which takes precedence as in `skein cli`. */
 function defaultPasswordFile(env: NodeJS.ProcessEnv): string | undefined {
-  return env['REDISCLI_AUTH'] === undefined ? env['SKEIN_AUTH_FILE'] || undefined : undefined;
+  return env['REDISCLI_AUTH'] ? undefined : env['SKEIN_AUTH_FILE'] || undefined;
 }
 
 /**

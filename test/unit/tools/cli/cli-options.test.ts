@@ -26,6 +26,7 @@ describe('options', () => {
     const env = { SKEIN_AUTH_FILE: join(directory, 'password') };
     writeFileSync(env.SKEIN_AUTH_FILE, 'a b\n');
     expect(parse('ping', env).password).toBe('a b');
+    expect(parse('ping', { ...env, REDISCLI_AUTH: '' }).password).toBe('a b');
     rmSync(directory, { recursive: true });
     expect(() => parse('ping', env)).toThrow('No such file');
   });
