@@ -195,7 +195,10 @@ function addElement(words: unknown[], argument: MethodArgument, value: unknown, 
     words[countAt] = inner![0].name === 'nargs' ? words.length - countAt - 1 : elements;
   } else if (argument.type === 'block' && !isOpenBlock(argument)) {
     const parts = partsOf(argument, value, signature);
-    for (let i = 0; i < parts.length; i++) words.push(wordOf(inner![i], parts[i], signature));
+    for (let i = 0; i < parts.length; i++) {
+      if (inner![i].token !== undefined) words.push(inner![i].token);
+      words.push(wordOf(inner![i], parts[i], signature));
+    }
   } else if (inner !== undefined && Array.isArray(value)) for (const word of value) words.push(word);
   else words.push(wordOf(argument, value, signature));
 }
