@@ -56,7 +56,6 @@ const CHUNKS_PER_TRIM = 4;
 /** Receives samples in ascending order. */
 export type SampleVisitor = (timestamp: number, value: number) => void;
 
-const reader = new ChunkReader();
 /** The chunk that `insertChunks` is encoding. */
 const encoded = Buffer.alloc(MAX_CHUNK_BYTES);
 const encodedView = new DataView(encoded.buffer, encoded.byteOffset);
@@ -81,6 +80,7 @@ export class SeriesStore implements ValueKind {
   readonly index: LabelIndex;
   readonly links: SeriesLinks;
   private readonly tree: OrderedTree;
+  private readonly reader = new ChunkReader();
 
   constructor(arena: Arena, hasher: HalfSipHash, shared: Int32Array) {
     this.arena = arena;
@@ -193,6 +193,7 @@ export class SeriesStore implements ValueKind {
   }
 
   private decode(chunk: Handle, from: number, to: number, visit: SampleVisitor): true {
+    const { reader } = this;
     reader.open(this.viewOf(chunk), byteIndex(chunk));
     while (reader.next() && reader.timestamp <= to) if (reader.timestamp >= from) visit(reader.timestamp, reader.value);
     return true;
@@ -321,6 +322,7 @@ export class SeriesStore implements ValueKind {
 
   /** Removes a chunk, and leaves its samples outside a range in `sampleBuffer`. Returns their number. */
   private takeOut(root: Handle, chunk: Handle, from: number, to: number): number {
+    const { reader } = this;
     const samples = sampleBuffer();
     let at = 0;
     for (reader.open(this.viewOf(chunk), byteIndex(chunk)); reader.next(); ) {
