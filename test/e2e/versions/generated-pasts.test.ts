@@ -130,7 +130,7 @@ test.each([true, false])('later writes do not change the replies of a snapshot; 
     reader.check = () => {
       compare(reader.caller, replies);
       expect(scanAll(reader.caller), REPLAY).toEqual(keys);
-      expect(keys, REPLAY).toContain(reader.caller.call('RANDOMKEY'));
+      expect(keys.length === 0 ? [null] : keys, REPLAY).toContain(reader.caller.call('RANDOMKEY'));
     };
   }
   for (const { caller, check } of readers) {
