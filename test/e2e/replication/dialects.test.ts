@@ -141,6 +141,18 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     expect(await infoField(skein.client, 'dialect_omissions')).toBe('2');
   });
 
+  test('RESTORE of an array only deletes the key at a replica without arrays', async () => {
+    await follow(skein, second);
+    await follow(skein, valkey);
+    await runLines(skein, 'ARSET source 0 x', 'SET target old');
+    const reply = await skein.client.callRaw(['DUMP', 'source']);
+    await skein.client.must('RESTORE', 'target', 0, reply.subarray(reply.indexOf('\n') + 1, -2), 'REPLACE');
+    await runLines(skein, `WAIT 2 ${TIMEOUT_MS}`);
+    expect(await second.client.must('ARGET', 'target', 0)).toBe('x');
+    expect(await valkey.client.must('EXISTS', 'target')).toBe(0);
+    expect(await infoField(valkey.client, 'unexpected_error_replies')).toBe('0');
+  });
+
   test('the IDMP id of a deleted stream entry is not sent to Redis, which would reject it', async () => {
     await follow(skein, redis);
     const add = (id: string, ...trim: string[]) =>

@@ -10,7 +10,7 @@ import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { type Dialect, NEWER_RECORDS } from '../../../storage/keyspace/rdb/dialects.ts';
-import { isLossyIn, payloadOf } from '../../../storage/keyspace/rdb/rdb-payload.ts';
+import { isLossyIn, payloadOf, rdbTypeIn } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import { RDB_TYPE } from '../../../storage/keyspace/rdb/rdb-types.ts';
 import { StreamId } from '../../../storage/types/streams/stream-id.ts';
 import type { StagedRecords } from './staged-records.ts';
@@ -154,21 +154,31 @@ function wrapIfEntryIsGone({ staged, db, ks }: Rewrite): void {
 
 /**
  * Re-encodes the payload of RESTORE key ms payload REPLACE … in the dialect. If that encoding loses data, the original
- * record is appended in wrapped form.
+ * record is appended in wrapped form. If the dialect has no encoding for the type, its servers only delete the key.
  */
 function splitRestore({ staged, db, ks, dialect }: Rewrite): void {
   const rdbType = args.buf[args.starts[PAYLOAD]];
   if (isStockPayload('RESTORE', PAYLOAD, rdbType) || writesType(dialect, rdbType)) return;
   const frame = takeOut(staged);
   const h = findKey(ks, db);
-  const payload = payloadOf(ks, h, false, dialect);
+  const isLossy = isLossyIn(ks, h, dialect);
+  if (isLossy && rdbTypeIn(ks, h, dialect) === rdbType) {
+    const out = staged.start(db);
+    out.array(2);
+    out.bulkText('DEL');
+    putArgument(out, 1);
+  } else putRestore(staged, db, payloadOf(ks, h, false, dialect));
+  if (isLossy) putWrapped(staged, db, frame);
+}
+
+/** Stages the RESTORE in `args` with another payload. */
+function putRestore(staged: StagedRecords, db: number, payload: { buf: Buffer; pos: number }): void {
   const out = staged.start(db);
   out.array(args.count);
   for (let i = 0; i < args.count; i++) {
     if (i === PAYLOAD) out.bulk(payload.buf, 0, payload.pos);
     else putArgument(out, i);
   }
-  if (isLossyIn(ks, h, dialect)) putWrapped(staged, db, frame);
 }
 
 function writesType({ timedHashType, streamType, richStreamType }: Dialect, rdbType: number): boolean {
