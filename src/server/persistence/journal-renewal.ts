@@ -5,6 +5,7 @@
  *
  * Renewal is skipped if any shard or durability rule has the policy `always`, because clients may have received replies
  * for writes that only the old files contain. Writes are then rejected until a restart, which loads what is on disk.
+ * That does not apply to a replica that has closed its old files for a full sync, and could not open the new files.
  *
  *   lock     excludes other operations on the data set
  *   bases    the background thread writes all data; writes are rejected meanwhile, so the bases miss nothing
@@ -80,9 +81,10 @@ export class JournalRenewal {
     if ((this.control.state & JOURNAL_STATE.syncFailed) === 0 || (access.stateBits() & STATE.shuttingDown) !== 0)
       return false;
     const location = dataSetLocation(settings, this.deps.host);
+    const { i32, fd } = new JournalWords(memory, 0);
     return (
       settings.flag('appendonly') &&
-      !usesAlwaysPolicy(access, memory) &&
+      (i32[fd] < 0 || !usesAlwaysPolicy(access, memory)) &&
       isClaimed(access.process, location) &&
       !isHalfMoved(location)
     );
