@@ -369,6 +369,8 @@ class Rewrite {
   private async finish(): Promise<void> {
     await this.writeManifests(({ base, increment }) => ({ base, increments: [increment] }));
     for (const plan of this.plans) this.blocking(() => this.renameManifest(plan));
+    // The new manifests are in use now, even if the sync fails.
+    recordFileSizes(this.deps.saves, this.location, this.plans.length);
     await this.sync([], this.directories);
     for (let shard = 0; shard < this.plans.length; shard++) await this.removeObsoleteFiles(shard);
   }
