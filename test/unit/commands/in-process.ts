@@ -528,7 +528,7 @@ export class InProcess {
       this.reply.raw(bytes, 0, bytes.length);
       session.parked = false;
     };
-    session.peer = { ...peer!, complete };
+    session.peer = { ...peer!, complete, outputCapacity: peer?.outputCapacity ?? Number.POSITIVE_INFINITY };
     while (session.parked) this.dispatcher.poll();
     session.peer = peer;
     session.server.cleanup.work();
