@@ -17,8 +17,6 @@ const QUERIES = ['*', '@a:{a|1|12}', 'a|b|x', '@c:[0 +inf]', '@n:[0 +inf]'];
 const OWN_INDEX = 'fresh';
 /** A key that changes by itself before this time is left out of the results of queries. */
 const LASTING_MS = 10 ** 8;
-/** Ends with the 8 bytes of the cached cardinality, which PFCOUNT updates even on a replica, as in Redis. */
-const HYPERLOGLOG_HEADER = /^(string ['"`]HYLL(?:\\x0[01]){4})(?:\\x..|\\.|.){8}/s;
 
 const search = (index: string, query: string): Words => ['FT.SEARCH', index, query, 'NOCONTENT', 'LIMIT', '0', '1000'];
 
@@ -53,10 +51,9 @@ export function describeDifference(
 ): { id: string; wanted: string; had: string } | null {
   for (const id of new Set([...expected.keys(), ...found.keys()])) {
     const [want, have] = [expected.get(id) ?? ABSENT, found.get(id) ?? ABSENT];
-    if (twin.isSame(want, have, probe.horizonMs) || !isChecked(id)) continue;
+    if (twin.isSameCopy(want, have, probe.horizonMs) || !isChecked(id)) continue;
     const [wanted, had] = [want, have].map((value) => twin.visibleAt(value, probe.horizonMs));
-    if (wanted.replace(HYPERLOGLOG_HEADER, '$1') !== had.replace(HYPERLOGLOG_HEADER, '$1'))
-      return { id, wanted: wanted.slice(0, 600), had: had.slice(0, 600) };
+    return { id, wanted: wanted.slice(0, 600), had: had.slice(0, 600) };
   }
   return null;
 }

@@ -85,7 +85,7 @@ class KeyHistory {
     // FLUSHDB at a node also deletes the copies that the node still has of a slot that it has given away.
     const lasts = fateOf(execution) === 'lasts' && (isNamed || life.server.settings['cluster-enabled'] !== 'yes');
     const writes = !this.twin.isSame(before, after, execution.serverMs);
-    const isFound = ({ value }: Version): boolean => this.twin.isSame(value, before, horizonMs);
+    const isFound = ({ value }: Version): boolean => this.twin.isSameCopy(value, before, horizonMs);
     const mayBeOld =
       execution.isStale || this.windows.some((one) => one.fromSeq <= seq && one.toSeq >= this.confirmedSeq);
     const found = this.current.find(isFound);

@@ -126,7 +126,8 @@ export class Probe {
     const { db } = ctx;
     const named = this.keysOf(ctx, command, args);
     if (command.isWrite) for (const key of named) this.writes.set(key, (this.writes.get(key) ?? 0) + 1);
-    const raft = ctx.session?.server.features.raft;
+    // The context of a served blocked client has no session.
+    const raft = (ctx.session ?? life.workers[0])?.server.features.raft;
     if (!raft || raft.count === 1) execution.regions.add(0);
     else
       for (const key of named)

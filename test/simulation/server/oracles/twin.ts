@@ -34,6 +34,8 @@ const OF_TOPOLOGY = /^-ERR .*(cluster|region|slot|DB index|Function not found)/i
 const LOCAL_STREAM_FIELDS = /^(radix-tree-.*|seen-time|active-time|[pi]ids-.*)$/;
 /** These fields of TS.INFO describe the chunks, which the twin has built anew from a payload. */
 const LOCAL_SERIES_FIELDS: readonly Reply[] = ['memoryUsage', 'chunkCount', 'Chunks'];
+/** Ends with the 8 bytes of the cached cardinality, which PFCOUNT updates even on a replica, as in Redis. */
+const HYPERLOGLOG_HEADER = /^(string ['"`]HYLL(?:\\x0[01]){4})(?:\\x..|\\.|.){8}/s;
 
 const show = (value: unknown): string =>
   inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null, maxStringLength: null });
@@ -51,6 +53,12 @@ export class Twin {
   /** Returns true if two values are equal, except for what has expired at `horizonMs`. */
   isSame(a: Value, b: Value, horizonMs: number): boolean {
     return a === b || this.visibleAt(a, horizonMs) === this.visibleAt(b, horizonMs);
+  }
+
+  /** Works like `isSame` for values on different servers, whose HyperLogLogs may differ in their caches. */
+  isSameCopy(a: Value, b: Value, horizonMs: number): boolean {
+    const dataOf = (value: Value): string => this.visibleAt(value, horizonMs).replace(HYPERLOGLOG_HEADER, '$1');
+    return a === b || dataOf(a) === dataOf(b);
   }
 
   /** Describes what is left of a value at a Unix time. */
