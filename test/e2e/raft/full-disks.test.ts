@@ -81,6 +81,7 @@ describe.skipIf(!canMount())('full disks', () => {
     fill(third);
     await untilFull(true);
     await untilReply(first, /^NOSPACE/, 'EVAL', "return redis.call('SET', 'by-script', 1)", 0);
+    await untilReply(first, /^subscribe/, 'SUBSCRIBE', 'channel');
     // A script with a shebang line is rejected before it starts, because a script is never stopped after its first
     // write.
     const replace = "redis.call('DEL', 'kept') return redis.call('SET', 'kept', 'other')";

@@ -50,6 +50,8 @@ const TOO_BIG_FOR_HEAP = 'OOM the arguments of this command need more memory tha
 const FEW_ARGUMENTS = 16;
 const ARGUMENT_HEAP_BYTES = 256;
 const DISK_BITS = STATE.diskBroken | STATE.saveFailed;
+/** SUBSCRIBE has only the flag `denyoom`: it needs memory, but no disk space. */
+const ADDS_DATA = FLAG.denyoom | FLAG.write;
 
 /** The process state that the gate reads. */
 export interface ThreadFacts {
@@ -199,7 +201,7 @@ export function refuseByFlags(flagBits: number, facts: GateFacts, bits: number):
     const refusal = diskRefusal(facts, bits);
     if (refusal !== null) return refusal;
   }
-  if ((bits & STATE.asksPlacement) !== 0 && (flagBits & FLAG.denyoom) !== 0) {
+  if ((bits & STATE.asksPlacement) !== 0 && (flagBits & ADDS_DATA) === ADDS_DATA) {
     const refusal = facts.refuseGrowth();
     if (refusal !== null) return refusal;
   }
@@ -366,7 +368,7 @@ export function captureAdmission(
   // Do not repeat a check that the gate has made, because the result may have changed since.
   const mayGrow = (flagBits & FLAG.denyoom) !== 0;
   const isOverMemory = !mayGrow && facts.overMemory();
-  const growthRefusal = mayGrow ? null : facts.refuseGrowth();
+  const growthRefusal = (flagBits & ADDS_DATA) === ADDS_DATA ? null : facts.refuseGrowth();
   const stopsWrites = facts.stopsWritesAfterFailedSave();
   return {
     hasFullRule,
