@@ -5,7 +5,7 @@
  *
  * Renewal is skipped if any shard or durability rule has the policy `always`, because clients may have received replies
  * for writes that only the old files contain. Writes are then rejected until a restart, which loads what is on disk.
- * That does not apply to a replica that has closed its old files for a full sync, and could not open the new files.
+ * That does not apply if the old files were closed to be replaced, and the new files could not be opened.
  *
  *   lock     excludes other operations on the data set
  *   bases    the background thread writes all data; writes are rejected meanwhile, so the bases miss nothing
