@@ -89,8 +89,8 @@ function payload(ks: Keyspace, writer: RdbValueWriter): Buffer | null {
   out.packs = false;
   writer.dialect = EXACT_DIALECT;
   writer.writeType();
-  writer.begin();
   try {
+    writer.begin();
     while (writer.step(ELEMENTS_PER_STEP)) if (out.pos > MAX_BYTES) return null;
     out.sealPayload(0, RDB_VERSION);
   } catch (error) {
