@@ -58,6 +58,7 @@ const STORIES = {
   pipeline: { held: ['SET {a}x 2; SET {a}k 2', 'GET {a}k; GET {a}other'], free: ['GET {a}other; GET {a}other'] },
   unnamedKeys: { held: ['SET {a}k 2', 'DBSIZE', 'KEYS *', 'RANDOMKEY', 'SORT {a}names BY nosort GET {a}*'] },
   scan: { held: ['DEL {a}k {b}k', 'SCAN 0', 'EXISTS {b}k'], free: OTHERS },
+  thrownError: { held: ['DEL {a}k', 'TS.ALTER {a}k', 'CMS.INFO {a}k'], free: [...OTHERS, 'CMS.INFO {a}other'] },
   rename: { held: ['RENAME {a}k {b}x', 'GET {a}k', 'GET {b}x'], free: OTHERS },
   move: { held: ['MOVE {a}k 1', 'GET {a}k', 'SELECT 1; GET {a}k'], free: OTHERS },
   flush: { held: ['MULTI; FLUSHALL; SET {a}x 1; EXEC', 'GET {a}k', 'GET {b}k'] },

@@ -349,6 +349,8 @@ export class Executor {
     } catch (error) {
       if (this.hasHandlerChanged || isPart) this.poison(error);
       this.mutationsBefore = -1;
+      // An error such as "the key does not exist" also shows the state of the keys.
+      if (changes !== null && error instanceof CommandError) this.shown.record(command, args, changes, additions);
       // A key lookup may have deleted expired data, and that deletion must still be recorded.
       ctx.stageEffects(null);
       large.dropReplies(pinned);
@@ -402,6 +404,8 @@ export class Executor {
     } catch (error) {
       ctx.large.dropReplies();
       isDone = error !== READ_ONLY_ARENA;
+      if (changes !== null && error instanceof CommandError)
+        this.shown.record(command, args, changes, changes.additions);
       if (isDone) this.answerFailure(error, reply, start, command);
     }
     this.setReadOnly(false);
