@@ -346,15 +346,19 @@ export class Run {
     return request === undefined ? null : `the connection of #${request.id} is open`;
   }
 
-  /** As in Redis, writes are refused after a failed save, which only a due save point would repeat. */
-  private async repeatFailedSave(server: Server): Promise<void> {
-    if (server.life.hadSystemError && (await this.info(server, 'persistence'))['rdb_last_bgsave_status'] === 'err')
-      await this.call(server, 'BGSAVE', 'SCHEDULE');
+  /**
+   * As in Redis, writes are refused after a failed save, which only a due save point would repeat. Returns false while
+   * a save is running that may still fail.
+   */
+  private async repeatFailedSave(server: Server): Promise<boolean> {
+    const info = server.life.hadSystemError ? await this.info(server, 'persistence') : {};
+    if (info['rdb_last_bgsave_status'] === 'err') await this.call(server, 'BGSAVE', 'SCHEDULE');
+    return info['rdb_bgsave_in_progress'] !== '1';
   }
 
   private async settle(): Promise<void> {
     await this.until('the servers', async () => {
-      for (const server of this.servers) await this.repeatFailedSave(server);
+      for (const server of this.servers) if (!(await this.repeatFailedSave(server))) return `${server.name} is saving`;
       return this.findStoppedServer() ?? (await this.topology.settle());
     });
     for (const listener of this.settledListeners.splice(0)) listener();

@@ -11,6 +11,7 @@ import {
   type History,
   isRaftWatch,
   type LossWindow,
+  outcomeOf,
 } from '../history.ts';
 import type { Twin } from './twin.ts';
 import { ABSENT, isServersOwn, type Value } from './values.ts';
@@ -53,15 +54,17 @@ export function checkKeyHistories(history: History, twin: Twin): void {
 }
 
 /**
- * Returns true for an attempt whose changes may have been lost, so that the request has rightly run again: under CLIENT
- * ONCE after a failover, or on a key that Raft does not log. Other clients may have seen the changes before the loss.
+ * Returns true for an attempt whose changes may have been lost, so that the request has rightly run again or been
+ * refused: under CLIENT ONCE after a failover, or on a key that Raft does not log. Other clients may have seen the
+ * changes before the loss.
  */
 function isLostAttempt(execution: Execution, history: History): boolean {
   const { request, seq, isUndone } = execution;
   const last = request === null || isUndone ? undefined : finalExecution(request);
-  if (last === undefined || last === execution) return false;
+  if (last === undefined || (last === execution && outcomeOf(request!) !== 'refused')) return false;
+  const endSeq = last === execution ? request!.answeredSeq : last.seq;
   return history.lossWindows.some(
-    ({ fromSeq, toSeq, includes }) => fromSeq <= last.seq && toSeq >= seq && execution.accesses.keys().some(includes),
+    ({ fromSeq, toSeq, includes }) => fromSeq <= endSeq && toSeq >= seq && execution.accesses.keys().some(includes),
   );
 }
 
