@@ -158,6 +158,8 @@ export class CallMaker {
     const pool = poolOf(fullName, argument);
     // Extreme values are used only for string arguments, because an extreme number can request an arbitrarily large
     // reply or value.
-    return valueFrom(pool, choice, argument.type === 'string' && pool.extreme.includes('HYLL') ? 0.1 : 0);
+    const word = valueFrom(pool, choice, argument.type === 'string' && pool.extreme.includes('HYLL') ? 0.1 : 0);
+    // The pool of timestamps contains `-`, which FILTER_BY_TS ignores but its declared type excludes.
+    return argument.type === 'integer' && word === '-' ? '0' : word;
   }
 }
