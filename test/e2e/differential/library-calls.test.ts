@@ -170,7 +170,7 @@ function literal(value: unknown, isResult: boolean): string {
   if (typeof value === 'bigint') return '1n';
   if (Buffer.isBuffer(value)) return 'Buffer.alloc(0)';
   if (value instanceof Error) return 'new Error()';
-  if (typeof value === 'string') return /^[A-Z]+\d*$/.test(value) ? `'${value}'` : "''";
+  if (typeof value === 'string') return /^[A-Z][A-Z.]*\d*$/.test(value) ? `'${value}'` : "''";
   if (Array.isArray(value)) return `[${value.slice(0, 8).map((one) => literal(one, isResult))}]`;
   if (typeof value !== 'object' || value === null) return String(value);
   const entries = Object.entries(value).slice(0, isResult ? 20 : undefined);
