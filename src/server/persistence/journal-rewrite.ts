@@ -153,7 +153,7 @@ export function recordFileSizes(saves: Float64Array, location: ServerLocation, s
 class Rewrite {
   private readonly deps: RewriteDeps;
   private readonly files: FileSystem;
-  private readonly location: DataSetLocation;
+  private readonly location: ServerLocation;
   private readonly plans: ShardPlan[];
   private readonly waits: DiskWaits;
 
