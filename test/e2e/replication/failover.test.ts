@@ -1,10 +1,37 @@
 /** FAILOVER transfers the master role without losing a write. */
-import { afterEach, expect, test } from 'vitest';
+import { once } from 'node:events';
+import { type AddressInfo, connect, createServer } from 'node:net';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+
+/** Starts a proxy for a local port, which closes its connection in place of the first chunk that contains `lostText`. */
+async function startLossyProxy(targetPort: () => number, lostText: string): Promise<number> {
+  let isLost = false;
+  const proxy = createServer((near) => {
+    const far = connect(targetPort(), '127.0.0.1');
+    for (const [from, to] of [
+      [near, far],
+      [far, near],
+    ]) {
+      from.on('error', () => to.destroy()).on('close', () => to.destroy());
+      from.on('data', (chunk) => {
+        if (isLost || !chunk.includes(lostText)) return void to.write(chunk);
+        isLost = true;
+        from.destroy();
+      });
+    }
+  });
+  onTestFinished(() => {
+    proxy.close();
+    expect(isLost).toBe(true);
+  });
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  return (proxy.address() as AddressInfo).port;
+}
 
 describeWith(['redis-server'], 'FAILOVER', () => {
   const servers = new ServerGroup();
@@ -53,6 +80,25 @@ describeWith(['redis-server'], 'FAILOVER', () => {
       expect(await field(from, 'master_failover_state')).toBe('no-failover');
       expect(await field(to, 'sync_full')).toBe(next === replica ? '0' : '1');
     }
+  });
+
+  test.each([
+    ['the request', 'Skein', 'FAILOVER', SKEIN],
+    ['the reply', 'Skein', '+CONTINUE', SKEIN],
+    ['the reply', 'Redis', '+CONTINUE', STOCK],
+  ])('leaves one master if %s of the promotion of %s is lost', async (_what, _name, lostText, command) => {
+    const master = await start(SKEIN);
+    const port = await startLossyProxy((): number => replica.port, lostText);
+    const replicaof = ['127.0.0.1', String(master.port)];
+    const replica = await start(command, { replicaof, 'replica-announce-port': String(port) });
+    const [a, b] = [await master.connect(), await replica.connect()];
+    await waitUntil('the replica is online', async () => (await field(a, 'slave0'))?.includes('state=online') === true);
+    await a.must('SET', 'counter', 0);
+    const written = addUntilRefused(await master.connect());
+    await a.must('FAILOVER');
+    await waitUntil('it has ended', async () => (await field(a, 'master_failover_state')) === 'no-failover');
+    expect([await field(a, 'role'), await field(b, 'role')]).toEqual(['slave', 'master']);
+    expect(String(await written)).toBe(await b.call('GET', 'counter'));
   });
 
   test('with an unresponsive replica, writes resume after the timeout or after ABORT', async () => {

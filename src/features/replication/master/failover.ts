@@ -5,6 +5,8 @@
  *   none ── start ──► waiting: writes pause ── a replica has caught up ───► handing over: this server connects to it ──► none
  *                        │ abort, or timeout without FORCE                     │ rejected or unreachable: master again
  *                        └───────────────────────► none ◄──────────────────────┘
+ *
+ * If the reply to PSYNC FAILOVER is lost, the handover is retried until the target replies, or until FAILOVER ABORT.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';

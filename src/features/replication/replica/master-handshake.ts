@@ -21,6 +21,16 @@ const VALKEY_VERSION = '9.0.0';
 const VERSION_OF_DISGUISED_VALKEY = '7.2.4';
 /** The bound for the replies to HELLO and INFO. HELLO lists the modules, with about ten items for each. */
 const MAX_REPLY_ITEMS = 10_000;
+/** The reply to PSYNC FAILOVER of a server that is a master already. */
+const IS_MASTER = /^-ERR PSYNC FAILOVER can't be sent to a (master|primary)/;
+/** The other replies that prove that no PSYNC FAILOVER has promoted the server. LOADING and BUSY prove nothing. */
+const IS_NOT_PROMOTED = /^-(ERR PSYNC FAILOVER|NOPERM|NOAUTH)/;
+
+/** What a master knows about the target of its FAILOVER, across connections. */
+export interface FailoverTarget {
+  /** True from the first PSYNC FAILOVER until the target rejects one, because the reply may be lost. */
+  mayBeMaster: boolean;
+}
 
 /** The master's answer to PSYNC. */
 export interface SyncStart {
@@ -42,7 +52,12 @@ type Writer = Pick<SyncStart, 'dialect' | 'redisVersion'>;
 export type Handshake = Generator<Words[], SyncStart, string>;
 
 /** Runs PING, AUTH, REPLCONF, HELLO and PSYNC, and returns the answer to PSYNC. Empty lines must not be passed in. */
-export function* handshake(settings: SettingsStore, log: StreamLog, notice: (text: string) => void): Handshake {
+export function* handshake(
+  settings: SettingsStore,
+  log: StreamLog,
+  target: FailoverTarget,
+  notice: (text: string) => void,
+): Handshake {
   const pong = yield [['PING']];
   if (!/^\+|^-(NOAUTH|NOPERM|ERR operation not permitted)/.test(pong))
     throw new LinkError(`Error reply to PING from master: '${pong}'`);
@@ -52,7 +67,7 @@ export function* handshake(settings: SettingsStore, log: StreamLog, notice: (tex
     const answer = yield i === 0 ? commands : [];
     if (name === 'AUTH' && answer.startsWith('-')) throw new LinkError(`Unable to AUTH to MASTER: ${answer}`);
   }
-  return yield* psync(log, yield* detectMasterVersion(), notice);
+  return yield* psync(log, target, yield* detectMasterVersion(), notice);
 }
 
 /**
@@ -108,12 +123,13 @@ function introduction(settings: SettingsStore): Words[] {
  * Sends PSYNC and parses the reply. A Skein master states the stream's dialect and origin in the reply. For other
  * masters, the values in `ofServer` are used.
  */
-function* psync(log: StreamLog, ofServer: Writer, notice: (text: string) => void): Handshake {
+function* psync(log: StreamLog, target: FailoverTarget, ofServer: Writer, notice: (text: string) => void): Handshake {
   const position = log.position();
   const request = position === null ? ['?', -1] : [position.id, position.offset + 1];
   if (position === null) notice('Partial resynchronization not possible (no cached master)');
   else notice(`Trying a partial resynchronization (request ${request.join(':')}).`);
-  const line = yield [['PSYNC', ...request, ...(log.failover === FAILOVER.handingOver ? ['FAILOVER'] : [])]];
+  const command = ['PSYNC', ...request];
+  const line = log.failover === FAILOVER.handingOver ? yield* promote(target, command) : yield [command];
   const [end = '', dialect = '', origin = 0] = / (\S+?)(?: origin=(\d{1,3}))?$/.exec(line) ?? [];
   const isNamed = line.startsWith('+') && isPeerDialectName(dialect);
   const answer = isNamed ? line.slice(0, -end.length) : line;
@@ -123,4 +139,14 @@ function* psync(log: StreamLog, ofServer: Writer, notice: (text: string) => void
   const partial = /^\+CONTINUE(?: (\w{40}))?$/.exec(answer);
   if (partial === null || position === null) throw new LinkError(`PSYNC: ${answer}`);
   return { isFull: false, id: partial[1] ?? position.id, offset: position.offset, ...writer };
+}
+
+/** Sends the PSYNC `command` with the option FAILOVER, and returns the reply. */
+function* promote(target: FailoverTarget, command: Words): Generator<Words[], string, string> {
+  const isRetry = target.mayBeMaster;
+  target.mayBeMaster = true;
+  const line = yield [[...command, 'FAILOVER']];
+  if (isRetry && IS_MASTER.test(line)) return yield [command];
+  if (isRetry ? IS_NOT_PROMOTED.test(line) : line.startsWith('-')) target.mayBeMaster = false;
+  return line;
 }

@@ -19,7 +19,7 @@ import { FAILOVER, LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { SyncFailure, SyncSource } from '../sync-messages.ts';
 import { ApplyErrors } from './apply-errors.ts';
 import { MasterClient } from './master-client.ts';
-import { type Handshake, handshake, type SyncStart } from './master-handshake.ts';
+import { type FailoverTarget, type Handshake, handshake, type SyncStart } from './master-handshake.ts';
 import { LinkError, MasterSocket } from './master-socket.ts';
 import type { ParallelApply } from './parallel-apply.ts';
 import { refuseStaleReads } from './role-switch.ts';
@@ -74,11 +74,7 @@ export class MasterLink {
    */
   private silentSeconds = 0;
   private isLoading = false;
-  /**
-   * True once the FAILOVER target has accepted the master role. From then on, a lost connection no longer aborts the
-   * failover.
-   */
-  private isHandedOver = false;
+  private readonly failoverTarget: FailoverTarget = { mayBeMaster: false };
 
   constructor(worker: WorkerThread, parallel: () => ParallelApply) {
     this.worker = worker;
@@ -100,7 +96,7 @@ export class MasterLink {
     }
     this.master = master;
     this.fullSyncs = 0;
-    this.isHandedOver = false;
+    this.failoverTarget.mayBeMaster = false;
     this.disconnect();
     if (master === '') return replication.link.recordDown(0);
     replication.link.begin();
@@ -141,7 +137,7 @@ export class MasterLink {
       this.enter({ name: 'connecting' });
       this.socket = new MasterSocket(this.worker, this.master, {
         connected: () => {
-          const steps = handshake(settings, replication, (text) => control.log(text));
+          const steps = handshake(settings, replication, this.failoverTarget, (text) => control.log(text));
           control.log('MASTER <-> REPLICA sync started');
           this.enter({ name: 'handshake', steps });
           this.continueHandshake(steps, '');
@@ -183,7 +179,8 @@ export class MasterLink {
     control.logAt('warning', `${what}: ${reason}`);
     replication.link.notifier.recordFailure(reason, this.phase.name !== 'connecting');
     this.disconnect();
-    if (replication.failover === FAILOVER.handingOver && !this.isHandedOver)
+    // Aborting the failover after the target's promotion would leave two masters that accept writes.
+    if (replication.failover === FAILOVER.handingOver && !this.failoverTarget.mayBeMaster)
       control.send({ kind: 'handed-over', errorText: reason });
     else this.reconnect(retriesAtOnce);
   }
@@ -252,10 +249,7 @@ export class MasterLink {
 
   private beginSync(start: SyncStart): void {
     const { control, replication } = this.worker;
-    if (replication.failover === FAILOVER.handingOver) {
-      this.isHandedOver = true;
-      control.send({ kind: 'handed-over', errorText: '' });
-    }
+    if (replication.failover === FAILOVER.handingOver) control.send({ kind: 'handed-over', errorText: '' });
     replication.link.redisVersion = start.redisVersion;
     if (start.isFull) {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);

@@ -93,10 +93,9 @@ export class Replicas implements Topology {
       for (let polls = 0; polls < 100 && reply !== null; polls++, await run.loop.pause(20)) {
         const info = await run.info(master, 'replication');
         if (info['master_failover_state'] !== 'no-failover') continue;
-        if (info['role'] === 'slave') return this.promote(target);
-        if ((await run.info(target, 'replication'))['role'] === 'slave') return;
+        return info['role'] === 'slave' ? this.promote(target) : undefined;
       }
-      // As in Redis, both servers are masters if the target's reply to PSYNC FAILOVER was lost.
+      // FAILOVER ABORT leaves two masters if the target has been promoted.
       const window = run.history.allowLoss(undefined, fromSeq);
       if (this.window === null) this.window = window;
       else window.toSeq = run.history.nextSeq();
