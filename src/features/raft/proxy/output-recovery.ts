@@ -3,6 +3,8 @@
  * meanwhile, and the client's later commands wait.
  *
  *   wait for the outcome of the writes ──► keep the committed replies, resend the other requests ──► release the outputs
+ *
+ * A resent blocking command may wait for ever, so the replies before it are released first.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { afterWaiting, timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
@@ -44,6 +46,8 @@ interface LostOutput {
   readonly isCommitted: boolean;
   /** The new replies, by the index of their mark. Null until the outcomes have been decided. */
   replies: Map<number, Buffer> | null;
+  /** How many bytes at the start of the completed output have been released already. */
+  releasedBytes: number;
 }
 
 /** A reply in a held output. */
@@ -79,7 +83,8 @@ export class OutputRecovery {
   /** Takes over a lost output, unless it has been added before. */
   add(output: HeldOutput): void {
     if (this.lost.has(output)) return;
-    this.lost.set(output, { isCommitted: this.deps.waits.areCommitted(output.positions), replies: null });
+    const isCommitted = this.deps.waits.areCommitted(output.positions);
+    this.lost.set(output, { isCommitted, replies: null, releasedBytes: 0 });
     output.positions = NEVER_COMMITTED;
     this.pollLater();
   }
@@ -93,17 +98,39 @@ export class OutputRecovery {
     // Requests are discarded without a reply only after the client's input has ended.
     if (this.resent.size > 0) return this.disconnect();
     if (this.lost.values().some(({ replies }) => replies === null) && !this.decide(isLate)) return this.pollLater();
-    if (!this.resendNext(isLate)) return this.pollLater();
-    if (this.resent.size > 0 || sink.closed) return false;
-    for (const [output, { isCommitted, replies }] of this.lost)
-      replaceHeld(
-        sink,
-        output,
-        replaceReplies(output, isCommitted, (mark) => replies!.get(mark) ?? null),
-      );
-    this.lost.clear();
+    if (!this.resendNext(isLate)) this.pollLater();
+    else if (this.resent.size === 0 && !sink.closed) for (const output of this.lost.keys()) this.complete(output);
     worker.outbox.release();
     return this.lost.size === 0;
+  }
+
+  /** Gives a lost output its final replies, and lets the outbox send it. */
+  private complete(output: HeldOutput): void {
+    replaceHeld(this.deps.sink, output, this.unreleasedBytes(output, output));
+    this.lost.delete(output);
+  }
+
+  /** Lets the outbox send all replies before a mark. They must be final. */
+  private completeBefore({ output, index }: Mark): void {
+    const { sink } = this.deps;
+    const at = sink.heldOutputs.indexOf(output);
+    for (const earlier of sink.heldOutputs.slice(0, at)) if (this.lost.has(earlier)) this.complete(earlier);
+    const bytes = this.unreleasedBytes(output, {
+      ...output,
+      bytes: output.bytes.subarray(0, output.ledgerEntries[index] - output.start),
+      ledgerEntries: output.ledgerEntries.slice(0, index),
+    });
+    if (bytes.length === 0) return;
+    const prefix = { ...output, bytes: Buffer.alloc(0) };
+    sink.heldOutputs.splice(at, 0, prefix);
+    replaceHeld(sink, prefix, bytes);
+    this.lost.get(output)!.releasedBytes += bytes.length;
+  }
+
+  /** Returns the final bytes of `prefix`, which is all or the start of `output`, without those that are released. */
+  private unreleasedBytes(output: HeldOutput, prefix: HeldOutput): Buffer {
+    const { isCommitted, replies, releasedBytes } = this.lost.get(output)!;
+    return replaceReplies(prefix, isCommitted, (mark) => replies!.get(mark) ?? null).subarray(releasedBytes);
   }
 
   /** Updates `hasLostLeader`, and returns true if that is set and the client has left. */
@@ -224,15 +251,22 @@ export class OutputRecovery {
       const request = session.peer.inputEnded || this.hasFailedWrite ? null : this.requestOf(mark);
       const region = request === null ? 0 : this.regionOf(request);
       const leader = leaderOf(raft, region);
-      const mayFollow = this.resent.size > 0 ? leader === leaderOf(raft, requests.region) : requests.queue.count === 0;
-      const isReady = leader !== null && mayFollow;
+      const mayBlock = request !== null && this.mayBlock(request);
+      const mayFollow = !mayBlock && leader === leaderOf(raft, requests.region);
+      const isReady = leader !== null && (this.resent.size > 0 ? mayFollow : requests.queue.count === 0);
       if (request !== null && !isReady && (!isLate || this.resent.size > 0)) return false;
       this.resends.pop();
+      if (mayBlock) this.completeBefore(mark);
       if (request !== null && isReady && this.resend(mark, request, region)) continue;
       this.fail(mark, TRY_AGAIN);
       this.hasFailedWrite ||= mark.outcome === 'lost';
     }
     return true;
+  }
+
+  private mayBlock({ commands }: KeptRequest): boolean {
+    const args = commands.at(-1)!;
+    return timeoutIndex(this.deps.worker.commands.lookup(args)!, args) !== 0;
   }
 
   /** Returns the region of the first key of a request, or 0. */
@@ -281,8 +315,8 @@ export class OutputRecovery {
   private failUnknown(mark: Mark): void {
     const { worker } = this.deps;
     worker.counters[COUNTER.unknownOutcomes]++;
-    const args = this.marks().drop(1).next().done ? this.requestOf(mark)?.commands.at(-1) : undefined;
-    if (args !== undefined && timeoutIndex(worker.commands.lookup(args)!, args) !== 0) this.disconnect();
+    const request = this.marks().drop(1).next().done ? this.requestOf(mark) : null;
+    if (request !== null && this.mayBlock(request)) this.disconnect();
     else this.fail(mark, UNKNOWN_OUTCOME);
   }
 

@@ -155,6 +155,30 @@ test('a deposed leader repeats a confirmed read that follows a resent write', as
   await ask(leader, 'CONFIG', 'SET', 'raft-reads', 'index');
 });
 
+test('a deposed leader sends the replies that precede a resent command which blocks', async () => {
+  const followers = group.others(leader);
+  const client = await group.connect(leader);
+  await ask(leader, 'RPUSH', 'jobs', 'a', 'b');
+  await ask(leader, 'CONFIG', 'RESETSTAT');
+  await group.untilApplied();
+  await Promise.all(followers.map((node) => node.kill()));
+  const [count, pop] = [
+    ['INCR', 'n'],
+    ['BLPOP', 'jobs', 0],
+  ];
+  const replies = [count, pop, count, pop, count].map((command) => client.call(...command));
+  await group.until('the pops', async () => /_blpop:calls=2/.test(String(await ask(leader, 'INFO', 'commandstats'))));
+  leader.signal('SIGSTOP');
+  const restarted = await Promise.all(followers.map((node) => group.restart(node)));
+  expect(await ask(restarted[0], 'DEL', 'jobs')).toBe(1);
+  leader.signal('SIGCONT');
+  expect(await replies[0]).toBe(1);
+  await ask(restarted[0], 'RPUSH', 'jobs', 'c');
+  expect(await replies[2]).toBe(2);
+  await ask(restarted[0], 'RPUSH', 'jobs', 'd');
+  expect(await Promise.all(replies)).toEqual([1, ['jobs', 'c'], 2, ['jobs', 'd'], 3]);
+});
+
 test('a disconnect cancels a resent blocking command, although a later request is not resent', async () => {
   const client = await group.connect(follower);
   client.send('BLPOP jobs 0\r\nPUBLISH news x\r\n');
