@@ -208,7 +208,12 @@ function withoutLocalFields(reply: Reply): unknown {
 
 function isAbortedByWatch({ unit, endpoint }: Request, reply: string, { requests }: History): boolean {
   if (unit.commands.at(-1)![0] !== 'EXEC' || !/^(\*-1|_)\r\n$/.test(reply)) return false;
-  return requests.some((other) => other.endpoint === endpoint && other.unit.commands[0][0] === 'WATCH');
+  // A snapshot whose end was refused, for example with LOADING, aborts transactions as a watch does.
+  const keepsSnapshot = ({ unit, replies }: Request): boolean =>
+    unit.commands.at(-1)!.join(' ') === 'CLIENT SNAPSHOT OFF' && String(replies?.at(-1)).startsWith('-');
+  return requests.some(
+    (other) => other.endpoint === endpoint && (other.unit.commands[0][0] === 'WATCH' || keepsSnapshot(other)),
+  );
 }
 
 function commandOf([name]: Words) {
