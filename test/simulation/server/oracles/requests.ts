@@ -92,8 +92,10 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     );
     // A leader without memory closes relay links, so that the backlog advances without any request taking effect.
     const hasStalled = run.atMs > waitsSinceMs + 2 * electionMs && !run.life.hadSystemError;
-    const isLate =
-      run.connectedMs > Math.max(sawDepartureMs, waitsSinceMs) + FORWARDING_MS && (hasLostLeader || hasStalled);
+    // CLIENT PAUSE can postpone the two subscriptions of a RESP3 greeting until the departure is seen.
+    const greetingMs = request.resp === 3 && !progressMs.has(socket) && !hasLostLeader ? 2 * GREETING_MS : 0;
+    const dueMs = Math.max(sawDepartureMs + greetingMs, waitsSinceMs) + FORWARDING_MS;
+    const isLate = run.connectedMs > dueMs && (hasLostLeader || hasStalled);
     const isExcused = !isLate || history.isDelayed(run.connectedMs - FORWARDING_MS, run.atMs);
     const hasWaitedForLatch =
       blocked === undefined &&
