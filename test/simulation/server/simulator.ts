@@ -72,6 +72,8 @@ const FATAL_ALLOCATIONS = [
   /Args\.grow .*\n.*\n.*RequestRing\.read /,
   // The cache of script names keeps at most 32 KiB for each.
   /Args\.bytes .*\n.*RecentNames\.of /,
+  // A range of a sketch is copied for its payload only if it is no longer than a page of 16 KiB.
+  /SketchView\.copy .*\n.* at writeRange /,
   // One step of a slot's deletion or migration has few keys.
   /SlotIndex\.entries .*\n.*features\/(migrate|cluster\/slot-migration)/,
   // The first buffer of a file reader has at most 1 MiB.
