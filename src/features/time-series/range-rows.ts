@@ -45,6 +45,12 @@ export class Rows {
     this.numbers.set(old);
   }
 
+  /** Makes room for `rows` more rows. Throws BudgetError if the command may not hold them. */
+  reserve(rows: number): void {
+    const length = (this.count + rows) * (1 + this.width);
+    if (length > this.numbers.length) this.grow(Math.max(length, 2 * this.numbers.length));
+  }
+
   /** Adds a row, and returns the index of its first value in `numbers`. */
   add(timestamp: number): number {
     const at = this.count++ * (1 + this.width);
@@ -243,6 +249,8 @@ class BucketRows {
     // A reverse query returns only its last COUNT rows, so it skips the earlier buckets of a long gap.
     if (query.isReverse)
       this.end = Math.max(this.end, bucketStart(aggregation, last) - query.count * aggregation.duration);
+    // A gap can have trillions of buckets. Refuse it now, and not after the rows have filled the budget.
+    this.rows.reserve(Math.min(Math.floor((last - this.end) / aggregation.duration), this.limit - this.rows.count));
     while (this.end <= last && this.rows.count < this.limit) {
       this.open(this.end);
       this.close();

@@ -1,7 +1,7 @@
 /** Compares random changes of series and rules with a plain model, and with a replay of their journal. */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
-import { AGGREGATORS } from '../../../../src/features/time-series/aggregate.ts';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { AGGREGATORS, Aggregate } from '../../../../src/features/time-series/aggregate.ts';
 import { TIME_SERIES_TYPE } from '../../../../src/features/time-series/series-type.ts';
 import { damagedPayloads, TAIL_BYTES } from '../../../support/module-payloads.ts';
 import { SeriesServer } from './series-server.ts';
@@ -291,3 +291,12 @@ test.each(['UNCOMPRESSED', 'UNCOMPRESSED CHUNK_SIZE 65536'])(
     expect(server.dump('k').length).toBeLessThanOrEqual(TIME_SERIES_TYPE.payloadBytes!(ks, root));
   },
 );
+
+test('a gap with more empty buckets than a command may hold is refused before any is computed', () => {
+  const server = new SeriesServer();
+  for (const timestamp of [1, 9e15]) server.must(`TS.ADD gap ${timestamp} 1`);
+  const result = vi.spyOn(Aggregate.prototype, 'result');
+  onTestFinished(() => result.mockRestore());
+  expect(() => server.must('TS.RANGE gap - + AGGREGATION sum 1 EMPTY')).toThrow(/heap/);
+  expect(result).toHaveBeenCalledOnce();
+});
