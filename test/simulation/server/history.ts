@@ -230,8 +230,8 @@ export function finalExecution(request: Request): Execution | undefined {
 export function fateOf(execution: Execution): 'lasts' | 'may last' | 'is void' {
   const { request } = execution;
   if (execution.isUndone) return 'is void';
-  // A blocked XREADGROUP has created its consumer.
-  if (request === null || execution.hasBlocked) return 'may last';
+  // XREADGROUP creates its consumer before it blocks, or before it finds no memory for that.
+  if (request === null || execution.hasBlocked || couldNotBlockInGroup(request)) return 'may last';
   if (request.mayRepeat && execution !== finalExecution(request)) return 'may last';
   const outcome = outcomeOf(request);
   if (execution !== finalExecution(request) || outcome === 'refused') return 'is void';
@@ -246,6 +246,10 @@ export function fateOf(execution: Execution): 'lasts' | 'may last' | 'is void' {
  */
 export function isRaftWatch({ request, life }: Execution): boolean {
   return request?.unit.commands[0][0] === 'WATCH' && life.server.settings['raft-peers'] !== undefined;
+}
+
+function couldNotBlockInGroup({ unit, replies }: Request): boolean {
+  return unit.commands[0][0] === 'XREADGROUP' && replies?.[0].includes('for another blocked client') === true;
 }
 
 function hasAbortedExec({ unit, replies }: Request): boolean {
