@@ -26,6 +26,9 @@ import { EPOCH_MS, THREADS } from '../world/machine.ts';
 import type { Scheduler } from '../world/scheduler.ts';
 import { ABSENT, keyId, type State, type Value, ValueReader } from './values.ts';
 
+/** The start of the DUMP payload of a hash without fields. */
+const EMPTY_HASH = '\x04\x00';
+
 /** Arguments are compared by this many of their first bytes. */
 const COMPARED_BYTES = 48;
 const COMPARED_WORDS = 12;
@@ -167,9 +170,13 @@ export class Probe {
     if (life === null || this.isInHandler || ctx.isRecord) return;
     this.recordLoaded(life);
     const before = this.values.read(ks, db, key);
+    const id = keyId(db, key.toString('latin1'));
+    // Expiry signals the deletion of a hash after its last field is gone, and may be the first operation of a process.
+    const { state } = life.loaded!;
+    if (before.payload.startsWith(EMPTY_HASH) && state.get(id) === before) state.delete(id);
     const execution = this.begin(null, life, ctx);
     execution.isMove = !isEviction && !(ctx.args.count > 0 && ctx.args.equalsIgnoreCase(0, 'ft.dropindex'));
-    this.access(execution, keyId(db, key.toString('latin1')), before).after = ABSENT;
+    this.access(execution, id, before).after = ABSENT;
   }
 
   endOperation(isUndone: boolean): void {
