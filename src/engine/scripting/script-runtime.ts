@@ -35,6 +35,13 @@ export interface AddOptions {
   readonly onEvicted: (count: number) => void;
 }
 
+/** Thrown if the script store has no memory for a library or a definition from a data file or a master. */
+export class StoreFullError extends Error {
+  constructor(what: string) {
+    super(`Not enough memory to store ${what}`);
+  }
+}
+
 /** A thread's entry point for scripts and functions. It compiles stored scripts on demand and caches their code. */
 export class ScriptRuntime {
   readonly store: ScriptStore;
@@ -150,22 +157,21 @@ export class ScriptRuntime {
 
   /**
    * Stores a library from a data file or a master without running it. A library with an invalid shebang line is stored
-   * under its SHA1, so that it is saved again and reported like any other library that cannot be loaded. Throws if the
-   * store is full.
+   * under its SHA1, so that it is saved again and reported like any other library that cannot be loaded. Throws
+   * StoreFullError.
    */
   storeLibrary(code: Buffer): void {
     const named = libraryName(code);
     const name = typeof named === 'string' ? scriptSha(code) : named.name;
-    if (!this.store.putLibrary(name, code))
-      throw new Error(`Not enough memory to store the function library '${name}'`);
+    if (!this.store.putLibrary(name, code)) throw new StoreFullError(`the function library '${name}'`);
   }
 
-  /** Stores a library or definition in the format of ScriptStore.globalPayloads. Throws if the store is full. */
+  /** Stores a library or definition in the format of ScriptStore.globalPayloads. Throws StoreFullError. */
   storeGlobal(payload: Buffer): void {
     const definition = definitionOf(payload.toString('latin1'));
     if (definition === null) this.storeLibrary(payload);
     else if (!this.store.putDefinition(definition.name, definition))
-      throw new Error(`Not enough memory to store the definition '${definition.name}'`);
+      throw new StoreFullError(`the definition '${definition.name}'`);
   }
 
   /** Returns the statistics for INFO. */

@@ -246,7 +246,8 @@ export class Server {
 function mayExit(life: Life, { code, cause }: { code: number; cause: string }): boolean {
   const { isStopping, isReady, hadDiskError, hadMemoryError } = life;
   if (isStopping && code === 0) return true;
-  if (hadMemoryError && /^The data cannot be loaded: .*(out of memory|allocation failed|OOM)/.test(cause)) return true;
+  const cannotLoad = /^The data cannot be loaded: .*(out of memory|Not enough memory|allocation failed|OOM)/;
+  if (hadMemoryError && cannotLoad.test(cause)) return true;
   if (hadDiskError && cause.startsWith("Fatal: can't update cluster config file")) return true;
   const hasRegions = Number(life.server.settings['raft-regions']) > 1;
   if (hasRegions && life.process.hadFailedSync && cause.startsWith('Raft cannot go on: EIO')) return true;

@@ -8,6 +8,7 @@ import Denque from 'denque';
 import type { CommandTable } from '../../../engine/api/command.ts';
 import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/run/record-applier.ts';
+import { StoreFullError } from '../../../engine/scripting/script-runtime.ts';
 import type { Host } from '../../../env/host.ts';
 import { isAllocationFailure, isSystemError } from '../../../env/thrown.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
@@ -242,5 +243,5 @@ export class WorkerLoader {
 function isDataError(error: unknown): error is Error {
   if (error instanceof DamageError || error instanceof DataSetError) return true;
   if (error instanceof FileTooLargeError || error instanceof TruncatedError) return true;
-  return isSystemError(error) || isAllocationFailure(error);
+  return error instanceof StoreFullError || isSystemError(error) || isAllocationFailure(error);
 }
