@@ -8,7 +8,7 @@ import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.t
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
-/** Starts a proxy for a local port, which closes its connection in place of the first chunk that contains `lostText`. */
+/** Starts a proxy for a local port. It closes its connection in place of the first chunk with `lostText`. */
 async function startLossyProxy(targetPort: () => number, lostText: string): Promise<number> {
   let isLost = false;
   const proxy = createServer((near) => {
