@@ -47,14 +47,17 @@ export class Rows {
 
   /** Makes room for `rows` more rows. Throws BudgetError if the command may not hold them. */
   reserve(rows: number): void {
-    const length = (this.count + rows) * (1 + this.width);
-    if (length > this.numbers.length) this.grow(Math.max(length, 2 * this.numbers.length));
+    const rowLength = 1 + this.width;
+    let { length } = this.numbers;
+    while (length < (this.count + rows) * rowLength) length = 2 * length + rowLength;
+    if (length > this.numbers.length) this.grow(length);
   }
 
   /** Adds a row, and returns the index of its first value in `numbers`. */
   add(timestamp: number): number {
-    const at = this.count++ * (1 + this.width);
-    if (at === this.numbers.length) this.grow(2 * at + 1 + this.width);
+    const at = this.count * (1 + this.width);
+    if (at === this.numbers.length) this.reserve(1);
+    this.count++;
     this.numbers[at] = timestamp;
     return at + 1;
   }
