@@ -46,8 +46,8 @@ interface LostOutput {
   readonly isCommitted: boolean;
   /** The new replies, by the index of their mark. Null until the outcomes have been decided. */
   replies: Map<number, Buffer> | null;
-  /** How many bytes at the start of the completed output have been released already. */
-  releasedBytes: number;
+  /** Where the part that has not been released begins, in `ledgerEntries` and in `bytes`. */
+  rest: { readonly index: number; readonly offset: number };
 }
 
 /** A reply in a held output. */
@@ -84,7 +84,7 @@ export class OutputRecovery {
   add(output: HeldOutput): void {
     if (this.lost.has(output)) return;
     const isCommitted = this.deps.waits.areCommitted(output.positions);
-    this.lost.set(output, { isCommitted, replies: null, releasedBytes: 0 });
+    this.lost.set(output, { isCommitted, replies: null, rest: { index: 0, offset: 0 } });
     output.positions = NEVER_COMMITTED;
     this.pollLater();
   }
@@ -100,37 +100,48 @@ export class OutputRecovery {
     if (this.lost.values().some(({ replies }) => replies === null) && !this.decide(isLate)) return this.pollLater();
     if (!this.resendNext(isLate)) this.pollLater();
     else if (this.resent.size === 0 && !sink.closed) for (const output of this.lost.keys()) this.complete(output);
-    worker.outbox.release();
+    // A release visits all waiting clients, so a poll that has completed nothing must not cause one.
+    if (this.lost.size === 0 || sink.heldOutputs[0]?.positions.length === 0) worker.outbox.release();
     return this.lost.size === 0;
   }
 
   /** Gives a lost output its final replies, and lets the outbox send it. */
   private complete(output: HeldOutput): void {
-    replaceHeld(this.deps.sink, output, this.unreleasedBytes(output, output));
+    replaceHeld(this.deps.sink, output, this.takeReplies(output, output.ledgerEntries.length, output.bytes.length));
     this.lost.delete(output);
   }
 
-  /** Lets the outbox send all replies before a mark. They must be final. */
-  private completeBefore({ output, index }: Mark): void {
-    const { sink } = this.deps;
-    const at = sink.heldOutputs.indexOf(output);
-    for (const earlier of sink.heldOutputs.slice(0, at)) if (this.lost.has(earlier)) this.complete(earlier);
-    const bytes = this.unreleasedBytes(output, {
-      ...output,
-      bytes: output.bytes.subarray(0, output.ledgerEntries[index] - output.start),
-      ledgerEntries: output.ledgerEntries.slice(0, index),
-    });
-    if (bytes.length === 0) return;
-    const prefix = { ...output, bytes: Buffer.alloc(0) };
-    sink.heldOutputs.splice(at, 0, prefix);
-    replaceHeld(sink, prefix, bytes);
-    this.lost.get(output)!.releasedBytes += bytes.length;
+  /** Returns the held outputs that precede the output of a mark. */
+  private outputsBefore({ output }: Mark): HeldOutput[] {
+    const { heldOutputs } = this.deps.sink;
+    return heldOutputs.slice(0, heldOutputs.indexOf(output));
   }
 
-  /** Returns the final bytes of `prefix`, which is all or the start of `output`, without those that are released. */
-  private unreleasedBytes(output: HeldOutput, prefix: HeldOutput): Buffer {
-    const { isCommitted, replies, releasedBytes } = this.lost.get(output)!;
-    return replaceReplies(prefix, isCommitted, (mark) => replies!.get(mark) ?? null).subarray(releasedBytes);
+  /** Lets the outbox send all replies before a mark. They must be in lost outputs, and be final. */
+  private completeBefore(mark: Mark): void {
+    const { sink } = this.deps;
+    const { output, index } = mark;
+    const earlier = this.outputsBefore(mark);
+    for (const one of earlier) this.complete(one);
+    const bytes = this.takeReplies(output, index, output.ledgerEntries[index] - output.start);
+    if (bytes.length === 0) return;
+    const prefix = { ...output, bytes: Buffer.alloc(0) };
+    sink.heldOutputs.splice(earlier.length, 0, prefix);
+    replaceHeld(sink, prefix, bytes);
+  }
+
+  /** Returns the final bytes of a lost output from the previous call up to `index` and `offset`. See `rest`. */
+  private takeReplies(output: HeldOutput, index: number, offset: number): Buffer {
+    const lost = this.lost.get(output)!;
+    const { isCommitted, replies, rest } = lost;
+    const part = {
+      ...output,
+      bytes: output.bytes.subarray(rest.offset, offset),
+      start: output.start + rest.offset,
+      ledgerEntries: output.ledgerEntries.slice(rest.index, index),
+    };
+    lost.rest = { index, offset };
+    return replaceReplies(part, isCommitted, (mark) => replies!.get(rest.index + mark) ?? null);
   }
 
   /** Updates `hasLostLeader`, and returns true if that is set and the client has left. */
@@ -216,7 +227,10 @@ export class OutputRecovery {
       else if (fate === 'overtaken') this.fail(mark, TRY_AGAIN);
       else resends.push(mark);
     }
-    for (const mark of resends.concat(this.resends.splice(0))) this.resends.push(mark);
+    for (const mark of resends) this.resends.push(mark);
+    // The regions of a pipeline can be deposed in any order.
+    const positions = new Map(this.deps.sink.heldOutputs.map((output, at) => [output, at]));
+    this.resends.sort((a, b) => positions.get(b.output)! - positions.get(a.output)! || b.index - a.index);
     return true;
   }
 
@@ -253,10 +267,13 @@ export class OutputRecovery {
       const leader = leaderOf(raft, region);
       const mayBlock = request !== null && this.mayBlock(request);
       const mayFollow = !mayBlock && leader === leaderOf(raft, requests.region);
-      const isReady = leader !== null && (this.resent.size > 0 ? mayFollow : requests.queue.count === 0);
+      // An earlier output of another region may still be lost, and could not be recovered behind a blocked command.
+      const mayLead =
+        requests.queue.count === 0 && (!mayBlock || this.outputsBefore(mark).every((one) => this.lost.has(one)));
+      const isReady = leader !== null && (this.resent.size > 0 ? mayFollow : mayLead);
       if (request !== null && !isReady && (!isLate || this.resent.size > 0)) return false;
       this.resends.pop();
-      if (mayBlock) this.completeBefore(mark);
+      if (mayBlock && isReady) this.completeBefore(mark);
       if (request !== null && isReady && this.resend(mark, request, region)) continue;
       this.fail(mark, TRY_AGAIN);
       this.hasFailedWrite ||= mark.outcome === 'lost';
