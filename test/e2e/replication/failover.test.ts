@@ -101,6 +101,22 @@ describeWith(['redis-server'], 'FAILOVER', () => {
     expect(String(await written)).toBe(await b.call('GET', 'counter'));
   });
 
+  test('keeps its data and the pause if the target restarts without data before a retry', async () => {
+    const [master, empty] = [await start(SKEIN), await start(SKEIN, { 'repl-diskless-sync-delay': '0' })];
+    let connections = 0;
+    const port = await startLossyProxy((): number => (connections++ === 0 ? replica : empty).port, '+CONTINUE');
+    const replicaof = ['127.0.0.1', String(master.port)];
+    const replica = await start(SKEIN, { replicaof, 'replica-announce-port': String(port) });
+    const a = await master.connect();
+    await waitUntil('the replica is online', async () => (await field(a, 'slave0'))?.includes('state=online') === true);
+    await a.must('SET', 'key', 'kept');
+    await a.must('FAILOVER');
+    await waitUntil('a second retry', async () => connections > 2 || (await a.call('GET', 'key')) === null);
+    expect(await field(a, 'master_failover_state')).toBe('failover-in-progress');
+    await a.must('FAILOVER', 'ABORT');
+    expect([await field(a, 'role'), await a.call('GET', 'key')]).toEqual(['master', 'kept']);
+  });
+
   test('with an unresponsive replica, writes resume after the timeout or after ABORT', async () => {
     const master = await start(SKEIN);
     const replica = await start(STOCK, { replicaof: ['127.0.0.1', String(master.port)] });

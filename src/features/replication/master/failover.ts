@@ -6,7 +6,8 @@
  *                        │ abort, or timeout without FORCE                     │ rejected or unreachable: master again
  *                        └───────────────────────► none ◄──────────────────────┘
  *
- * If the reply to PSYNC FAILOVER is lost, the handover is retried until the target replies, or until FAILOVER ABORT.
+ * If the reply to PSYNC FAILOVER is lost, the handover is retried until the target accepts a partial
+ * resynchronization, which proves that it has all writes, or until FAILOVER ABORT.
  */
 
 import type { SettingsStore } from '../../../config/settings-store.ts';

@@ -23,13 +23,13 @@ const VERSION_OF_DISGUISED_VALKEY = '7.2.4';
 const MAX_REPLY_ITEMS = 10_000;
 /** The reply to PSYNC FAILOVER of a server that is a master already. */
 const IS_MASTER = /^-ERR PSYNC FAILOVER can't be sent to a (master|primary)/;
-/** The other replies that prove that no PSYNC FAILOVER has promoted the server. LOADING and BUSY prove nothing. */
-const IS_NOT_PROMOTED = /^-(ERR PSYNC FAILOVER|NOPERM|NOAUTH)/;
+/** The errors that precede a promotion. Others, such as NOMASTERLINK, can also follow one. */
+const IS_NOT_PROMOTED = /^-(ERR (PSYNC FAILOVER|unknown command|wrong number)|NOPERM|NOAUTH|LOADING|BUSY|MASTERDOWN)/;
 
 /** What a master knows about the target of its FAILOVER, across connections. */
 export interface FailoverTarget {
-  /** True from the first PSYNC FAILOVER until the target rejects one, because the reply may be lost. */
-  mayBeMaster: boolean;
+  /** The number of PSYNC FAILOVER requests that may have promoted the target. */
+  requests: number;
 }
 
 /** The master's answer to PSYNC. */
@@ -141,12 +141,14 @@ function* psync(log: StreamLog, target: FailoverTarget, ofServer: Writer, notice
   return { isFull: false, id: partial[1] ?? position.id, offset: position.offset, ...writer };
 }
 
-/** Sends the PSYNC `command` with the option FAILOVER, and returns the reply. */
+/**
+ * Sends the PSYNC `command` with the option FAILOVER, and returns the reply. The rejection of a retry does not prove
+ * that the first request had no effect, because the target may have failed over again since.
+ */
 function* promote(target: FailoverTarget, command: Words): Generator<Words[], string, string> {
-  const isRetry = target.mayBeMaster;
-  target.mayBeMaster = true;
+  const isRetry = target.requests++ > 0;
   const line = yield [[...command, 'FAILOVER']];
   if (isRetry && IS_MASTER.test(line)) return yield [command];
-  if (isRetry ? IS_NOT_PROMOTED.test(line) : line.startsWith('-')) target.mayBeMaster = false;
+  if (!isRetry && IS_NOT_PROMOTED.test(line)) target.requests = 0;
   return line;
 }

@@ -26,6 +26,8 @@ import { refuseStaleReads } from './role-switch.ts';
 import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTargets } from './snapshot-targets.ts';
 
+const MAY_LACK_DATA =
+  'the FAILOVER target is a master, but may lack writes of this server. Writes stay paused: run FAILOVER ABORT, and then REPLICAOF on the server whose data is to be replaced';
 const NO_MEMORY = 'out of memory for a command from the master';
 const NO_MEMORY_ADVICE = 'This replica keeps trying, and cannot be elected until it succeeds.';
 const RETRY_MS = 1000;
@@ -74,7 +76,7 @@ export class MasterLink {
    */
   private silentSeconds = 0;
   private isLoading = false;
-  private readonly failoverTarget: FailoverTarget = { mayBeMaster: false };
+  private readonly failoverTarget: FailoverTarget = { requests: 0 };
 
   constructor(worker: WorkerThread, parallel: () => ParallelApply) {
     this.worker = worker;
@@ -96,7 +98,7 @@ export class MasterLink {
     }
     this.master = master;
     this.fullSyncs = 0;
-    this.failoverTarget.mayBeMaster = false;
+    this.failoverTarget.requests = 0;
     this.disconnect();
     if (master === '') return replication.link.recordDown(0);
     replication.link.begin();
@@ -180,7 +182,7 @@ export class MasterLink {
     replication.link.notifier.recordFailure(reason, this.phase.name !== 'connecting');
     this.disconnect();
     // Aborting the failover after the target's promotion would leave two masters that accept writes.
-    if (replication.failover === FAILOVER.handingOver && !this.failoverTarget.mayBeMaster)
+    if (replication.failover === FAILOVER.handingOver && this.failoverTarget.requests === 0)
       control.send({ kind: 'handed-over', errorText: reason });
     else this.reconnect(retriesAtOnce);
   }
@@ -249,13 +251,19 @@ export class MasterLink {
 
   private beginSync(start: SyncStart): void {
     const { control, replication } = this.worker;
-    if (replication.failover === FAILOVER.handingOver) control.send({ kind: 'handed-over', errorText: '' });
+    if (start.isFull) {
+      this.fullSyncs++;
+      this.startedFullSync = true;
+    }
+    if (replication.failover === FAILOVER.handingOver) {
+      // The target may have restarted with old data since the first request, so this may be the only complete copy.
+      if (start.isFull && this.failoverTarget.requests > 1) throw new LinkError(MAY_LACK_DATA);
+      control.send({ kind: 'handed-over', errorText: '' });
+    }
     replication.link.redisVersion = start.redisVersion;
     if (start.isFull) {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);
       replication.link.recordSync(0, 0);
-      this.fullSyncs++;
-      this.startedFullSync = true;
       return this.enter({ name: 'header', start });
     }
     control.log('Successful partial resynchronization with master.');
