@@ -52,6 +52,11 @@ export function isReachable(raft: SharedRaftState, id: NodeId): boolean {
   return raft.node.read()?.unreachable.includes(id) !== true;
 }
 
+/** Returns the random id of the current process of the node `id`, or undefined if there is no link to that node. */
+export function incarnationOf(raft: SharedRaftState, id: NodeId): string | undefined {
+  return raft.node.read()?.incarnations?.[id];
+}
+
 /** Returns the number of outages that have ended (node/leader-contact.ts), for `hasOutageSince`. */
 export function endedOutages(raft: SharedRaftState): number {
   return Math.floor((raft.node.read()?.outageCounter ?? 0) / 2);

@@ -94,6 +94,8 @@ export interface RaftNodeInfo {
   readonly secret: string;
   /** The members to which this node has no working link. */
   readonly unreachable: readonly NodeId[];
+  /** A random id of the current process of this node, and of each member to which this node has a link. */
+  readonly incarnations?: Readonly<Record<NodeId, string>>;
   /** How many times this node, as leader, has detected a member whose disk was restored from an old copy. */
   readonly staleDisks?: number;
   /** True while this node has not found an address at which the other members can reach it. */

@@ -1,4 +1,7 @@
 /** Blocked commands across a leader change. */
+import { cpSync, lstatSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { afterAll, afterEach, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
 import { decodeReply, type Reply } from '../../support/reply-reader.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
@@ -169,6 +172,23 @@ test('the clients of an unreachable member get no elements, and continue when th
   expect(await ask(third, 'EXISTS', 'a', 'b', 'd')).toBe(3);
   follower.signal('SIGCONT');
   expect(await Promise.all(replies)).toEqual(calls.map(([, , reply]) => reply));
+});
+
+test('the clients of a member that is back at once after a power loss get no elements', async () => {
+  const own = new ClientGroup();
+  const directory = mkdtempSync(join(tmpdir(), 'skein-member-'));
+  onTestFinished(() => own.removeAll().then(() => rmSync(directory, { recursive: true })));
+  await own.start(3, PATIENT);
+  const [first, second] = await own.roles();
+  (await own.connect(second)).send('BLPOP jobs 0\r\n');
+  await untilBlocked(first, 1);
+  // A stopped process closes no connection, like a machine without power.
+  second.signal('SIGSTOP');
+  cpSync(second.directory, directory, { recursive: true, filter: (path) => !lstatSync(path).isSocket() });
+  await own.add({}, { directory });
+  await untilBlocked(first, 0);
+  await ask(first, 'RPUSH', 'jobs', 'kept');
+  expect(await ask(first, 'LLEN', 'jobs')).toBe(1);
 });
 
 test('WAIT continues at the new leader', async () => {

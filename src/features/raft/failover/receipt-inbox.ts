@@ -2,7 +2,7 @@
 
 import type { Random } from '../../../env/random.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
-import { ownId } from '../group-view.ts';
+import { incarnationOf, ownId } from '../group-view.ts';
 import { type SharedRaftState, STATUS } from '../raft-memory.ts';
 import type { LogReport, ReceiptBatch } from '../region-messages.ts';
 import { forEachReceipt, linkPrefix, numberAt, UNCOUNTED } from './receipt-record.ts';
@@ -107,7 +107,8 @@ export class ReceiptInbox {
     const terms = raft.regions
       .slice(0, raft.count)
       .map(({ number, status }) => (raft.regionOfShard.includes(number) ? status[STATUS.term] : 0));
-    const receipts = new LinkReceipts(this, { link, terms, nextReply }, onGap);
+    const incarnation = incarnationOf(raft, ownId(raft));
+    const receipts = new LinkReceipts(this, { link, incarnation, terms, nextReply }, onGap);
     this.links.set(link, receipts);
     Atomics.add(raft.receiptLinks, 0, 1);
     return receipts;

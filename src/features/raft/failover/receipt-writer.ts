@@ -35,6 +35,8 @@ const PUSH = 62;
 /** What a member tells the leader when it asks for receipts. */
 export interface ReceiptOptions {
   readonly link: string;
+  /** The member's process. See `incarnationOf`. */
+  readonly incarnation: string | undefined;
   /** The term of each region, as the member knows it. */
   readonly terms: readonly number[];
   /** The number of the link's next reply. */
@@ -57,6 +59,7 @@ interface Run {
 export class ReceiptWriter {
   /** The member of the link's client. */
   readonly member: NodeId;
+  readonly incarnation: string | undefined;
   /** The link's connection tag. */
   readonly tag: number;
   private readonly link: string;
@@ -73,17 +76,18 @@ export class ReceiptWriter {
   /** By region: the runs before this reply are in the region's log. Each log needs a copy, since each can be lost. */
   private readonly loggedTo: number[] = [];
 
-  constructor({ link, terms, nextReply }: ReceiptOptions) {
+  constructor({ link, incarnation, terms, nextReply }: ReceiptOptions) {
     this.link = link;
     this.tag = tagOfLink(link);
     this.member = memberOfLink(link);
+    this.incarnation = incarnation;
     this.terms = terms;
     this.nextReply = nextReply;
   }
 
   /** The options with which another worker continues the link. */
   get options(): ReceiptOptions {
-    return { link: this.link, terms: this.terms, nextReply: this.nextReply };
+    return { link: this.link, incarnation: this.incarnation, terms: this.terms, nextReply: this.nextReply };
   }
 
   /** True if the member may lack replies that have no receipt of their own. */

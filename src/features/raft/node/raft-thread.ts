@@ -246,6 +246,7 @@ export class RaftThread implements RegionHost {
       groupId,
       secret,
       unreachable,
+      incarnations: this.network.links.incarnations(),
       staleDisks,
       lacksAddress: this.addresses.isUnknown,
       usersRevision: this.users.applied,

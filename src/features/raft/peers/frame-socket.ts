@@ -14,9 +14,10 @@ import { BadMessageError } from '../message-codec.ts';
 
 /**
  * The frame types. A `long` frame announces the length of a message that follows in fragments of the type `piece`. A
- * `fatal` frame contains a connection tag (../failover/fatal-requests.ts).
+ * `fatal` frame contains a connection tag (../failover/fatal-requests.ts). A link begins with the `incarnation` of each
+ * side: a random id of its process.
  */
-export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4, fatal: 5 } as const;
+export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4, fatal: 5, incarnation: 6 } as const;
 export const MAX_FRAME_BYTES = 256 * 1024;
 const HEADER_BYTES = 5;
 const CHECK_MS = 250;

@@ -19,6 +19,7 @@ const MAX_WAITING_BYTES = 64 * 2 ** 20;
 const BURST_FRAGMENTS = 8;
 const LENGTH_BYTES = 6;
 const TAG_BYTES = 6;
+export const INCARNATION_BYTES = 8;
 
 export type Deliver = (region: number, message: Message) => void;
 
@@ -59,6 +60,8 @@ function* fragmentMessage(region: number, parts: Uint8Array[], bytes: number): G
  */
 export class PeerLink {
   readonly frames: FrameSocket;
+  /** The incarnation of the other side, or null until that frame has arrived. */
+  peerIncarnation: string | null = null;
   private readonly peer: NodeId;
   private readonly deliver: Deliver;
   private readonly waiting = new Denque<WaitingFrame>();
@@ -76,8 +79,15 @@ export class PeerLink {
   listen(onFatalTag?: (tag: number) => void): void {
     this.frames.follow((type, body) => {
       if (type === FRAME.fatal && body.length === TAG_BYTES) onFatalTag?.(body.readUIntLE(0, TAG_BYTES));
+      else if (type === FRAME.incarnation && body.length === INCARNATION_BYTES)
+        this.peerIncarnation = body.toString('hex');
       else this.receive(type, body);
     });
+  }
+
+  /** `incarnation` has INCARNATION_BYTES in hexadecimal. */
+  sendIncarnation(incarnation: string): void {
+    this.frames.send(FRAME.incarnation, [Buffer.from(incarnation, 'hex')], INCARNATION_BYTES);
   }
 
   sendFatalTag(tag: number): void {

@@ -5,7 +5,7 @@
  */
 import type { Member, Members, Message, NodeId } from '../core/raft-types.ts';
 import type { FrameSocket } from './frame-socket.ts';
-import { type Deliver, PeerLink } from './peer-link.ts';
+import { type Deliver, INCARNATION_BYTES, PeerLink } from './peer-link.ts';
 import type { PeerPort } from './peer-port.ts';
 
 type Place = Pick<Member, 'host' | 'raftPort'>;
@@ -24,6 +24,7 @@ class Peer {
 /** The links of a node, which all its regions share. Arriving messages go to `deliver`. */
 export class PeerLinks {
   private readonly port: PeerPort;
+  private readonly incarnation: string;
   private readonly deliver: Deliver;
   private readonly log: (text: string) => void;
   private readonly onFatalTag: (tag: number) => void;
@@ -35,6 +36,7 @@ export class PeerLinks {
   constructor(port: PeerPort, deliver: Deliver, log: (text: string) => void, onFatalTag: (tag: number) => void) {
     this.onFatalTag = onFatalTag;
     this.port = port;
+    this.incarnation = port.host.random.hex(INCARNATION_BYTES);
     this.deliver = deliver;
     this.log = log;
   }
@@ -93,6 +95,16 @@ export class PeerLinks {
     return [...this.addresses.keys()].filter((id) => !this.isLinked(id) && this.peer(id).state !== '');
   }
 
+  /** Returns the incarnation of this node, and of each peer that has sent one on its newest link. */
+  incarnations(): Record<NodeId, string> {
+    const all = { [this.port.own.node]: this.incarnation };
+    for (const [id, { links }] of this.peers) {
+      const incarnation = links.at(-1)?.peerIncarnation;
+      if (incarnation) all[id] = incarnation;
+    }
+    return all;
+  }
+
   send(region: number, message: Message): void {
     this.peers.get(message.to)?.links.at(-1)?.send(region, message);
   }
@@ -122,6 +134,7 @@ export class PeerLinks {
   add(id: NodeId, frames: FrameSocket): void {
     const peer = this.peer(id);
     const link = new PeerLink(frames, id, this.deliver);
+    link.sendIncarnation(this.incarnation);
     peer.links.push(link);
     this.record(peer, `Connected to node ${id}`);
     frames.closed.then((reason) => {

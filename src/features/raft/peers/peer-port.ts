@@ -25,7 +25,7 @@ export class PeerPort {
   /** The transport for new connections. */
   transport: Transport;
   readonly own: Credentials;
-  private readonly host: Host;
+  readonly host: Host;
   private readonly pendingHandshakes = new Set<Socket>();
 
   constructor(host: Host, own: Credentials, transport: Transport) {

@@ -22,10 +22,12 @@ import type { QuorumWaits } from '../data/quorum-waits.ts';
 import type { Relay } from '../data/raft-placement.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { ReceiptInbox } from '../failover/receipt-inbox.ts';
+import type { ReceiptWriter } from '../failover/receipt-writer.ts';
 import {
   dataAgeMs,
   endedOutages,
   hasOutageSince,
+  incarnationOf,
   isReachable,
   leaderOf,
   membersOf,
@@ -114,16 +116,19 @@ export class CommandRelay implements Relay {
   }
 
   /**
-   * Refuses the links of unreachable and removed members, whose clients may have reconnected elsewhere: an element
-   * popped for them would be lost, and a delayed write could overwrite a newer write. The links stay open, so that a
-   * member that returns learns which requests it may resend.
+   * Refuses the links of unreachable and removed members, and of a member's earlier process, which cannot close its
+   * links if it loses power. Their clients may have reconnected elsewhere: an element popped for them would be lost,
+   * and a delayed write could overwrite a newer write. The links stay open, so that a member that returns learns which
+   * requests it may resend.
    */
   private refuseAbsentMembers(): void {
     const { raft, worker } = this;
     const present = membersOf(raft).flatMap(({ id }) => (isReachable(raft, id) ? [id] : []));
+    const isPresent = ({ member, incarnation }: ReceiptWriter): boolean =>
+      present.includes(member) && (incarnationOf(raft, member) ?? incarnation) === incarnation;
     let hasAny = false;
     for (const { states } of worker.clients.sessions()) {
-      if (!states.raft?.receipts || present.includes(states.raft.receipts.member)) continue;
+      if (!states.raft?.receipts || isPresent(states.raft.receipts)) continue;
       states.raft.linkState = LINK_STATE.refused;
       hasAny = true;
     }

@@ -130,9 +130,7 @@ export function findAbsence(
   if (atMs > sawDepartureMs + FORWARDING_MS && !history.isDelayed(sawDepartureMs, atMs) && endMs > atMs)
     return `its client had left ${server.name}`;
   const reportedMs = endMs + Math.max(2 * electionMs, MIN_LINK_TIMEOUT_MS) + UNREACHABLE_MS;
-  // If the member is back before it was reported, only TCP can tell that its old connections are dead, as in Redis.
-  const isBack = (server.lives[server.lives.indexOf(life) + 1]?.startMs ?? Infinity) < reportedMs;
-  return atMs > reportedMs && !isBack && !history.isDelayed(endMs, atMs) ? `${server.name} had died` : null;
+  return atMs > reportedMs && !history.isDelayed(endMs, atMs) ? `${server.name} had died` : null;
 }
 
 /** Returns the process to which the client has sent the request. */
