@@ -1,7 +1,7 @@
 /** Writes the keys of a shard as journal records. */
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { RecordWriter } from '../../engine/api/records/record-writer.ts';
-import { recordValue } from '../../engine/api/records/value-record.ts';
+import { recordDeletion, recordValue } from '../../engine/api/records/value-record.ts';
 import type { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import type { BaseWriter } from '../../storage/files/journal-file.ts';
 import { definitionOf } from '../../storage/keyspace/definitions.ts';
@@ -36,29 +36,16 @@ export function dumpLibraries(codes: readonly string[], writer: RecordSink): voi
   }
 }
 
-/**
- * Writes the records that a change of the durability rules requires: the value of each key that is journalled from now
- * on, and a DEL for each key that no longer is, because a restart would otherwise restore its stale value.
- */
-export function dumpChanged(ks: Keyspace, writer: RecordSink, before: DurabilityRules, after: DurabilityRules): void {
-  for (let db = 0; db < ks.databases; db++)
-    ks.forEach(db, (h) => {
-      ks.key(h);
-      const was = before.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
-      const is = after.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
-      if (was === is) return;
-      if (was) {
-        dumpEntry(ks, db, h, writer);
-        return;
-      }
-      writer.journal.command(db, 2);
-      writer.journal.argText('DEL');
-      writer.journal.arg(ks.kBuf, ks.kStart, ks.kEnd);
-      writer.next();
-    });
+/** Writes a DEL for the key of entry `h`. */
+export function dumpDeletion(ks: Keyspace, db: number, h: Handle, writer: RecordSink): void {
+  writer.journal.command(db, 2);
+  ks.key(h);
+  recordDeletion(writer.journal, ks.kBuf, ks.kStart, ks.kEnd);
+  writer.next();
 }
 
-function dumpEntry(ks: Keyspace, db: number, h: Handle, writer: RecordSink): void {
+/** Writes the records that recreate entry `h`. Throws if there is no memory to serialize the value. */
+export function dumpEntry(ks: Keyspace, db: number, h: Handle, writer: RecordSink): void {
   const { journal } = writer;
   let records = 0;
   const start = (argc: number): RecordWriter => {

@@ -15,8 +15,9 @@ import { seedOf } from '../../support/property-seed.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, ServerProcess, type StartOptions } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
-import { describeSkein } from './data-files.ts';
+import { describeSkein, limitFiles } from './data-files.ts';
 import { recordChecked, recordFaults } from './fault-tally.ts';
 import { losePower, withNotedSyncs } from './power-loss.ts';
 
@@ -182,6 +183,22 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     await third.kill();
     const fourth = servers.add(await ServerProcess.start(start));
     expect(await (await fourth.connect()).call('DBSIZE')).toBe(1);
+  });
+
+  test('a change of the rules that fails on a full disk leaves the files as the old rules require', async () => {
+    const start = { command: serverUnderTest(), directory: newDirectory(), options: { appendonly: 'yes' } };
+    const server = servers.add(await ServerProcess.start(start));
+    const client = await server.connect();
+    await config(client, 'large:* none');
+    for (let i = 0; i < 200; i++) await client.must('MSET', `large:${i}`, 'x'.repeat(100_000), `small:${i}`, i);
+    limitFiles(server, 300_000);
+    await expect(config(client, 'small:* none')).rejects.toThrow('the AOF cannot be written');
+    limitFiles(server, 'unlimited');
+    await waitUntil('the disk has recovered', async () => (await client.call('SET', 'last', 1)) === 'OK');
+    await server.kill();
+    const reader = await servers.add(await ServerProcess.start(start)).connect();
+    expect(await reader.must('KEYS', 'small:*')).toHaveLength(200);
+    expect(await reader.must('KEYS', 'large:*')).toEqual([]);
   });
 
   test('power loss: keys with an `always` rule survive under appendfsync no', async () => {

@@ -159,6 +159,18 @@ describeWith(['prlimit'], 'when memory allocations fail', () => {
     expect(await client.must('HGET', 'a', 't')).toBe('x');
   });
 
+  test('a change of the durability rules fails if a value cannot be serialized', async () => {
+    const { server, client } = await start({ appendonly: 'yes', appendfsync: 'no' });
+    await client.must('SET', 'first', 1);
+    await client.must('WAITAOF', 1, 0, 0);
+    await client.must('CONFIG', 'SET', 'durability-rule', 'cache* none');
+    await client.must('RPUSH', 'cache', HOSTILE);
+    allowMore(server, ROOM_BYTES);
+    expect(await client.call('CONFIG', 'SET', 'durability-rule', '')).toEqual(errorLike(/not enough memory/));
+    allowMore(server, Infinity);
+    await client.must('CONFIG', 'SET', 'durability-rule', '');
+  });
+
   test('a MONITOR client is disconnected if there is no memory for one of its lines', async () => {
     const { server, client } = await start();
     await (await server.connect()).must('MONITOR');

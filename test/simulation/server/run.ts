@@ -182,6 +182,9 @@ export class Run {
     this.configuring.delete(server);
     // Without a reply, both settings stay possible.
     if (reply !== null) for (const period of reply === 'OK' ? old : next) period.toSeq = this.history.nextSeq();
+    // Rules that were refused have never applied, so they excuse no loss.
+    if (reply instanceof ReplyError && 'durability-rule' in change && Object.keys(change).length === 1)
+      life.periods.splice(life.periods.indexOf(next[0]), next.length);
     if (reply === 'OK') server.settings = { ...server.settings, ...change };
     // The command may have reached a later process.
     for (const later of server.lives.slice(server.lives.indexOf(life) + 1))
