@@ -1,4 +1,5 @@
 /** A Redis Cluster of three masters, some of which have a replica. Slots move in both ways that Skein has. */
+import { keyOfHistory } from '../../../../src/storage/keyspace/own-keys.ts';
 import { SLOTS } from '../../../../src/storage/keyspace/slot.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { ReplyError } from '../../../support/reply-reader.ts';
@@ -230,8 +231,11 @@ export class Cluster implements Topology {
         // The keys may not fit into the target's memory limits, which the operator then lifts.
         if (!run.isUnderLoad && reply instanceof ReplyError && /\bOOM\b/.test(reply.message))
           await run.configure(target, QUIET_SETTINGS);
+        // MIGRATE moves a key and its history together.
+        const ownerOf = (key: string): string => keyOfHistory(key) ?? key;
+        const moved = (keys as string[]).map(ownerOf);
         // As in Redis, the target may now have a copy of a key that the source deletes later.
-        const window = run.history.allowLoss((id) => (keys as string[]).includes(parseKeyId(id).key));
+        const window = run.history.allowLoss((id) => moved.includes(ownerOf(parseKeyId(id).key)));
         run.afterSettling(() => void (window.toSeq = run.history.nextSeq()));
         return false;
       }
