@@ -221,6 +221,11 @@ export function finalExecution(request: Request): Execution | undefined {
   // After UNKNOWN, a request may still take effect later (docs/guide/consistency.md).
   const mayCount = (seq: number): boolean => seq < answeredSeq || outcomeOf(request) === 'unknown';
   const candidates = executions.filter(({ seq, isUndone }) => !isUndone && mayCount(seq));
+  // After a forced failover, a delayed attempt can run on the former master. A retry under CLIENT ONCE still gets the
+  // reply that its own server has stored.
+  const isOfRetry = ({ life: { server } }: Execution): boolean =>
+    server.settings['raft-peers'] === undefined && server.ip === request.endpoint!.peer.machine;
+  if (request.unit.isOnce && candidates.some(isOfRetry)) return candidates.findLast(isOfRetry);
   // A paused leader may still run its copy of a request that a later leader has run, but cannot commit it.
   // The term is not known for an execution whose handlers named no key.
   return candidates.findLast(({ term }) => term === 0 || candidates.every((other) => other.term <= term));

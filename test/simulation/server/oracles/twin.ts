@@ -206,13 +206,20 @@ function withoutLocalFields(reply: Reply): unknown {
   return Object.fromEntries(kept.map(([name, value]) => [name, withoutLocalFields(value)]));
 }
 
-function isAbortedByWatch({ unit, endpoint }: Request, reply: string, { requests }: History): boolean {
+function isAbortedByWatch(
+  { unit, endpoint, client, attempts }: Request,
+  reply: string,
+  { requests }: History,
+): boolean {
   if (unit.commands.at(-1)![0] !== 'EXEC' || !/^(\*-1|_)\r\n$/.test(reply)) return false;
   // A snapshot whose end was refused, for example with LOADING, aborts transactions as a watch does.
   const keepsSnapshot = ({ unit, replies }: Request): boolean =>
     unit.commands.at(-1)!.join(' ') === 'CLIENT SNAPSHOT OFF' && String(replies?.at(-1)).startsWith('-');
+  // Under CLIENT ONCE, a retry gets the reply of an attempt on an earlier connection.
+  const sharesConnection = (other: Request): boolean =>
+    other.endpoint === endpoint || (unit.isOnce === true && attempts > 1 && other.client === client);
   return requests.some(
-    (other) => other.endpoint === endpoint && (other.unit.commands[0][0] === 'WATCH' || keepsSnapshot(other)),
+    (other) => sharesConnection(other) && (other.unit.commands[0][0] === 'WATCH' || keepsSnapshot(other)),
   );
 }
 
