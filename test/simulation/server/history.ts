@@ -44,6 +44,8 @@ export interface Access {
   after: Value;
   /** False for a key that is not an argument, and that the execution may not have read. */
   isNamed: boolean;
+  /** True for a key that is observed only because a compaction rule links it to an argument. */
+  isLinked: boolean;
 }
 
 /** One attempt of a server to run a request, or a change for which no known request is responsible. */

@@ -142,7 +142,11 @@ export class Probe {
     const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, keys));
     const isNamed = (id: string): boolean => named.some((key) => id === keyId(db, key));
     const before = read();
-    for (const [id, value] of before) this.access(execution, id, value).isNamed ||= isNamed(id);
+    for (const [id, value] of before) {
+      const access = this.access(execution, id, value);
+      access.isNamed ||= isNamed(id);
+      access.isLinked = followsLinks && !isWide && !access.isNamed;
+    }
     const start = reply.pos;
     this.isInHandler = true;
     try {
@@ -261,7 +265,8 @@ export class Probe {
   }
 
   private access({ accesses }: Execution, id: string, before: Value): Access {
-    if (!accesses.has(id)) accesses.set(id, { seq: this.history.nextSeq(), before, after: before, isNamed: false });
+    if (!accesses.has(id))
+      accesses.set(id, { seq: this.history.nextSeq(), before, after: before, isNamed: false, isLinked: false });
     return accesses.get(id)!;
   }
 

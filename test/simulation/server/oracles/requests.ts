@@ -1,7 +1,15 @@
 /** Checks each connection's requests: their order, and that nothing is taken for a client that is known to be gone. */
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
-import { type Execution, fateOf, finalExecution, type History, isRaftWatch, type Request } from '../history.ts';
+import {
+  type Access,
+  type Execution,
+  fateOf,
+  finalExecution,
+  type History,
+  isRaftWatch,
+  type Request,
+} from '../history.ts';
 import type { Life, Server } from '../server.ts';
 import type { Endpoint } from '../world/network.ts';
 import type { Twin } from './twin.ts';
@@ -65,7 +73,14 @@ export function checkOrder(history: History): void {
 
 /** A sorted batch runs the commands of different shards in any order, but within one task. */
 function hasOvertaken({ task, accesses }: Execution, earlier: Execution): boolean {
-  return task < earlier.task || [...accesses].some(([id, { seq }]) => seq < (earlier.accesses.get(id)?.seq ?? 0));
+  // A command such as TS.ALTER neither reads nor latches the series that are linked to its key.
+  const isUsed = (access: Access | undefined): access is Access =>
+    access !== undefined && !(access.isLinked && access.before === access.after);
+  const isEarlier = ([id, access]: [string, Access]): boolean => {
+    const other = earlier.accesses.get(id);
+    return isUsed(access) && isUsed(other) && access.seq < other.seq;
+  };
+  return task < earlier.task || accesses.entries().some(isEarlier);
 }
 
 /**
