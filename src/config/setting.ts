@@ -36,6 +36,11 @@ export interface SettingOptions {
   readonly opensSockets?: boolean;
   /** Applying the setting only validates the new value and needs no latch, so the error can be returned within EXEC. */
   readonly isOnlyChecked?: boolean;
+  /**
+   * Applying the setting changes keys or data files, which restoring the old value may not undo. CONFIG SET therefore
+   * applies it after the other settings.
+   */
+  readonly changesData?: boolean;
   /** The name of a yes/no setting that is set to yes at startup if this setting differs from its default. */
   readonly turnsOn?: string;
   /** If this setting is yes, clients choose their worker, so all workers run regardless of load. */

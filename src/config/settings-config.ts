@@ -26,6 +26,7 @@ export interface ConfigSetContext {
    * `undo` is called to restore all old values.
    */
   askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
+  warn(text: string): void;
 }
 
 /** The constraints that a feature places on the settings while it is enabled. */
@@ -39,6 +40,9 @@ export interface SettingsRules {
   /** Returns why the feature cannot work with these settings, or null. Called at startup and by CONFIG SET. */
   settingsConflict?(settings: SettingsStore): string | null;
 }
+
+/** Why a setting cannot be changed together with a setting for which `asksAcceptor` is true. */
+export const SET_SEPARATELY = 'set it in a separate CONFIG SET, without port, address or worker settings';
 
 const rules: SettingsRules[] = [];
 
@@ -123,7 +127,8 @@ export function configSetError(name: string, reason: string): string {
 
 /**
  * Sets all pairs or none. Returns null, or the error message for the reply. `context.apply` is called for each changed
- * setting after all new values are stored. If one call fails, all old values are restored and applied again.
+ * setting after all new values are stored. If one call fails, all old values are restored and applied again. A setting
+ * that changes data keeps its new value if the old value cannot be applied, so that CONFIG GET shows what is in effect.
  */
 export function configSet(
   store: SettingsStore,
@@ -155,7 +160,8 @@ export function configSet(
       names.set(setting.name, name);
       changes.set(setting.name, value);
     }
-    return changes;
+    error = lateFailureError(names);
+    return error === null ? changes : null;
   });
   if (error !== null) return error;
   if (!fits) return configSetError(wanted[0].name, 'the combined values of all settings are too long');
@@ -198,6 +204,14 @@ function findSettings(
   return wanted;
 }
 
+/** Refuses to change data in a CONFIG SET that can still fail afterwards, when the acceptor responds. */
+function lateFailureError(names: ReadonlyMap<SettingName, string>): string | null {
+  const setting = names.keys().find(changesData);
+  return setting !== undefined && names.keys().some(asksAcceptor)
+    ? configSetError(names.get(setting)!, SET_SEPARATELY)
+    : null;
+}
+
 function applyAll(
   store: SettingsStore,
   before: ReadonlyMap<SettingName, SettingValue>,
@@ -205,20 +219,30 @@ function applyAll(
   context: ConfigSetContext,
 ): string | null {
   const applied: SettingName[] = [];
-  const undo = (): void => {
+  const after = new Map(names.keys().map((setting) => [setting, store.value(setting)]));
+  const undo = (failed?: SettingName): void => {
     store.change(() => before);
-    for (const done of applied) context.apply([done], () => {});
+    for (const done of applied) {
+      const reason = context.apply([done], () => {});
+      if (reason === null || done === failed) continue;
+      context.warn(`CONFIG SET has failed, and the previous value of ${done} cannot be applied again: ${reason}`);
+      if (changesData(done)) store.change(() => new Map([[done, after.get(done)!]]));
+    }
   };
-  for (const [setting, name] of names) {
+  for (const setting of [...names.keys()].sort((a, b) => +changesData(a) - +changesData(b))) {
     applied.push(setting);
-    const reason = context.apply([setting], undo);
+    const reason = context.apply([setting], () => undo(setting));
     if (reason === null) continue;
-    undo();
-    return configSetError(name, reason);
+    undo(setting);
+    return configSetError(names.get(setting)!, reason);
   }
-  if (applied.some(resizes)) context.askAcceptor('resize', undo);
-  else if (applied.some(opensSockets)) context.askAcceptor('listen', undo);
+  if (applied.some(resizes)) context.askAcceptor('resize', () => undo());
+  else if (applied.some(opensSockets)) context.askAcceptor('listen', () => undo());
   return null;
+}
+
+function changesData(name: string): boolean {
+  return settingByName(name)?.changesData === true;
 }
 
 function resizes(name: string): boolean {

@@ -79,6 +79,7 @@ export const PERSISTENCE_SETTINGS = [
   yesNo('stop-writes-on-bgsave-error', 'yes', 'Reject writes after a failed snapshot.', { implemented: true }),
   yesNo('appendonly', 'no', 'Log all writes to an append-only file (AOF).', {
     defaultWithoutFile: 'yes',
+    changesData: true,
     notWhileLoading: true,
     implemented: true,
   }),

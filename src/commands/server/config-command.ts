@@ -8,6 +8,7 @@ import {
   isIgnoredName,
   isOnlyChecked,
   opensSockets,
+  SET_SEPARATELY,
   settingsConflict,
 } from '../../config/settings-config.ts';
 import { DEFAULT_USER, passwordRules } from '../../engine/acl/users.ts';
@@ -49,9 +50,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
   // Reject this combination: both `requirepass` and the other setting would defer the reply, and a command can wait for
   // only one asynchronous result.
   if (keeper !== undefined && given.some(asksAcceptor))
-    return reply.error(
-      configSetError('requirepass', 'set it in a separate CONFIG SET, without port, address or worker settings'),
-    );
+    return reply.error(configSetError('requirepass', SET_SEPARATELY));
   const logNoEffect = (name: string) =>
     control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;
@@ -80,6 +79,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
       isAnsweredLater = !session.isExecuting;
       if (isAnsweredLater) control.ask(session, { kind }, undo);
     },
+    warn: (text) => control.logAt('warning', text),
   });
   if (error !== null) return reply.error(error);
   given.filter(isIgnoredName).forEach(logNoEffect);

@@ -388,6 +388,7 @@ export class Acceptor {
     const errorText = switchRules(
       { host: this.host, access, memory: this.memory.journal },
       settings.text('durability-rule'),
+      true,
     );
     if (errorText !== null) startup.fatal(`The durability rules cannot be applied: ${errorText}`);
     switchMemoryRules(access, settings.text('memory-rule'));

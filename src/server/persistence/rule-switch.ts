@@ -18,10 +18,12 @@ import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { DURABILITY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { LOADING_BITS, PROCESS } from '../../storage/shard/shared-memory.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { dumpDeletion, dumpEntry, type RecordSink } from './keyspace-dump.ts';
 
+const IS_LOADING = 'the server is loading the dataset';
 const NO_MEMORY = 'there is not enough memory to write a value to the AOF';
 
 /** The shards and journals that the rules apply to. */
@@ -33,16 +35,17 @@ export interface RuleTargets {
 
 /**
  * Applies a new `durability-rule` value. Returns null on success, or an error message, in which case the old rules stay
- * active.
+ * active. It fails during a load, whose partial values must not be journalled, unless the caller passes `hasLoaded`.
  */
-export function switchRules(targets: RuleTargets, text: string): string | null {
+export function switchRules(targets: RuleTargets, text: string, hasLoaded = false): string | null {
   const { access, memory } = targets;
   let errorText: string | null = null;
   underAllLatches(access, () => {
     const before = rulesText(access.process, DURABILITY_RULES);
     if (before === text) return;
     const after = new DurabilityRules(text);
-    errorText = journalChanges(targets, new DurabilityRules(before), after);
+    const isLoading = !hasLoaded && (access.process[PROCESS.state] & LOADING_BITS) !== 0;
+    errorText = isLoading ? IS_LOADING : journalChanges(targets, new DurabilityRules(before), after);
     if (errorText !== null) return;
     setRulesText(access.process, DURABILITY_RULES, text);
     new JournalControl(memory).setRulesRequireSync(after.hasSyncingRule);

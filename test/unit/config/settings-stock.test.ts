@@ -190,6 +190,7 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
       directory: (_base, path) => path,
       apply: () => null,
       askAcceptor() {},
+      warn() {},
     });
   const stockSet = async (pairs: [string, string][]): Promise<string | null> => {
     const reply = await client.call('CONFIG', 'SET', ...pairs.flat());

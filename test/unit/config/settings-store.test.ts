@@ -17,6 +17,7 @@ function context(parts: Partial<ConfigSetContext> = {}): ConfigSetContext {
     directory: (_base, path) => path,
     apply: () => null,
     askAcceptor() {},
+    warn() {},
     ...parts,
   };
 }
@@ -184,6 +185,34 @@ describe('CONFIG SET and GET', () => {
     expect([get(store, 'timeout'), get(store, 'port')]).toEqual(['0', '6379']);
     // hz already had that value, so it is not applied.
     expect(applied).toEqual(['timeout=5', 'port=1', 'timeout=0', 'port=6379']);
+  });
+
+  test('a setting that changes data is applied only after the others have succeeded', () => {
+    const store = fresh();
+    const applied: string[] = [];
+    const apply = ([name]: readonly string[]): string | null => {
+      applied.push(name);
+      return store.number('maxclients') === 1 && name === 'maxclients' ? 'too few' : null;
+    };
+    const rule = ['durability-rule', 'k* none'] as const;
+    expect(configSet(store, [rule, ['maxclients', '1']], context({ apply }))).toMatch(/too few/);
+    expect(configSet(store, [rule, ['port', '1']], context({ apply }))).toMatch(/separate CONFIG SET/);
+    expect(configSet(store, [rule], context({ apply, loading: true }))).toMatch(/^LOADING/);
+    expect([applied, get(store, 'durability-rule')]).toEqual([['maxclients', 'maxclients'], '']);
+  });
+
+  test('a change of data that cannot be rolled back stays visible, and is logged', () => {
+    const store = fresh({ appendonly: 'yes' });
+    const warnings: string[] = [];
+    let calls = 0;
+    const parts = {
+      apply: () => (calls++ === 0 ? null : 'no space'),
+      warn: (text: string) => void warnings.push(text),
+    };
+    const pairs = Object.entries({ 'durability-rule': 'k* none', appendonly: 'no' });
+    expect(configSet(store, pairs, context(parts))).toMatch(/'appendonly'\) - no space/);
+    expect([get(store, 'durability-rule'), get(store, 'appendonly')]).toEqual(['k* none', 'yes']);
+    expect(warnings).toEqual([expect.stringContaining('durability-rule cannot be applied again: no space')]);
   });
 
   test('SET rejects immutable settings, protected ones unless they are enabled, and appendonly during a load', () => {
