@@ -8,7 +8,10 @@ import { definitionOf } from '../../storage/keyspace/definitions.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 
 /** The destination of the records: a base file, or an open journal. */
-export type RecordSink = Pick<BaseWriter, 'journal' | 'next'>;
+export interface RecordSink extends Pick<BaseWriter, 'journal' | 'next'> {
+  /** Makes room for a record of about this length. Throws if there is no memory for it. */
+  reserve?(bytes: number): void;
+}
 
 /**
  * Writes each key as the records that recreate it, except keys whose durability rule is `none`. The
@@ -44,13 +47,15 @@ export function dumpDeletion(ks: Keyspace, db: number, h: Handle, writer: Record
   writer.next();
 }
 
-/** Writes the records that recreate entry `h`. Throws if there is no memory to serialize the value. */
+/** Writes the records that recreate entry `h`. Throws if there is no memory for them. */
 export function dumpEntry(ks: Keyspace, db: number, h: Handle, writer: RecordSink): void {
   const { journal } = writer;
   let records = 0;
-  const start = (argc: number): RecordWriter => {
+  const start = (argc: number, valueBytes = 0): RecordWriter => {
     // End each part of a large value, so that the journal's memory need not hold the whole value.
     if (records++ > 0) writer.next();
+    ks.key(h);
+    writer.reserve?.(ks.kEnd - ks.kStart + valueBytes);
     journal.command(db, argc);
     return journal;
   };

@@ -23,6 +23,8 @@ import { underAllLatches } from '../threads/all-latches.ts';
 import { CANNOT_WRITE } from './journal-switch.ts';
 import { dumpDeletion, dumpEntry, type RecordSink } from './keyspace-dump.ts';
 
+/** More than the bytes of a record other than its key and its value. */
+const RECORD_OVERHEAD_BYTES = 256;
 const IS_LOADING = 'the server is loading the dataset';
 const NO_MEMORY = 'there is not enough memory to write a value to the AOF';
 
@@ -149,9 +151,17 @@ class LiveSink implements RecordSink {
     this.journal.begin(this.nowMs);
   }
 
+  reserve(bytes: number): void {
+    const reserve = (): boolean => this.journal.reserve(bytes + RECORD_OVERHEAD_BYTES);
+    if (reserve()) return;
+    this.drain();
+    if (!reserve()) throw new RangeError('Journal block allocation failed');
+  }
+
   next(): void {
     this.records++;
     this.journal.publish();
+    if (this.journal.holdsBlocks) this.journal.releaseHeld();
     if (this.journal.backlogFull()) this.drain();
     this.journal.begin(this.nowMs);
   }

@@ -26,8 +26,8 @@ const END = 'RESTORE.END';
 const ABORT = 'RESTORE.ABORT';
 const ARITY: Readonly<Record<string, number>> = { [PART]: 4, [END]: 5, [ABORT]: 2 };
 
-/** Starts a record with `argc` arguments. */
-export type StartRecord = (argc: number) => RecordWriter;
+/** Starts a record with `argc` arguments. `valueBytes` is the length of a string value or of a whole payload. */
+export type StartRecord = (argc: number, valueBytes?: number) => RecordWriter;
 
 function begin(start: StartRecord, name: string, sequence: number): RecordWriter {
   const record = start(ARITY[name]);

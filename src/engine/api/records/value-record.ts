@@ -21,11 +21,14 @@ const MAX_PAYLOAD_BYTES = 64 * 2 ** 20;
  */
 export function recordValue(start: StartRecord, ks: Keyspace, h: Handle, allowsParts: boolean): void {
   const expiry = ks.expiryOf(h);
-  if (ks.typeOf(h) === TYPE_STRING)
-    return recordString(withKey(start(expiry === NO_EXPIRY ? 3 : 5), 'SET', ks, h), ks, h, expiry);
+  if (ks.typeOf(h) === TYPE_STRING) {
+    ks.value(h);
+    const record = start(expiry === NO_EXPIRY ? 3 : 5, ks.vEnd - ks.vStart);
+    return recordString(withKey(record, 'SET', ks, h), ks, h, expiry);
+  }
   const payload = payloadUpTo(allowsParts ? MAX_PAYLOAD_BYTES : Number.POSITIVE_INFINITY, ks, h, false);
   if (payload !== null)
-    return recordPayload(withKey(start(expiry === NO_EXPIRY ? 5 : 6), 'RESTORE', ks, h), payload, expiry);
+    return recordPayload(withKey(start(expiry === NO_EXPIRY ? 5 : 6, payload.pos), 'RESTORE', ks, h), payload, expiry);
   let count = 0;
   for (const part of partsOfKey(ks, h)) writePart(start, SEQUENCE.contiguous, count++, part);
   writeEnd(start, SEQUENCE.contiguous, count, ks, h);
