@@ -150,8 +150,10 @@ export function findAbsence(
 
 /** Returns the process to which the client has sent the request. */
 function entryLifeOf({ endpoint, sentSeq }: Request, servers: readonly Server[]): Life {
-  const entry = servers.find(({ ip }) => ip === endpoint!.peer.machine)!;
-  return entry.lives.find(({ endSeq }) => endSeq > sentSeq) ?? entry.life;
+  const { machine, firstInputMs } = endpoint!.peer;
+  const entry = servers.find(({ ip }) => ip === machine)!;
+  // A connection attempt can outlast a power loss, and reach the next process.
+  return entry.lives.find(({ endSeq, endMs }) => endSeq > sentSeq && endMs >= firstInputMs) ?? entry.life;
 }
 
 /** A transaction or a script that has begun to write must run to its end (docs/guide/server.md). */
