@@ -26,7 +26,7 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
-import { dataSetLockHolder } from '../persistence/data-set-lock.ts';
+import { dataSetLockHolder, WORK } from '../persistence/data-set-lock.ts';
 import { claimsOf } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { temporaryName } from '../persistence/snapshots.ts';
@@ -40,6 +40,7 @@ const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
 const NO_FAILOVER = '-ERR SHUTDOWN FAILOVER needs other nodes that can take over.\r\n';
 const INCOMPLETE = 'The AOF could not be written completely before exiting';
 const JOURNAL_STOP_MS = 60_000;
+const RELOAD_POLL_MS = 10;
 /** An exiting host program waits at most this long for the final fsync of its embedded server. */
 const JOURNAL_STOP_AT_EXIT_MS = 2000;
 /**
@@ -104,6 +105,8 @@ export class Shutdown {
   isHandingOver = false;
   private readonly deps: ShutdownDeps;
   private readonly control: JournalControl;
+  /** True if a restart with the same configuration loads the AOF or a provider's files, and not the snapshot. */
+  private readonly startsFromJournal: boolean;
   /** The uptime at the last signal. It is reset if that signal's shutdown fails. */
   private signalledMs = Number.NEGATIVE_INFINITY;
   private begun = false;
@@ -121,6 +124,7 @@ export class Shutdown {
   constructor(deps: ShutdownDeps) {
     this.deps = deps;
     this.control = new JournalControl(deps.journal);
+    this.startsFromJournal = deps.settings.flag('appendonly') || deps.journal.hasDurabilityProvider;
   }
 
   /** Installs the handlers for signals and uncaught errors. */
@@ -159,6 +163,13 @@ export class Shutdown {
     return (this.deps.access.stateBits() & STATE.loading) !== 0;
   }
 
+  /** True during a DEBUG RELOAD after which a final snapshot is due, because a restart would not load its files. */
+  private get isReloadingUnsaved(): boolean {
+    const { access, settings } = this.deps;
+    const isJournalled = this.startsFromJournal && settings.flag('appendonly');
+    return dataSetLockHolder(access.process) === WORK.reload && settings.text('save') !== '' && !isJournalled;
+  }
+
   private onSignal(name: 'SIGTERM' | 'SIGINT'): void {
     const { log, settings, host } = this.deps;
     const isFirst = this.signalledMs === Number.NEGATIVE_INFINITY;
@@ -169,7 +180,7 @@ export class Shutdown {
       this.exitNow(1);
     }
     this.signalledMs = nowMs;
-    if (this.isLoading) {
+    if (this.isLoading && !(isFirst && this.isReloadingUnsaved)) {
       log.line('warning', `Received ${name} during loading, exiting now`);
       host.watch(this.exitWhileLoading());
       return;
@@ -203,6 +214,7 @@ export class Shutdown {
     const { log, access, supervisor, hooks } = this.deps;
     const refusal = this.refusalOf(request);
     if (refusal !== null) return refuse(refusal);
+    while (request.save !== false && this.isReloadingUnsaved) await this.deps.host.pause(RELOAD_POLL_MS);
     if (this.isLoading) return this.exitWhileLoading();
     if (this.deps.isBusy()) {
       // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
@@ -282,12 +294,13 @@ export class Shutdown {
   }
 
   /**
-   * Saves the final snapshot if one was requested, or by default if save points are configured and the AOF is off.
-   * Returns false if the save failed and the shutdown must be cancelled.
+   * Saves the final snapshot if one was requested, or by default if save points are configured and the AOF is off, or
+   * was off at startup. Returns false if the save failed and the shutdown must be cancelled.
    */
   private async saveFinalSnapshot(request: ShutdownRequest): Promise<boolean> {
     const { settings, access, log, save } = this.deps;
-    const wanted = request.save ?? (settings.text('save') !== '' && this.control.policy(0) === POLICY.none);
+    const isJournalled = this.startsFromJournal && this.control.policy(0) !== POLICY.none;
+    const wanted = request.save ?? (settings.text('save') !== '' && !isJournalled);
     if (!wanted) return true;
     log.line('notice', 'Saving the final RDB snapshot before exiting.');
     this.deps.manager.send('STATUS=Saving the final RDB snapshot\n');
