@@ -151,7 +151,11 @@ export class Acceptor {
     // single shard, applies only to a new data set.
     const isShardCountExplicit = wanted !== 0 && loaded.mentioned.has('shards');
     const shards = startup.step(CANNOT_LOAD, () =>
-      dataDirectory.open(wantedShards(wanted, host.machine.availableCores()), isShardCountExplicit),
+      dataDirectory.open(
+        wantedShards(wanted, host.machine.availableCores()),
+        isShardCountExplicit,
+        loaded.mentioned.has('appendonly'),
+      ),
     );
     const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
     if (policyError !== null) startup.fatal(policyError);

@@ -12,11 +12,13 @@ import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { completeReplacement } from '../../env/windows-files.ts';
 import { positionOfFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
+import { DamageError } from '../../storage/files/damage.ts';
 import {
   createDataSet,
   type DataSet,
   DataSetError,
   type DataSetLocation,
+  peekDataSet,
   readDataSet,
   sweepReplaced,
   sweepShard,
@@ -140,16 +142,21 @@ export class DataDirectory {
   /**
    * Locks the files and finds the data set. Returns its number of shards, or `requested` if there is no data set. With
    * `isShardCountRequired`, throws DataSetError if the two numbers differ. Also throws if the data set cannot be read.
+   * `isAofChosen` is true if the operator has set `appendonly`, whose default may differ from Redis's.
    */
-  open(requested: number, isShardCountRequired: boolean): number {
+  open(requested: number, isShardCountRequired: boolean, isAofChosen: boolean): number {
     this.refuseForeignLinks();
     const inUse = claimData(this.settings, this.host, this.mode);
     if (inUse !== null) throw new DataSetError(inUse);
     completeReplacement(this.host.files, this.snapshotPath);
     const { hasDurabilityProvider, skipsFiles } = this.mode;
-    if (skipsFiles || (!hasDurabilityProvider && !this.settings.flag('appendonly'))) return requested;
+    if (skipsFiles) return requested;
+    if (!hasDurabilityProvider && !this.settings.flag('appendonly')) {
+      this.warnOfIgnoredDataSet();
+      return requested;
+    }
     this.dataSet = readDataSet(this.location);
-    if (!this.settings.flag('appendonly')) this.refuseTwoSources();
+    if (!this.settings.flag('appendonly') || (!isAofChosen && this.dataSet === null)) this.refuseTwoSources();
     this.redis = this.findRedisData();
     if (this.redis !== null) {
       this.dataSet = null;
@@ -196,9 +203,25 @@ export class DataDirectory {
       );
   }
 
+  /** Unlike in Redis, a shutdown with the AOF saves no snapshot, so the snapshot may be much older than the AOF. */
+  private warnOfIgnoredDataSet(): void {
+    if (hasNoDirectory(this.settings)) return;
+    try {
+      const dataSet = peekDataSet(this.location);
+      if (dataSet === null || this.hasNewerSnapshot(dataSet)) return;
+    } catch (error) {
+      // A data set that cannot be read must not prevent a start that does not use it.
+      if (!(error instanceof DataSetError || error instanceof DamageError || isSystemError(error))) throw error;
+    }
+    this.log.line(
+      'warning',
+      `The AOF in ${this.location.directory} may have newer data than ${this.snapshotPath}, but is ignored. To load it, restart with appendonly yes.`,
+    );
+  }
+
   /**
-   * Throws if both an AOF and an RDB file exist. A new durability provider imports the data only once, so it must not
-   * guess which of the two is current.
+   * Throws if both an AOF and an RDB file exist. Data is imported only once, from Redis or into a new durability
+   * provider, so the server must not guess which of the two is current.
    */
   private refuseTwoSources(): void {
     const { location, snapshotPath } = this;

@@ -113,8 +113,13 @@ export function parseTopManifest(path: string, content: Buffer): DataSet {
  * Throws DamageError and DataSetError.
  */
 export function readDataSet(location: DataSetLocation): DataSet | null {
-  const path = `${location.directory}/${TOP_MANIFEST}`;
   completeInterruptedMove(location);
+  return peekDataSet(location);
+}
+
+/** Works like `readDataSet`, but changes no file, so the caller need not have locked the directory. */
+export function peekDataSet(location: DataSetLocation): DataSet | null {
+  const path = `${location.directory}/${TOP_MANIFEST}`;
   return location.files.exists(path) ? parseTopManifest(path, readWhole(location.files, path)) : null;
 }
 
