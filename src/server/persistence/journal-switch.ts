@@ -41,6 +41,16 @@ export function wantedPolicies(settings: SettingsStore, shards: number): Policy[
 }
 
 /**
+ * Applies the configured fsync policies to the shards whose journal is enabled. The caller must hold all latches. Call
+ * it also after journals were opened, because a CONFIG SET on another thread may have found them closed.
+ */
+export function followPolicies(settings: SettingsStore, memory: JournalMemory): void {
+  const control = new JournalControl(memory);
+  for (const [shard, policy] of wantedPolicies(settings, memory.shards).entries())
+    if (control.policy(shard) !== POLICY.none) control.setPolicy(shard, policy);
+}
+
+/**
  * Enables the journal with a new data set in `location`. Blocks the thread, and calls `libraries` under all latches.
  * Returns null on success, or an error message.
  */

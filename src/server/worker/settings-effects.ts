@@ -20,7 +20,7 @@ import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls/tls-store.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
 import { dataSetLockHolder, lockDataSet, unlockDataSet, WORK } from '../persistence/data-set-lock.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
-import { turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
+import { followPolicies, turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
@@ -140,12 +140,8 @@ function checkWorkers(targets: SettingsTargets): string | null {
   return `more threads need more open files than the system allows, try with maxclients ${Math.max(max, 1)}`;
 }
 
-/** Applies the fsync policies to the shards whose journal is enabled. Does not enable or disable any journal. */
-function applyPolicies({ settings, journal }: SettingsTargets): string | null {
-  const wanted = wantedPolicies(settings, journal.shards);
-  for (let shard = 0; shard < journal.shards; shard++) {
-    if (journal.policy(shard) !== POLICY.none) journal.setPolicy(shard, wanted[shard]);
-  }
+function applyPolicies({ settings, access, journalMemory }: SettingsTargets): null {
+  underAllLatches(access, () => followPolicies(settings, journalMemory));
   return null;
 }
 
@@ -168,8 +164,9 @@ function switchJournal(targets: SettingsTargets): string | null {
     const errorText =
       targets.claimJournal(location.parent, settings.path('appenddirname')) ??
       turnJournalOn(targets.host, location, access, journalMemory, policies, libraries);
-    if (errorText === null) recordClaim(access.process, location);
-    return errorText;
+    if (errorText !== null) return errorText;
+    recordClaim(access.process, location);
+    return applyPolicies(targets);
   } catch (error) {
     if (isSystemError(error)) return error.message;
     throw error;

@@ -4,6 +4,7 @@
  */
 
 import type { OperationContext } from '../../../engine/api/operation-context.ts';
+import { followPolicies } from '../../../server/persistence/journal-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
@@ -20,6 +21,7 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
   worker.readClock();
   await underAllLatchesSoon(access, () => {
     for (const [shard, file] of journals.entries()) openJournal(start.journal, shard, file);
+    followPolicies(worker.settings, start.journal);
     adoptHistory(access, replication, position);
     // FAILOVER ABORT may have promoted this server during the load. It then needs a replication ID of its own.
     if (!replication.follows) replication.promote(newHistoryId(worker.host.random));
