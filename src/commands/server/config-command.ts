@@ -51,6 +51,9 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
   // only one asynchronous result.
   if (keeper !== undefined && given.some(asksAcceptor))
     return reply.error(configSetError('requirepass', SET_SEPARATELY));
+  // Only the last value takes effect, so turning the AOF off and on again would not move it to the new directory.
+  if (given.includes('dir') && session.hasDeferredSetting('appendonly'))
+    return reply.error(configSetError('dir', 'the change of appendonly takes effect only after EXEC'));
   const logNoEffect = (name: string) =>
     control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;

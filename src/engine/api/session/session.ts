@@ -399,6 +399,10 @@ export class Session implements Listener {
     return null;
   }
 
+  hasDeferredSetting(name: string): boolean {
+    return this.changedSettings.some(({ names }) => names.includes(name));
+  }
+
   /**
    * Applies the deferred settings, after EXEC has released its latches. Errors are logged, because CONFIG SET has
    * already replied.

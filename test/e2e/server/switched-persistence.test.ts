@@ -1,0 +1,95 @@
+/** Checks that no acknowledged write is lost when the way in which the data is persisted changes. */
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { planted } from '../../support/planted-server.ts';
+import { frame } from '../../support/resp-client.ts';
+import { SKEIN } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { errorLike } from '../raft/client-group.ts';
+import { untilShown } from '../replication/info-waits.ts';
+
+const SNAPSHOTS = { appendonly: 'no', save: [3600, 1], 'enable-debug-command': 'yes' };
+const servers = new ServerGroup();
+afterEach(() => servers.removeAll());
+
+function newDirectory(): string {
+  const directory = mkdtempSync(join(tmpdir(), 'skein-switched-'));
+  onTestFinished(() => rmSync(directory, { recursive: true }));
+  return directory;
+}
+
+test('a shutdown saves a snapshot if the AOF was enabled only at run time', async () => {
+  const server = await servers.start({ command: SKEIN, directory: newDirectory(), options: SNAPSHOTS });
+  const client = await server.connect();
+  await client.must('CONFIG', 'SET', 'appendonly', 'yes');
+  await client.must('SET', 'key', 'kept');
+  await server.stop();
+  const again = servers.add(await server.restart());
+  expect(await (await again.connect()).must('GET', 'key')).toBe('kept');
+});
+
+test('a start without the AOF warns if the AOF has newer data than the snapshot', async () => {
+  const server = await servers.start({
+    command: SKEIN,
+    directory: newDirectory(),
+    options: { ...SNAPSHOTS, appendonly: 'yes' },
+  });
+  await (await server.connect()).must('SET', 'key', 'value');
+  await server.stop();
+  expect(servers.add(await server.restart({ options: SNAPSHOTS })).log()).toMatch(/may have newer data.*is ignored/);
+});
+
+test('a shutdown waits for DEBUG RELOAD if the data is only in its temporary files', async () => {
+  const server = await servers.start({ command: SKEIN, directory: newDirectory(), options: SNAPSHOTS });
+  const [client, other] = [await server.connect(), await server.connect()];
+  await client.pipeline(Array.from({ length: 100 }, (_, i) => ['SET', i, i]));
+  await client.must('CONFIG', 'SET', 'key-load-delay', 20_000);
+  client.send(frame(['DEBUG', 'RELOAD']));
+  await untilShown(other, /\nloading:1/);
+  await server.stop();
+  expect(await (await servers.add(await server.restart()).connect()).must('DBSIZE')).toBe(100);
+});
+
+test('a start refuses to guess between the AOF and the snapshot of a Redis server', async () => {
+  const directory = newDirectory();
+  const first = await servers.start({ command: SKEIN, directory });
+  await (await first.connect()).pipeline([['SET', 'key', 'new'], ['SAVE']]);
+  await first.stop();
+  writeFileSync(join(directory, 'appendonly.aof'), frame(['SET', 'key', 'old']));
+  await expect(servers.start({ command: SKEIN, directory, hasDefaults: true })).rejects.toThrow(/Both an AOF and/);
+  const chosen = await servers.start({ command: SKEIN, directory, options: { appendonly: 'no' } });
+  expect(await (await chosen.connect()).must('GET', 'key')).toBe('new');
+});
+
+test('a transaction cannot change `dir` while its change of `appendonly` is pending', async () => {
+  const options = { appendonly: 'yes', 'enable-protected-configs': 'yes' };
+  const client = await (await servers.start({ command: SKEIN, options })).connect();
+  const changes = [
+    ['appendonly', 'no'],
+    ['dir', newDirectory()],
+    ['appendonly', 'yes'],
+  ];
+  const replies = await client.pipeline([['MULTI'], ...changes.map((pair) => ['CONFIG', 'SET', ...pair]), ['EXEC']]);
+  expect(replies.at(-1)).toEqual(['OK', errorLike(/after EXEC/), 'OK']);
+});
+
+test('a change of appendfsync that overlaps with the start of the AOF takes effect', async () => {
+  // The plant stores the setting as the CONFIG SET of another worker would, which finds no open journal yet.
+  const text = 'const errorText =\n      targets.claimJournal(';
+  const replacement = `settings.change(() => new Map([['appendfsync', settingByName('appendfsync').codec.parse(['always'], {})]])); ${text}`;
+  const file = 'src/server/worker/settings-effects.ts';
+  const imported = 'import type { Users }';
+  const plants = [
+    { file, text, replacement },
+    {
+      file,
+      text: imported,
+      replacement: `import { settingByName } from '../../config/settings-table.ts'; ${imported}`,
+    },
+  ];
+  const client = await (await servers.start({ ...planted(plants), options: { appendfsync: 'no' } })).connect();
+  await client.must('CONFIG', 'SET', 'appendonly', 'yes');
+  expect(await client.must('KEYSHARD', 'key')).toContain('always');
+});
