@@ -110,7 +110,8 @@ function simulateNow(plan: Plan): Result {
     throw error;
   };
   // An error belongs to the simulated thread that was running.
-  process.on('uncaughtException', onError).on('unhandledRejection', onError);
+  process.on('uncaughtException', onError);
+  const unwatchRejections = watchRejections(run, onError);
   process.nextTick = (callback, ...args) =>
     nextTick(() => {
       try {
@@ -138,7 +139,8 @@ function simulateNow(plan: Plan): Result {
   try {
     run.execute();
   } finally {
-    process.off('uncaughtException', onError).off('unhandledRejection', onError);
+    process.off('uncaughtException', onError);
+    unwatchRejections();
     process.nextTick = nextTick;
     Atomics.wait = wait;
     applyThresholds({});
@@ -155,6 +157,27 @@ function simulateNow(plan: Plan): Result {
     virtualMs: scheduler.nowMs,
     trace: history.trace,
   };
+}
+
+/**
+ * Reports unhandled rejections, until the returned function is called. A thread that is blocked inside a microtask has
+ * not run the microtasks that attach its handlers, so a rejection then counts only if it stays unhandled afterwards.
+ */
+function watchRejections({ scheduler, loop: ownLoop }: Run, onError: (error: unknown) => void): () => void {
+  const unhandled = new Set<Promise<unknown>>();
+  const onHandled = (promise: Promise<unknown>): void => void unhandled.delete(promise);
+  const onRejection = (error: unknown, promise: Promise<unknown>): void => {
+    if (scheduler.blockedThreads === 0) return onError(error);
+    const loop = scheduler.current ?? ownLoop;
+    const check = (): void => {
+      if (scheduler.blockedThreads > 0) scheduler.at(scheduler.nowMs + 1, check);
+      else if (unhandled.delete(promise)) loop.post(() => onError(error));
+    };
+    unhandled.add(promise);
+    check();
+  };
+  process.on('unhandledRejection', onRejection).on('rejectionHandled', onHandled);
+  return () => void process.off('unhandledRejection', onRejection).off('rejectionHandled', onHandled);
 }
 
 /** Spares the allocations that may terminate the server, or that are too small for the product to check. */
