@@ -22,7 +22,7 @@ import { AOF_DIRECTORY_CHANGED, type Claims, isClaimed } from './directory-claim
 import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import { type Loaders, replayShards } from './loading/load-requests.ts';
-import { switchMemoryRules } from './memory-rule-switch.ts';
+import { followMemoryRules } from './memory-rule-switch.ts';
 import type { Snapshots } from './snapshots.ts';
 
 const LOCK_POLL_MS = 2;
@@ -47,12 +47,14 @@ export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
   const { access, snapshots } = deps;
   for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await deps.host.pause(LOCK_POLL_MS))
     if (work === WORK.rewrite) await snapshots.stop();
-  const setLoading = (on: boolean) => underAllLatchesSoon(access, () => access.setState(STATE.loading, on));
+  const setLoading = (on: boolean): Promise<void> =>
+    underAllLatchesSoon(access, () => {
+      followMemoryRules(access, on ? '' : deps.settings.text('memory-rule'));
+      access.setState(STATE.loading, on);
+    });
   try {
     await setLoading(true);
-    switchMemoryRules(access, '');
     const errorText = await reloadLocked(deps);
-    switchMemoryRules(access, deps.settings.text('memory-rule'));
     await setLoading(false);
     return errorText;
   } finally {

@@ -14,9 +14,12 @@ type Shards = Pick<ShardAccess, 'latches' | 'latchPriority' | 'scheduler' | 'spa
  * which blocks all clients.
  */
 export function switchMemoryRules(access: Shards, text: string): void {
-  underAllLatches(access, () => {
-    if (rulesText(access.process, MEMORY_RULES) !== text) countByRules(access, text);
-  });
+  underAllLatches(access, () => followMemoryRules(access, text));
+}
+
+/** Works like `switchMemoryRules` for a caller that holds all latches. */
+export function followMemoryRules(access: Pick<Shards, 'spaces' | 'process'>, text: string): void {
+  if (rulesText(access.process, MEMORY_RULES) !== text) countByRules(access, text);
 }
 
 /** Activates the memory rules in `text` and recounts the memory of every key. The caller must hold all latches. */
