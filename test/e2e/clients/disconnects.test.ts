@@ -46,7 +46,8 @@ async function connect() {
   const tcp = net.connect({ port: target.port, host: '127.0.0.1', noDelay: true }).on('error', () => {});
   await once(tcp, 'connect');
   const socket = target.protocol === 'tls' ? (await connectTls(0, { socket: tcp })).on('error', () => {}) : tcp;
-  const address = ` addr=127.0.0.1:${tcp.localPort} `;
+  // A connection to another port of the server can have the same local port.
+  const address = ` addr=127.0.0.1:${tcp.localPort} laddr=127.0.0.1:${target.port} `;
   const closed = new Promise((resolve) => socket.on('close', resolve));
   const write = (bytes: Buffer | string) => new Promise((resolve) => socket.write(bytes, resolve));
   const send = (text: string) => write(encode(parse(text)));
