@@ -85,6 +85,8 @@ Error.stackTraceLimit = 16;
 await importLazyModules();
 const payloads = await collectPayloads(callerOf(new InProcess({ journalled: false })));
 const twin = new Twin();
+// The first seed of a process must find the same scratch buffers as any later one.
+forgetServers();
 
 export function planOf(seed: number): Plan {
   return drawPlan(seed, payloads);
