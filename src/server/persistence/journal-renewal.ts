@@ -61,7 +61,8 @@ export class JournalRenewal {
       this.running = false;
       return;
     }
-    const errorText = await this.attempt();
+    // Keep retrying while `appendonly` is no, because the CONFIG SET that turns the AOF off may still fail.
+    const errorText = this.deps.settings.flag('appendonly') ? await this.attempt() : null;
     if (errorText !== null && isHalfMoved(dataSetLocation(this.deps.settings, this.deps.host))) {
       const loss = `the new AOF files could not be moved into place (${errorText})`;
       this.deps.log.line('warning', `The disk has failed: ${loss}. Writes are refused until the server is restarted.`);
@@ -83,7 +84,6 @@ export class JournalRenewal {
     const location = dataSetLocation(settings, this.deps.host);
     const { i32, fd } = new JournalWords(memory, 0);
     return (
-      settings.flag('appendonly') &&
       (i32[fd] < 0 || !usesAlwaysPolicy(access, memory)) &&
       isClaimed(access.process, location) &&
       !isHalfMoved(location)
