@@ -300,9 +300,11 @@ export const EVENTS = {
   'CLIENT KILL': operation((run, server, choice) =>
     run.call(server, 'CLIENT', 'KILL', 'TYPE', choice.one(['normal', 'replica', 'master'])),
   ),
-  'CLIENT PAUSE': operation((run, server, choice) =>
-    run.call(server, 'CLIENT', 'PAUSE', choice.one(['20', '300', '1500']), choice.one(['WRITE', 'ALL'])),
-  ),
+  'CLIENT PAUSE': operation((run, server, choice) => {
+    const [ms, mode] = [choice.one([20, 300, 1500]), choice.one(['WRITE', 'ALL'])];
+    if (mode === 'ALL') run.history.fullPauses.push([run.scheduler.nowMs, run.scheduler.nowMs + ms]);
+    return run.call(server, 'CLIENT', 'PAUSE', String(ms), mode);
+  }),
   'CONFIG SET': operation((run, server, choice) => run.configure(server, drawChange(choice, run.plan.features))),
   'toggle the AOF': operation(
     (run, server) => run.configure(server, { appendonly: server.settings['appendonly'] === 'yes' ? 'no' : 'yes' }),

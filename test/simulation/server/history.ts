@@ -102,6 +102,8 @@ export class History {
   readonly lossWindows: LossWindow[] = [];
   /** The times in which a fault has delayed messages or threads. */
   readonly delays: [fromMs: number, toMs: number][] = [];
+  /** The times for which the operator has asked a server to pause all commands. */
+  readonly fullPauses: [fromMs: number, toMs: number][] = [];
   /** The times at which the leader of a Raft group with one region has crashed. */
   readonly leaderLossesMs: number[] = [];
   readonly trace: TraceLine[] = [];

@@ -100,7 +100,7 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const electionMs = Number(entry.settings['raft-election-timeout']);
     const { startMs } = entryLifeOf(request, servers);
     const { sawDepartureMs } = socket;
-    const waitsSinceMs = Math.max(progressMs.get(socket) ?? socket.firstInputMs + GREETING_MS, request.sentMs);
+    const waitsSinceMs = Math.max(progressMs.get(socket) ?? greetingEndMs(request, history), request.sentMs);
     // A member that has started since cannot tell the loss from a leader that has yet to contact it.
     const hasLostLeader = history.leaderLossesMs.some(
       (ms) => ms > Math.max(startMs, waitsSinceMs - electionMs) && ms + electionMs < run.connectedMs,
@@ -129,6 +129,13 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     if (problem !== '' && hasChanged(run, twin, run.horizonMs))
       history.fail('conservation', `request #${request.id} ${problem}`, [...run.accesses.keys()]);
   }
+}
+
+/** Returns when a connection's greeting is over at the latest. SUBSCRIBE also waits for a leader that is paused. */
+function greetingEndMs({ endpoint, resp }: Request, { fullPauses }: History): number {
+  const { firstInputMs } = endpoint!.peer;
+  const pauses = resp === 3 ? fullPauses.filter(([fromMs]) => fromMs < firstInputMs + GREETING_MS) : [];
+  return Math.max(firstInputMs, ...pauses.map(([, toMs]) => toMs)) + GREETING_MS;
 }
 
 /** Returns the reason why every server must know at `atMs` that a blocked request has no client, or null. */
