@@ -469,6 +469,8 @@ describe('with a replica of the target', () => {
     await master.kill();
     await successor.restart();
     await cluster.settled();
+    // Redis sends a vote only on its own link to the candidate, and does not vote again within two node timeouts.
+    await cluster.until('Redis has reconnected', async () => (await stock.lineOf(successor))!.connected);
     await cluster.failOver(successor, 'FORCE');
     await untilKeys(cluster, successor, slot, keys.length);
     expect(await successor.must('MGET', ...keys)).toEqual(keys);
