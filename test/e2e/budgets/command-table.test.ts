@@ -42,6 +42,7 @@ const LEFT_OUT: Readonly<Record<string, string>> = {
   'monitor sync psync replconf client|reply wait waitaof': 'The connection would not end.',
   migrate: 'It connects to the host that it is given. test/e2e/clients/heap-limits.test.ts has its keys.',
   trimslots: 'Only a master can send it.',
+  'ts._apply': 'Only an AOF can contain it.',
 };
 
 const namesIn = (table: Readonly<Record<string, string>>): string[] =>

@@ -68,6 +68,7 @@ const HOSTILE: readonly (readonly [RegExp, readonly Value[]])[] = [
 
 /** Overrides for arguments where the fuzzer's first ordinary value would make the command return early. */
 const ORDINARY: readonly (readonly [RegExp, Value])[] = [
+  [/^ts\.create key$/, () => 'target'],
   [/^ft\.create index$/, () => 'new'],
   [/^ft\.(alter|dropindex|alias\w+) index$/, () => 'old'],
   // Scorers and summaries only do work if the query contains terms. Every document contains these two terms.
