@@ -14,7 +14,10 @@ export function killUsers(session: Session, numbers: ReadonlySet<number>): void 
   killAll(session, (info) => numbers.has(info.userNumber));
 }
 
-/** Marks all matching connections for closing and wakes their workers. Returns the number of these connections. */
+/**
+ * Marks all matching connections for closing and wakes their workers. Returns the number of these connections, none of
+ * which starts another command.
+ */
 function killAll(session: Session, matches: (info: ClientInfo) => boolean): number {
   const { clients } = session.server;
   const workers = new Set<number>();
@@ -29,6 +32,8 @@ function killAll(session: Session, matches: (info: ClientInfo) => boolean): numb
       workers.add(clients.workerOf(info.record));
     }
   }
+  // Another worker may be in the middle of a killed client's pipeline.
+  if ([...workers].some((worker) => worker !== session.server.thread)) session.server.renewGeneration();
   for (const worker of workers) session.server.wakeWorker(worker);
   return killed;
 }

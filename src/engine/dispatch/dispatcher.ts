@@ -89,6 +89,8 @@ const BATCH_HEADROOM_BYTES = 64 * 1024;
 const COMMANDS_AFTER_FAILURE = 32;
 /** Once the timed commands have taken this long, `dispatchBatch` returns, so that the connection reads the clock. */
 const MAX_TIMED_MS = 0.5;
+/** A result of `stateBits` that no state has, because it would set all bits. */
+const KILLED = -1;
 
 export interface DispatcherDeps {
   server: ServerContext;
@@ -203,7 +205,8 @@ export class Dispatcher {
   }
 
   private admitAndRun(session: Session, command: Command | null, args: Args): DispatchResult {
-    const bits = this.stateBits();
+    const bits = this.stateBits(session);
+    if (bits === KILLED) return this.closeKilled(session);
     const placed = this.placement === null ? RUN : this.placement.arrive(session, command, args, bits);
     if (typeof placed === 'string') return this.redirect(session, command!, args, placed);
     const waitsForPlacement = placed === BUSY || placed === CONFIRM;
@@ -223,12 +226,23 @@ export class Dispatcher {
     return this.run(session, command!, args, bits, waitsForPlacement);
   }
 
-  /** Returns the server's state. Reloads the ACL users if they have changed, which must precede the next command. */
-  private stateBits(): number {
+  /**
+   * Returns the server's state, or KILLED if another worker has killed the client since its last command. Reloads the
+   * ACL users if they have changed, which must precede the next command.
+   */
+  private stateBits(session: Session): number {
     const bits = this.deps.facts.stateBits();
-    if ((bits & GENERATION_BITS) !== this.generation) this.deps.server.users.sync();
+    if ((bits & GENERATION_BITS) === this.generation) return bits;
+    if (session.isKilled) return KILLED;
+    this.deps.server.users.sync();
     this.generation = bits & GENERATION_BITS;
     return bits;
+  }
+
+  /** Closes a killed client instead of running its command. */
+  private closeKilled(session: Session): typeof PARKED {
+    session.peer?.close();
+    return PARKED;
   }
 
   /**
@@ -408,7 +422,8 @@ export class Dispatcher {
     const { plan } = batch;
     const { ctx } = this.executor;
     if (from < pipeline.nextBatchAt || !plan.isWorthBatch(pipeline, from) || !isPlainSession(session)) return 0;
-    const bits = this.stateBits();
+    const bits = this.stateBits(session);
+    if (bits === KILLED) return 0;
     const end =
       this.placement?.beginBatch(session, bits) === false ? from : plan.qualify(session, pipeline, from, bits);
     if (end === from) return 0;
@@ -541,6 +556,7 @@ export class Dispatcher {
 
   /** Runs a command that has waited, as if it had just arrived. The caller has cleared `session.parked`. */
   readonly dispatchAgain = (session: Session, args: Args): void => {
+    if (session.isKilled) return session.peer?.close();
     const { reply } = this;
     this.executor.time.batchClockMs = this.deps.server.nowMs();
     session.nowMs = this.deps.server.monotonicMs();

@@ -115,6 +115,7 @@ export function workerContext(
     nowMs: wallMs,
     monotonicMs,
     wakeWorker: (other) => access.wakeWorker(other),
+    renewGeneration: () => access.renewGeneration(),
   };
 }
 

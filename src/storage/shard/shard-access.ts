@@ -204,7 +204,8 @@ export class ShardAccess {
 
   /**
    * Increments the state generation, so that in all threads the commands that have not started yet are checked by the
-   * gate again, and a stepped copy starts over. Call it when permissions or roles change, or a load replaces the data.
+   * gate again, and a stepped copy starts over. Call it when permissions or roles change, a client is killed, or a load
+   * replaces the data.
    */
   renewGeneration(): void {
     Atomics.add(this.process, PROCESS.state, STATE_GENERATION);

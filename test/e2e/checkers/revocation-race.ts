@@ -1,4 +1,4 @@
-/** Revokes a user's permissions while its clients are in the middle of their pipelines. */
+/** Revokes a user's permissions, or kills its clients, while they are in the middle of their pipelines. */
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerProcess } from '../../support/server-process.ts';
 
@@ -44,11 +44,39 @@ export async function revocationRace(
   return { before, after };
 }
 
+/** Like `revocationRace`, for CLIENT KILL. */
+export async function killRace(server: ServerProcess, clients: number): Promise<{ before: number; after: number }> {
+  const admin = await server.connect();
+  await admin.must('DEL', ...KEYS);
+  const writers = await Promise.all(Array.from({ length: clients }, () => server.connect()));
+  const commands = Array.from({ length: 25 }, burst).flat();
+  const writing = writers.map(async (writer) => {
+    for (;;) await writer.pipelineRaw(commands);
+  });
+  const closed = Promise.allSettled(writing);
+  for (let sum = 0; sum < clients * DEPTH; ) sum = await total(admin);
+  // The pipeline leaves the other workers no time to close their clients between the two commands.
+  const [, values] = await admin.pipeline([
+    ['CLIENT', 'KILL', 'TYPE', 'normal'],
+    ['MGET', ...KEYS],
+  ]);
+  const before = sumOf(values as Counters);
+  await closed;
+  const after = (await total(admin)) - before;
+  admin.close();
+  return { before, after };
+}
+
 async function writeUntil(writer: RespClient, isOver: () => boolean): Promise<void> {
   while (!isOver()) await writer.pipelineRaw(burst());
 }
 
 async function total(client: RespClient): Promise<number> {
-  const values = (await client.must('MGET', ...KEYS)) as (string | null)[];
+  return sumOf((await client.must('MGET', ...KEYS)) as Counters);
+}
+
+type Counters = (string | null)[];
+
+function sumOf(values: Counters): number {
   return values.reduce((sum, value) => sum + Number(value ?? 0), 0);
 }

@@ -404,6 +404,7 @@ export class InProcess {
       monotonicMs: () => this.nowMs,
       nowMs: () => this.nowMs,
       wakeWorker() {},
+      renewGeneration: () => access.renewGeneration(),
     });
     const worker = createWorker({
       commands: COMMANDS,

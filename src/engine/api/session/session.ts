@@ -89,6 +89,8 @@ export interface ServerContext extends InfoSource {
   uptimeMs(): number;
   /** Wakes a worker, so that it closes the clients that CLIENT KILL has marked. */
   wakeWorker(worker: number): void;
+  /** Makes all threads check the commands that have not started yet again (`ShardAccess.renewGeneration`). */
+  renewGeneration(): void;
 }
 
 /** What a session can do with its connection. */
@@ -315,6 +317,14 @@ export class Session implements Listener {
    */
   get isBlocked(): boolean {
     return this.isPostponed || this.isInBlockingCommand;
+  }
+
+  /**
+   * True if CLIENT KILL has marked the connection, which its worker has not closed yet. Read it after the server's
+   * state, because CLIENT KILL changes the state last (rule "decide under the latch").
+   */
+  get isKilled(): boolean {
+    return this.peer !== null && this.server.clients.killWanted(this.record);
   }
 
   /** True if a command such as BLPOP or WAIT has blocked the client, on this node or on another node. */

@@ -239,6 +239,8 @@ export class ReadyKeys {
       queues.unlink(waiter);
       return SKIPPED;
     }
+    // The worker of a killed client may not have closed it yet, and the element would be lost.
+    if (this.deps.clients.killWanted(who.record)) return SKIPPED;
     const command = executor.commands.byId[who.rowId];
     queues.loadArgs(request, args);
     executor.router.route(command, args, who.db);

@@ -279,6 +279,7 @@ export class WaitingCommands {
   ): CommandResult | string | typeof RETRY {
     const { facts, server } = this.deps;
     const { session, command, args, progress } = item;
+    if (session.isKilled) return RETRY;
     server.users.sync();
     const state = waitsForPlacement ? withoutRoleBits(bits) : bits;
     // maxmemory is checked only before a payload build starts, so that the partly built value does not cause its own
