@@ -5,7 +5,8 @@
 import { resolve } from 'node:path';
 import type { SettingValue } from './settings-codec.ts';
 import { SETTINGS, type SettingName } from './settings-table.ts';
-import { fileText, fromByteString } from './settings-words.ts';
+import { fromByteString } from './settings-words.ts';
+import { passwordIn } from './typed-files.ts';
 
 /**
  * For each password file configured in `values`, reads the file and stores the password in `values`. Relative paths are
@@ -23,17 +24,12 @@ export function readSecretFiles(
     const path = resolve(pathOf('dir'), pathOf(name));
     try {
       if (values.get(fileOf as SettingName) !== '') throw new Error(`${fileOf} is also set`);
-      values.set(fileOf as SettingName, onlyLine(fileText(readFile(path))));
+      const password = passwordIn(readFile(path));
+      if (password === '') throw new Error('the file is empty');
+      values.set(fileOf as SettingName, password);
     } catch (error) {
       errors.push(`'${name} ${path}' cannot be applied: ${(error as Error).message}`);
     }
   }
   return errors;
-}
-
-function onlyLine(text: string): string {
-  const line = text.replace(/\r?\n$/, '');
-  if (line === '') throw new Error('the file is empty');
-  if (line.includes('\n')) throw new Error('the file contains more than one line');
-  return line;
 }

@@ -108,10 +108,13 @@ const UNIT_MS: Record<string, number> = { ms: 1, '': 1000, s: 1000, m: 60_000, h
 /** Additional bytes that each active history rule needs, to store the time at which it took effect. */
 const START_TIME_BYTES = 16;
 
-/** Returns the milliseconds of a text such as `90s` or `2h`, or null if it is not a positive duration. */
+/**
+ * Returns the milliseconds of a text such as `90s` or `2h`, or null if it is not a positive duration. Units are
+ * case-insensitive, except for `M`, which is rejected because it commonly means a month.
+ */
 export function parseDuration(text: string): number | null {
-  const parts = /^([1-9]\d{0,6})(ms|s|m|h|d|)$/.exec(text);
-  return parts === null ? null : Number(parts[1]) * UNIT_MS[parts[2]];
+  const parts = /^([1-9]\d{0,6})(ms|s|m|h|d|)$/i.exec(text);
+  return parts === null || parts[2] === 'M' ? null : Number(parts[1]) * UNIT_MS[parts[2].toLowerCase()];
 }
 
 /** Parses rules that have a key pattern and a duration. */
@@ -120,9 +123,11 @@ export class HistoryRulesCodec extends RulesCodec {
   protected readonly wordsPerRule = 2;
 
   protected ruleAt(words: string[], at: number): string[] | Refusal {
-    const duration = words[at + 1].toLowerCase();
+    const duration = words[at + 1];
+    if (/^\d+M$/.test(duration))
+      return new Refusal('the unit M is ambiguous: write m for minutes, or days for months, as in 30d');
     if (parseDuration(duration) === null) return new Refusal('argument must be a duration, such as 90s, 10m, 1h or 7d');
-    return [words[at], duration];
+    return [words[at], duration.toLowerCase()];
   }
 
   override parse(words: string[], context: ParseContext): string | Refusal {

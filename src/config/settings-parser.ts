@@ -12,7 +12,8 @@ import type { ParseContext, SettingValue } from './settings-codec.ts';
 import { Refusal } from './settings-codec.ts';
 import type { SettingName } from './settings-table.ts';
 import { SETTINGS, settingByName } from './settings-table.ts';
-import { fileText, fromByteString, quoteWord, splitWords, toByteString, trimLine } from './settings-words.ts';
+import { fromByteString, quoteWord, splitComment, splitWords, toByteString, trimLine } from './settings-words.ts';
+import { fileText, linesOf } from './typed-files.ts';
 
 /** The file system operations that the parser needs. */
 export interface SettingsSources {
@@ -132,12 +133,14 @@ const SYSTEM_ERRORS: Record<string, string> = {
  * are those of Redis. Without a file, the defaults suit a quick start: an AOF in ./data, and local connections only.
  */
 export function loadSettings(args: readonly string[], sources: SettingsSources): LoadedSettings {
+  // An unset shell variable must not start a server without its configuration, and so without its password.
+  if (args[0] === '') throw new SettingsError("Fatal error, can't open config file '': the path is empty");
   const line = parseCommandLine(args);
   const embedded = line.configFile === '' && !line.stdin;
   const configFile = line.configFile === '' ? '' : resolve(sources.cwd, line.configFile);
   const start = new SettingsLoader(sources, embedded);
   let text = configFile === '' ? '' : start.read(configFile);
-  const fileLines = text.split('\n').length - (text.endsWith('\n') ? 1 : 0);
+  const fileLines = linesOf(text).length - (/[\r\n]$/.test(text) ? 1 : 0);
   if (line.stdin) text += start.read('-');
   if (line.options !== '') text += `\n${line.options}`;
   const origin = (number: number): string =>
@@ -192,14 +195,15 @@ class SettingsLoader {
    * location, for error messages.
    */
   readLines(text: string, origin: (line: number) => string): void {
-    const lines = text.split('\n');
+    const lines = linesOf(text);
     for (let i = 0; i < lines.length; i++) {
       const trimmed = trimLine(lines[i]);
       if (trimmed === '' || trimmed.startsWith('#')) continue;
-      const words = splitWords(trimmed);
+      const words = splitWords(splitComment(trimmed)[0]);
       const errorText =
         words === null ? 'Unbalanced quotes in configuration line' : this.#readLine(words, origin(i + 1));
-      if (errorText !== null) this.#errors.push(lineReport(i + 1, trimmed, errorText, origin(i + 1)));
+      if (errorText !== null)
+        this.#errors.push(lineReport(i + 1, trimmed, errorText + lineHint(trimmed), origin(i + 1)));
     }
   }
 
@@ -317,6 +321,14 @@ class SettingsLoader {
 /** Returns a hint to append to the error for an unknown setting name (the correct syntax or a similar name), or ''. */
 function suggestion(name: string): string {
   return /^-|=/.test(name) ? '. Settings are written --name value' : similarSettingHint(name);
+}
+
+/** Returns a hint to append to the error of a line, if it has a likely cause that is hard to see, or ''. */
+function lineHint(line: string): string {
+  if (/\xc2\xa0|\xe2\x80[\x80-\x8b\xaf]|\xef\xbb\xbf/.test(line))
+    return '. The line contains a non-breaking space or an invisible character';
+  if (/\xe2\x80[\x98-\x9e]/.test(line)) return '. The line contains typographic quotes: use " or \'';
+  return /[ \t]#(?![0-9a-f]{64})[^ \t]/.test(line) ? ". A comment after a value must begin with '# '" : '';
 }
 
 /** Returns ". Did you mean '…'?" with the setting name that is most similar to `name`, or '' if none is similar. */

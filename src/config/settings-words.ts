@@ -7,23 +7,6 @@ import { Args } from '../resp/args.ts';
 import { splitInline } from '../resp/inline-request.ts';
 import { digitsValue, MAX_INT64, MIN_INT64, parseInt64 } from '../resp/numbers.ts';
 
-const BYTE_ORDER_MARK = Buffer.from('efbbbf', 'hex').toString('latin1');
-
-/**
- * Decodes a configuration file to a byte string and strips a UTF-8 byte order mark. Throws on UTF-16 and on NUL bytes,
- * which would truncate values.
- */
-export function fileText(bytes: Uint8Array): string {
-  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
-  if (/^(\xff\xfe|\xfe\xff)/.test(text)) throw new Error('the text is in UTF-16: save it as UTF-8');
-  const nul = text.indexOf('\0');
-  if (nul >= 0) {
-    const line = text.slice(0, nul).split('\n').length;
-    throw new Error(`line ${line} has a NUL byte: if the text is in UTF-16, save it as UTF-8`);
-  }
-  return text.startsWith(BYTE_ORDER_MARK) ? text.slice(BYTE_ORDER_MARK.length) : text;
-}
-
 /** Strips spaces, tabs, CR and LF from both ends. String.prototype.trim() would also strip other characters. */
 export function trimLine(line: string): string {
   let start = 0;
@@ -42,6 +25,17 @@ export function splitWords(line: string): string[] | null {
   const args = new Args(0);
   if (!splitInline(Buffer.from(line, 'latin1'), 0, line.length, args)) return null;
   return Array.from({ length: args.count }, (_, i) => args.buf.toString('latin1', args.starts[i], args.ends[i]));
+}
+
+/**
+ * Splits a trimmed configuration line into its directive and its trailing comment, which is '' or begins with the
+ * preceding whitespace. A comment starts at an unquoted `#` between spaces, after at least one value. Any other `#` is
+ * part of a value, as in `requirepass #1` and the password hashes of `user`.
+ */
+export function splitComment(line: string): [directive: string, comment: string] {
+  for (const { index } of line.matchAll(/(?<![ \t])[ \t]+#(?=[ \t])/g))
+    if ((splitWords(line.slice(0, index))?.length ?? 0) > 1) return [line.slice(0, index), line.slice(index)];
+  return [line, ''];
 }
 
 /** Puts a word in double quotes and escapes all bytes outside printable ASCII. splitWords() restores it. */
@@ -63,7 +57,7 @@ export function quoteWord(word: string): string {
 
 /** Joins words into a line, quoting only where necessary. The inverse of splitWords(). */
 export function joinWords(words: readonly string[]): string {
-  return words.map((word) => (/^[!-~]+$/.test(word) && !/["']/.test(word) ? word : quoteWord(word))).join(' ');
+  return words.map((word) => (/^[!-~]+$/.test(word) && !/["']|^#$/.test(word) ? word : quoteWord(word))).join(' ');
 }
 
 /** Encodes a JavaScript string as UTF-8 and returns the bytes as a byte string. */

@@ -1,4 +1,5 @@
 /** Parses and writes the text of an ACL file, which has a line `user <name> <rules …>` for each user. */
+import { linesOf } from '../../config/typed-files.ts';
 import type { ListedUser, UserLine, Users } from './users.ts';
 
 const NOTHING_CHANGED = 'WARNING: ACL errors detected, no change to the previously active ACL rules was performed';
@@ -11,9 +12,11 @@ export function parseAclFile(text: string, path: string, users: Users): UserLine
   const lines: UserLine[] = [];
   const names = new Set<string>();
   let errors = '';
-  for (const [i, line] of text.split('\n').entries()) {
-    const [keyword, name, ...rules] = line.split(/[ \t\r]+/).filter(Boolean);
+  for (const [i, line] of linesOf(text).entries()) {
+    const [keyword, name, ...rest] = line.split(/[ \t]+/).filter(Boolean);
     if (keyword === undefined || keyword.startsWith('#')) continue;
+    // A `#` that stands alone begins a comment, because it is not a valid rule.
+    const rules = rest.includes('#') ? rest.slice(0, rest.indexOf('#')) : rest;
     const location = `${path}:${i + 1}`;
     if (keyword !== 'user' || name === undefined) {
       errors += `${location} should start with user keyword followed by the username. `;

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { userLines } from '../../config/settings-codec-security.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { joinWords } from '../../config/settings-words.ts';
+import { fileText } from '../../config/typed-files.ts';
 import { aclLine, parseAclFile } from '../../engine/acl/acl-file.ts';
 import { DEFAULT_USER, passwordRules, type UserLine, type Users } from '../../engine/acl/users.ts';
 import { type FileSystem, replaceSettingsFile } from '../../env/file-system.ts';
@@ -47,7 +48,7 @@ export function readAclFile(files: FileSystem, settings: SettingsStore, users: U
   const path = resolve(settings.path('aclfile'));
   let text: string;
   try {
-    text = files.readToEnd(path).toString('latin1');
+    text = fileText(files.readToEnd(path));
   } catch (error) {
     return `Error loading ACLs, opening file '${path}': ${(error as Error).message}`;
   }

@@ -2,7 +2,7 @@
 import { rewriteConfig } from '../../config/settings-rewrite.ts';
 import type { SettingValues } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
-import { fileText } from '../../config/settings-words.ts';
+import { fileText } from '../../config/typed-files.ts';
 import { type FileSystem, replaceSettingsFile } from '../../env/file-system.ts';
 
 /** Rewrites the config file as `rewriteConfig` does. Returns null, or the error reply. */

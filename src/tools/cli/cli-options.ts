@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import { toByteString } from '../../config/settings-words.ts';
+import { passwordIn } from '../../config/typed-files.ts';
 import { leadingInteger, portNumber, systemReason, UsageError, unquoted } from './option-values.ts';
 import type { Delimiters, OutputFormat } from './reply-formats.ts';
 import { parseServerUri } from './server-uri.ts';
@@ -230,7 +231,7 @@ function passwordOf({ REDISCLI_AUTH: text, SKEIN_AUTH_FILE: path }: Surroundings
   // Container platforms pass an unset variable on as an empty one.
   if (text || !path) return text === undefined ? null : toByteString(text);
   try {
-    return readFileSync(path, 'latin1').replace(/\r?\n$/, '');
+    return passwordIn(readFileSync(path));
   } catch (error) {
     throw new UsageError(`Can't open SKEIN_AUTH_FILE '${path}': ${systemReason(error as Error)}`);
   }

@@ -1,6 +1,7 @@
 /** The options with which `skein health` and `skein backup` reach a server, and log in there. */
 import { readFileSync } from 'node:fs';
 import { toByteString } from '../../config/settings-words.ts';
+import { passwordIn } from '../../config/typed-files.ts';
 import { type parseOptions, systemReason, UsageError } from './option-values.ts';
 import type { Address } from './server-link.ts';
 
@@ -46,14 +47,11 @@ function defaultPasswordFile(env: NodeJS.ProcessEnv): string | undefined {
   return env['REDISCLI_AUTH'] ? undefined : env['SKEIN_AUTH_FILE'] || undefined;
 }
 
-/**
- * Returns the password from the file `path`, or else from REDISCLI_AUTH, as a byte string; '' if there is none. A
- * trailing line break in the file is removed.
- */
+/** Returns the password from the file `path`, or else from REDISCLI_AUTH, as a byte string; '' if there is none. */
 function readPassword(path: string | undefined, env: NodeJS.ProcessEnv): string {
   if (path === undefined) return toByteString(env['REDISCLI_AUTH'] ?? '');
   try {
-    return readFileSync(path, 'latin1').replace(/\r?\n$/, '');
+    return passwordIn(readFileSync(path));
   } catch (error) {
     throw new UsageError(`Cannot read ${path}: ${systemReason(error as Error)}.`);
   }

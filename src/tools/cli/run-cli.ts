@@ -1,5 +1,6 @@
 /** The program `skein cli`: a client with the options and the output of redis-cli. */
 import { readFileSync } from 'node:fs';
+import { fileText } from '../../config/typed-files.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
 import { askPassword } from './ask-password.ts';
 import { type CliOptions, parseCliOptions } from './cli-options.ts';
@@ -119,7 +120,7 @@ function evalWords(file: string, words: readonly string[]): string[] {
 
 function scriptText(file: string): string {
   try {
-    return readFileSync(file).toString('latin1');
+    return fileText(readFileSync(file));
   } catch (error) {
     throw new UsageError(`Can't open file '${file}': ${systemReason(error as Error)}`);
   }

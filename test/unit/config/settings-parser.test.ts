@@ -370,3 +370,47 @@ describe('settings that change replies', () => {
     expect(refusal(['/a'], { '/a': text })).toContain('this version has no');
   });
 });
+
+describe('files as people type them', () => {
+  const read = (text: string, name: string) => shown(['/a.conf'], { '/a.conf': text }, name);
+
+  test.each(['\n', '\r\n', '\r', '\r\r\n'])('lines may end with %j', (end) => {
+    expect(read(['\ufeff# mine', 'port 7000', 'requirepass secret', ''].join(end), 'requirepass')).toBe('secret');
+    expect(shown(['--requirepass-file', '/p'], { '/p': `\ufeffsecret${end}${end}` }, 'requirepass')).toBe('secret');
+  });
+
+  test('an error in a file with CR line ends names its line', () => {
+    expect(refusal(['/a.conf'], { '/a.conf': '# mine\rport 1\rport x\r' })).toContain('(/a.conf, line 3)');
+  });
+
+  test.each([
+    ["durability-rule lock:*  always   # it's on disk", 'durability-rule', 'lock:* always'],
+    ['bind 127.0.0.1\t# only this machine', 'bind', '127.0.0.1'],
+    ['requirepass "a # b" # quoted', 'requirepass', 'a # b'],
+    ['requirepass a#b', 'requirepass', 'a#b'],
+    ['requirepass #b # comment', 'requirepass', '#b'],
+    ['requirepass #', 'requirepass', '#'],
+    ['rename-command FLUSHALL #', 'rename-command', '"FLUSHALL" "#"'],
+    [`user ann on #${'a'.repeat(64)} # a hash`, 'user', `ann on #${'a'.repeat(64)}`],
+  ])('a comment may follow the value, and any other # is part of it: %s', (line, name, value) => {
+    expect(read(line, name)).toBe(value);
+  });
+
+  test.each([
+    ['requirepass # none', 'wrong number of arguments'],
+    ['port 7000 #mine', "A comment after a value must begin with '# '"],
+    ['port\u00a07000', 'non-breaking space'],
+    ['save \u201c\u201d', 'typographic quotes'],
+    ['history-rule user:* 1M', 'the unit M is ambiguous'],
+  ])('%s is refused with its cause', (line, cause) => {
+    expect(refusal(['/a.conf'], { '/a.conf': line })).toContain(cause);
+  });
+
+  test('other units of a duration are case-insensitive', () => {
+    expect(read('history-rule a 1H b 1m c 5MS', 'history-rule')).toBe('a 1h b 1m c 5ms');
+  });
+
+  test('an empty path of the configuration file is refused', () => {
+    expect(refusal(['', '--port', '7000'])).toContain('the path is empty');
+  });
+});

@@ -45,6 +45,11 @@ function rewritten(text: string, pairs: [string, string][]): string[] {
 }
 
 describe('CONFIG REWRITE', () => {
+  test('keeps a comment after a value, also in a file with CR line ends', () => {
+    const text = '# mine\rhz 20   # faster\r';
+    expect(rewriteConfig(text, changed(text, [['hz', '30']]))).toMatch(/^# mine\nhz 30 {3}# faster\n/);
+  });
+
   test('changed lines are replaced in place, and comments are kept', () => {
     const text = '# top\nport 1\n\n\n\n# memory\nmaxmemory 100mb\n  Timeout  "3"\n';
     expect(

@@ -7,7 +7,7 @@ import { userLines } from '../../../../src/config/settings-codec-security.ts';
 import { loadSettings } from '../../../../src/config/settings-parser.ts';
 import { rewriteConfig } from '../../../../src/config/settings-rewrite.ts';
 import { SettingsStore, type SettingValues } from '../../../../src/config/settings-store.ts';
-import { fileText } from '../../../../src/config/settings-words.ts';
+import { fileText } from '../../../../src/config/typed-files.ts';
 import { aclLine, parseAclFile } from '../../../../src/engine/acl/acl-file.ts';
 import { User } from '../../../../src/engine/acl/user.ts';
 import { createUsers, Users } from '../../../../src/engine/acl/users.ts';
@@ -124,4 +124,13 @@ test.each([
 test('a quoted word of the configuration file is one rule', () => {
   const lines = userLines(loadConfig('user u on ">secret +@all" "(+get ~a)"').text('user'));
   expect(lines).toEqual([['u', 'on', '>secret +@all', '(+get ~a)']]);
+});
+
+test.each(['\n', '\r\n', '\r'])('an ACL file may have a byte order mark, comments and the line end %j', (end) => {
+  const text = ['\ufeff# users', 'user default off # nobody', 'user ann on >a#b +get', ''].join(end);
+  const files = { ...systemPlatform.files, readToEnd: () => Buffer.from(text) };
+  const users = openUsers();
+  expect(loadUsers(files, loadConfig('aclfile /users.acl'), users)).toBeNull();
+  expect(users.isOpen).toBe(false);
+  expect(users.find('ann')!.acceptsPassword(Buffer.from('a#b'))).toBe(true);
 });

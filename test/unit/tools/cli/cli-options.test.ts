@@ -27,6 +27,10 @@ describe('options', () => {
     writeFileSync(env.SKEIN_AUTH_FILE, 'a b\n');
     expect(parse('ping', env).password).toBe('a b');
     expect(parse('ping', { ...env, REDISCLI_AUTH: '' }).password).toBe('a b');
+    writeFileSync(env.SKEIN_AUTH_FILE, '\ufeffa b\r\n');
+    expect(parse('ping', env).password).toBe('a b');
+    writeFileSync(env.SKEIN_AUTH_FILE, '\ufeffa b\r\n', 'utf16le');
+    expect(() => parse('ping', env)).toThrow('UTF-16');
     rmSync(directory, { recursive: true });
     expect(() => parse('ping', env)).toThrow('No such file');
   });

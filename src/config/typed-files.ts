@@ -1,0 +1,33 @@
+/**
+ * Reads the files that people write in an editor: configuration, ACL and password files, and scripts. All strings are
+ * byte strings (latin1), so a value keeps all its bytes.
+ */
+
+const BYTE_ORDER_MARK = /^\xef\xbb\xbf/;
+
+/**
+ * Decodes a file to a byte string and strips a UTF-8 byte order mark. Throws on UTF-16 and on NUL bytes, which would
+ * truncate values.
+ */
+export function fileText(bytes: Uint8Array): string {
+  const text = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('latin1');
+  if (/^(\xff\xfe|\xfe\xff)/.test(text)) throw new Error('the text is in UTF-16: save it as UTF-8');
+  const nul = text.indexOf('\0');
+  if (nul >= 0) {
+    const line = linesOf(text.slice(0, nul)).length;
+    throw new Error(`line ${line} has a NUL byte: if the text is in UTF-16, save it as UTF-8`);
+  }
+  return text.replace(BYTE_ORDER_MARK, '');
+}
+
+/** Splits a text at LF, CRLF or CR. The last element is '' if the text ends with a line break. */
+export function linesOf(text: string): string[] {
+  return text.split(/\r\n|\r|\n/);
+}
+
+/** Returns the only line of a password file, ignoring empty lines, or '' if it has none. Throws if it has several. */
+export function passwordIn(bytes: Uint8Array): string {
+  const lines = linesOf(fileText(bytes)).filter((line) => line !== '');
+  if (lines.length > 1) throw new Error('the file contains more than one line');
+  return lines[0] ?? '';
+}
