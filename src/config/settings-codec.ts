@@ -2,6 +2,8 @@
  * Codecs parse the value of a setting from the words of a line, and format it for CONFIG GET and CONFIG REWRITE.
  * Yes/no, choices, integers and sizes are numbers; all other values are byte strings.
  */
+import { errnoOf, errnoText } from '../env/files.ts';
+import { isSystemError } from '../env/thrown.ts';
 import { memoryText, parseLooseInteger, parseMemory, parseStrictInteger, quoteWord } from './settings-words.ts';
 
 export type SettingValue = number | string;
@@ -285,7 +287,13 @@ export class DirectoryCodec extends WordsCodec {
   override readonly manyWords = false;
   readonly accepts = 'path of a directory';
   parse(words: string[], context: ParseContext): string | Refusal {
-    return context.directory(context.previous as string, words[0]) ?? new Refusal('No such file or directory');
+    try {
+      return context.directory(context.previous as string, words[0]) ?? new Refusal('No such file or directory');
+    } catch (error) {
+      // Only a failed lookup is a refusal. If the library cannot create the directory, its caller gets that error.
+      if (!isSystemError(error) || !error.syscall?.endsWith('stat')) throw error;
+      return new Refusal(errnoText(errnoOf(error)).replace(/^./, (first) => first.toUpperCase()));
+    }
   }
   rewrite(value: SettingValue): RewriteLine[] {
     return [{ words: quoteWord(value as string), force: true }];

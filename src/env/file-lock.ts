@@ -17,11 +17,10 @@ import fs from 'node:fs';
 import net from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { changeRights, removeQuietly, systemFiles } from './files.ts';
+import { changeRights, hasCode, isMount, removeQuietly, systemFiles } from './files.ts';
 import { newThread } from './new-thread.ts';
 import { sleep } from './pauses.ts';
 import { random32, randomHex } from './random.ts';
-import { isSystemError } from './thrown.ts';
 
 export interface FileLock {
   /**
@@ -53,7 +52,6 @@ const EXCLUSIVE = IS_WINDOWS ? 0x10000000 : 0x20 | fs.constants.O_NONBLOCK;
 const CLAIM = /^\.skein-[0-9a-f]+-[0-9a-f]+\.(claim|new)$/;
 /** Conservative limit on the length of a Unix socket path: sun_path has 104 bytes on some systems and 108 on Linux. */
 const MAX_ADDRESS_BYTES = 100;
-const MOUNTS = '/proc/self/mountinfo';
 const MAX_ATTEMPTS = 20;
 const MAX_BACKOFF_MS = 50;
 const PROBE_TIMEOUT_MS = 30_000;
@@ -79,25 +77,6 @@ function lockLocation(parent: string, name: string): [directory: string, name: s
   return isMount(real) ? [real, 'directory'] : [dirname(real), basename(real)];
 }
 
-function isMount(path: string): boolean {
-  if (fs.statSync(path).dev !== fs.statSync(dirname(path)).dev) return true;
-  // A bind mount within the same file system has the same device number, and is visible only in Linux's mountinfo.
-  const listed = path.replace(/[ \t\n\\]/g, (one) => `\\${one.charCodeAt(0).toString(8).padStart(3, '0')}`);
-  return listOfMounts()
-    .split('\n')
-    .some((line) => line.split(' ')[4] === listed);
-}
-
-/** Returns the contents of /proc/self/mountinfo, or '' if it is not available. */
-function listOfMounts(): string {
-  try {
-    return fs.readFileSync(MOUNTS, 'utf8');
-  } catch (error) {
-    if (hasCode(error, 'ENOENT', 'EACCES')) return '';
-    throw error;
-  }
-}
-
 /**
  * Returns a string that uniquely identifies the file at `path` among existing files (device and inode number), or '' if
  * the path does not exist. Throws other system errors.
@@ -110,11 +89,6 @@ export function fileIdentity(path: string): string {
     if (hasCode(error, 'ENOENT', 'ENOTDIR', 'ESTALE')) return '';
     throw error;
   }
-}
-
-/** Returns true for the failure of a system call with one of these codes. */
-export function hasCode(error: unknown, ...codes: string[]): boolean {
-  return isSystemError(error) && codes.includes(error.code ?? '');
 }
 
 function lockByFlag(path: string): FileLock | null | 'no effect' {

@@ -10,7 +10,9 @@ import {
   dataPermissions,
   type Files,
   findForeignLink,
+  ignoreUnsupportedSync,
   inheritPermissions,
+  meansAbsent,
   OPEN,
   type OpenMode,
   OWNER_ONLY,
@@ -49,7 +51,7 @@ export interface FileSystem extends Files {
   writeText(path: string, text: string, flag: 'w' | 'a'): void;
   /** Resolves symbolic links and returns the final target, which need not exist. */
   linkTarget(path: string): string;
-  /** Returns the real path of an existing directory, or null. */
+  /** See `realDirectory` in files.ts. */
   realDirectory(path: string): string | null;
   /** See `findForeignLink` in files.ts. */
   findForeignLink(path: string, depth: number): string | null;
@@ -89,7 +91,10 @@ const pooledFiles: PooledFiles = {
   async syncDirectory(path) {
     if (IS_WINDOWS) return;
     const directory = await fs.promises.open(path, 'r');
-    await directory.sync().finally(() => directory.close());
+    await directory
+      .sync()
+      .catch(ignoreUnsupportedSync)
+      .finally(() => directory.close());
   },
   async rename(from, to) {
     inheritPermissions(from, to);
@@ -118,8 +123,13 @@ export const systemFileSystem: FileSystem = {
   lock: lockFile,
 };
 
-function spaceOf({ blocks, bavail, bsize }: fs.StatsFs): DiskSpace {
-  return { totalBytes: blocks * bsize, freeBytes: bavail * bsize };
+/**
+ * Blocks are counted in units of `frsize`. `bsize` is the preferred size of a transfer, which on virtiofs is 256 times
+ * larger, but older releases of Node.js report nothing else.
+ */
+function spaceOf({ blocks, bavail, bsize, frsize }: fs.StatsFs): DiskSpace {
+  const unit = frsize || bsize;
+  return { totalBytes: blocks * unit, freeBytes: bavail * unit };
 }
 
 function linkTarget(path: string): string {
@@ -135,7 +145,7 @@ export function statusIfExists(files: FileSystem, path: string): FileStatus | un
   try {
     return files.status(path);
   } catch (error) {
-    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
+    if (meansAbsent(error)) return undefined;
     throw error;
   }
 }

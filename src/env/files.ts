@@ -10,7 +10,7 @@ import { dirname, resolve } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
 import { checkUpwards, WRITABLE_BY_OTHERS } from './compile-cache.ts';
 import { IS_NODE } from './runtime.ts';
-import { isError } from './thrown.ts';
+import { isError, isSystemError } from './thrown.ts';
 import { IS_WINDOWS, renameOnWindows } from './windows-files.ts';
 
 /** The open modes: read-only, read and write an existing file, or create a file that must not exist yet. */
@@ -44,7 +44,7 @@ export interface Files {
   truncate(fd: number, bytes: number): void;
   /** Makes the content, and the metadata needed to read it, durable (fdatasync). */
   syncData(fd: number): void;
-  /** Makes the entries of a directory durable. */
+  /** Makes the entries of a directory durable, if its file system supports that. */
   syncDirectory(path: string): void;
   /**
    * Renames an entry. A file may replace a file, and then gets its permissions; a directory may replace an empty
@@ -55,7 +55,10 @@ export interface Files {
   remove(path: string): void;
   /** Removes a directory and its content; does nothing if it does not exist. */
   removeDirectory(path: string): void;
+  /** Follows symbolic links. A lookup that fails, as with EIO or EACCES, throws: the file may well exist. */
   exists(path: string): boolean;
+  /** Returns true for a symbolic link or a mount point, whose content can be on another file system than its parent. */
+  isLinkOrMount(path: string): boolean;
   /** Returns the names in a directory, unordered, or none if it does not exist. */
   list(path: string): string[];
   /** Creates a directory and its parents. Only the last directory gets `rights`. */
@@ -102,6 +105,8 @@ export const systemFiles: Files = {
     const fd = fs.openSync(path, 'r');
     try {
       fs.fsyncSync(fd);
+    } catch (error) {
+      ignoreUnsupportedSync(error);
     } finally {
       fs.closeSync(fd);
     }
@@ -118,16 +123,68 @@ export const systemFiles: Files = {
     fs.rmSync(path, { recursive: true, force: true });
   },
   exists(path) {
-    return fs.existsSync(path);
+    return statIfExists(path) !== undefined;
+  },
+  isLinkOrMount(path) {
+    const entry = statIfExists(path, fs.lstatSync);
+    return entry !== undefined && (entry.isSymbolicLink() || isMount(fs.realpathSync(path)));
   },
   list(path) {
-    return fs.existsSync(path) ? fs.readdirSync(path) : [];
+    return statIfExists(path) === undefined ? [] : fs.readdirSync(path);
   },
   makeDirectory(path, rights) {
     const created = fs.mkdirSync(path, { recursive: true });
     if (created !== undefined && rights !== undefined) inheritFromModel(path, rights.model);
   },
 };
+
+/** Returns true for the failure of a system call with one of these codes. */
+export function hasCode(error: unknown, ...codes: string[]): boolean {
+  return isSystemError(error) && codes.includes(error.code ?? '');
+}
+
+/** Returns true if the error of a lookup proves that nothing exists at the path. */
+export function meansAbsent(error: unknown): boolean {
+  return hasCode(error, 'ENOENT', 'ENOTDIR', 'ENAMETOOLONG');
+}
+
+function statIfExists(path: string, stat: (path: string) => fs.Stats = fs.statSync): fs.Stats | undefined {
+  try {
+    // No file name contains a null byte, and Node.js rejects it with a TypeError.
+    return path.includes('\0') ? undefined : stat(path);
+  } catch (error) {
+    if (meansAbsent(error)) return undefined;
+    throw error;
+  }
+}
+
+/**
+ * Rethrows the error of a directory's fsync, unless the file system has no such operation, as with SMB and the shared
+ * folders of virtual machines. Redis and PostgreSQL ignore the same two codes.
+ */
+export function ignoreUnsupportedSync(error: unknown): void {
+  if (!hasCode(error, 'EINVAL', 'EBADF')) throw error;
+}
+
+/** Returns true if a file system is mounted at `path`, which must be a real path. */
+export function isMount(path: string): boolean {
+  if (fs.statSync(path).dev !== fs.statSync(dirname(path)).dev) return true;
+  // A bind mount within the same file system has the same device number, and is visible only in Linux's mountinfo.
+  const listed = path.replace(/[ \t\n\\]/g, (one) => `\\${one.charCodeAt(0).toString(8).padStart(3, '0')}`);
+  return listOfMounts()
+    .split('\n')
+    .some((line) => line.split(' ')[4] === listed);
+}
+
+/** Returns the contents of /proc/self/mountinfo, or '' if it is not available. */
+function listOfMounts(): string {
+  try {
+    return fs.readFileSync('/proc/self/mountinfo', 'utf8');
+  } catch (error) {
+    if (hasCode(error, 'ENOENT', 'EACCES')) return '';
+    throw error;
+  }
+}
 
 /** Opens an existing file. Throws ELOOP for a symbolic link that another user may have created. */
 function openToWrite(path: string): number {
@@ -414,11 +471,7 @@ export function writeSynced(files: Files, path: string, content: Buffer, rights?
   }
 }
 
-/** Returns the real path of an existing directory, or null. */
+/** Returns the real path of a directory, or null if there is none at `path`. Throws if the lookup fails. */
 export function realDirectory(path: string): string | null {
-  try {
-    return fs.statSync(path).isDirectory() ? fs.realpathSync(path) : null;
-  } catch {
-    return null;
-  }
+  return statIfExists(path)?.isDirectory() ? fs.realpathSync(path) : null;
 }

@@ -166,6 +166,7 @@ describe('the checks detect', () => {
     ['src/features/raft/a.ts', "socket.on('_tlsError', close);"],
     ['src/env/a.ts', "process.binding('tcp_wrap');"],
     ['src/storage/types/a.ts', 'const segment = handle >>> 26;'],
+    ['src/env/a.ts', 'if (!fs.existsSync(path)) create(path);'],
     ['src/resp/a.ts', 'f({ ...{ a, b }, c });'],
     ['src/resp/a.ts', "export * from './b.ts';"],
   ])('a banned construct in %s: %s', (path, text) => {

@@ -74,6 +74,12 @@ const BANS: readonly Ban[] = [
     pattern: />>> 26\b|\b0x3ffffff\b/,
     allowed: (path) => path === 'native-free-shm/memory/handle.ts',
   },
+  {
+    what: 'existsSync takes every error for an absent file (Files.exists throws instead)',
+    // A probe for /proc may fail in any way. In the allowed files, a wrong answer only costs time or a precise message.
+    pattern: /\bexistsSync\b(?!\((OWN_FILES|`\/proc\/))/,
+    allowed: (path) => !PRODUCT.test(path) || /\/(compile-cache|page-source|start-options)\.ts$/.test(path),
+  },
   { what: 'a spread that only packs lines', pattern: /\.\.\.\{/, allowed: nowhere },
   { what: 'any', pattern: /(: |[<|&] ?|\bas )any\b/, allowed: nowhere },
   { what: 'a barrel', pattern: /^export \*/m, allowed: nowhere },

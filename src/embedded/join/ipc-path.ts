@@ -12,9 +12,10 @@ import type net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type FileLock, fileIdentity, hasCode, lockFile, socketAddress } from '../../env/file-lock.ts';
-import { changeRights, removeQuietly, systemFiles } from '../../env/files.ts';
+import { type FileLock, fileIdentity, lockFile, socketAddress } from '../../env/file-lock.ts';
+import { changeRights, hasCode, removeQuietly, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { addExitHook } from '../exit-hooks.ts';
 
 const IS_WINDOWS = process.platform === 'win32';
@@ -39,7 +40,7 @@ export function lockOwnership({ dir, name }: JournalLocation): FileLock | null {
   if (lock === null) return null;
   // On exit, release the lock only if the IPC file was removed. A remaining IPC file means that the data is still
   // locked, so a process that acquired this lock could not start.
-  const removeHook = addExitHook(() => fs.existsSync(join(dir, ipcFileName(name))) || lock.release());
+  const removeHook = addExitHook(() => identityIfKnown(join(dir, ipcFileName(name))) !== '' || lock.release());
   return {
     isLost: () => lock.isLost(),
     release() {
@@ -62,6 +63,16 @@ export function gatewayLocation({ dir, name }: JournalLocation): JournalLocation
 /** Removes the IPC file of a location, whichever process created it. The caller must hold the ownership lock. */
 export function removeIpcFile({ dir, name }: JournalLocation): void {
   removeQuietly(systemFiles, join(dir, ipcFileName(name)));
+}
+
+/** Works like `fileIdentity`, but returns null if the lookup fails. A cleanup must then leave the file alone. */
+function identityIfKnown(path: string): string | null {
+  try {
+    return fileIdentity(path);
+  } catch (error) {
+    if (isSystemError(error)) return null;
+    throw error;
+  }
 }
 
 function ipcFileName(name: string): string {
@@ -138,7 +149,7 @@ export class IpcPath {
 
   /** True if the IPC file is still the file that `listen` created. */
   get isOwn(): boolean {
-    return this.identity !== '' && fs.existsSync(this.path) && fileIdentity(this.path) === this.identity;
+    return this.identity !== '' && identityIfKnown(this.path) === this.identity;
   }
 
   /** Releases all resources, and removes the IPC file unless another owner has replaced it. */

@@ -2,7 +2,6 @@
  * The owner's IPC server: admits other processes that open its directory, and serves their connections
  * (ipc-messages.ts).
  */
-import { existsSync } from 'node:fs';
 import net from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
@@ -210,9 +209,14 @@ export class IpcServer {
     const proof = proofPath(this.location, nonce);
     sendMessage(socket, { kind: 'prove', nonce, secret: this.secret });
     const answer = await nextMessage<ToOwner>(socket);
-    const isProved = existsSync(proof);
-    removeQuietly(systemFiles, proof);
-    if (!isProved || answer?.kind !== 'proved') return 'joining its owner requires write access to the directory';
+    try {
+      if (!systemFiles.exists(proof) || answer?.kind !== 'proved')
+        return 'joining its owner requires write access to the directory';
+    } catch (error) {
+      return `its owner cannot access the directory: ${(error as Error).message}`;
+    } finally {
+      removeQuietly(systemFiles, proof);
+    }
     if (answer.thread === THIS_THREAD)
       return 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';
     return answer;

@@ -5,6 +5,7 @@
 
 import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import { NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
+import { hasNoDirectory } from '../../server/persistence/data-directory.ts';
 import { shardsOf } from '../../server/persistence/loading/load-shares.ts';
 import type { LoadJob } from '../../server/persistence/loading/worker-replay.ts';
 import { underAllLatches } from '../../server/threads/all-latches.ts';
@@ -95,11 +96,11 @@ function messageHandlers(
 }
 
 /** Loads the worker's share of the shards from the snapshot of the master. */
-function* loadSnapshot({ host, access, loader, settings }: WorkerThread, request: SyncLoadRequest): LoadJob {
+function* loadSnapshot({ access, loader, settings }: WorkerThread, request: SyncLoadRequest): LoadJob {
   const reader = request.share.part;
   const wakeWorker = (worker: number): void => access.wakeWorker(worker);
   const parts = loader.rdbParts(shardsOf(request.share), 0, access.headers[reader]);
-  const hasDirectory = host.files.realDirectory(settings.path('dir')) !== null;
+  const hasDirectory = !hasNoDirectory(settings);
   const outcome = yield* syncLoadSteps(request.source, { ...parts, ...request, reader, hasDirectory, wakeWorker });
   yield* loader.waitForDelay();
   return { kind: 'sync-loaded', outcome };

@@ -18,6 +18,7 @@ import {
   type DataSet,
   DataSetError,
   type DataSetLocation,
+  makingDirectories,
   peekDataSet,
   readDataSet,
   sweepReplaced,
@@ -148,7 +149,7 @@ export class DataDirectory {
     this.refuseForeignLinks();
     const inUse = claimData(this.settings, this.host, this.mode);
     if (inUse !== null) throw new DataSetError(inUse);
-    completeReplacement(this.host.files, this.snapshotPath);
+    if (!hasNoDirectory(this.settings)) completeReplacement(this.host.files, this.snapshotPath);
     const { hasDurabilityProvider, skipsFiles } = this.mode;
     if (skipsFiles) return requested;
     if (!hasDurabilityProvider && !this.settings.flag('appendonly')) {
@@ -192,9 +193,11 @@ export class DataDirectory {
   private refuseForeignLinks(): void {
     if (hasNoDirectory(this.settings)) return;
     const { files, parent, directory, prefix } = this.location;
+    const [beside, inside] = makingDirectories(directory);
     const link =
       files.findForeignLink(directory, 2) ??
-      files.findForeignLink(`${directory}.making`, 2) ??
+      files.findForeignLink(beside, 2) ??
+      files.findForeignLink(inside, 2) ??
       files.findForeignLink(`${parent}/${prefix}`, 0) ??
       files.findForeignLink(this.snapshotPath, 0);
     if (link !== null)
@@ -265,7 +268,7 @@ export class DataDirectory {
       files.reduce((sum, { path }) => sum + (location.files.exists(path) ? location.files.status(path).size : 0), 0);
     if (redis !== null) return sizeOf(redis.files);
     if (dataSet !== null) return sizeOf(scanRequests(location, dataSet).flatMap(({ files }) => files));
-    return this.mode.skipsFiles ? 0 : sizeOf([{ path: snapshotPath }]);
+    return this.mode.skipsFiles || hasNoDirectory(this.settings) ? 0 : sizeOf([{ path: snapshotPath }]);
   }
 
   /**
@@ -322,7 +325,7 @@ export class DataDirectory {
       return null;
     }
     const path = this.snapshotPath;
-    if (this.mode.skipsFiles || !host.files.exists(path)) return null;
+    if (this.mode.skipsFiles || hasNoDirectory(settings) || !host.files.exists(path)) return null;
     this.streamPosition = positionOfFields(readAuxFields(host.files, path), settings.number('databases'));
     // Data that is part of a replication history keeps its expired keys, because only a DEL from the master may remove
     // a key.

@@ -9,7 +9,7 @@ import type { Log } from '../../engine/stats/log.ts';
 import { ERRNO } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
-import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
+import { makingDirectories, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { JOURNAL_STATE, type JournalMemory, JournalWords, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -86,7 +86,7 @@ export class DirectoryWatch {
     // A manifest in the `.making` directory also counts, because the next start completes an interrupted move of a new
     // data set.
     const lacksManifest = (): boolean =>
-      [directory, `${directory}.making`].every((one) => files.identity(join(one, TOP_MANIFEST)) === '');
+      [directory, ...makingDirectories(directory)].every((one) => files.identity(join(one, TOP_MANIFEST)) === '');
     const loss = describeDataLoss(
       directory,
       () =>

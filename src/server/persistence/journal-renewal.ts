@@ -57,25 +57,38 @@ export class JournalRenewal {
   }
 
   private readonly retry = async (): Promise<void> => {
-    if (!this.isPossible()) {
-      this.running = false;
-      return;
+    try {
+      if (!this.isPossible()) {
+        this.running = false;
+        return;
+      }
+      await this.attemptAndReport();
+    } catch (error) {
+      // The disk also fails to look up files.
+      if (!isSystemError(error)) throw error;
+      this.reportOnce(error.message);
     }
+    // Check again even after success, because another sync may have failed meanwhile.
+    this.deps.host.after(RETRY_MS, () => this.deps.host.watch(this.retry())).unref();
+  };
+
+  private async attemptAndReport(): Promise<void> {
     // Keep retrying while `appendonly` is no, because the CONFIG SET that turns the AOF off may still fail.
     const errorText = this.deps.settings.flag('appendonly') ? await this.attempt() : null;
     if (errorText !== null && isHalfMoved(dataSetLocation(this.deps.settings, this.deps.host))) {
       const loss = `the new AOF files could not be moved into place (${errorText})`;
       this.deps.log.line('warning', `The disk has failed: ${loss}. Writes are refused until the server is restarted.`);
-    } else if (errorText !== null && errorText !== this.lastProblem) {
-      this.lastProblem = errorText;
-      this.deps.log.line(
-        'warning',
-        `The AOF cannot be written to new files after the fsync error (retrying every second): ${errorText}`,
-      );
-    }
-    // Check again even after success, because another sync may have failed meanwhile.
-    this.deps.host.after(RETRY_MS, () => this.deps.host.watch(this.retry())).unref();
-  };
+    } else if (errorText !== null) this.reportOnce(errorText);
+  }
+
+  private reportOnce(errorText: string): void {
+    if (errorText === this.lastProblem) return;
+    this.lastProblem = errorText;
+    this.deps.log.line(
+      'warning',
+      `The AOF cannot be written to new files after the fsync error (retrying every second): ${errorText}`,
+    );
+  }
 
   private isPossible(): boolean {
     const { access, settings, memory } = this.deps;

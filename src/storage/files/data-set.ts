@@ -169,12 +169,31 @@ export function finishReplacing(
   return dataSet;
 }
 
+/** Returns the two places in which a data set can be created before it is moved to `directory`. */
+export function makingDirectories(directory: string): [beside: string, inside: string] {
+  return [`${directory}.making`, `${directory}/.making`];
+}
+
+/** Returns the temporary directory that contains a complete data set, if there is one. */
+function findUnmoved({ files, directory }: DataSetLocation): string | undefined {
+  return makingDirectories(directory).find((path) => files.exists(`${path}/${TOP_MANIFEST}`));
+}
+
+/**
+ * Returns the temporary directory for a new data set. It is inside a target that may be on another file system than its
+ * parent, because a rename cannot cross file systems.
+ */
+function makingDirectory({ files, directory }: DataSetLocation): string {
+  const [beside, inside] = makingDirectories(directory);
+  return files.isLinkOrMount(directory) ? inside : beside;
+}
+
 /**
  * Returns true if a complete data set exists but its move to the final path was interrupted. Only the next startup may
  * complete the move.
  */
-export function isHalfMoved({ files, directory }: DataSetLocation): boolean {
-  return files.exists(`${directory}.making/${TOP_MANIFEST}`) && !files.exists(`${directory}/${TOP_MANIFEST}`);
+export function isHalfMoved(location: DataSetLocation): boolean {
+  return findUnmoved(location) !== undefined && !location.files.exists(`${location.directory}/${TOP_MANIFEST}`);
 }
 
 /** Removes the leftovers of replaced data sets. Call it only when a complete data set is in place. */
@@ -188,16 +207,21 @@ export function sweepReplaced({ files, directory }: DataSetLocation): void {
  * place. The stale copy would otherwise occupy the disk, and be loaded once the operator removes the data set.
  */
 export function sweepUnmoved({ files, directory }: DataSetLocation): void {
-  if (!files.exists(`${directory}.making`)) return;
-  // An earlier process may have been killed just after a move, which a power loss must no longer undo.
-  files.syncDirectory(directory);
-  removeDirectoryQuietly(files, `${directory}.making`);
+  for (const making of makingDirectories(directory).filter((path) => files.exists(path))) {
+    // An earlier process may have been killed just after a move, which a power loss must no longer undo.
+    files.syncDirectory(directory);
+    removeDirectoryQuietly(files, making);
+  }
 }
 
 /** Removes the temporary directory of an incomplete data set, because a full disk may need the space. */
-export function dropUnfinished({ files, directory }: DataSetLocation): void {
-  // A complete data set is kept: it may have been partly moved, and the next startup finishes the move.
-  if (!files.exists(`${directory}.making/${TOP_MANIFEST}`)) removeDirectoryQuietly(files, `${directory}.making`);
+export function dropUnfinished(location: DataSetLocation): void {
+  try {
+    // A complete data set is kept: it may have been partly moved, and the next startup finishes the move.
+    if (findUnmoved(location) === undefined) location.files.removeDirectory(makingDirectory(location));
+  } catch {
+    // The directory may be complete if the lookup has failed. Leftover files are harmless.
+  }
 }
 
 /** Removes a data set and its temporary directory, even if that contains a complete data set. */
@@ -215,12 +239,13 @@ function removeDirectoryQuietly(files: Files, path: string): void {
 }
 
 /**
- * Creates the empty directories of a new data set in the temporary directory `<directory>.making`. Returns the path of
- * each shard's directory.
+ * Creates the empty directories of a new data set in its temporary directory. Returns the path of each shard's
+ * directory.
  */
-export function beginCreation({ files, directory }: DataSetLocation, shards: number): string[] {
-  const making = `${directory}.making`;
-  files.removeDirectory(making);
+export function beginCreation(location: DataSetLocation, shards: number): string[] {
+  const { files, directory } = location;
+  const making = makingDirectory(location);
+  for (const path of makingDirectories(directory)) if (files.exists(path)) files.removeDirectory(path);
   files.makeDirectory(making, directoryRightsOf(directory));
   writeSynced(files, `${making}/${GITIGNORE.name}`, GITIGNORE.content, fileRightsIn(making));
   return Array.from({ length: shards }, (_, shard) => {
@@ -242,8 +267,8 @@ export function finishCreation(
   starts: readonly number[] = [],
   asideName = BACKUP_PREFIX,
 ): { dataSet: DataSet; aside: string | null } {
-  const { files, random, directory, prefix } = location;
-  const making = `${directory}.making`;
+  const { files, random, prefix } = location;
+  const making = makingDirectory(location);
   for (let shard = 0; shard < shards; shard++) {
     const shardPath = `${making}/${shardDirectoryName(shard)}`;
     const order = {
@@ -265,19 +290,17 @@ export function finishCreation(
   if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known, fileRightsIn(making));
   const dataSet = { shards, ...(isStriped && { isStriped }), id: random.hex(16) };
   replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet), fileRightsIn(making));
-  const aside = moveToFinalPath(location, asideName);
+  const aside = moveToFinalPath(location, making, asideName);
   writeRedisGuard(location);
   return { dataSet, aside };
 }
 
-function writeBases(
-  { files, random, directory, prefix }: DataSetLocation,
-  shards: number,
-  source: StateSource,
-): ManifestFile[] {
+function writeBases(location: DataSetLocation, shards: number, source: StateSource): ManifestFile[] {
+  const { files, random, prefix } = location;
+  const making = makingDirectory(location);
   const memory = createBaseMemory();
   return Array.from({ length: shards }, (_, shard) => {
-    const shardPath = `${directory}.making/${shardDirectoryName(shard)}`;
+    const shardPath = `${making}/${shardDirectoryName(shard)}`;
     const writer = new BaseWriter(
       { files, random, directory: shardPath, prefix, sequence: 1, shard, shards, start: 0 },
       memory,
@@ -297,10 +320,9 @@ function writeBases(
  * new subdirectory, whose path is returned (otherwise null). After a crash at any step, `completeInterruptedMove` calls
  * this again, and it moves whatever remains.
  */
-function moveToFinalPath(location: DataSetLocation, asideName = BACKUP_PREFIX): string | null {
+function moveToFinalPath(location: DataSetLocation, making: string, asideName: string): string | null {
   const { files, directory, parent } = location;
-  const making = `${directory}.making`;
-  if (!files.exists(directory) || files.list(directory).length === 0) {
+  if (files.list(directory).length === 0) {
     files.rename(making, directory);
     files.syncDirectory(parent);
     return null;
@@ -336,11 +358,13 @@ function moveToFinalPath(location: DataSetLocation, asideName = BACKUP_PREFIX): 
 function completeInterruptedMove(location: DataSetLocation): void {
   const { files, directory } = location;
   if (!isHalfMoved(location)) return;
+  const present = files.list(directory);
+  // If a link or a mount point contains only locks, the new data set is beside it, perhaps on another file system. No
+  // move has begun, so the creation can start again.
+  if (present.every((name) => name.startsWith('.skein-')) && files.isLinkOrMount(directory)) return;
   // If the old data set was being moved away for removal, the rest of it is marked for removal as well.
-  moveToFinalPath(
-    location,
-    files.list(directory).some((name) => name.startsWith(DISCARDED_PREFIX)) ? DISCARDED_PREFIX : BACKUP_PREFIX,
-  );
+  const asideName = present.some((name) => name.startsWith(DISCARDED_PREFIX)) ? DISCARDED_PREFIX : BACKUP_PREFIX;
+  moveToFinalPath(location, findUnmoved(location)!, asideName);
 }
 
 /**

@@ -1,6 +1,8 @@
 /** Reads commands from the terminal or from standard input, and runs them until the end. */
 import { readFileSync } from 'node:fs';
 import { fromByteString, splitWords } from '../../config/settings-words.ts';
+import { meansAbsent } from '../../env/files.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import type { ClientSession } from './client-session.ts';
 import { CommandHelp, NO_HELP } from './command-help.ts';
 import { HistoryFile, personalFile } from './history-file.ts';
@@ -67,8 +69,9 @@ class CommandPrompt {
         const words = splitWords(line) ?? [];
         if (words.length > 0) this.setPreference(words, '.redisclirc: ');
       }
-    } catch {
-      // There is no such file.
+    } catch (error) {
+      if (!isSystemError(error)) throw error;
+      if (!meansAbsent(error)) process.stderr.write(`${path} cannot be read: ${error.message}\n`);
     }
   }
 

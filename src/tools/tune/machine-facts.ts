@@ -4,6 +4,7 @@ import os from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { availableCores, containerFreeMemory, containerMemoryLimit } from '../../env/cgroups.ts';
+import { systemFileSystem } from '../../env/file-system.ts';
 import { median } from './rounds.ts';
 import { sumOf } from './workload.ts';
 
@@ -68,8 +69,7 @@ function syncMs(directory: string): number {
 
 /** Returns the bytes that a user without privileges can still write there. Throws system errors. */
 export function freeDiskBytes(directory: string): number {
-  const { bavail, bsize } = statfsSync(directory);
-  return bavail * bsize;
+  return systemFileSystem.space(directory).freeBytes;
 }
 
 /** Measures the machine. `directory` is a directory of the tuner on the disk to measure. */

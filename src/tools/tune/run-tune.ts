@@ -1,9 +1,9 @@
 /** The program `skein tune`. */
-import { existsSync } from 'node:fs';
 import { constants } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
 import { statusHeadline } from '../../diagnosis/diagnose.ts';
 import { alertOf, SCOPE } from '../../diagnosis/problems/problems.ts';
+import { systemFiles } from '../../env/files.ts';
 import { askPassword } from '../cli/ask-password.ts';
 import type { CliOptions } from '../cli/cli-options.ts';
 import { systemReason, UsageError } from '../cli/option-values.ts';
@@ -141,7 +141,7 @@ async function showWorkload(options: TuneOptions): Promise<Recording> {
 }
 
 async function save(options: TuneOptions, path: string): Promise<void> {
-  if (existsSync(path)) throw new UsageError(`${path} exists. --save does not replace a file.`);
+  if (systemFiles.exists(path)) throw new UsageError(`${path} exists. --save does not replace a file.`);
   saveRecording(path, await showWorkload(options));
   showLines('Saved. To measure it:', [`skein tune --workload ${path}`]);
 }

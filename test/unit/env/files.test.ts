@@ -1,10 +1,10 @@
 import { once } from 'node:events';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import fs, { mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { getSystemErrorName } from 'node:util';
 import { Worker } from 'node:worker_threads';
-import { afterEach, beforeEach, expect, test } from 'vitest';
+import { afterEach, beforeEach, expect, test, vi } from 'vitest';
 import { replaceFileInPool, systemFileSystem } from '../../../src/env/file-system.ts';
 import {
   ERRNO,
@@ -14,6 +14,7 @@ import {
   OPEN,
   readFully,
   readWhole,
+  realDirectory,
   replaceFile,
   systemFiles,
   writeAllParts,
@@ -23,7 +24,10 @@ let directory: string;
 beforeEach(() => {
   directory = mkdtempSync(join(tmpdir(), 'skein-files-'));
 });
-afterEach(() => rmSync(directory, { recursive: true, force: true }));
+afterEach(() => {
+  vi.restoreAllMocks();
+  rmSync(directory, { recursive: true, force: true });
+});
 
 function errnoFrom(run: () => void): number {
   try {
@@ -127,4 +131,43 @@ test('more than 2 GiB are written in parts, because Node.js counts one write in 
     position += bytes;
   }
   expect(position).toBe(7 + 3 * 2 ** 30 - 5 + 3);
+});
+
+const failure = (code: string) => Object.assign(new Error(code), { code, syscall: 'planted' });
+
+test('a path is absent only if its lookup proves that', () => {
+  writeFileSync(`${directory}/file`, '');
+  for (const name of ['none', 'file/below', 'n'.repeat(300), 'a\0b']) {
+    const path = `${directory}/${name}`;
+    expect([systemFiles.exists(path), systemFiles.list(path), realDirectory(path)]).toEqual([false, [], null]);
+  }
+  symlinkSync('loop', `${directory}/loop`);
+  for (const lookUp of [systemFiles.exists, systemFiles.list, realDirectory])
+    expect(() => lookUp(`${directory}/loop`)).toThrow('ELOOP');
+});
+
+test.each([
+  ['EINVAL', false],
+  ['EBADF', false],
+  ['EIO', true],
+])('the sync of a directory that gives %s fails: %s', async (code, fails) => {
+  vi.spyOn(fs, 'fsyncSync').mockImplementation(() => {
+    throw failure(code);
+  });
+  const handle = { sync: () => Promise.reject(failure(code)), close: async () => {} };
+  vi.spyOn(fs.promises, 'open').mockResolvedValue(handle as never);
+  const syncs = [
+    async () => systemFiles.syncDirectory(directory),
+    () => systemFileSystem.inPool.syncDirectory(directory),
+  ];
+  for (const { status } of await Promise.allSettled(syncs.map((sync) => sync())))
+    expect(status).toBe(fails ? 'rejected' : 'fulfilled');
+});
+
+test('disk space is counted in fragments, or in blocks if Node.js does not report their size', () => {
+  const statfs = vi.spyOn(fs, 'statfsSync');
+  statfs.mockReturnValue({ blocks: 100, bavail: 10, bsize: 2 ** 20, frsize: 4096 } as never);
+  expect(systemFileSystem.space(directory)).toEqual({ totalBytes: 409_600, freeBytes: 40_960 });
+  statfs.mockReturnValue({ blocks: 100, bavail: 10, bsize: 1024 } as never);
+  expect(systemFileSystem.space(directory)).toEqual({ totalBytes: 102_400, freeBytes: 10_240 });
 });

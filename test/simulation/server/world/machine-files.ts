@@ -88,6 +88,7 @@ export function simulatedFiles(context: FileContext): FileSystem {
     }),
     removeDirectory: changing('rmdir', (path) => disk.remove(path)),
     exists: (path) => disk.find(path) !== undefined,
+    isLinkOrMount: () => false,
     list: (path) => (disk.find(path) === undefined ? [] : [...disk.directory(path, 'scandir').entries.keys()]),
     makeDirectory: changing('mkdir', (path) => disk.makeDirectory(path)),
     status: (path) => statusOf(disk.get(path, 'stat')),

@@ -153,6 +153,8 @@ export class ReorderingFiles implements Files {
     this.remove(path);
   }
 
+  isLinkOrMount = () => false;
+
   exists(path: string): boolean {
     return this.find(path) !== undefined;
   }

@@ -29,6 +29,7 @@ export class MemoryFiles implements Files {
   /** The max number of bytes per write. */
   shortWrites = Number.POSITIVE_INFINITY;
   readAheadBytes = () => 1024 * 1024;
+  isLinkOrMount = (_path: string) => false;
   syncs = 0;
   writes = 0;
   /** Called before each sync with the path. */
