@@ -12,21 +12,22 @@ import { slowScriptError } from '../scripting/script-cache.ts';
 const BGSAVE_OPTIONS = ['schedule', 'cancel'] as const;
 
 /**
- * Returns the start time of the running script, or the current time if no script is running, in Unix microseconds. The
- * start time is derived from the elapsed time, so that the many scripts that never call TIME need not read the wall
- * clock.
+ * Returns the time of the running EXEC or script in Unix microseconds. As in Redis, it is frozen at the start, but
+ * follows the clock once a script has run for `busy-reply-threshold`, so that a script that waits for it ends. Expiry
+ * does not use this time. The start is derived from the elapsed time, so that the many scripts that never call TIME need
+ * not read the wall clock.
  */
-function startMicros({ server }: Session): number {
+function executionMicros(session: Session): number {
+  const { server } = session;
   const { store } = server.scripting;
   const elapsedMs = store.runsOn(server.thread) ? store.runsForMs(server.thread, server.uptimeMs()) : 0;
-  return server.clockMicros() - Math.floor(elapsedMs * 1000);
+  if (elapsedMs >= (server.settings.number('busy-reply-threshold') || Number.POSITIVE_INFINITY))
+    session.executionMicros = server.clockMicros();
+  return (session.executionMicros ||= server.clockMicros() - Math.floor(elapsedMs * 1000));
 }
 
-/** Runs TIME. As in Redis, the time is frozen during a script and during EXEC. */
 export function time(session: Session, _args: Args, reply: ReplyWriter): void {
-  const micros = session.isExecuting
-    ? (session.executionMicros ||= startMicros(session))
-    : session.server.clockMicros();
+  const micros = session.isExecuting ? executionMicros(session) : session.server.clockMicros();
   const seconds = Math.floor(micros / 1_000_000);
   reply.array(2);
   reply.bulkText(String(seconds));

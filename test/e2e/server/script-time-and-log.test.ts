@@ -27,6 +27,19 @@ describeSkein('time and log of scripts', () => {
     expect(await client.must('TIME')).not.toEqual(outer);
   });
 
+  test('TIME advances in a script after busy-reply-threshold, but no key expires', async () => {
+    const server = await servers.start({ command: serverUnderTest(), options: { 'busy-reply-threshold': 100 } });
+    const waits = `local function now() local t = redis.call('TIME') return t[1] * 1000 + t[2] / 1000 end
+      redis.call('SET', KEYS[1], 'v', 'PX', 50)
+      local start, first = now()
+      repeat first = now() until first > start
+      repeat until now() > start + 150
+      return {first - start, redis.call('GET', KEYS[1]), redis.call('PTTL', KEYS[1])}`;
+    const [firstStep, ...key] = (await (await server.connect()).must('EVAL', waits, '1', 'k')) as unknown[];
+    expect(firstStep).toBeGreaterThanOrEqual(99);
+    expect(key).toEqual(['v', 50]);
+  });
+
   test('redis.log obeys loglevel, and truncates long lines', async () => {
     const server = await servers.start({ command: serverUnderTest() });
     const client = await server.connect();
