@@ -11,9 +11,11 @@ import {
   SET_SEPARATELY,
   settingsConflict,
 } from '../../config/settings-config.ts';
+import { settingByName } from '../../config/settings-table.ts';
 import { DEFAULT_USER, passwordRules } from '../../engine/acl/users.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { usageConflict } from '../../engine/api/key-usage-setting.ts';
+import type { SettingsChange } from '../../engine/api/session/deferred-settings.ts';
 import { isLocal } from '../../engine/api/session/local-client.ts';
 import type { ServerContext, Session } from '../../engine/api/session/session.ts';
 import { NOT_IN_TRANSACTION } from '../../engine/api/session/user-keeper.ts';
@@ -52,11 +54,13 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
   if (keeper !== undefined && given.some(asksAcceptor))
     return reply.error(configSetError('requirepass', SET_SEPARATELY));
   // Only the last value takes effect, so turning the AOF off and on again would not move it to the new directory.
-  if (given.includes('dir') && session.hasDeferredSetting('appendonly'))
+  if (given.includes('dir') && session.deferredSettings?.has('appendonly'))
     return reply.error(configSetError('dir', 'the change of appendonly takes effect only after EXEC'));
   const logNoEffect = (name: string) =>
     control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;
+  const steps: SettingsChange['steps'][number][] = [];
+  let request: SettingsChange['request'];
   let undoAll: (() => void) | undefined;
   const error = configSet(settings, pairs, {
     localClient: isLocal(session),
@@ -65,8 +69,8 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
     apply: (names, undo) => {
       undoAll ??= undo;
       if (keeper !== undefined && names.includes('requirepass')) return null;
-      // Check for conflicts here rather than when the settings take effect, because in a transaction they take effect
-      // only after the reply.
+      // Check for conflicts here rather than when the settings take effect, so that the later commands of a transaction
+      // do not see a conflicting value.
       const conflict = findConflict(session.server);
       if (conflict !== null) return conflict;
       const historyError = names.includes('history-rule')
@@ -74,18 +78,24 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
         : null;
       if (historyError !== null) return historyError.message;
       names.filter(hasNoEffect).forEach(logNoEffect);
-      if (session.isExecuting && !names.every(isOnlyChecked)) return session.deferSettings(names, undo);
-      return control.settingsChanged(names.filter((name) => !opensSockets(name)));
+      const applied = names.filter((name) => !opensSockets(name));
+      if (!session.isExecuting || names.every(isOnlyChecked)) return control.settingsChanged(applied);
+      for (const name of applied) steps.push({ name, undo });
+      return null;
     },
     askAcceptor: (kind, undo) => {
-      // Inside EXEC the reply cannot be deferred, so the request is not sent to the acceptor here.
       isAnsweredLater = !session.isExecuting;
       if (isAnsweredLater) control.ask(session, { kind }, undo);
+      else request = { kind, undo };
     },
     warn: (text) => control.logAt('warning', text),
   });
   if (error !== null) return reply.error(error);
   given.filter(isIgnoredName).forEach(logNoEffect);
+  if (session.isExecuting) {
+    const names = given.map((name) => settingByName(name)?.name ?? name);
+    session.deferSettings({ names, steps, ...(request && { request }) });
+  }
   if (keeper !== undefined) {
     // Pass the password to the feature that manages the users even if the local value is unchanged: another server may
     // have changed the password in the meantime.

@@ -28,7 +28,7 @@ export function replicaof(session: Session, args: Args, reply: ReplyWriter): voi
   if (master !== '' && master === settings.text('replicaof'))
     return reply.simple('OK Already connected to specified master');
   if (!settings.tryChange(() => new Map([['replicaof', master]]))) return reply.error('ERR Invalid master host');
-  if (session.isExecuting) session.deferSettings(['replicaof']);
+  if (session.isExecuting) session.deferSettings({ names: ['replicaof'], steps: [{ name: 'replicaof', undo() {} }] });
   else control.settingsChanged(['replicaof']);
   reply.ok();
 }

@@ -102,10 +102,7 @@ export class WorkerPool {
     if (wanted > owners.inService) await this.enqueueChange(() => this.resize(Math.min(wanted, this.range.max)));
   }
 
-  /**
-   * Resizes the pool to match the load and the settings, and terminates surplus threads. Called ten times a second.
-   * This also applies a CONFIG SET inside EXEC, which cannot wait for the acceptor.
-   */
+  /** Resizes the pool to match the load and the settings, and terminates surplus threads. Called ten times a second. */
   tick(): void {
     const { host, access, shutdown, router } = this.acceptor;
     const wanted = this.recordNeed(Math.max(router.wanted, this.workersToKeep()));

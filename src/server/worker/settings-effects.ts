@@ -3,7 +3,6 @@
  */
 
 import { servesTls } from '../../config/listeners.ts';
-import { opensSockets } from '../../config/settings-config.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { Users } from '../../engine/acl/users.ts';
@@ -56,8 +55,6 @@ export interface SettingsTargets {
    * message.
    */
   claimJournal: (parent: string, name: string) => string | null;
-  /** Asks the acceptor to update its listening sockets to match the settings. */
-  listen: () => void;
 }
 
 /**
@@ -90,9 +87,6 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
 /** Applies changed settings. Returns null, or the first error. */
 export function applySettings(names: readonly string[], targets: SettingsTargets): string | null {
   for (const name of names) {
-    // Socket settings reach this function only from a CONFIG SET inside EXEC. Otherwise CONFIG SET sends the request to
-    // the acceptor itself.
-    if (opensSockets(name)) targets.listen();
     const errorText = EFFECTS[name]?.(targets) ?? null;
     if (errorText !== null) return errorText;
     for (const { onSetting } of targets.featureParts) {

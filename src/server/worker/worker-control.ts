@@ -6,7 +6,7 @@
 import { resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Users } from '../../engine/acl/users.ts';
-import { type AcceptorRequest, NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
+import type { AcceptorRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { ServerControl } from '../../engine/api/session/server-control.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ClientRecords } from '../../engine/stats/client-records.ts';
@@ -40,8 +40,8 @@ export class WorkerControl implements ServerControl {
   readonly stuckThreads: StuckThreads;
   private readonly users: Users;
   private readonly featureParts: readonly WorkerPart[];
-  /** The `onError` callbacks of `ask`, by session id. */
-  private readonly onErrors = new Map<number, () => void>();
+  /** The callbacks for the acceptor's replies, by session id. Those of `askAfterExec` have the negated id. */
+  private readonly onReplies = new Map<number, (reply: string) => void>();
 
   constructor(
     host: Host,
@@ -77,8 +77,13 @@ export class WorkerControl implements ServerControl {
 
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void {
     this.awaitAnswer(session, request.kind);
-    if (onError !== undefined) this.onErrors.set(session.id, onError);
+    if (onError !== undefined) this.onReplies.set(session.id, (reply) => void (reply.startsWith('-') && onError()));
     this.send({ ...request, worker: this.start.worker, session: session.id });
+  }
+
+  askAfterExec(sessionId: number, request: AcceptorRequest, onReply: (reply: string) => void): void {
+    this.onReplies.set(-sessionId, onReply);
+    this.send({ ...request, worker: this.start.worker, session: -sessionId });
   }
 
   /** Parks a session until the acceptor has answered a request of this kind, which the caller sends. */
@@ -90,8 +95,9 @@ export class WorkerControl implements ServerControl {
 
   /** Called when the acceptor has replied to a request. The session may have closed by then. */
   answered(session: number, reply: string): void {
-    if (reply.startsWith('-')) this.onErrors.get(session)?.();
-    this.onErrors.delete(session);
+    const onReply = this.onReplies.get(session);
+    this.onReplies.delete(session);
+    onReply?.(reply);
   }
 
   /**
@@ -159,7 +165,6 @@ export class WorkerControl implements ServerControl {
       tls: new TlsStore(start.tls),
       log: (text) => this.logAt('warning', text),
       claimJournal: (parent, name) => this.claim('journal', parent, name),
-      listen: () => this.send({ kind: 'listen', worker: start.worker, session: NO_SESSION }),
     });
   }
 

@@ -1,7 +1,10 @@
 /** Checks that an accepted CONFIG SET either takes effect or logs that it has none. */
+import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, connect, createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { freePort } from '../../support/free-port.ts';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -38,10 +41,53 @@ test('EXEC reports an error for a maxclients that is too high', async () => {
   expect(replies).toEqual([expect.any(ReplyError)]);
 });
 
-test('a setting changed inside MULTI is reverted if it cannot be applied after EXEC', async () => {
+async function exec(...commands: (string | number)[][]): Promise<unknown[]> {
+  const replies = (await client.pipeline([['MULTI'], ...commands, ['EXEC']])).at(-1) as unknown[];
+  return replies.map((reply) => (reply instanceof ReplyError ? reply.message : reply));
+}
+
+const failureOf = (name: string) =>
+  expect.stringContaining(`CONFIG SET failed (possibly related to argument '${name}')`);
+
+test('EXEC reports a setting that cannot be applied, and runs the other commands', async () => {
   writeFileSync(join(server.directory, 'appendonlydir'), 'a file where the directory belongs');
-  await client.pipeline([['MULTI'], ['CONFIG', 'SET', 'appendonly', 'yes'], ['EXEC']]);
-  expect(await client.must('CONFIG', 'GET', 'appendonly')).toEqual(['appendonly', 'no']);
+  const long = 'v'.repeat(200_000);
+  await client.must('SET', 'long', long);
+  const turnOn = ['CONFIG', 'SET', 'appendonly', 'yes'];
+  expect(await exec(['GET', 'long'], turnOn, ['CONFIG', 'SET', 'timeout', 900], turnOn, ['INCR', 'n'])).toEqual([
+    long,
+    failureOf('appendonly'),
+    'OK',
+    failureOf('appendonly'),
+    1,
+  ]);
+  expect(await client.must('CONFIG', 'GET', 'appendonly', 'timeout')).toEqual(['appendonly', 'no', 'timeout', '900']);
+});
+
+test('EXEC reports a busy port and an address that cannot be bound, between the replies of other threads', async () => {
+  const busy = createServer().listen(0, '127.0.0.1');
+  await once(busy, 'listening');
+  const before = await client.must('CONFIG', 'GET', 'port', 'bind');
+  const setPort = ['CONFIG', 'SET', 'port', (busy.address() as AddressInfo).port];
+  expect(await exec(setPort, ['CLIENT', 'UNPAUSE'], ['ECHO', 'a'], setPort, ['CONFIG', 'SET', 'timeout', 0])).toEqual([
+    failureOf('port'),
+    'OK',
+    'a',
+    failureOf('port'),
+    'OK',
+  ]);
+  busy.close();
+  expect(await exec(['CLIENT', 'UNPAUSE'], ['CONFIG', 'SET', 'bind', '192.0.2.1'])).toEqual(['OK', failureOf('bind')]);
+  expect(await client.must('CONFIG', 'GET', 'port', 'bind')).toEqual(before);
+});
+
+test('a new port is open when EXEC replies', async () => {
+  const port = await freePort();
+  expect(await exec(['CONFIG', 'SET', 'port', port])).toEqual(['OK']);
+  const socket = connect(port, '127.0.0.1');
+  await once(socket, 'connect');
+  socket.destroy();
+  await client.must('CONFIG', 'SET', 'port', server.port);
 });
 
 test('the log reports a setting that has no effect', async () => {

@@ -230,6 +230,7 @@ const NO_CONTROL: ServerControl = {
   rewriteConfig: () => null,
   loadUsers: () => null,
   saveUsers: () => null,
+  askAfterExec: (_sessionId, _request, onReply) => onReply('+OK\r\n'),
   settingsChanged: () => null,
   crash() {},
 };

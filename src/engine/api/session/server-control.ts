@@ -14,6 +14,11 @@ export interface ServerControl {
    * have the noscript flag. If the reply is an error, `onError` runs before it is sent.
    */
   ask(session: Session, request: AcceptorRequest, onError?: () => void): void;
+  /**
+   * Sends a request on behalf of a session's whole EXEC, and passes the acceptor's reply to `onReply`. That reply is
+   * independent of the replies to `ask`, and also arrives if the client has left.
+   */
+  askAfterExec(sessionId: number, request: AcceptorRequest, onReply: (reply: string) => void): void;
   /** Returns true while another thread is stuck (rule "stuck workers"). */
   isStuck(): boolean;
   setActiveExpire(on: boolean): void;

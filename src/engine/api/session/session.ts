@@ -28,6 +28,7 @@ import type { SlowLog } from '../../stats/slow-log.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import type { ClientState, ClientStates } from './client-state.ts';
 import { ClientTraffic } from './client-traffic.ts';
+import { DeferredSettings, type SettingsChange } from './deferred-settings.ts';
 import type { HotKeys } from './hot-keys.ts';
 import type { TransactionBody } from './open-transaction.ts';
 import type { Placement } from './placement.ts';
@@ -216,8 +217,8 @@ export class Session implements Listener {
   isDeferred = false;
   /** The incomplete reply of EXEC, while other threads are still producing some of its elements. */
   spliced: SplicedReply | null = null;
-  /** Settings changed in the running EXEC. They are applied after it, because that may need all latches. */
-  private changedSettings: { names: readonly string[]; undo: () => void }[] = [];
+  /** The settings that the running EXEC or script has changed, or null if there are none. */
+  deferredSettings: DeferredSettings | null = null;
   /** Watched keys, and the ticket under which they are registered (src/engine/dispatch/atomic/watches.ts). */
   watched: WatchedKey[] = [];
   watchTicket = 0;
@@ -400,32 +401,17 @@ export class Session implements Listener {
     this.server.clients.setQueued(this.record, -1, 0);
   }
 
-  /**
-   * CONFIG SET in EXEC calls this instead of ServerControl.settingsChanged. `undo` restores the old values if the new
-   * ones fail.
-   */
-  deferSettings(names: readonly string[], undo: () => void = () => {}): null {
-    this.changedSettings.push({ names, undo });
-    return null;
+  /** A command inside EXEC or a script calls this instead of ServerControl.settingsChanged, and then replies OK. */
+  deferSettings(change: SettingsChange): void {
+    this.deferredSettings ??= new DeferredSettings(this.server.control);
+    this.deferredSettings.add(change);
   }
 
-  hasDeferredSetting(name: string): boolean {
-    return this.changedSettings.some(({ names }) => names.includes(name));
-  }
-
-  /**
-   * Applies the deferred settings, after EXEC has released its latches. Errors are logged, because CONFIG SET has
-   * already replied.
-   */
-  applyDeferredSettings(): void {
-    if (this.changedSettings.length === 0) return;
-    const { control } = this.server;
-    for (const { names, undo } of this.changedSettings.splice(0)) {
-      const error = control.settingsChanged(names);
-      if (error === null) continue;
-      undo();
-      control.log(`CONFIG SET inside MULTI: ${error}`);
-    }
+  /** Returns and forgets `deferredSettings`. The caller must apply them. */
+  takeDeferredSettings(): DeferredSettings | null {
+    const { deferredSettings } = this;
+    this.deferredSettings = null;
+    return deferredSettings;
   }
 
   /** Discards MULTI, unwatches all keys and cancels blocking. Called on RESET and when the connection closes. */

@@ -196,7 +196,7 @@ export class Scripts implements ScriptHost {
     if (this.undoable) this.batchUndo.keep();
     modes?.finish(reply, mark);
     if (atomicBatch.end(reply, command, mark)) executor.batch.written.add(mark);
-    session.applyDeferredSettings();
+    session.takeDeferredSettings()?.apply(session.id, () => {});
     return result;
   }
 

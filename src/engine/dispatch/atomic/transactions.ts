@@ -11,13 +11,14 @@
  *              rule "decide under the latch").
  * Invariant 2: no command waits inside EXEC. A command that another thread must answer (BGSAVE, DEBUG RELOAD) runs on
  *              that thread after the latches are released, and its reply is inserted into EXEC's reply later
- *              (ReplyWithGaps).
+ *              (ReplyWithGaps). So is the outcome of CONFIG SET (deferred-settings.ts).
  */
 
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
+import type { DeferredChange } from '../../api/session/deferred-settings.ts';
 import { type OpenTransaction, runsInTransaction, TRANSACTION_ABORTED } from '../../api/session/open-transaction.ts';
 import { databaseAfter } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
@@ -49,6 +50,7 @@ import type { Watches } from './watches.ts';
 
 const NO_BYTES = Buffer.alloc(0);
 
+const OK = '+OK\r\n';
 const EXECABORT = 'EXECABORT Transaction discarded because of previous errors.';
 
 /**
@@ -63,6 +65,8 @@ function acknowledgesChange(ctx: OperationContext, command: Command): boolean {
 interface Gap {
   readonly position: number;
   readonly isDeferred: boolean;
+  /** Set if the gap replaces the OK of a command that has changed settings. */
+  readonly change?: DeferredChange;
   answer: Buffer | null;
 }
 
@@ -74,6 +78,8 @@ class ReplyWithGaps implements SplicedReply {
   private readonly changed: readonly number[];
   private failure: Buffer | null = null;
   private expectsDeferred = false;
+  /** True if the next `fill` fills the gaps of all settings, from their changes. */
+  expectsSettings = false;
 
   /**
    * `fragments` contains the reply bytes before, between and after the gaps. `shards` are the shards whose data the
@@ -111,10 +117,23 @@ class ReplyWithGaps implements SplicedReply {
   }
 
   fill(answer: Buffer): Buffer | null {
+    if (this.expectsSettings) this.fillSettings();
+    else {
+      const isNext = (one: Gap): boolean =>
+        one.answer === null && !one.change && one.isDeferred === this.expectsDeferred;
+      this.gaps.find(isNext)!.answer = Buffer.from(answer);
+    }
+    this.expectsDeferred = this.expectsSettings = false;
+    return this.whole;
+  }
+
+  fillSettings(): void {
+    for (const gap of this.gaps) if (gap.change) gap.answer = Buffer.from(gap.change.error ?? OK, 'latin1');
+  }
+
+  /** The complete reply, or null while gaps remain. */
+  get whole(): Buffer | null {
     const { gaps } = this;
-    const gap = gaps.find((one) => one.answer === null && one.isDeferred === this.expectsDeferred)!;
-    gap.answer = Buffer.from(answer);
-    this.expectsDeferred = false;
     if (gaps.some((one) => one.answer === null)) return null;
     return this.failure ?? Buffer.concat(this.fragments.flatMap((piece, i) => [piece, gaps[i]?.answer ?? NO_BYTES]));
   }
@@ -210,10 +229,7 @@ export class Transactions {
     } else {
       modes?.finish(reply, mark, this.gaps.length === 0);
       if (!atomicBatch.end(reply, exec, mark)) this.changed = [];
-      session.applyDeferredSettings();
-      // A truncated reply closes the connection, so there is no need to wait for the gaps to be filled.
-      if (this.gaps.length > 0 && !reply.isTruncated) this.detachReply(session, mark);
-      else executor.batch.written.addElements(mark, this.changed);
+      this.finishReply(session, mark);
     }
     modes?.endTransaction();
     session.endMulti();
@@ -301,11 +317,14 @@ export class Transactions {
       const command = withHandlers(commands[i]!);
       const rejection = queue?.rejected?.get(i);
       if (rejection !== undefined) reply.error(rejection);
+      const changes = session.deferredSettings?.changes.length ?? 0;
       const hasRun = rejection === undefined && this.runCommand(session, command, args, reply, admission);
       if (session.parked && reply.pos === start) {
         const position = start + executor.large.insertedBytes;
         this.gaps.push({ position, isDeferred: command.spec.movesKeys === true, answer: null });
       }
+      const change = session.deferredSettings?.changes[changes];
+      if (change !== undefined && !command.isScript) change.position = start + executor.large.insertedBytes;
       if (hasRun && (command.isScript ? scripts.wrote : acknowledgesChange(executor.ctx, command)))
         this.changed.push(i - first);
       isAccepted = guard === null || guard.accepts(command, start);
@@ -348,16 +367,46 @@ export class Transactions {
     return refusal === null;
   }
 
-  /** Moves a reply with gaps from the reply buffer to `session.spliced`, where it waits for the missing replies. */
-  private detachReply(session: Session, mark: number): void {
+  /**
+   * Applies the settings that EXEC has changed, after it has released its latches. A reply that has to wait for other
+   * threads moves to `session.spliced`.
+   */
+  private finishReply(session: Session, mark: number): void {
     const { reply, executor } = this.deps;
-    const gaps = this.gaps.splice(0);
-    const edges = [mark, ...gaps.map(({ position }) => position), reply.pos];
-    const fragments = edges.slice(1).map((edge, i) => Buffer.from(reply.buf.subarray(edges[i], edge)));
+    const settings = session.takeDeferredSettings();
+    const isAsking = settings?.apply(session.id, () => answerSettings(session)) === true;
+    for (const change of settings?.changes ?? [])
+      if (change.position >= 0 && (isAsking || change.error !== null))
+        this.gaps.push({ position: change.position, isDeferred: false, change, answer: null });
+    // A truncated reply closes the connection, so there is no need to wait for the gaps to be filled.
+    if (this.gaps.length > 0 && !reply.isTruncated) {
+      const spliced = this.detachReply(mark);
+      if (!isAsking) spliced.fillSettings();
+      const { whole } = spliced;
+      if (whole === null) return void (session.spliced = spliced);
+      reply.rawOrTruncate(whole);
+    }
+    executor.batch.written.addElements(mark, this.changed);
+  }
+
+  /** Takes a reply with gaps out of the reply buffer. */
+  private detachReply(mark: number): ReplyWithGaps {
+    const { reply, executor } = this.deps;
+    // A gap of another kind has no bytes, so it precedes an OK at the same position.
+    const gaps = this.gaps.splice(0).sort((a, b) => a.position - b.position);
+    const starts = [mark, ...gaps.map(({ position, change }) => position + (change ? OK.length : 0))];
+    const fragments = starts.map((start, i) => Buffer.from(reply.buf.subarray(start, gaps[i]?.position ?? reply.pos)));
     reply.rewind(mark);
     const shards = Array.from(executor.batch.touched.subarray(0, executor.batch.touchedCount));
-    session.spliced = new ReplyWithGaps(executor, fragments, gaps, shards, this.changed);
+    return new ReplyWithGaps(executor, fragments, gaps, shards, this.changed);
   }
+}
+
+/** Completes the gaps of settings in a waiting EXEC reply, after the acceptor has applied them. */
+function answerSettings({ spliced, peer }: Session): void {
+  if (!(spliced instanceof ReplyWithGaps)) return;
+  spliced.expectsSettings = true;
+  peer?.complete(NO_BYTES);
 }
 
 // ---- interactive transactions
