@@ -32,8 +32,8 @@ export interface ScriptHost {
    * must not use the engine. Returns false if the script must be terminated.
    */
   runsOn(): boolean;
-  /** Sets whether replicas get the next commands of the script (redis.set_repl). */
-  setReplicated(on: boolean): void;
+  /** Sets whether the AOF and the replicas get the next commands of the script (redis.set_repl). */
+  setReplicated(toAof: boolean, toReplicas: boolean): void;
   /** Writes a line to the log (redis.log). `level` goes from 0 (debug) to 3 (warning). */
   log(level: number, text: string): void;
   /** Returns whether the user may run this command, or null if it does not exist (redis.acl_check_cmd). */

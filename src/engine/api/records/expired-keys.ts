@@ -11,6 +11,7 @@ import { GENERIC_EVENT, HASH_EVENT, LIFECYCLE_EVENT } from '../../../storage/key
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
+import type { RecordWriter } from './record-writer.ts';
 import type { RecordingOperation } from './records.ts';
 import { recordDeletion } from './value-record.ts';
 
@@ -39,6 +40,19 @@ function mayRemove(ctx: RecordingOperation, ks: Keyspace, h: Handle): boolean {
 }
 
 /**
+ * Starts the record of a removal. As in Redis, it also goes to the sinks that a script has muted, because a replica
+ * does not remove expired data by itself.
+ */
+function startRemoval(ctx: RecordingOperation, ks: Keyspace, db: number, h: Handle, argc: number): RecordWriter {
+  const { records } = ctx;
+  const { muted } = records;
+  records.mute(0);
+  const record = ctx.recordOnEntry(ks, db, h, argc);
+  records.mute(muted);
+  return record;
+}
+
+/**
  * Removes the expired entry `h` and returns true. Returns false if the removal is postponed, for example because a
  * read-only command must not wait for a full journal or for the end of CLIENT PAUSE. In both cases the caller treats
  * the key as absent.
@@ -47,7 +61,7 @@ export function removeExpiredKey(ctx: RecordingOperation, ks: Keyspace, db: numb
   if (!mayRemove(ctx, ks, h)) return false;
   const { mutations } = ks.arena;
   ks.key(h);
-  recordDeletion(ctx.recordOnEntry(ks, db, h, 2), ks.kBuf, ks.kStart, ks.kEnd);
+  recordDeletion(startRemoval(ctx, ks, db, h, 2), ks.kBuf, ks.kStart, ks.kEnd);
   if (ctx.listening !== 0) {
     ks.key(h);
     ctx.signalKeyEvent(ks, db, ks.kBuf, ks.kStart, ks.kEnd, LIFECYCLE_EVENT.expired);
@@ -75,7 +89,7 @@ export function removeExpiredFields(ctx: RecordingOperation, ks: Keyspace, db: n
     if (bytes > MAX_NAME_BYTES) expiredFields.length = i + 1;
   }
   ks.key(h);
-  const record = ctx.recordOnEntry(ks, db, h, 2 + expiredFields.length);
+  const record = startRemoval(ctx, ks, db, h, 2 + expiredFields.length);
   record.argText('HDEL');
   record.arg(ks.kBuf, ks.kStart, ks.kEnd);
   for (const field of expiredFields) {

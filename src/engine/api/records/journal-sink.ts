@@ -17,6 +17,12 @@ import { RecordSink, writeCommand } from './record-sink.ts';
 import type { RecordWriter } from './record-writer.ts';
 import { FanOut } from './records.ts';
 
+/**
+ * The record that stands for changes which a script has kept out of a shard's journal. Later records can depend on those
+ * changes, so a replay skips the ones that fail. It is not a command that a client can send.
+ */
+export const OMISSION = 'CHANGES.OMITTED';
+
 /** The sink that appends records to the journals, except those of keys whose durability rule is `none`. */
 export class JournalSink extends RecordSink {
   private readonly journals: readonly Journal[];
@@ -26,6 +32,8 @@ export class JournalSink extends RecordSink {
   private readonly openShards = new ShardSet();
   /** The journals that have reserved blocks for a long record of the current operation. */
   private readonly holding: Journal[] = [];
+  /** The shards that have an OMISSION record of the current operation. */
+  private readonly omitting: number[] = [];
   private readonly filter: DurabilityFilter;
   private readonly fanOut = new FanOut();
 
@@ -35,8 +43,19 @@ export class JournalSink extends RecordSink {
     this.filter = new DurabilityFilter(commands, { start: (ctx, ks, db, argc) => this.append(ctx, ks, db, argc) });
   }
 
+  /** Muting does not apply to the log of a durability provider, because the other members must get the same data. */
   override wants(shard: number): boolean {
-    return this.journals[shard].enabled;
+    const journal = this.journals[shard];
+    return journal.enabled && (!this.isMuted || journal.hasDurabilityProvider);
+  }
+
+  override omitted(ctx: Operation): void {
+    for (let i = 0; i < ctx.commandShards.count; i++) {
+      const shard = ctx.commandShards.ids[i];
+      if (!this.journals[shard].enabled || this.wants(shard) || this.omitting.includes(shard)) continue;
+      this.omitting.push(shard);
+      this.append(ctx, ctx.spaces[shard], ctx.db, 1).argText(OMISSION);
+    }
   }
 
   override start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter {
@@ -111,8 +130,7 @@ export class JournalSink extends RecordSink {
       this.discard();
       return false;
     }
-    this.openCount = 0;
-    this.openShards.clear();
+    this.close();
     if (ctx.changes === null) publishTransaction(this.open, count, ctx.epoch);
     else ctx.changes.publish(this.open, count, ctx.epoch, ctx.rules?.hasAlways === true);
     if (this.holding.length > 0) this.releaseHeld();
@@ -120,9 +138,14 @@ export class JournalSink extends RecordSink {
   }
 
   override discard(): void {
+    this.close();
+    if (this.holding.length > 0) this.releaseHeld();
+  }
+
+  private close(): void {
     this.openCount = 0;
     this.openShards.clear();
-    if (this.holding.length > 0) this.releaseHeld();
+    if (this.omitting.length > 0) this.omitting.length = 0;
   }
 
   private releaseHeld(): void {

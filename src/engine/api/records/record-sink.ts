@@ -22,6 +22,9 @@ import { recordValue } from './value-record.ts';
 
 /** Receives the records of each operation under its latches, and publishes or discards them together. */
 export abstract class RecordSink {
+  /** True while a script keeps its commands from this sink (redis.set_repl). `wants` must obey it. */
+  isMuted = false;
+
   /** Starts a record on keys of `ks` in database `db`. The caller writes exactly `argc` arguments. */
   abstract start(ctx: Operation, ks: Keyspace, db: number, argc: number): RecordWriter;
 
@@ -58,6 +61,9 @@ export abstract class RecordSink {
   startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
     return this.wants(0) ? this.start(ctx, ctx.spaces[0], db, argc) : NO_WRITER;
   }
+
+  /** Called after a write command has succeeded while this sink was muted. */
+  omitted(_ctx: Operation): void {}
 
   /** Records the running command verbatim. The command uses a single shard and is deterministic on replay. */
   takeCommand(ctx: Operation, command: CommandInfo): void {

@@ -9,6 +9,9 @@ import type { RecordSink } from './record-sink.ts';
 import { NO_WRITER, type RecordWriter } from './record-writer.ts';
 import type { StreamSink } from './stream-sink.ts';
 
+/** The bits of `Records.muted`. */
+export const SINK = { journals: 1, stream: 2 } as const;
+
 /** Writes the same record to several writers. */
 export class FanOut implements RecordWriter {
   private readonly writers: RecordWriter[] = [];
@@ -52,6 +55,8 @@ export class Records {
   readonly stream: StreamSink | null;
   /** The same sinks without `stream`. */
   readonly journals: Records;
+  /** The SINK bits of the sinks that get no records at the moment. Only `mute` assigns it. */
+  muted = 0;
   private sinks: readonly RecordSink[];
   private readonly withoutStream: readonly RecordSink[];
   private readonly withStream: readonly RecordSink[];
@@ -77,6 +82,18 @@ export class Records {
   /** True if the running operation writes to `stream`. */
   get isStreaming(): boolean {
     return this.sinks !== this.withoutStream;
+  }
+
+  /** Keeps the following records from the sinks with these SINK bits, until it is called with 0. */
+  mute(sinks: number): void {
+    if (sinks === this.muted) return;
+    this.muted = sinks;
+    for (const sink of this.withoutStream) sink.isMuted = (sinks & SINK.journals) !== 0;
+    if (this.stream !== null) this.stream.isMuted = (sinks & SINK.stream) !== 0;
+  }
+
+  omitted(ctx: Operation): void {
+    for (const sink of this.sinks) if (sink.isMuted) sink.omitted(ctx);
   }
 
   /** Returns true if some sink records changes of this shard. */

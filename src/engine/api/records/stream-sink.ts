@@ -38,8 +38,6 @@ interface DeferredCommand {
  * `publish`.
  */
 export class StreamSink extends RecordSink implements RecordWriter {
-  /** True while a script has disabled replication for its subsequent commands (redis.set_repl). */
-  isMuted = false;
   private readonly log: StreamLog;
   private readonly staged = new StagedRecords();
   /**

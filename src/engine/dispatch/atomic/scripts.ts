@@ -15,13 +15,14 @@
  */
 
 import type { Args } from '../../../resp/args.ts';
-import { LF } from '../../../resp/ascii.ts';
+import { LF, MINUS } from '../../../resp/ascii.ts';
 import { parseLong } from '../../../resp/numbers.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { type ReadonlyShardList, ShardList } from '../../../storage/shard/shard-list.ts';
 import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
+import { SINK } from '../../api/records/records.ts';
 import { ALLOWED, findDryRunDenial } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import { type CommandResult, DONE, ERROR_COUNTED, NEEDS_LATCHES } from '../../api/session/verdict.ts';
@@ -367,7 +368,7 @@ export class Scripts implements ScriptHost {
     const outcome = this.runCode(session, called, args, reply);
     store.end(server.thread);
     ctx.inScript = false;
-    this.setReplicated(true);
+    ctx.records.mute(0);
     session.db = db;
     session.isExecuting = isExecuting;
     session.parked = parked;
@@ -464,10 +465,12 @@ export class Scripts implements ScriptHost {
       this.reads = true;
     // Inside EXEC, the replies of earlier commands may have pinned large values that must not be copied yet.
     const { pinned } = executor.large;
+    const start = reply.pos;
     // SCAN chooses its shards by their key counts, so a second attempt can need even more latches.
     while (atomicBatch.runNested(command, args, reply, session.db, session.noTouch, this.undoable) === NEEDS_LATCHES)
       if (!this.latchMore(ctx.commandShards)) return false;
     if (atomicBatch.hitLockedKey && this.undoable) return false;
+    if (ctx.records.muted !== 0 && command.isWrite && reply.buf[start] !== MINUS) ctx.records.omitted(ctx);
     // The script reads the reply now, so it must be complete.
     if (executor.large.active) executor.large.finish(reply, pinned);
     return true;
@@ -538,13 +541,8 @@ export class Scripts implements ScriptHost {
     return this.facts.stateBits() & ~BUSY_BITS;
   }
 
-  /**
-   * Turns replication of the script's commands on or off (`redis.set_repl`). The commands are always written to the
-   * journal: without them a later record could fail, and the data set would not load.
-   */
-  setReplicated(on: boolean): void {
-    const { stream } = this.executor.ctx.records;
-    if (stream !== null) stream.isMuted = !on;
+  setReplicated(toAof: boolean, toReplicas: boolean): void {
+    this.executor.ctx.records.mute((toAof ? 0 : SINK.journals) | (toReplicas ? 0 : SINK.stream));
   }
 
   runsOn(): boolean {

@@ -1,12 +1,13 @@
 /**
  * Applies the records of Skein's own journals. These records are the effects of commands that succeeded, so a record
  * that fails indicates a bug, and later records would be applied to the wrong state. Startup is aborted in that case.
- * (Records written by a Redis server may legitimately fail, see redis-records.ts.)
+ * Records may legitimately fail after an OMISSION record, and if a Redis server has written them (redis-records.ts).
  */
 
 import { dirname } from 'node:path';
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import { FROM_FILE } from '../../../engine/api/origin.ts';
+import { OMISSION } from '../../../engine/api/records/journal-sink.ts';
 import { isPartRecord, MISSING_PARTS, PartCollector, restoreOf } from '../../../engine/api/records/part-records.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT, waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
@@ -26,6 +27,9 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 
 /** Applies the journal records of one shard, and throws BadRecordError for one that fails. */
 export class JournalRecords {
+  /** The records that were skipped because they failed after an OMISSION record, and a description of the first. */
+  readonly skipped = { count: 0, first: '' };
+  private hasOmission = false;
   private readonly executor: Executor;
   private readonly applier: RecordApplier;
   private readonly access: ShardAccess;
@@ -53,7 +57,12 @@ export class JournalRecords {
     const { executor, applier, reply } = this;
     const command = executor.commands.lookupOwn(args);
     if (command === null && isPartRecord(args)) return this.applyPart(db, args, path, offset);
+    if (command === null && args.count === 1 && args.textPrefix(0, OMISSION.length + 1) === OMISSION) {
+      this.hasOmission = true;
+      return true;
+    }
     let error = applier.route(command, args, db, this.shard);
+    const isValid = error === null;
     let cause: HalfAppliedError | undefined;
     try {
       const bits = this.access.stateBits();
@@ -66,6 +75,10 @@ export class JournalRecords {
     }
     if (error === null) return true;
     const message = describeFailedRecord(executor, command, args, db, error);
+    if (this.hasOmission && isValid && cause === undefined && dependsOnData(error)) {
+      if (this.skipped.count++ === 0) this.skipped.first = message;
+      return true;
+    }
     throw Object.assign(new BadRecordError(path, offset, message, advice(path, error)), { cause });
   }
 
@@ -79,6 +92,11 @@ export class JournalRecords {
     this.build = build;
     return false;
   }
+}
+
+/** Returns false if a record has failed because of this server's memory or settings. It must not be skipped then. */
+function dependsOnData(error: string): boolean {
+  return error !== RECORD_EXCEEDS_HEAP && !error.startsWith('OOM ') && !error.includes(NO_SUCH_DATABASE);
 }
 
 function advice(path: string, error: string): string {

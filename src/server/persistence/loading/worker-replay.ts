@@ -234,6 +234,11 @@ export class WorkerLoader {
       else yield* replaySteps(this.deps.host.files, [file], handlerFor(file.path));
     }
     executor.batch.clear();
+    const { count, first } = records.skipped;
+    if (count > 0) {
+      const text = `Skipped ${count} failing records of shard ${shard}, whose AOF lacks changes that a script excluded with redis.set_repl. The first is ${first}`;
+      this.deps.send({ kind: 'log', level: 'warning', text });
+    }
     yield* this.waitForDelay();
     return { kind: 'replayed', shard, commands };
   }
