@@ -98,7 +98,7 @@ async function fieldExpiries(source: Peer, hashes: [key: string, fields: string[
 }
 
 /** Looks up `name` in a RESP2 map (a flat array of names and values). Returns a nil reply if it is missing. */
-function member({ items }: Reply, name: string): Reply {
+export function member({ items }: Reply, name: string): Reply {
   const at = items.findIndex(({ text }, i) => i % 2 === 0 && text === name);
   return at < 0 ? { kind: 'nil', text: '', items: [] } : items[at + 1];
 }

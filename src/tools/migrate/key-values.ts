@@ -11,11 +11,13 @@ import {
   formOf,
   hasKnownForm,
   hasSameBytes,
+  isSeries,
   isTimedSet,
   PayloadError,
   versionOf,
 } from './payload-inspector.ts';
 import { type KeyBatch, MigrateError, type Peer, type Words } from './peer.ts';
+import { linker, readLinks } from './series-rules.ts';
 
 /** Limits the total size of one batch of DUMPs, because the source buffers their replies in memory. */
 const BATCH_BYTES = 8 << 20;
@@ -45,6 +47,8 @@ export class KeyValues {
   unknownEncoding: string | null = null;
   /** True once a payload of the source has had a newer RDB version than Skein knows. */
   hasNewerVersion = false;
+  /** True once a time series has been read from the source. */
+  hasSeries = false;
   private readonly inspector = ownInspector();
   private readonly fingerprints = new Fingerprints();
   /** How far the more advanced of the two server clocks is ahead of this machine's clock, in ms. */
@@ -113,10 +117,29 @@ export class KeyValues {
           );
     for (const [at, { i, error }] of failed.entries())
       values[i] = this.rebuilt(db, keys[i], values[i]!, error, copies[at]);
+    await this.addLinks(batch, values);
     for (const [i, value] of values.entries())
       if (value !== null && withKeyInError(db, keys[i], () => this.isLossy(value)))
         this.omissions.recordLossy(db, keys[i]);
     return values;
+  }
+
+  /** Adds their compaction rules to the time series among `values`, unless the source's payloads contain them. */
+  private async addLinks({ db, keys }: KeyBatch, values: (Value | null)[]): Promise<void> {
+    const series = [...values.keys()].filter((i) => values[i] !== null && isSeries(values[i].payload));
+    this.hasSeries ||= series.length > 0;
+    if (series.length === 0 || this.source.isSkein || !this.target.isSkein) return;
+    const links = await readLinks(this.source, { db, keys: series.map((i) => keys[i]) });
+    for (const [at, i] of series.entries()) {
+      const [link, value] = [linker(db, keys[i], links[at]), values[i]!];
+      if (link === null) continue;
+      try {
+        values[i] = { ...value, payload: this.inspector.changed(value.payload, link) };
+      } catch (error) {
+        // The comparison reports a series that Skein cannot read.
+        if (!(error instanceof PayloadError)) throw error;
+      }
+    }
   }
 
   /**
@@ -155,7 +178,9 @@ export class KeyValues {
           continue;
         }
       }
-      const isPlain = original !== null && withKeyInError(batch.db, key, () => this.isLossy(original));
+      // The payloads of another target lack the rules of a series, which series-rules.ts compares instead.
+      const lacksRules = original !== null && !this.target.isSkein && isSeries(original.payload);
+      const isPlain = lacksRules || (original !== null && withKeyInError(batch.db, key, () => this.isLossy(original)));
       unsure.push({ key, isPlain, values: [original, copy].filter((value) => isAlive(value, nowMs)) });
     }
     const requests = unsure.flatMap(({ isPlain, values }) =>

@@ -29,8 +29,10 @@ export class Omissions {
   private readonly unknown = new Map<string, string>();
   /** Keys with field or member expiry times, idempotent producers or nacked entries that the target cannot hold. */
   private readonly lossy = new Set<string>();
-  /** The number of entries of `unknown` and `lossy` that `list` has already printed. */
-  private listed = { unknown: 0, lossy: 0 };
+  /** The destinations of compaction rules whose open bucket has another result at the target. */
+  private readonly buckets = new Set<string>();
+  /** The number of entries of `unknown`, `lossy` and `buckets` that `list` has already printed. */
+  private listed = { unknown: 0, lossy: 0, buckets: 0 };
   /** The functions, indexes and users that were missing or different at the target when last compared, by kind. */
   private readonly missing = new Map<StateKind, { sentence: string; names: readonly string[] }>();
   private readonly listedItems = new Set<string>();
@@ -47,6 +49,10 @@ export class Omissions {
 
   recordLossy(db: number, key: string): void {
     this.lossy.add(keyName(db, key));
+  }
+
+  recordOpenBucket(db: number, destination: string): void {
+    this.buckets.add(keyName(db, destination));
   }
 
   /**
@@ -75,13 +81,14 @@ export class Omissions {
 
   /** Prints what was found since the last call. */
   list(): void {
-    const { unknown, lossy, listed } = this;
+    const { unknown, lossy, buckets, listed } = this;
     showLines('Left out, because Skein does not support their type', [...unknown.values()].slice(listed.unknown));
     showLines(
       'Without their field or member expiry times, idempotent producers or nacked entries',
       [...lossy].slice(listed.lossy),
     );
-    this.listed = { unknown: unknown.size, lossy: lossy.size };
+    showLines('With another result for the open bucket of their compaction rule', [...buckets].slice(listed.buckets));
+    this.listed = { unknown: unknown.size, lossy: lossy.size, buckets: buckets.size };
     const items = [...this.missing.values()].flatMap(({ names }) => names);
     showLines(
       'Not moved',
@@ -92,7 +99,7 @@ export class Omissions {
 
   /** Returns a message for each kind of omission that has occurred and that the operator has not allowed. */
   obstacles(): string[] {
-    const { unknown, lossy, options } = this;
+    const { unknown, lossy, buckets, options } = this;
     const obstacles: string[] = [];
     if (unknown.size > 0 && !options.skipsUnknownTypes)
       obstacles.push(
@@ -102,6 +109,11 @@ export class Omissions {
       obstacles.push(
         `The target cannot hold the field or member expiry times, idempotent producers or nacked entries of ${counted(lossy.size, 'keys')}: ` +
           `${examples(lossy)}. --accept-losses moves them without these.`,
+      );
+    if (buckets.size > 0 && !options.acceptsLosses)
+      obstacles.push(
+        `The open bucket of a compaction rule cannot be rebuilt at the target for ${counted(buckets.size, 'keys')}: ` +
+          `${examples(buckets)}. --method replica keeps it, and --accept-losses moves the rules without it.`,
       );
     for (const [{ name, advice }, { sentence }] of this.missing)
       if (!options.acceptedMissing.includes(name))

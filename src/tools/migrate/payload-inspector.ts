@@ -6,9 +6,10 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { FROM_FILE } from '../../engine/api/origin.ts';
 import { FIRST_ATTEMPT } from '../../engine/dispatch/acquire/attempt.ts';
 import { ANY_SHARD, RecordApplier, takeReplyError } from '../../engine/dispatch/run/record-applier.ts';
+import { TYPE_TIME_SERIES } from '../../features/time-series/series-root.ts';
 import { Args } from '../../resp/args.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
-import { dataTypeOf, isKnownRdbType } from '../../storage/keyspace/data-type-table.ts';
+import { dataTypeForRdbType, dataTypeOf, isKnownRdbType } from '../../storage/keyspace/data-type-table.ts';
 import { NO_EXPIRY, TYPE_HASH, TYPE_STREAM, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
@@ -23,6 +24,7 @@ import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import { STREAM_LAST_ID } from '../../storage/types/streams/stream-value.ts';
 import { OfflineData } from '../check/offline-data.ts';
 import type { Words } from './peer.ts';
+import { linksText } from './series-rules.ts';
 
 const KEY = Buffer.from('k');
 const BLOCKS_PER_STEP = 4096;
@@ -55,7 +57,13 @@ export function formOf(payload: string): number {
  */
 export function hasKnownForm(payload: string): boolean {
   const form = formOf(payload);
-  return form === RDB_TYPE.string || isKnownRdbType(form, readerOf(Buffer.from(payload.slice(0, 32), 'latin1')));
+  return form === RDB_TYPE.string || isKnownRdbType(form, headOf(payload));
+}
+
+/** Returns true if the payload is of a time series in a format that Skein knows. */
+export function isSeries(payload: string): boolean {
+  if (formOf(payload) !== RDB_TYPE.moduleValue || !hasKnownForm(payload)) return false;
+  return dataTypeForRdbType(RDB_TYPE.moduleValue, headOf(payload)).id === TYPE_TIME_SERIES;
 }
 
 /** Returns true if the payload is of a set whose members have expiry times, which Skein lacks. */
@@ -80,6 +88,11 @@ function readerOf(payload: Buffer): RdbReader {
   return new RdbReader(payload, 1, payload.length - PAYLOAD_TAIL_BYTES);
 }
 
+/** Returns a reader of the first bytes of a payload, which include a module ID. */
+function headOf(payload: string): RdbReader {
+  return readerOf(Buffer.from(payload.slice(0, 32), 'latin1'));
+}
+
 /** Loads one value at a time into a private keyspace. All methods throw PayloadError. */
 export class PayloadInspector {
   private readonly data = new OfflineData({ shards: 1 }, 1);
@@ -98,6 +111,15 @@ export class PayloadInspector {
     if (!RICH_FORMS.includes(formOf(payload))) return payload;
     return this.withValue(payload, (h) => {
       const { buf, pos } = payloadOf(this.ks, h, true, dialect);
+      return buf.toString('latin1', 0, pos);
+    });
+  }
+
+  /** Returns the payload after `change` has modified the value in place. */
+  changed(payload: string, change: (ks: Keyspace, root: Handle) => void): string {
+    return this.withValue(payload, (h) => {
+      change(this.ks, this.ks.structure(h));
+      const { buf, pos } = payloadOf(this.ks, h, true);
       return buf.toString('latin1', 0, pos);
     });
   }
@@ -129,7 +151,8 @@ export class PayloadInspector {
 
   /**
    * Returns a digest that is equal for equal values, regardless of encoding. Returns null for a hash whose fields have
-   * all expired at `nowMs` (Unix ms). With `isPlain`, ignores data that some dialects cannot represent.
+   * all expired at `nowMs` (Unix ms). With `isPlain`, ignores data that some dialects cannot represent, and the
+   * rules of a time series.
    */
   fingerprint(payload: string, nowMs: number, isPlain: boolean): string | null {
     return this.withValue(payload, (h) => {
@@ -142,6 +165,7 @@ export class PayloadInspector {
       } else if (type !== TYPE_HASH) dataTypeOf(type).digest(digest, ks, h);
       else if (this.addFields(digest, h, isPlain ? null : nowMs) === 0) return null;
       if (type === TYPE_STREAM) this.addGroups(digest, ks.structure(h), !isPlain);
+      if (type === TYPE_TIME_SERIES && !isPlain) mixInto(digest, Buffer.from(linksText(ks, ks.structure(h))));
       return `${type} ${digest.toString('hex')}`;
     });
   }

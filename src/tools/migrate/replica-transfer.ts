@@ -12,6 +12,7 @@ import { counted, say, showBar } from './migrate-screen.ts';
 import { formOf } from './payload-inspector.ts';
 import { type KeyBatch, MigrateError } from './peer.ts';
 import type { ReplicaPlan } from './replica-plan.ts';
+import { completeRules } from './series-rules.ts';
 import { compareState, copyState } from './state-transfer.ts';
 import { differenceText, refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
 import { callsByCommand } from './write-pause.ts';
@@ -100,6 +101,8 @@ export class ReplicaTransfer implements Transfer {
     for (const batch of this.suspects)
       for (const part of await values.split(batch))
         await values.copy(part, (value) => value !== null && formOf(value.payload) === RDB_TYPE.moduleValue);
+    // The copy of a series replaces the open buckets of its rules. The keys of other types have no rules.
+    if (values.hasSeries) for (const batch of this.suspects) await completeRules(values, batch);
     await this.compareSuspects();
   }
 

@@ -5,6 +5,7 @@
  */
 import type { KeyValues } from './key-values.ts';
 import { counted, say } from './migrate-screen.ts';
+import { completeAllRules } from './series-rules.ts';
 import { compareState, copyState } from './state-transfer.ts';
 import { refuseDifferences, type Transfer, watchEvictions } from './transfer.ts';
 
@@ -55,6 +56,8 @@ export class ScanTransfer implements Transfer {
       }
       keys += batch.keys.length;
     }
+    const rules = values.hasSeries ? await completeAllRules(values) : 0;
+    if (rules > 0) say(`Compared ${counted(rules, 'compaction rules')}.`);
     await compareState(values);
     await refuseEvictions();
     say(
