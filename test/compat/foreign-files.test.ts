@@ -142,6 +142,41 @@ describe('an append-only file of a server before Redis 7', () => {
     await expectRefused(directory, /cannot be loaded at byte 27: SET: ERR syntax error. Have the server that wrote it/);
   });
 
+  test.each([
+    [['TS.ADD', 't', '1700000000000000000', 1], /TS.ADD: ERR TSDB: invalid timestamp, must be at most/],
+    [['TS.MADD', 't', 1, 1, 't', '1700000000000000000', 1], /TS.MADD: ERR TSDB: invalid timestamp/],
+    [['CF.RESERVE', 'f', 2 ** 30], /CF.RESERVE: .*512 MiB/],
+    [['TDIGEST.CREATE', 'd', 'COMPRESSION', 20_000], /TDIGEST.CREATE: /],
+    [['EVAL', "redis.pcall('ts.add', 't', '1700000000000000000', 1)", 0], /EVAL: ERR TSDB: invalid timestamp/],
+    [['EVAL', 'local function f() return 1 + f() end return f()', 0], /EVAL: .*stack overflow/],
+  ])('with %j, which Skein cannot repeat, is rejected', async (words, error) => {
+    const directory = directoryWith('appendonly.aof', record('TS.CREATE', 't') + record(...words));
+    await expectRefused(directory, new RegExp(`${error.source}.*Skein cannot repeat the change`));
+  });
+
+  test('keeps the writes of scripts that return an error, or that fail as they do in Redis', async () => {
+    const scripts = ["return redis.error_reply('no')", "redis.call('lpush', 'n', 1)", "redis.pcall('lpush', 'n', 1)"];
+    const records = scripts.map((end) => record('EVAL', `redis.call('incr', 'n') ${end}`, 0));
+    const server = await servers.start(skein(directoryWith('appendonly.aof', records.join(''))));
+    expect(await (await server.connect()).must('GET', 'n')).toBe('3');
+  });
+
+  test('runs records without a time at the time of the load, and expires no key meanwhile', async () => {
+    const begunMs = Date.now();
+    const records = [
+      ...[record('TS.INCRBY', 't', 2), record('PEXPIREAT', 't', 1000), record('TS.DECRBY', 't', 5)],
+      ...[record('EXPIRE', 't', 100), record('TS.ADD', 'u', '*', 1)],
+    ];
+    const client = await (await servers.start(skein(directoryWith('appendonly.aof', records.join(''))))).connect();
+    const [[time, value], [otherTime]] = (await client.pipeline([
+      ['TS.GET', 't'],
+      ['TS.GET', 'u'],
+    ])) as [number, string][];
+    expect(Math.min(time, otherTime)).toBeGreaterThanOrEqual(begunMs);
+    expect(value).toBe('-3');
+    expect(await client.must('TTL', 't')).toBeGreaterThan(50);
+  });
+
   test('with a write to a database that is out of range is rejected, not skipped', async () => {
     const directory = directoryWith('appendonly.aof', record('SET', 'a', 1) + record('MOVE', 'a', 20));
     await expectRefused(directory, /MOVE: ERR DB index is out of range. Set databases/);

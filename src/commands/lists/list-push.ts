@@ -11,7 +11,6 @@ import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { LIST_EVENT } from '../../storage/keyspace/key-events.ts';
 import { pushEvent } from './list-end.ts';
 
-const INDEX_OUT_OF_RANGE = 'ERR index out of range';
 /** The default memory reservation of every write command covers growth up to this size. */
 const SMALL_GROWTH_BYTES = 640 * 1024;
 
@@ -109,7 +108,7 @@ export function lset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const { ks } = ctx;
   const { lists } = ks.values;
   const count = lists.count(ks.structure(h), ks.encodingOf(h));
-  if (index >= count || index < -count) return reply.error(INDEX_OUT_OF_RANGE);
+  if (index >= count || index < -count) return reply.error(ERR.NO_SUCH_INDEX);
   if (!reserveFor(ctx, 1, args.length(3), reply)) return;
   const { buf, starts, ends } = args;
   lists.open(ks.structure(h), ks.encodingOf(h));

@@ -18,9 +18,6 @@ import { GroupAccess, nameLengthError, noGroupError } from './stream-group-looku
 
 const KEY = 2;
 const GROUP = 3;
-const NO_KEY =
-  'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM ' +
-  'option to create an empty stream automatically.';
 
 const access = reused(new GroupAccess());
 const id = new StreamId();
@@ -50,7 +47,7 @@ function parseOptions(ctx: CommandContext, args: Args, isCreate: boolean, reply:
  */
 function open(ctx: CommandContext, args: Args, reply: ReplyWriter, needsGroup: boolean): boolean {
   if (!access.open(ctx, args, KEY, GROUP, true, reply)) return false;
-  if (access.root === 0) return reply.reject(NO_KEY, false);
+  if (access.root === 0) return reply.reject(ERR.NO_SUCH_STREAM, false);
   if (access.group !== 0 || !needsGroup) return true;
   return reply.reject(noGroupError(args, KEY, GROUP), false);
 }

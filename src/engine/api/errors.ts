@@ -15,6 +15,10 @@ export const ERR = {
   NOT_FLOAT: 'ERR value is not a valid float',
   OUT_OF_RANGE: 'ERR value is out of range',
   NO_SUCH_KEY: 'ERR no such key',
+  NO_SUCH_INDEX: 'ERR index out of range',
+  NO_SUCH_STREAM:
+    'ERR The XGROUP subcommand requires the key to exist. Note that for CREATE you may want to use the MKSTREAM ' +
+    'option to create an empty stream automatically.',
   DB_INDEX: 'ERR DB index is out of range',
   /** The data uses more memory than `maxmemory`. */
   OVER_MAXMEMORY: "OOM command not allowed when used memory > 'maxmemory'.",

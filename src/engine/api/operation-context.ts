@@ -284,11 +284,11 @@ export class OperationContext implements RecordingOperation {
   }
 
   /**
-   * The cutoff for expiry checks: expiry times at or before it have passed. It is 0 for a command from upstream,
-   * because that command may arrive late and be followed by a PERSIST.
+   * The cutoff for expiry checks: expiry times at or before it have passed. It is 0 for a record, because the
+   * record may be applied late and be followed by a PERSIST.
    */
   get expiryMs(): number {
-    return this.origin.obeysUpstream ? 0 : this.nowMs;
+    return this.isRecord ? 0 : this.nowMs;
   }
 
   /** True if the command has already succeeded once, because it comes from a journal or from upstream. */
@@ -652,7 +652,7 @@ export class OperationContext implements RecordingOperation {
 
   isExpired(ks: Keyspace, h: Handle): boolean {
     const expiry = ks.expiryOf(h);
-    return expiry >= 0 && expiry <= this.nowMs && !this.origin.obeysUpstream;
+    return expiry >= 0 && expiry <= this.nowMs && !this.isRecord;
   }
 
   /** Records that a lookup has found an expired key or hash field. */

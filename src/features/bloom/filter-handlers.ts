@@ -27,12 +27,9 @@ export const NOT_FOUND = 'ERR not found';
 /** The insertion options of BF.ADD and BF.MADD when the filter already exists. */
 const INTO_EXISTING: Insertion = { shape: null, firstItem: 2 };
 
-/**
- * Returns the defaults for omitted parameters. Replayed records ignore the settings, so that every replay creates the
- * same filter.
- */
+/** Returns the defaults for omitted parameters. Skein's records ignore the settings (Writer.isForeign). */
 function defaultsOf(ctx: CommandContext): FilterParameters {
-  return ctx.isRecord ? RECORD_DEFAULTS : configuredDefaults(ctx.settings);
+  return ctx.isRecord && !ctx.origin.isForeign ? RECORD_DEFAULTS : configuredDefaults(ctx.settings);
 }
 
 /**
@@ -73,33 +70,29 @@ export function createFilter(ctx: CommandContext, shape: Shape, items: number): 
 }
 
 export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const defaults = defaultsOf(ctx);
-  const shape = parseReserve(args, defaults, ctx.isRecord);
+  const shape = parseReserve(args, defaultsOf(ctx), ctx.isRecord);
   if (typeof shape === 'string') return reply.error(shape);
   if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
   if (ctx.entry !== 0) return reply.error('ERR item exists');
   if (prepare(ctx, shape, 0, reply) === 0) return;
   ctx.signalModified(1, EVENT['bf.reserve']);
-  // Journal a normalized command, because replay does not read the settings and earlier versions reject the arguments
-  // that were ignored here.
-  if (defaults !== RECORD_DEFAULTS || args.count > 4)
-    record(ctx, 'BF.RESERVE', [shape.errorRate, shape.capacity, 'EXPANSION', shape.expansion]);
+  // Journal all parameters, because the settings may differ in a replay.
+  record(ctx, 'BF.RESERVE', [shape.errorRate, shape.capacity, 'EXPANSION', shape.expansion]);
   reply.ok();
 }
 
 /**
  * Adds the items in order until the filter is full or the budget is exhausted. The first rejected item gets an error
- * reply, and later items get no reply. The caller must have looked up the key, and must pass the `defaults` from which
- * `shape` was computed.
+ * reply, and later items get no reply. The caller must have looked up the key.
  */
 function insert(
   ctx: CommandContext,
-  { shape, firstItem, isRewritten }: Insertion,
-  defaults: FilterParameters,
+  { shape, firstItem }: Insertion,
   name: keyof typeof EVENT,
   reply: ReplyWriter,
 ): void {
   const { buf, starts, ends, count } = ctx.args;
+  const isNew = ctx.entry === 0;
   const root = prepare(ctx, shape, count - firstItem, reply);
   if (root === 0) return;
   const filters = filtersOf(ctx.ks);
@@ -114,16 +107,19 @@ function insert(
     if (result === ADD.added) added++;
     reply.boolean(result === ADD.added);
   }
+  // A replay must fail as a whole, because an error inside an array would go unnoticed.
+  const hasFailed = ctx.isRecord && end < count;
+  if (hasFailed) reply.rewind(mark);
   if (result === ADD.tooMuchWork) reply.error(TOO_MUCH_WORK);
   else if (result === ADD.full) {
     const isFixed = filters.word(root, ROOT.expansion) === 0;
     reply.error(isFixed ? 'ERR non scaling filter is full' : 'ERR filter is full: it has reached its max size');
   }
-  if (name !== 'bf.add') reply.arrayBefore(mark, Math.min(end + 1, count) - firstItem);
+  if (name !== 'bf.add' && !hasFailed) reply.arrayBefore(mark, Math.min(end + 1, count) - firstItem);
   if (added === 0) return;
   ctx.ks.setStructure(ctx.db, ctx.entry, root, 0);
   ctx.signalModified(1, EVENT[name], added);
-  if (defaults !== RECORD_DEFAULTS || isRewritten === true) recordInsert(ctx, shape, firstItem, end);
+  if (isNew || name === 'bf.insert') recordInsert(ctx, isNew ? shape : null, firstItem, end);
   else if (end < count) recordUpTo(ctx, name, end);
 }
 
@@ -135,7 +131,7 @@ function recordUpTo(ctx: CommandContext, name: string, end: number): void {
   record(ctx, name, [], 2, end);
 }
 
-/** Journals the items in arguments [firstItem, end) as a BF.INSERT with all parameters explicit. */
+/** Journals the items in arguments [firstItem, end) as a BF.INSERT with all parameters, or else with NOCREATE. */
 function recordInsert(ctx: CommandContext, shape: NewFilter | null, firstItem: number, end: number): void {
   const options =
     shape === null
@@ -156,11 +152,10 @@ export function record(ctx: CommandContext, name: string, words: (string | numbe
 
 function add(ctx: CommandContext, name: keyof typeof EVENT, reply: ReplyWriter): void {
   if (!typedWrite(ctx, 1, TYPE_BLOOM, reply)) return;
-  if (ctx.entry !== 0) return insert(ctx, INTO_EXISTING, RECORD_DEFAULTS, name, reply);
-  const defaults = defaultsOf(ctx);
-  const shape = shapeOf({}, defaults);
+  if (ctx.entry !== 0) return insert(ctx, INTO_EXISTING, name, reply);
+  const shape = shapeOf({}, defaultsOf(ctx));
   if (typeof shape === 'string') reply.error(shape);
-  else insert(ctx, { shape, firstItem: 2 }, defaults, name, reply);
+  else insert(ctx, { shape, firstItem: 2 }, name, reply);
 }
 
 export function bfAdd(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
@@ -172,10 +167,9 @@ export function bfMadd(ctx: CommandContext, _args: Args, reply: ReplyWriter): vo
 }
 
 export function bfInsert(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const defaults = defaultsOf(ctx);
-  const insertion = parseInsert(args, defaults, ctx.isRecord);
+  const insertion = parseInsert(args, defaultsOf(ctx), ctx.isRecord);
   if (typeof insertion === 'string') reply.error(insertion);
-  else if (typedWrite(ctx, 1, TYPE_BLOOM, reply)) insert(ctx, insertion, defaults, 'bf.insert', reply);
+  else if (typedWrite(ctx, 1, TYPE_BLOOM, reply)) insert(ctx, insertion, 'bf.insert', reply);
 }
 
 /**

@@ -17,24 +17,16 @@ export interface FilterParameters {
 /** A shape with the parameters from which it was computed. */
 export type NewFilter = Shape & FilterParameters;
 
-/**
- * The defaults for parameters that a record omits, independent of the settings. They are part of the journal format.
- */
+/** The defaults for parameters that a record of Skein omits. They are part of the journal format. */
 export const RECORD_DEFAULTS: FilterParameters = { errorRate: 0.01, capacity: 100, expansion: 2 };
 
-/**
- * Returns the defaults for client commands. Returns the RECORD_DEFAULTS object itself if no setting differs from it, so
- * callers can compare by identity.
- */
+/** Returns the defaults that the settings specify. */
 export function configuredDefaults(settings: Pick<SettingsStore, 'number'>): FilterParameters {
-  const errorRate = settings.number('bf-error-rate');
-  const capacity = settings.number('bf-initial-size');
-  const expansion = settings.number('bf-expansion-factor');
-  const isUnchanged =
-    errorRate === RECORD_DEFAULTS.errorRate &&
-    capacity === RECORD_DEFAULTS.capacity &&
-    expansion === RECORD_DEFAULTS.expansion;
-  return isUnchanged ? RECORD_DEFAULTS : { errorRate, capacity, expansion };
+  return {
+    errorRate: settings.number('bf-error-rate'),
+    capacity: settings.number('bf-initial-size'),
+    expansion: settings.number('bf-expansion-factor'),
+  };
 }
 
 /** Returns an error message if the configured defaults describe no valid filter, otherwise null. */
@@ -63,8 +55,6 @@ export interface Insertion {
   readonly shape: NewFilter | null;
   /** The index of the first argument that is an item. */
   readonly firstItem: number;
-  /** True if earlier versions reject this combination of options, so the command must be rewritten for the journal. */
-  readonly isRewritten?: boolean;
 }
 
 /** Fills in omitted options from `defaults` and validates them. Returns the filter to create, or an error message. */
@@ -142,5 +132,5 @@ export function parseInsert(args: Args, defaults: FilterParameters, isRecord: bo
   const overridesExpansion = isFixed && expansion > 0 && expansion <= MAX_EXPANSION;
   const shape = shapeOf(overridesExpansion ? { ...options, expansion: 0 } : options, defaults);
   if (typeof shape === 'string') return shape;
-  return { shape: creates ? shape : null, firstItem: arg + 1, isRewritten: overridesExpansion };
+  return { shape: creates ? shape : null, firstItem: arg + 1 };
 }

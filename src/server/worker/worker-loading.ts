@@ -15,7 +15,6 @@ import type { WorkerThread } from './worker-thread.ts';
 export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps, 'host'>): WorkerLoader {
   const { access, control, scripting, settings, server } = worker;
   const { calls } = worker.dispatcher;
-  const nowMs = worker.host.clock.wallMs;
   return new WorkerLoader({
     host: worker.host,
     commands: worker.commands,
@@ -23,7 +22,7 @@ export function workerLoader(worker: WorkerThread, engineParts: Omit<EngineDeps,
     send: (message) => control.send(message),
     fail: (error) => control.die(error),
     makeExecutor: () => replayExecutor(worker),
-    makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, calls, nowMs }),
+    makeScripts: (executor) => new RecordedScripts({ server, executor, engineParts, calls }),
     library: (code) => scripting.storeGlobal(Buffer.from(code, 'latin1')),
     delayMicros: () => settings.number('key-load-delay'),
     unknownTypes: new UnknownTypes(settings, (text) => control.logAt('warning', text)),

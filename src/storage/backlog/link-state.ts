@@ -15,7 +15,8 @@ const INPUT_MS = 2;
 const READ_OFFSET = 3;
 const SYNC_TOTAL = 4;
 const SYNC_READ = 5;
-const REDIS_VERSION = 6;
+/** 0 for a stream that Skein writes, and otherwise 1 plus the major version of Redis. */
+const WRITER = 6;
 
 export interface LinkStats {
   /**
@@ -75,16 +76,14 @@ export class LinkState {
     Atomics.store(this.i32, DATA_DROPPED, Number(isDropped));
   }
 
-  /**
-   * The major version of the Redis server where the replication stream originates, or 0. Set it before the state
-   * becomes `connected`.
-   */
-  get redisVersion(): number {
-    return this.f64[REDIS_VERSION];
+  /** The server where the replication stream originates (see Writer). Set it before the state becomes `connected`. */
+  get writer(): { isForeign: boolean; redisVersion: number } {
+    const word = this.f64[WRITER];
+    return { isForeign: word > 0, redisVersion: Math.max(word - 1, 0) };
   }
 
-  set redisVersion(version: number) {
-    this.f64[REDIS_VERSION] = version;
+  set writer({ isForeign, redisVersion }) {
+    this.f64[WRITER] = isForeign ? redisVersion + 1 : 0;
   }
 
   recordDown(nowMs: number): void {

@@ -112,6 +112,8 @@ class ArchiveReplay {
   /** The replication offset of the data, and the time by which the archiver had that much. */
   private offset = 0;
   private receivedMs = 0;
+  /** When the batch that is being applied was received. A record without a time of its own gets this one. */
+  private batchMs = 0;
   private load: { path: string; records: RecordLoad } | null = null;
 
   constructor(all: readonly Timeline[], limit: Limit, databases: number | null) {
@@ -184,6 +186,7 @@ class ArchiveReplay {
       this.load = { path: batch.path, records: this.recordLoadFor(batch) };
     }
     const { records } = this.load;
+    this.batchMs = batch.receivedMs;
     forEachRecord(batch, this.offset, (db, args, at) => {
       if (!records.apply(db, args, at)) throw new Error('a latch of the offline data is busy');
     });
@@ -198,8 +201,9 @@ class ArchiveReplay {
     const makeScripts = (): never => {
       throw new BackupError(`${path} contains a script. Only the streams of Redis 7 and later can be restored.`);
     };
-    const deps = { commands: COMMANDS, access, executor, makeScripts, nowMs: Date.now, applied() {}, warn() {} };
-    const request = { path, failureStops: true, redisVersion: start.redisVersion };
+    const nowMs = (): number => this.batchMs;
+    const deps = { commands: COMMANDS, access, executor, makeScripts, nowMs, applied() {}, warn() {} };
+    const request = { path, failureStops: true, isForeign: start.redisVersion > 0, redisVersion: start.redisVersion };
     return new RecordLoad(request, { ...deps, unknownTypes: { skipsRecord: () => false } });
   }
 }

@@ -162,6 +162,45 @@ test('records that a promoted replica got from Redis have the same effect after 
   expect(await behind.client.must('FT._LIST', 'WITHCODE')).toEqual([commandsOf('FT.CREATE i SCHEMA new TAG')]);
 });
 
+const SETTINGS = { 'cf-initial-size': 1_000_000, 'bf-initial-size': 5000 };
+const creations = (name: string) =>
+  commandsOf(`CF.ADD cf:${name} a`, `BF.ADD bf:${name} a`, `BF.INSERT in:${name} ITEMS a`);
+const [CONFIGURED, STANDARD] = [
+  [2 ** 19, 5000, 5000],
+  [512, 100, 100],
+];
+
+/** Returns the parameters of the values that `creations` has made. */
+async function parametersOf(client: RespClient, name: string): Promise<unknown[]> {
+  const infos = await client.pipeline(commandsOf(`CF.INFO cf:${name}`, `BF.INFO bf:${name}`, `BF.INFO in:${name}`));
+  return ['Number of buckets', 'Capacity', 'Capacity'].map((field, i) => {
+    const info = infos[i] as unknown[];
+    return info[info.indexOf(field) + 1];
+  });
+}
+
+test("a plain append-only file of Redis uses the settings, and Skein's own files do not", async () => {
+  const directory = mkdtempSync(join((await replicas.start()).replica.directory, 'redis-'));
+  writeFileSync(join(directory, 'appendonly.aof'), Buffer.concat(creations('redis').map(frame)));
+  const options = { appendonly: 'yes', 'enable-debug-command': 'yes', ...SETTINGS };
+  const client = await (await servers.start({ command: SKEIN, directory, options })).connect();
+  await client.must('CONFIG', 'SET', 'cf-initial-size', 1024, 'bf-initial-size', 100);
+  await client.pipeline([...creations('own'), ['CONFIG', 'SET', ...Object.entries(SETTINGS).flat()]]);
+  await client.must('DEBUG', 'LOADAOF');
+  expect([await parametersOf(client, 'redis'), await parametersOf(client, 'own')]).toEqual([CONFIGURED, STANDARD]);
+});
+
+test("a Redis master's records use the settings, and those of its promoted replica do not", async () => {
+  replicas.master.version = '8.8.0';
+  const [ahead, behind] = [await replicas.start(), await replicas.start(SETTINGS)];
+  await ahead.link.apply(...creations('redis'));
+  await ahead.client.pipeline([['REPLICAOF', 'NO', 'ONE'], ...creations('own'), ['SET', 'last', 1]]);
+  await behind.client.must('REPLICAOF', '127.0.0.1', ahead.replica.port);
+  await waitUntil('the last write', async () => (await behind.client.call('GET', 'last')) === '1');
+  expect(await parametersOf(behind.client, 'redis')).toEqual(CONFIGURED);
+  expect(await parametersOf(behind.client, 'own')).toEqual(STANDARD);
+});
+
 /** Returns an RDB file of Redis 8.8 whose key `saved` has the document {"v":[0.1]}, in CBOR with a typed array. */
 function fileWithCbor(): Buffer {
   const pieces: Buffer[] = [];

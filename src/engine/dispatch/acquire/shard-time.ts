@@ -127,12 +127,7 @@ export class ShardTime {
     return now;
   }
 
-  /** Changes the time of an operation that replays a script, for a command with a relative expiry time. */
-  replayAt(nowMs: number): void {
-    this.ctx.nowMs = nowMs;
-  }
-
-  /** True while a journal is being replayed. A replay runs at time 0, regardless of the system clock. */
+  /** True while a file is being replayed. A replay runs at the time that its caller sets, which is 0 for a journal. */
   private get isReplay(): boolean {
     return this.ctx.origin.replaysRecords && !this.ctx.origin.obeysUpstream;
   }

@@ -119,14 +119,14 @@ export class ReplicaFeed implements ReplicaFeedLink {
 
   /**
    * Returns Skein's suffix of the PSYNC reply: the stream's dialect, and optionally `origin=<Redis version>`. A Skein
-   * replica keeps the dialect when it is promoted. If the replica may receive records that a Redis server wrote
-   * (`mayPassOn`), it also needs that server's version. The backlog still contains such records after a promotion, and
-   * Skein's own records behave the same under every version.
+   * replica keeps the dialect when it is promoted. If the replica may receive records that another server wrote
+   * (`mayPassOn`), it also needs that server's version, which is 0 unless it is Redis. The backlog still contains such
+   * records after a promotion, and Skein's own records behave the same under every origin.
    */
   private psyncReplySuffix(dialect: PeerDialectName, mayPassOn: boolean): string {
     const { supportsDialect, supportsOrigin } = this.replica.options;
-    const { redisVersion } = this.deps.log.link;
-    const origin = supportsOrigin && mayPassOn && redisVersion > 0 ? ` origin=${redisVersion}` : '';
+    const { isForeign, redisVersion } = this.deps.log.link.writer;
+    const origin = supportsOrigin && mayPassOn && isForeign ? ` origin=${redisVersion}` : '';
     return supportsDialect ? ` ${dialect}${origin}` : '';
   }
 

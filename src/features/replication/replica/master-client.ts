@@ -75,7 +75,7 @@ export class MasterClient {
       reply,
       log,
       session,
-      redisVersion: log.link.redisVersion,
+      writer: log.link.writer,
       stateBits: () => access.stateBits(),
       ignoresErrors: () => applyErrors.areIgnored,
       isReadOnly: () => worker.settings.flag('replica-read-only'),

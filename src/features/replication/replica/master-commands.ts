@@ -13,7 +13,7 @@
 
 import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
-import { FROM_SERVER } from '../../../engine/api/origin.ts';
+import { FROM_SERVER, type Writer } from '../../../engine/api/origin.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
@@ -86,8 +86,7 @@ export interface MasterCommandsDeps {
   readonly reply: ReplyWriter;
   readonly log: StreamLog;
   readonly session: Session;
-  /** See Origin.redisVersion. */
-  readonly redisVersion: number;
+  readonly writer: Writer;
   stateBits(): number;
   /** Returns the setting replica-ignore-apply-errors. */
   ignoresErrors(): boolean;
@@ -145,7 +144,7 @@ export class MasterCommands implements MasterClientState {
   constructor(deps: MasterCommandsDeps) {
     const { commands } = deps.executor;
     this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, { ...FROM_SERVER, redisVersion: deps.redisVersion });
+    this.applier = new RecordApplier(deps.executor, { ...FROM_SERVER, ...deps.writer });
     // Look commands up by their original names, because rename-command applies only to clients.
     this.pipeline = new PipelineReader(
       deps.executor,

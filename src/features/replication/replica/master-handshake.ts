@@ -1,5 +1,7 @@
 /** The replication handshake: the commands that a replica sends to its master before the data transfer begins. */
+
 import type { SettingsStore } from '../../../config/settings-store.ts';
+import type { Writer } from '../../../engine/api/origin.ts';
 import { FAILOVER } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import {
@@ -33,18 +35,16 @@ export interface FailoverTarget {
 }
 
 /** The master's answer to PSYNC. */
-export interface SyncStart {
+export interface SyncStart extends Writer {
   /** True if a snapshot follows. */
   isFull: boolean;
   id: string;
   offset: number;
   /** The dialect of the master's stream. */
   dialect: PeerDialectName;
-  /** The major version of the Redis that writes the stream, or 0 for any other server. */
-  redisVersion: number;
 }
 
-type Writer = Pick<SyncStart, 'dialect' | 'redisVersion'>;
+type MasterVersion = Pick<SyncStart, 'dialect' | 'redisVersion'>;
 
 /**
  * A generator that yields the next commands to send, and is resumed with one reply line at a time. Throws LinkError.
@@ -74,7 +74,7 @@ export function* handshake(
  * Determines the master's dialect and version with HELLO, which no ACL rule can deny. A master that does not support
  * HELLO is too old to use a newer dialect.
  */
-function* detectMasterVersion(): Generator<Words[], Writer, string> {
+function* detectMasterVersion(): Generator<Words[], MasterVersion, string> {
   const texts: string[] = [];
   for (let left = 1, lines = 0; left > 0; left--) {
     if (lines === MAX_REPLY_ITEMS) throw new LinkError('the reply to HELLO is too long');
@@ -123,17 +123,24 @@ function introduction(settings: SettingsStore): Words[] {
  * Sends PSYNC and parses the reply. A Skein master states the stream's dialect and origin in the reply. For other
  * masters, the values in `ofServer` are used.
  */
-function* psync(log: StreamLog, target: FailoverTarget, ofServer: Writer, notice: (text: string) => void): Handshake {
+function* psync(
+  log: StreamLog,
+  target: FailoverTarget,
+  ofServer: MasterVersion,
+  notice: (text: string) => void,
+): Handshake {
   const position = log.position();
   const request = position === null ? ['?', -1] : [position.id, position.offset + 1];
   if (position === null) notice('Partial resynchronization not possible (no cached master)');
   else notice(`Trying a partial resynchronization (request ${request.join(':')}).`);
   const command = ['PSYNC', ...request];
   const line = log.failover === FAILOVER.handingOver ? yield* promote(target, command) : yield [command];
-  const [end = '', dialect = '', origin = 0] = / (\S+?)(?: origin=(\d{1,3}))?$/.exec(line) ?? [];
+  const [end = '', dialect = '', origin] = / (\S+?)(?: origin=(\d{1,3}))?$/.exec(line) ?? [];
   const isNamed = line.startsWith('+') && isPeerDialectName(dialect);
   const answer = isNamed ? line.slice(0, -end.length) : line;
-  const writer = isNamed ? { dialect, redisVersion: Number(origin) } : ofServer;
+  const writer = isNamed
+    ? { dialect, isForeign: origin !== undefined, redisVersion: Number(origin ?? 0) }
+    : { ...ofServer, isForeign: true };
   const full = /^\+FULLRESYNC (\w{40}) (\d{1,15})$/.exec(answer);
   if (full !== null) return { isFull: true, id: full[1], offset: Number(full[2]), ...writer };
   const partial = /^\+CONTINUE(?: (\w{40}))?$/.exec(answer);

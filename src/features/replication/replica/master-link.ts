@@ -260,7 +260,7 @@ export class MasterLink {
       if (start.isFull && this.failoverTarget.requests > 1) throw new LinkError(MAY_LACK_DATA);
       control.send({ kind: 'handed-over', errorText: '' });
     }
-    replication.link.redisVersion = start.redisVersion;
+    replication.link.writer = start;
     if (start.isFull) {
       control.log(`Full resync from master: ${start.id}:${start.offset}`);
       replication.link.recordSync(0, 0);

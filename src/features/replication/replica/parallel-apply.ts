@@ -113,10 +113,7 @@ export class ParallelApply implements Upstream {
     session.addr = worker.settings.text('replicaof').replace(' ', ':');
     dispatcher.calls.timing.tick(worker.server.uptimeMs());
     while (queue.claim()) {
-      const applier = new RecordApplier(executor, {
-        ...FROM_SERVER,
-        redisVersion: worker.replication.link.redisVersion,
-      });
+      const applier = new RecordApplier(executor, { ...FROM_SERVER, ...worker.replication.link.writer });
       const mark = reply.mark();
       session.db = queue.db;
       applier.beginTurn(session);

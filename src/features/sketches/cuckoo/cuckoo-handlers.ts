@@ -41,17 +41,15 @@ const RESERVE_OPTIONS = [
   ['expansion', 'expansion', 0],
 ] as const;
 
-/** Returns the defaults for omitted parameters: RECORD_DEFAULTS itself in a replay, or if the settings equal it. */
-function defaultsOf({ isRecord, settings }: CommandContext): CuckooParameters {
-  if (isRecord) return RECORD_DEFAULTS;
-  const configured = {
+/** Returns the defaults for omitted parameters. Skein's records ignore the settings (Writer.isForeign). */
+function defaultsOf({ isRecord, origin, settings }: CommandContext): CuckooParameters {
+  if (isRecord && !origin.isForeign) return RECORD_DEFAULTS;
+  return {
     capacity: settings.number('cf-initial-size'),
     bucketSize: settings.number('cf-bucket-size'),
     iterations: settings.number('cf-max-iterations'),
     expansion: settings.number('cf-expansion-factor'),
   };
-  const names = Object.keys(configured) as (keyof CuckooParameters)[];
-  return names.every((name) => configured[name] === RECORD_DEFAULTS[name]) ? RECORD_DEFAULTS : configured;
 }
 
 /** Fails if a capacity is out of range. A record may come from a server with a smaller default bucket size. */
@@ -66,7 +64,7 @@ function createFilter(ctx: CommandContext, { capacity, bucketSize, iterations, e
   return createSketch(ctx, CUCKOO_TYPE, cuckooShape({ ...header, expansion: ceilPowerOfTwo(expansion) }));
 }
 
-/** Journals a CF.RESERVE with all parameters. */
+/** Journals a CF.RESERVE with all parameters, because the settings may differ in a replay. */
 function recordReserve(ctx: CommandContext, parameters: CuckooParameters): void {
   const options = RESERVE_OPTIONS.flatMap(([word, name]) => [word.toUpperCase(), parameters[name]]);
   record(ctx, 'cf.reserve', [Math.max(parameters.capacity, 2 * parameters.bucketSize), ...options]);
@@ -74,8 +72,7 @@ function recordReserve(ctx: CommandContext, parameters: CuckooParameters): void 
 
 export function cfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count % 2 === 0) throw arityErrorOf(args);
-  const defaults = defaultsOf(ctx);
-  const parameters = { ...defaults, capacity: integerAt(args, 2, 'Bad capacity') };
+  const parameters = { ...defaultsOf(ctx), capacity: integerAt(args, 2, 'Bad capacity') };
   for (let arg = 3; arg < args.count; arg += 2) {
     const option = RESERVE_OPTIONS.find(([word]) => args.equalsIgnoreCase(arg, word));
     if (option === undefined && ctx.isRecord) continue;
@@ -88,7 +85,7 @@ export function cfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   if (findSketch(ctx, CUCKOO_TYPE, 'write') !== null) fail(EXISTS);
   createFilter(ctx, parameters);
   ctx.signalModified(1, EVENT['cf.reserve']);
-  if (defaults !== RECORD_DEFAULTS) recordReserve(ctx, parameters);
+  recordReserve(ctx, parameters);
   reply.ok();
 }
 
@@ -168,7 +165,7 @@ export function cfInsertion(name: Insertion): DataHandler {
     const { end, added } = insertItems(ctx, sketch, name, firstItem, reply);
     if (added === 0) return;
     signalChange(ctx, sketch, EVENT[name], added);
-    if (defaults === RECORD_DEFAULTS && end === args.count) return;
+    if (found !== null && end === args.count) return;
     if (found === null) recordReserve(ctx, parameters);
     record(ctx, name, isSingle ? [] : ['ITEMS'], firstItem, end);
   };

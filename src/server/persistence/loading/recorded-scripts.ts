@@ -3,8 +3,7 @@
  * script's effects, and `SCRIPT LOAD` for a later `EVALSHA`. Such a script is executed again under all latches.
  *
  * The script must have the same effects as on the original server. As in those Redis versions, unordered replies are
- * therefore sorted, and the random number generator starts from a fixed seed. The clock is frozen at 0, except for
- * commands with a relative TTL.
+ * therefore sorted, and the random number generator starts from a fixed seed.
  */
 
 import type { Command } from '../../../engine/api/command.ts';
@@ -17,12 +16,12 @@ import { Scripts } from '../../../engine/dispatch/atomic/scripts.ts';
 import { AtomicBatch } from '../../../engine/dispatch/run/atomic-batch.ts';
 import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import { CompiledEngine, type EngineDeps } from '../../../engine/scripting/compiled-engine.ts';
-import type { KnownCommand, ScriptHost } from '../../../engine/scripting/engine.ts';
+import { type KnownCommand, OUTCOME, type ScriptHost } from '../../../engine/scripting/engine.ts';
 import { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import { STAR } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import { hasRelativeTtl } from './redis-records.ts';
+import { type ReplayError, replayErrorAt } from './replay-errors.ts';
 
 /** Commands whose replies have no defined order. Redis before version 7 sorted these replies for scripts. */
 const SORTED: ReadonlySet<string> = new Set(['sinter', 'sunion', 'sdiff', 'smembers', 'hkeys', 'hvals', 'keys']);
@@ -38,12 +37,21 @@ const OPEN_GATE: GateFacts = {
 
 export interface RecordedScriptsDeps {
   server: ServerContext;
-  /** An executor that does not journal, and whose clock is at 0. */
+  /** An executor that does not journal. */
   executor: Executor;
   engineParts: Omit<EngineDeps, 'host'>;
   calls: CallStatistics;
-  /** Returns the Unix time in ms. */
-  nowMs: () => number;
+}
+
+/** Reports each script that reaches its `return`, whose reply is then the script's own choice. */
+class ReportingEngine extends CompiledEngine {
+  returned = (): void => {};
+
+  override run(...call: Parameters<CompiledEngine['run']>): number {
+    const outcome = super.run(...call);
+    if (outcome === OUTCOME.done) this.returned();
+    return outcome;
+  }
 }
 
 /** Runs the script records of a Redis append-only file during a load, with a script engine and a session of its own. */
@@ -52,12 +60,15 @@ export class RecordedScripts implements ScriptHost {
   private readonly atomicBatch: AtomicBatch;
   private readonly scripts: Scripts;
   private readonly session: Session;
-  private readonly nowMs: () => number;
+  /** The first error among the commands of the last script that Redis would not return, or else the latest error. */
+  private commandError: ReplayError | null = null;
+  private hasReturned = false;
 
-  constructor({ server, executor, engineParts, calls, nowMs }: RecordedScriptsDeps) {
+  constructor({ server, executor, engineParts, calls }: RecordedScriptsDeps) {
+    const returned = (): void => void (this.hasReturned = true);
     const runtime = new ScriptRuntime(
       server.scripting.store,
-      () => new CompiledEngine({ ...engineParts, host: this }),
+      () => Object.assign(new ReportingEngine({ ...engineParts, host: this }), { returned }),
       (text) => server.control.logAt('warning', text),
     );
     const own = { ...server, scripting: runtime };
@@ -68,7 +79,6 @@ export class RecordedScripts implements ScriptHost {
     this.session = new Session(own, 0);
     this.session.user = server.users.server;
     this.session.authenticated = true;
-    this.nowMs = nowMs;
   }
 
   /** Runs EVAL, EVALSHA or FCALL. Returns false if a latch is busy; the caller must then retry. */
@@ -78,12 +88,27 @@ export class RecordedScripts implements ScriptHost {
     for (let shard = 0; shard < executor.ctx.shards; shard++) atomicBatch.collected.add(shard);
     if (atomicBatch.latchCollected(reply, true, gateBits, FIRST_ATTEMPT) !== DONE) return false;
     session.db = db;
+    this.commandError = null;
+    this.hasReturned = false;
     const mark = reply.mark();
     executor.ctx.enter(session);
     this.scripts.runInside(session, command, args, reply);
     atomicBatch.end(reply, command, mark);
     executor.ctx.exit();
     return true;
+  }
+
+  /**
+   * Returns the error of the script that has written `reply`, or null. A command that only Skein refuses is an error
+   * even if the script has caught it. So is an exception of the script itself, which may come from a limit of Skein.
+   */
+  errorOf(reply: ReplyWriter): ReplayError | null {
+    const { commandError } = this;
+    if (commandError?.failsInRedis === false) return commandError;
+    const error = replayErrorAt(reply, 0);
+    if (error === null) return null;
+    const isFromCommand = commandError !== null && error.text.startsWith(commandError.text);
+    return { ...error, failsInRedis: error.failsInRedis || isFromCommand || this.hasReturned };
   }
 
   /** Runs SCRIPT LOAD or SCRIPT FLUSH. */
@@ -97,8 +122,8 @@ export class RecordedScripts implements ScriptHost {
     const command = this.session.server.commands.lookup(args);
     const name = command === null ? '' : command.fullName;
     const start = reply.pos;
-    this.executor.time.replayAt(hasRelativeTtl(name, args) ? this.nowMs() : 0);
     if (!this.scripts.call(args, reply)) return false;
+    if (this.commandError?.failsInRedis !== false) this.commandError = replayErrorAt(reply, start) ?? this.commandError;
     if (SORTED.has(name) && !reply.isTruncated) sortBulkStrings(reply, start);
     return true;
   }

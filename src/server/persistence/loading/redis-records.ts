@@ -2,17 +2,16 @@
  * Replays the AOF records of a Redis server, which can be any commands on any keys. One thread applies them in order
  * for all shards. No client is served during the load.
  *
- * As in Redis, keys do not expire during the load, because a later record may extend the TTL of a key that has expired
- * by now. The clock is therefore frozen at 0. Only records with a relative TTL (such as RESTORE from servers before
- * Redis 7) run at the current time.
+ * As in Redis, the records run at the current time, which is all that a record with a relative TTL or without a
+ * timestamp can use. Keys do not expire, because a later record may extend the TTL of a key that has expired by now.
  *
- * As in Redis, a record that fails is logged and loading continues. Intact files can contain such records, for example
- * RENAME of a key that had just expired. Skein's own journals never do (worker-replay.ts).
+ * A record that also fails in Redis is logged, and loading continues. Any other failure stops the load
+ * (replay-errors.ts).
  */
 
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import type { Command, CommandTable } from '../../../engine/api/command.ts';
-import { FROM_FILE } from '../../../engine/api/origin.ts';
+import { FROM_FILE, type Writer } from '../../../engine/api/origin.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT } from '../../../engine/dispatch/acquire/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/run/executor.ts';
@@ -20,7 +19,6 @@ import { ANY_SHARD, RecordApplier } from '../../../engine/dispatch/run/record-ap
 import { REDACTED, withoutArguments } from '../../../engine/stats/user-data.ts';
 import type { Files } from '../../../env/files.ts';
 import type { Args } from '../../../resp/args.ts';
-import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { UnknownDataError } from '../../../storage/files/damage.ts';
 import { FileTooLargeError } from '../../../storage/files/rdb/rdb-load.ts';
@@ -34,6 +32,7 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import type { RecordsLoaded, RecordsRequest } from '../../threads/thread-messages.ts';
 import type { RecordedScripts } from './recorded-scripts.ts';
+import { type ReplayError, replayErrorAt } from './replay-errors.ts';
 import type { UnknownTypes } from './unknown-types.ts';
 
 /** Commands that change no data, and are skipped without a warning. */
@@ -42,12 +41,7 @@ const IDLE_RECORDS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish'
 const SCRIPT_RECORDS: ReadonlySet<string> = new Set(['script|load', 'script|flush']);
 /** The maximum number of failed records that are logged individually. */
 const FAILURES_NAMED = 20;
-/** Matches errors that Redis would not return: Skein's own limits, and internal errors. */
-const OWN_ERRORS = /^ERR internal error|\btoo long\b/;
-/**
- * Matches errors that mean the file was written by a newer server, since the server that wrote the record did
- * understand it.
- */
+/** Matches errors that suggest a newer server. Like the next pattern, it selects only the advice. */
 const ERRORS_OF_OLDER_SERVERS = /^ERR (syntax error|Bad data format|DUMP payload version)/;
 /** Matches errors that mean the record succeeded on the original server only because its settings were different. */
 const ERRORS_OF_SETTINGS =
@@ -56,7 +50,7 @@ const ERRORS_OF_SETTINGS =
 const ADVICE_FOR_SETTINGS =
   'Set databases, cluster-enabled and proto-max-bulk-len as they were on the server that wrote the file.';
 const ADVICE_FOR_OWN_ERRORS =
-  'Redis can load this record, but Skein cannot. Remove the key on the Redis server, and rewrite the file there.';
+  'Skein cannot repeat the change that this record made. Rewrite the file on the server that wrote it (BGREWRITEAOF). If the value exceeds a limit of Skein, first remove the key there.';
 const ADVICE_FOR_PANIC = 'With the setting propagation-error-behavior ignore such records are logged and skipped.';
 const ADVICE_FOR_UNKNOWN_COMMANDS =
   'It is a command of a module or of a newer server. Remove such keys on the server that wrote the file, and rewrite it there (BGREWRITEAOF).';
@@ -65,7 +59,7 @@ export interface RecordLoadDeps {
   files: Files;
   commands: CommandTable;
   access: ShardAccess;
-  /** An executor that does not journal, and whose clock is at 0. */
+  /** An executor that does not journal. */
   executor: Executor;
   /** Creates the script runner. Called when the first script record is found. */
   makeScripts: (executor: Executor) => RecordedScripts;
@@ -93,7 +87,7 @@ export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Gen
         `write, and ${mayBeTorn ? 'aof-load-truncated is no' : 'it is not the last file'}. ` +
         `To go on without them: skein check --fix ${path}`,
     );
-  const load = new RecordLoad(request, deps);
+  const load = new RecordLoad({ ...request, isForeign: true }, deps);
   const handler = {
     apply: (db: number, args: Args, offset: number): boolean => load.apply(db, args, offset),
     bracket: (opens: boolean, offset: number): void => load.bracket(opens, offset),
@@ -122,13 +116,13 @@ export class RecordLoad {
   private scripts: RecordedScripts | null = null;
 
   constructor(
-    { path, failureStops, redisVersion }: Pick<RecordsRequest, 'path' | 'failureStops' | 'redisVersion'>,
+    { path, failureStops, isForeign, redisVersion }: Pick<RecordsRequest, 'path' | 'failureStops'> & Writer,
     deps: RecordDeps,
   ) {
     this.path = path;
     this.failureStops = failureStops;
     this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, { ...FROM_FILE, hasClosedRecords: false, redisVersion });
+    this.applier = new RecordApplier(deps.executor, { ...FROM_FILE, hasClosedRecords: false, isForeign, redisVersion });
   }
 
   /** Applies one record. Returns false if a latch is busy; the caller must then retry. */
@@ -144,8 +138,16 @@ export class RecordLoad {
       throw new UnknownDataError(this.path, offset, message, advice);
     }
     if (!this.run(command, args, db, offset)) return false;
-    if (reply.pos > 0 && reply.buf[0] === MINUS)
-      this.fail(offset, args.text(0), reply.buf.toString('latin1', 1, reply.pos).trimEnd(), command.isScript);
+    // The shards do not keep the time of the load, so that their clocks begin when the data is served or saved.
+    for (const { f64 } of access.headers) f64[SHARD_F64.newestMs] = 0;
+    const error = command.isScript ? this.ownScripts().errorOf(reply) : replayErrorAt(reply, 0);
+    if (error !== null)
+      this.fail(
+        offset,
+        args.text(0),
+        { ...error, failsInRedis: error.failsInRedis || isPrerelease(command, args) },
+        command.isScript,
+      );
     reply.rewind(0);
     this.deps.applied();
     return true;
@@ -154,7 +156,7 @@ export class RecordLoad {
   private run(command: Command, args: Args, db: number, offset: number): boolean {
     const { executor, access, nowMs } = this.deps;
     const { reply } = this;
-    executor.time.batchClockMs = 0;
+    executor.time.batchClockMs = nowMs();
     if (command.isScript) return this.ownScripts().run(command, args, db, reply, access.stateBits());
     if (command.run === null) {
       if (SCRIPT_RECORDS.has(command.fullName)) this.ownScripts().runForSession(command, args, reply);
@@ -163,11 +165,7 @@ export class RecordLoad {
     }
     const error = this.applier.route(command, args, db, ANY_SHARD);
     if (error !== null) throw new UnknownDataError(this.path, offset, error, ADVICE_FOR_OWN_ERRORS);
-    const relative = hasRelativeTtl(command.fullName, args);
-    if (relative) executor.time.batchClockMs = nowMs();
-    if (this.applier.apply(command, args, db, reply, access.stateBits(), FIRST_ATTEMPT) !== DONE) return false;
-    if (relative) for (const { f64 } of access.headers) f64[SHARD_F64.newestMs] = 0;
-    return true;
+    return this.applier.apply(command, args, db, reply, access.stateBits(), FIRST_ATTEMPT) === DONE;
   }
 
   private ownScripts(): RecordedScripts {
@@ -179,35 +177,33 @@ export class RecordLoad {
    * served during the load.
    */
   bracket(opens: boolean, offset: number): void {
-    if (opens === this.isInside)
-      this.fail(
-        offset,
-        opens ? 'MULTI' : 'EXEC',
-        opens ? 'ERR MULTI calls can not be nested' : 'ERR EXEC without MULTI',
-      );
+    const text = opens ? 'ERR MULTI calls can not be nested' : 'ERR EXEC without MULTI';
+    if (opens === this.isInside) this.fail(offset, opens ? 'MULTI' : 'EXEC', { text, failsInRedis: true });
     this.isInside = opens;
   }
 
-  /**
-   * Handles a failed record: logs it, or throws if loading must stop. Redis skips a record that fails, because it
-   * failed in the same way when it was written. An error that only Skein returns must stop the load, because in Redis
-   * the record did change data.
-   */
-  private fail(offset: number, name: string, error: string, isScript = false): void {
+  /** Handles a failed record: logs it, or throws if loading must stop. */
+  private fail(offset: number, name: string, { text: error, failsInRedis }: ReplayError, isScript = false): void {
     const { path } = this;
     // A script's error message can contain arbitrary user data, so it is redacted entirely.
     const hidden = isScript ? REDACTED : withoutArguments(error);
     const text = `${name}: ${this.deps.executor.hidesUserData() ? hidden : error}`;
     if (error === RECORD_EXCEEDS_HEAP) throw new FileTooLargeError(path, offset, `${text}.`);
     if (error.startsWith('OOM ')) throw new FileTooLargeError(path, offset);
-    if (OWN_ERRORS.test(error)) throw new UnknownDataError(path, offset, text, ADVICE_FOR_OWN_ERRORS);
-    if (!isScript && ERRORS_OF_OLDER_SERVERS.test(error))
-      throw new UnknownDataError(path, offset, text, ADVICE_FOR_NEWER_FILES);
-    if (!isScript && ERRORS_OF_SETTINGS.test(error))
-      throw new UnknownDataError(path, offset, text, ADVICE_FOR_SETTINGS);
+    if (!failsInRedis) throw new UnknownDataError(path, offset, text, adviceFor(error));
     if (this.failureStops) throw new UnknownDataError(path, offset, text, ADVICE_FOR_PANIC);
     if (this.failed++ < FAILURES_NAMED) this.deps.warn(`${path}: the record at byte ${offset} failed: ${text}`);
   }
+}
+
+function adviceFor(error: string): string {
+  if (ERRORS_OF_OLDER_SERVERS.test(error)) return ADVICE_FOR_NEWER_FILES;
+  return ERRORS_OF_SETTINGS.test(error) ? ADVICE_FOR_SETTINGS : ADVICE_FOR_OWN_ERRORS;
+}
+
+/** Returns true for `FUNCTION LOAD Lua name code`, which no release of Redis accepts: it predates version 7.0.0. */
+function isPrerelease({ fullName }: Command, args: Args): boolean {
+  return fullName === 'function|load' && args.equalsIgnoreCase(2, 'lua');
 }
 
 /** Returns the command of a record. Throws UnknownDataError if it cannot be loaded. */
@@ -225,28 +221,4 @@ export function loadableCommand(path: string, offset: number, args: Args, comman
   if (!command.arityFits(args.count))
     throw damagedRecords(path, offset, `wrong number of arguments for '${command.fullName}'`);
   return command;
-}
-
-/** Returns true if the record has a relative time to live. */
-export function hasRelativeTtl(name: string, args: Args): boolean {
-  switch (name) {
-    case 'expire':
-    case 'pexpire':
-    case 'setex':
-    case 'psetex':
-      return true;
-    case 'set':
-      return hasOption(args, 3, 'ex') || hasOption(args, 3, 'px');
-    case 'getex':
-      return hasOption(args, 2, 'ex') || hasOption(args, 2, 'px');
-    case 'restore':
-    case 'restore-asking':
-      return !hasOption(args, 4, 'absttl');
-  }
-  return false;
-}
-
-function hasOption(args: Args, from: number, option: string): boolean {
-  for (let i = from; i < args.count; i++) if (args.equalsIgnoreCase(i, option)) return true;
-  return false;
 }

@@ -29,7 +29,7 @@ describe('the Bloom filter commands', () => {
     ]);
     expect(server.call('BF.INFO f items')).toEqual([3]);
     expect(server.effects()).toEqual([
-      '0 0 BF.ADD f a',
+      '0 0 BF.INSERT f CAPACITY 100 ERROR 0.01 EXPANSION 2 ITEMS a',
       '0 0 BF.MADD f a b b',
       '0 0 BF.INSERT f NOCREATE ITEMS items b',
     ]);
@@ -74,7 +74,7 @@ describe('the Bloom filter commands', () => {
     expect(server.call('BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b a c d')).toEqual([1, 1, 0, full]);
     expect([server.call('BF.ADD f c'), server.call('BF.ADD f a'), server.call('BF.EXISTS f c')]).toEqual([full, 0, 0]);
     expect(server.call('BF.INFO f EXPANSION')).toEqual([null]);
-    expect(server.effects()).toEqual(['0 0 BF.INSERT f CAPACITY 2 NONSCALING ITEMS a b a']);
+    expect(server.effects()).toEqual(['0 0 BF.INSERT f CAPACITY 2 ERROR 0.01 EXPANSION 0 ITEMS a b a']);
   });
 
   test('in a replay, a full filter accepts further items, and still round-trips through DUMP and RESTORE', () => {
