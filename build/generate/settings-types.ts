@@ -20,6 +20,7 @@ export interface ServerSettings {
 
 function typeOf({ name, codec }: Setting): string {
   if (name === 'port') return 'number | false';
+  if (name === 'requirepass') return 'string | false';
   if (codec instanceof YesNoCodec) return "boolean | 'yes' | 'no'";
   if (codec instanceof EnumCodec) {
     const words = codec.words.map((word) => `'${word}'`).join(' | ');
@@ -37,6 +38,8 @@ const TEXTS: Partial<Record<SettingName, string>> = {
   appendonly:
     'Log all writes to an append-only file (AOF). Requires `dir`, and is enabled by default when `dir` is set.',
   replicaof: "The master: 'host port', or a URL such as rediss://user:password@host:6379. See also `replica`.",
+  requirepass:
+    "Password of the default user. false or '' = none. With `dir`, omitting it generates one: see `server.password`.",
   logfile: 'Log file. See also `log`.',
 };
 

@@ -287,6 +287,8 @@ export class DirectoryCodec extends WordsCodec {
   override readonly manyWords = false;
   readonly accepts = 'path of a directory';
   parse(words: string[], context: ParseContext): string | Refusal {
+    // An empty path would resolve to the base directory. Redis rejects it with this text.
+    if (words[0] === '') return new Refusal('No such file or directory');
     try {
       return context.directory(context.previous as string, words[0]) ?? new Refusal('No such file or directory');
     } catch (error) {

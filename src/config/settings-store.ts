@@ -53,6 +53,8 @@ export type SettingValues = Readonly<Record<SettingName, SettingValue>>;
 export class SettingsStore {
   /** The numeric values, indexed by INDEX, for direct reads on hot paths. Only this class writes them. */
   readonly values: Float64Array;
+  /** Called after each change that this thread makes, before the command replies. */
+  afterChange: (() => void) | null = null;
   readonly #control: Int32Array;
   readonly #textBytes: Buffer;
   readonly #count: number;
@@ -175,10 +177,12 @@ export class SettingsStore {
    * size limit.
    */
   tryChange(decide: () => ReadonlyMap<SettingName, SettingValue> | null): boolean {
-    return underWordLock(this.#control, LOCK, () => {
+    const fits = underWordLock(this.#control, LOCK, () => {
       const changes = decide();
       return changes === null || changes.size === 0 || this.#write(changes);
     });
+    this.afterChange?.();
+    return fits;
   }
 
   /** Like `tryChange`, for changes that must succeed. Throws if the string values would exceed their size limit. */

@@ -37,6 +37,7 @@ import { addExitHook } from './exit-hooks.ts';
 import type { JournalLocation } from './join/ipc-path.ts';
 import { IpcServer } from './join/ipc-server.ts';
 import { journalLocationOf, openDirectory } from './join/open-directory.ts';
+import { ChangeTracker, firstChanges, type RuntimeChanges } from './join/runtime-changes.ts';
 import type { ExplicitSettings } from './join/shared-settings.ts';
 import { KeySnapshot, restoreKeySnapshot, takeKeySnapshot } from './key-snapshot.ts';
 import { LocalWorker } from './local-worker.ts';
@@ -56,7 +57,7 @@ import { startThread } from './thread-server.ts';
  * only in memory and logs nothing. The server keeps the process alive until `close()` is called.
  *
  * With `dir`, the data is persisted in an AOF. If another process has already opened that directory, this call joins
- * that process and shares its data.
+ * that process and shares its data. The port then requires a generated password, which is part of `server.url`.
  *
  * @param options Any setting of skein.conf, plus the options in {@link ServerOptions}.
  * @returns The server, once it has loaded its data and accepts commands.
@@ -100,7 +101,7 @@ function parseOptions(options: ServerOptions, inherited?: ExplicitSettings) {
   const plan = replicaPlanOf(given, replica);
   const settings = plan?.settings ?? given;
   const follows = followsFakeTimers(clock);
-  const loaded = settingsOf(settings.port === false ? { ...settings, port: 0 } : settings, inherited);
+  const loaded = settingsOf(settings, inherited);
   return { log, plan, follows, loaded, wantsFreePort: loaded.values.get('port') === 0 && settings.port !== false };
 }
 
@@ -120,7 +121,11 @@ export interface OwnOptions {
   location?: JournalLocation;
   /** The settings inherited from the previous owner of the directory. */
   inherited?: ExplicitSettings;
-  /** Called after the settings of a joining process have been applied. */
+  /** The changes inherited from the previous owner of the directory. */
+  changes?: RuntimeChanges;
+  /** Whether the application has closed the port, if `port: false` does not say so. Ignored with `changes`. */
+  isPortClosed?: boolean;
+  /** Called after the settings or the users have changed, and with them perhaps the server's URL. */
   onSettings?: () => void;
 }
 
@@ -133,13 +138,16 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
   const host = new EmbeddedHost(log, own.clock);
   host.letsProcessEnd = own.letsProcessEnd === true;
   host.isPrompt = follows;
-  const worker = new LocalWorker(host);
+  const changes = own.changes ?? firstChanges(loaded, own.isPortClosed ?? options.port === false);
+  const worker = new LocalWorker(host, changes.generatedPasswords);
   const ipcServer = own.location === undefined ? null : new IpcServer(own.location, loaded, host);
   try {
     await ipcServer?.open();
-    const acceptor = new Acceptor(await prepareFeatures(FEATURES, loaded, host), [worker], host);
+    const values = new Map([...loaded.values, ...changes.settings]);
+    const acceptor = new Acceptor(await prepareFeatures(FEATURES, { ...loaded, values }, host), [worker], host);
     claimUnixSocket(acceptor);
     if (wantsFreePort) await acceptor.listeners.openFreePort();
+    const tracker = ipcServer && new ChangeTracker(acceptor.settings, acceptor.users, changes);
     // Also wait for `closed`, because a failure can stop the server while `run` stays pending.
     await Promise.race([acceptor.run().then(() => acceptor.journalThreads.running), host.closed]);
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
@@ -147,7 +155,17 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     // A takeover does not wait for a rewrite, because the calls of the joined processes are waiting.
     if (own.inherited === undefined) await compactFiles(host, acceptor, server.clockEffects);
     if (host.hasEnded) throw serverClosed();
-    ipcServer?.serve({ server, acceptor, worker: worker.thread!, onSettings: own.onSettings });
+    ipcServer?.serve({
+      server,
+      acceptor,
+      worker: worker.thread!,
+      tracker: tracker!,
+      isHeir: own.changes !== undefined,
+    });
+    reportChanges(acceptor, worker.thread!, () => {
+      own.onSettings?.();
+      ipcServer?.sendWelcomes();
+    });
     if (options.dir !== undefined) host.atExit(addExitHook(() => leaveDirectory(host, acceptor, ipcServer)));
     return server;
   } catch (error) {
@@ -156,6 +174,15 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     await host.closed;
     throw error;
   }
+}
+
+/**
+ * Calls `report` after each change of the settings, the users or the listening addresses. The call precedes the reply,
+ * so the joined processes know every acknowledged change even if this process is killed.
+ */
+function reportChanges(acceptor: Acceptor, worker: WorkerThread, report: () => void): void {
+  worker.settings.afterChange = worker.server.users.afterChange = report;
+  acceptor.featureParts.push({ afterListen: async () => report() });
 }
 
 /**
@@ -242,12 +269,13 @@ export class EmbeddedServer implements SkeinServer {
    */
   private readAddress(): typeof this.address {
     if (this.acceptor === null) return this.address;
-    const { listeners, settings } = this.acceptor;
+    const { listeners, settings, users } = this.acceptor;
     // Use the bound IP address: a host name in `bind` could also resolve to another address, on which a different
     // server uses the same port.
     const [open] = listeners.addressesOf('tcp');
     const host = open === undefined ? this.address.host : reachableHost(open.address);
-    const password = Buffer.from(settings.text('requirepass'), 'latin1').toString();
+    users.sync();
+    const password = users.isOpen ? '' : Buffer.from(settings.text('requirepass'), 'latin1').toString();
     return (this.address = { host, port: settings.number('port'), password });
   }
 
@@ -280,7 +308,7 @@ export class EmbeddedServer implements SkeinServer {
   }
 
   connect(): Duplex {
-    return new ConnectionStream(linkInThread(this.running));
+    return new ConnectionStream(linkInThread(this.running, (session) => session.vouchFor()));
   }
 
   /** Serves a connection that the application has opened from another thread with `server.connect()`. */

@@ -95,7 +95,7 @@ export function replyError(text: string): CodedError {
 export function noPortError(): CodedError {
   return skeinError(
     'SKEIN_INVALID_STATE',
-    'The server has no URL because it does not listen on a port. Use server.db or server.connect()',
+    'The server has no URL because it does not listen on a port. Use server.db or server.connect(), or pass port: 0',
   );
 }
 

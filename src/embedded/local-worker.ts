@@ -18,12 +18,14 @@ export class LocalWorker implements WorkerLink {
   /** The worker, or null until the acceptor has sent the start message with the shared memory. */
   thread: WorkerThread | null = null;
   private readonly host: Host;
+  private readonly generatedPasswords: readonly string[];
   /** The acceptor's listeners. */
   private onMessage: (message: FromWorker) => void = ignore;
   private onError: (error: unknown) => void = ignore;
 
-  constructor(host: Host) {
+  constructor(host: Host, generatedPasswords: readonly string[]) {
     this.host = host;
+    this.generatedPasswords = generatedPasswords;
   }
 
   postMessage(message: ThreadStart | ToWorker): void {
@@ -58,6 +60,7 @@ export class LocalWorker implements WorkerLink {
     // The last argument polls for messages during a long script. It finds none, because the acceptor shares this thread
     // and cannot send any meanwhile.
     const thread = new WorkerThread(FEATURES, { ...this.host, exit }, memory, acceptor, () => undefined);
+    thread.server.users.generatedPasswords = this.generatedPasswords;
     this.thread = thread;
     this.host.atExit(() => {
       thread.doorbell.close();

@@ -55,16 +55,20 @@ export interface ServerOptions extends ServerSettings {
  */
 export interface SkeinServer extends AsyncDisposable {
   /**
-   * The connection URL for any Redis client, such as `redis://127.0.0.1:49152`. It includes the password if
-   * `requirepass` is set.
+   * The connection URL for any Redis client, such as `redis://127.0.0.1:49152`. It includes `password`.
    *
    * @throws `SKEIN_INVALID_STATE` if the server does not listen on a port (`port: false`).
    */
   readonly url: string;
   /** The IP address at which clients reach the server: `127.0.0.1` unless `bind` is set. */
   readonly host: string;
-  /** The TCP port that the server listens on, or 0 with `port: false`. */
+  /** The TCP port that the server listens on, or 0 if it has none. */
   readonly port: number;
+  /**
+   * The password for clients of the port, or '' if they need none. It is `requirepass`, which a server with `dir`
+   * generates at each start unless you specify it.
+   */
+  readonly password: string;
   /**
    * Database 0, with a synchronous method for each command.
    *
@@ -87,7 +91,8 @@ export interface SkeinServer extends AsyncDisposable {
   readonly closed: Promise<void>;
   /**
    * Opens a connection that needs no TCP port. Write RESP commands to the stream and read the replies from it. The
-   * server treats the connection like any other client, including authentication and client limits.
+   * server treats the connection like any other client, including client limits and a password that you have set.
+   * A generated password is not needed.
    *
    * @throws `SKEIN_SERVER_CLOSED` if the server is closed.
    * @example

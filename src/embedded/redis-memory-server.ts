@@ -1,5 +1,6 @@
 /** Implements the API of redis-memory-server 0.17 with an embedded server instead of a downloaded binary. */
 import { parseCommandLine } from '../config/settings-parser.ts';
+import { settingByName } from '../config/settings-table.ts';
 import { fromByteString, splitWords } from '../config/settings-words.ts';
 import { createServer } from './embedded-server.ts';
 import { skeinError } from './errors.ts';
@@ -58,7 +59,9 @@ export class RedisMemoryServer {
 
   private async run(): Promise<RedisInstance> {
     const { ip = '127.0.0.1', args = [] } = this.options.instance ?? {};
-    const startAt = (port: number) => createServer({ appendonly: false, ...settingsOfArguments(args), bind: ip, port });
+    // Generate no password for `--dir`, because this API cannot report one.
+    const settings = { appendonly: false, requirepass: '', ...settingsOfArguments(args), bind: ip };
+    const startAt = (port: number) => createServer({ ...settings, port });
     // As in redis-memory-server, fall back to a free port if the requested port is in use. Test files that run in
     // parallel often request the same port.
     this.server = await startAt(this.port).catch((error: Error) => {
@@ -112,7 +115,10 @@ function settingsOfArguments(args: readonly string[]): ServerSettings {
   const settings: Record<string, string[]> = {};
   for (const line of parseCommandLine(args).options.split('\n')) {
     const [name, ...value] = splitWords(line) ?? [];
-    if (name !== undefined) (settings[name] ??= []).push(fromByteString(value.join(' ')));
+    if (name === undefined) continue;
+    // As in a configuration file, the last value of a single-valued setting applies.
+    const earlier = settingByName(name)?.codec.manyWords === true ? (settings[name] ?? []) : [];
+    settings[name] = [...earlier, fromByteString(value.join(' '))];
   }
   return settings as ServerSettings;
 }

@@ -5,8 +5,16 @@ import { readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { readSecretFiles } from '../config/secret-files.ts';
-import { missingFeatureOf, type Setting, valueWords } from '../config/setting.ts';
-import { type ParseContext, Refusal, type SettingValue } from '../config/settings-codec.ts';
+import { missingFeatureOf, type Setting } from '../config/setting.ts';
+import {
+  EnumCodec,
+  IntegerCodec,
+  type ParseContext,
+  Refusal,
+  type SettingValue,
+  YesNoCodec,
+} from '../config/settings-codec.ts';
+import { AddressesCodec, PercentilesCodec } from '../config/settings-codec-lists.ts';
 import { type LoadedSettings, similarSettingHint } from '../config/settings-parser.ts';
 import { SETTINGS, type SettingName, settingByName } from '../config/settings-table.ts';
 import { fromByteString, toByteString } from '../config/settings-words.ts';
@@ -112,29 +120,65 @@ function keepsDataByDefault(
   return given.has('dir') && !given.has('appendonly') && values.get('replicaof') === '';
 }
 
-type Given = string | number | boolean | readonly string[];
+/** The words that `false` stands for, besides `no`. */
+const WORDS_FOR_FALSE: Partial<Record<SettingName, string>> = { port: '0', requirepass: '' };
 
 function parse(
   setting: Setting<SettingName>,
-  given: Given,
+  given: unknown,
   values: ReadonlyMap<SettingName, SettingValue>,
 ): SettingValue {
   const { name, codec } = setting;
   let value = values.get(name) as SettingValue;
-  // Each array element is parsed like one line of a configuration file.
-  for (const [i, text] of (Array.isArray(given) ? given : [wordOf(given as string | number | boolean)]).entries()) {
-    const path = text !== '' && isPath(setting) ? resolve(text) : text;
+  for (const [i, text] of linesOf(setting, given).entries()) {
+    const path = toByteString(text !== '' && isPath(setting) ? resolve(text) : text);
     const context: ParseContext = { previous: value, starting: true, first: i === 0, directory: madeDirectory };
-    const parsed = codec.parse(valueWords(codec, toByteString(path)), context);
+    const parsed = codec.parse(codec.manyWords ? wordsOf(path) : [path], context);
     const refusal = parsed instanceof Refusal ? parsed.reason : missingFeatureOf(setting, parsed);
-    if (refusal !== null) throw skeinError('SKEIN_INVALID_OPTION', `Setting ${name}: ${refusal}`);
+    if (refusal !== null) throw invalidValue(setting, refusal);
     value = parsed as SettingValue;
   }
   return value;
 }
 
-function wordOf(given: string | number | boolean): string {
-  return typeof given === 'boolean' ? (given ? 'yes' : 'no') : String(given);
+/** Converts an option's value to the text of one or several lines of a configuration file. */
+function linesOf(setting: Setting<SettingName>, given: unknown): string[] {
+  const { codec } = setting;
+  if (!Array.isArray(given)) return [textOf(setting, given)];
+  if (!codec.manyWords && given.length !== 1) throw invalidValue(setting, 'it takes one value, not an array');
+  const texts = Array.from(given, (one) => textOf(setting, one));
+  // A later line of these settings would replace the earlier ones, so their elements form one line.
+  const isOneLine = texts.length > 0 && (codec instanceof AddressesCodec || codec instanceof PercentilesCodec);
+  return isOneLine ? [texts.join(' ')] : texts;
+}
+
+/** Converts a value to text. Throws for a value that only an accident can produce, such as NaN or `dir: ''`. */
+function textOf(setting: Setting<SettingName>, given: unknown): string {
+  const { name, codec } = setting;
+  if (given === false && name in WORDS_FOR_FALSE) return WORDS_FOR_FALSE[name]!;
+  if (typeof given === 'boolean') {
+    if (codec instanceof YesNoCodec || codec instanceof EnumCodec) return given ? 'yes' : 'no';
+    throw invalidValue(setting, `${given} is not a valid value. To use the default, omit the option`);
+  }
+  if (typeof given === 'string') {
+    if (given.trim() !== '' || (name !== 'dir' && !(codec instanceof IntegerCodec))) return given;
+    throw invalidValue(setting, 'the value is empty. To use the default, omit the option');
+  }
+  if (typeof given !== 'bigint' && !Number.isFinite(given))
+    throw invalidValue(setting, 'the value must be a string, a finite number or a boolean');
+  // As octal digits, a number below 600 would deny the owner access. It is a mode as `fs.chmod` takes it: 0o660 is 432.
+  const isMode = name === 'unixsocketperm' && (given as number) <= 0o777;
+  return (given as number).toString(isMode ? 8 : 10);
+}
+
+/** Splits a value at whitespace. Quotes have no meaning, except that `""` is an empty word. */
+function wordsOf(text: string): string[] {
+  const words = text.split(/[ \t\r\n]+/).filter((word, i) => i > 0 || word !== '');
+  return words.map((word) => (word === '""' ? '' : word));
+}
+
+function invalidValue({ name }: Setting, reason: string): Error {
+  return skeinError('SKEIN_INVALID_OPTION', `Setting ${name}: ${reason}`);
 }
 
 function madeDirectory(_: string, path: string): string | null {

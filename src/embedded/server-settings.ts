@@ -118,8 +118,8 @@ export interface ServerSettings {
   'crash-log-enabled'?: boolean | 'yes' | 'no';
   /** How many times per second background tasks such as expiry run (1..500). Default: 10. */
   hz?: number;
-  /** Password of the default user. Default: none. */
-  requirepass?: string;
+  /** Password of the default user. false or '' = none. With `dir`, omitting it generates one: see `server.password`. Default: none. */
+  requirepass?: string | false;
   /** Renames a command for clients and scripts. "" disables it. The AOF always uses the original names. Default: none. */
   'rename-command'?: string | readonly string[];
   /** An ACL user and its rules. For a password of the default user, requirepass is enough. Default: none. */

@@ -13,11 +13,13 @@ export function checkOptionTypes(options: ServerOptions): void {
   };
   if (typeof options !== 'object' || options === null)
     refuse("The options must be an object, such as { dir: './data' }");
-  const { log, ownThread, ownerTimeout, replica: _, ...settings } = options;
+  const { log, ownThread, ownerTimeout, replica, ...settings } = options;
   if (log !== undefined && typeof log !== 'function') refuse('The option log must be a function, such as console.log');
   if (ownThread !== undefined && typeof ownThread !== 'boolean') refuse('The option ownThread must be true or false');
   if (ownerTimeout !== undefined && !(Number.isFinite(ownerTimeout) && ownerTimeout > 0))
     refuse('The option ownerTimeout must be a positive number of milliseconds');
+  if (replica !== undefined && (typeof replica !== 'object' || replica === null))
+    refuse('The option replica must be an object, such as { timeout: 5000 }');
   for (const [name, value] of Object.entries(settings))
     if (typeof value === 'object' && !Array.isArray(value))
       refuse(`The option ${name} must be a string, a number or a boolean`);

@@ -39,8 +39,8 @@ export interface ThreadData {
 
 /** Messages from the server's thread to the application. `number` identifies the call that a response belongs to. */
 export type FromThread =
-  | { kind: 'started'; host: string; port: number; url: string; program: ProgramAdmission }
-  | { kind: 'address'; host: string; port: number; url: string }
+  | { kind: 'started'; host: string; port: number; password: string; program: ProgramAdmission }
+  | { kind: 'address'; host: string; port: number; password: string }
   | { kind: 'answer'; number: number; kept: KeySnapshotData | null }
   | ({ kind: 'refusal'; number: number } & SentError)
   | ({ kind: 'ended' } & SentError)
@@ -62,7 +62,7 @@ export async function serveProgram(port: MessagePort, data: ThreadData): Promise
     else port.unref();
   };
   let server: EmbeddedServer;
-  const address = () => ({ host: server.host, port: server.port, url: server.port === 0 ? '' : server.url });
+  const address = () => ({ host: server.host, port: server.port, password: server.password });
   // Send nothing while `server` is unassigned during startup: the `started` message will contain the address.
   const onSettings = (): void => server && send({ kind: 'address', ...address() });
   try {

@@ -14,12 +14,13 @@ import { backUp } from './backup.ts';
 import { AsyncCalls, MAX_STALL_MS } from './db/async-calls.ts';
 import { createDb } from './db/create-db.ts';
 import type { Db } from './db/db-api.ts';
-import { noPortError, receivedError, serverClosed, skeinError } from './errors.ts';
+import { receivedError, serverClosed, skeinError } from './errors.ts';
 import { createExitFlag, forwardExit } from './exit-hooks.ts';
 import type { JournalLocation } from './join/ipc-path.ts';
 import { KeySnapshot, type KeySnapshotData } from './key-snapshot.ts';
 import type { ServerOptions, ServerSnapshot, SharedServer, SkeinServer } from './program-api.ts';
 import { attachedReplica, type Replica, runnerFor } from './replica/replica.ts';
+import { urlOf } from './server-address.ts';
 import { followsFakeTimers, ProgramClock } from './server-clock.ts';
 import { SharedClock } from './shared-clock.ts';
 import type { Call, FromThread, ThreadData, ToThread } from './thread-calls.ts';
@@ -72,7 +73,7 @@ class ThreadServer implements SkeinServer {
   private readonly time: SharedClock;
   private readonly thread: Worker;
   private readonly calls = new Map<number, PromiseWithResolvers<KeySnapshotData | null>>();
-  private address: Omit<Started, 'kind' | 'program'> = { host: '', port: 0, url: '' };
+  private address: Omit<Started, 'kind' | 'program'> = { host: '', port: 0, password: '' };
   /** The application's thread accesses the data as an attached thread. Null until the server has started. */
   private attached: { runner: AttachedRunner; share: SharedServer } | null = null;
   private readonly asyncCalls = new AsyncCalls();
@@ -135,9 +136,12 @@ class ThreadServer implements SkeinServer {
     return this.address.port;
   }
 
+  get password(): string {
+    return this.address.password;
+  }
+
   get url(): string {
-    if (this.port === 0) throw noPortError();
-    return this.address.url;
+    return urlOf(this.host, this.port, this.password);
   }
 
   private take(number: number): PromiseWithResolvers<KeySnapshotData | null> | undefined {

@@ -56,12 +56,13 @@ export function linkOverPort(clock: SharedClock, handOver: (port: MessagePort) =
   };
 }
 
-/** Serves the client at the other end of a port. */
+/** Serves the application's client at the other end of a port. */
 export function servePort(worker: WorkerThread, port: MessagePort): void {
   const socket = new PipeSocket(worker, {
     send: (message) => post(port, message),
     poll: () => receiveMessageOnPort(port)?.message,
   });
+  socket.connection?.session.vouchFor();
   const receive = worker.host.guard((message: ToServer) => socket.receive(message), undefined);
   port.on('message', receive);
   port.on('close', () => receive({ kind: 'close' }));

@@ -11,10 +11,10 @@ import { type Endpoint, sendMessage } from './ipc-messages.ts';
  */
 export class ClientSocket extends net.Socket {
   /** Connects to the owner. The caller must handle the event 'error'. */
-  constructor({ address, token }: Endpoint) {
+  constructor({ address, token }: Endpoint, kind: 'client' | 'own-client') {
     super();
     discardWritesAfter(this, ['EPIPE']);
-    sendMessage(this.connect(address), { kind: 'client', token });
+    sendMessage(this.connect(address), { kind, token });
   }
 
   /**

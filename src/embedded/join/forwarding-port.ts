@@ -23,6 +23,8 @@ export class ForwardingPort {
       client.on('error', () => client.destroy());
       client.on('close', cancel).on('close', () => this.upstreams.delete(client));
     });
+    // After `listen`, an error means that an accept failed. Ignore it: the client also sees the failure and reconnects.
+    this.listener.on('error', () => {});
   }
 
   /**
@@ -32,9 +34,12 @@ export class ForwardingPort {
   async listen(): Promise<number> {
     const { listener } = this;
     await once(listener.listen({ host: '127.0.0.1', port: 0, exclusive: true }), 'listening');
-    // After `listen`, an error means that an accept failed. Ignore it: the client also sees the failure and reconnects.
-    listener.on('error', () => {});
     return (listener.address() as AddressInfo).port;
+  }
+
+  /** Closes the port. As after CONFIG SET port 0, its clients stay connected. */
+  stopListening(): void {
+    this.listener.close();
   }
 
   /**
@@ -53,7 +58,7 @@ export class ForwardingPort {
   }
 
   private forward(client: net.Socket, endpoint: Endpoint): void {
-    const upstream = new ClientSocket(endpoint);
+    const upstream = new ClientSocket(endpoint, 'client');
     this.upstreams.set(client, upstream);
     relay(client, upstream);
   }

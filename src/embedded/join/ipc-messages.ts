@@ -10,6 +10,7 @@
  *   transactions   joiner: transactions, with the token ──► owner: gateway, once the gateway listens (gateway-thread.ts).
  *                  The joiner sends the same message to the gateway, followed by the messages of transaction-messages.ts
  *   client         joiner: client, with the token. Then RESP, as on a TCP port
+ *   own-client     the same for `server.connect()`, which needs no generated password
  */
 
 import net from 'node:net';
@@ -17,10 +18,11 @@ import { performance } from 'node:perf_hooks';
 import { threadId } from 'node:worker_threads';
 import { LF } from '../../resp/ascii.ts';
 import type { SizeLimits } from '../db/request-size.ts';
+import type { RuntimeChanges } from './runtime-changes.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
 /** The protocol version. Processes with different package versions can join each other if this number is equal. */
-export const PROTOCOL = 1;
+export const PROTOCOL = 2;
 
 /**
  * The last message on a `db` connection when the owner shuts down. It guarantees that an unanswered request was not
@@ -35,14 +37,16 @@ export const GOAWAY = Buffer.from('>1\r\n+leaving\r\n');
 export const THIS_THREAD = `${process.pid}:${threadId}:${performance.timeOrigin}`;
 
 const MAX_MESSAGE_BYTES = 1024 * 1024;
+/** The limit for the messages that contain RuntimeChanges. It is the capacity of the log of ACL users. */
+export const MAX_CHANGES_BYTES = 256 * 1024 * 1024;
 
 export interface Proved {
   readonly kind: 'proved';
   /** THIS_THREAD of the joining application. */
   readonly thread: string;
   readonly settings: ExplicitSettings;
-  /** True if the joiner was connected to a previous owner, and `settings` are that owner's settings. */
-  readonly isRejoin: boolean;
+  /** Set if the joiner has been welcomed before. `settings` are then those of that welcome. */
+  readonly previous?: Pick<Welcome, 'token' | 'changes'>;
   /** When the joiner started, as Unix time in ms. It is 0 for the owner's own link thread. */
   readonly startedMs: number;
 }
@@ -51,14 +55,15 @@ export type ToOwner =
   | { kind: 'join'; protocol: number }
   | Proved
   | { kind: 'ping' }
-  | { kind: 'db' | 'client' | 'transactions'; token: string };
+  | { kind: 'db' | 'client' | 'own-client' | 'transactions'; token: string };
 
 export interface Welcome {
   readonly kind: 'welcome';
   /** Authenticates further connections to this owner. */
   readonly token: string;
-  /** The settings that the next owner inherits. */
+  /** The settings and the changes that the next owner inherits. */
   readonly settings: ExplicitSettings;
+  readonly changes: RuntimeChanges;
   /**
    * True for the most recently started joiner. It should become the next owner, because a rolling reload replaces it
    * last, if at all.
@@ -99,7 +104,10 @@ export function connectToOwner({ address, token }: Endpoint, kind: 'db' | 'trans
  * Resolves with the next message, or with null if the connection closes or the line is too long or not JSON. Leaves the
  * socket paused, with any bytes after the message still unread.
  */
-export function nextMessage<Message extends ToOwner | FromOwner>(socket: net.Socket): Promise<Message | null> {
+export function nextMessage<Message extends ToOwner | FromOwner>(
+  socket: net.Socket,
+  maxBytes = MAX_MESSAGE_BYTES,
+): Promise<Message | null> {
   if (socket.destroyed || socket.readableEnded) return Promise.resolve(null);
   const { promise, resolve } = Promise.withResolvers<Message | null>();
   const parts: Buffer[] = [];
@@ -111,7 +119,7 @@ export function nextMessage<Message extends ToOwner | FromOwner>(socket: net.Soc
   const onEnd = (): void => finish(null);
   const onData = (chunk: Buffer): void => {
     const end = chunk.indexOf(LF);
-    if ((bytes += end < 0 ? chunk.length : end) > MAX_MESSAGE_BYTES) return finish(null);
+    if ((bytes += end < 0 ? chunk.length : end) > maxBytes) return finish(null);
     parts.push(end < 0 ? chunk : chunk.subarray(0, end));
     if (end < 0) return;
     finish(parsed(Buffer.concat(parts)) as Message | null);

@@ -15,6 +15,8 @@ import type { Connection } from '../../server/net/connection.ts';
 import { MAX_DELIVERY_MS, SinkSocket } from '../../server/net/local-socket.ts';
 import { TOO_MANY } from '../../server/net/refused-connections.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { ConnectionStream } from '../adapters/connection-stream.ts';
+import { linkInThread } from '../adapters/pipe-links.ts';
 import { relay } from '../adapters/relay.ts';
 import { makeOwnClient } from '../db/own-client.ts';
 import { SIZE_SETTINGS, type SizeLimits } from '../db/request-size.ts';
@@ -24,6 +26,7 @@ import { configSetOf } from './config-set.ts';
 import { Gateway } from './gateway.ts';
 import {
   GOAWAY,
+  MAX_CHANGES_BYTES,
   nextMessage,
   PROTOCOL,
   type Proved,
@@ -33,6 +36,7 @@ import {
   type Welcome,
 } from './ipc-messages.ts';
 import { gatewayLocation, IpcPath, type JournalLocation, proofPath, removeIpcFile } from './ipc-path.ts';
+import type { ChangeTracker } from './runtime-changes.ts';
 import { SharedSettings } from './shared-settings.ts';
 
 /** The client name of joined processes in CLIENT LIST. */
@@ -42,8 +46,9 @@ interface Served {
   readonly server: EmbeddedServer;
   readonly acceptor: Acceptor;
   readonly worker: WorkerThread;
-  /** Called after a joiner's settings have been applied, which may change the server's URL. */
-  readonly onSettings?: () => void;
+  readonly tracker: ChangeTracker;
+  /** True if the server has started with the changes of the previous owner. */
+  readonly isHeir: boolean;
 }
 
 /** A process that has been admitted. */
@@ -73,6 +78,8 @@ export class IpcServer {
   private gateway: Gateway | null = null;
   private path: IpcPath | null = null;
   private secret = '';
+  /** False while a joiner may still bring the changes of a previous owner. */
+  private hasInherited = false;
 
   constructor(location: JournalLocation, loaded: LoadedSettings, host: EmbeddedHost) {
     this.location = location;
@@ -109,6 +116,7 @@ export class IpcServer {
   /** Starts serving joiners, including those that are already waiting. Call it once the server is ready. */
   serve(served: Served): void {
     this.served = served;
+    this.hasInherited = served.isHeir;
     served.acceptor.featureParts.push({
       beforeStop: () => this.closeConnections(),
       afterWorkersStop: () => this.untilSent((socket) => this.relayed.has(socket)),
@@ -142,10 +150,10 @@ export class IpcServer {
     if (message?.kind === 'join') await this.handleJoin(socket, message.protocol);
     else if (message?.kind === 'db' && message.token === this.token)
       return this.whenServing(socket, (served) => this.serveDb(socket, served));
-    else if (message?.kind === 'client' && message.token === this.token)
-      return this.whenServing(socket, ({ server }) => {
+    else if ((message?.kind === 'client' || message?.kind === 'own-client') && message.token === this.token)
+      return this.whenServing(socket, ({ server, worker }) => {
         this.relayed.add(socket);
-        relay(socket, server.connect());
+        relay(socket, message.kind === 'client' ? new ConnectionStream(linkInThread(worker)) : server.connect());
       });
     else if (message?.kind === 'transactions' && message.token === this.token)
       return this.whenServing(socket, (served) => void this.openGateway(socket, served));
@@ -166,17 +174,24 @@ export class IpcServer {
   }
 
   /** Applies a joiner's settings, then sends it a welcome or a refusal. */
-  private async admit(socket: net.Socket, proved: Proved, { worker, onSettings }: Served): Promise<void> {
+  private async admit(socket: net.Socket, proved: Proved, { worker, tracker }: Served): Promise<void> {
+    const { settings, previous } = proved;
+    const late = this.hasInherited || previous?.token === this.token ? undefined : previous?.changes;
+    const adopting = this.settings.adopt(settings, previous !== undefined, late, {
+      configSet: configSetOf(worker),
+      tracker,
+    });
     // If the server is busy or shutting down, close the socket. The joiner then reconnects, to this owner or the next.
-    const verdict = await this.settings.adopt(proved.settings, proved.isRejoin, configSetOf(worker)).catch(() => null);
+    const verdict = await adopting.catch(() => null);
     if (verdict === null) socket.destroy();
     else if ('refusal' in verdict) sendMessage(socket, { kind: 'refusal', text: verdict.refusal });
     else if (!socket.destroyed) {
+      this.hasInherited ||= late !== undefined;
       for (const text of verdict.warnings) sendMessage(socket, { kind: 'warning', text });
       this.joiners.set(socket, { startedMs: proved.startedMs, lastWelcome: null });
     }
     this.host.enter(() => {
-      onSettings?.();
+      if (late !== undefined) worker.server.users.generatedPasswords = tracker.changes.generatedPasswords;
       this.sendWelcomes();
     });
   }
@@ -184,11 +199,13 @@ export class IpcServer {
   /**
    * Sends a new welcome to each joiner whose last welcome is out of date. Skips joiners whose socket buffer is full.
    */
-  private sendWelcomes(): void {
-    const { server, worker } = this.served!;
+  sendWelcomes(): void {
+    if (this.joiners.size === 0) return;
+    const { server, worker, tracker } = this.served!;
     const limits = Object.fromEntries(SIZE_SETTINGS.map((name) => [name, worker.settings.number(name)])) as SizeLimits;
     const { host, port, password } = server;
-    const common = { token: this.token, settings: this.settings.inherited, host, port, password, limits };
+    const inherited = { settings: this.settings.inherited, changes: tracker.changes };
+    const common = { token: this.token, ...inherited, host, port, password, limits };
     const youngest = [...this.joiners.values()].sort((a, b) => a.startedMs - b.startedMs).at(-1);
     for (const [socket, joiner] of this.joiners) {
       const welcome: Welcome = { kind: 'welcome', ...common, isSuccessor: joiner === youngest };
@@ -208,7 +225,7 @@ export class IpcServer {
     const nonce = randomHex(16);
     const proof = proofPath(this.location, nonce);
     sendMessage(socket, { kind: 'prove', nonce, secret: this.secret });
-    const answer = await nextMessage<ToOwner>(socket);
+    const answer = await nextMessage<ToOwner>(socket, MAX_CHANGES_BYTES);
     try {
       if (!systemFiles.exists(proof) || answer?.kind !== 'proved')
         return 'joining its owner requires write access to the directory';

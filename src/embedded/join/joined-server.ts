@@ -98,7 +98,8 @@ class JoinedServer implements SkeinServer {
     const memory = { control: createControl(), slot: createSlot(0) };
     const { port1, port2: lifeline } = new MessageChannel();
     this.hasFixedPort = settings.some(([name]) => name === 'port');
-    const wishes = { forwards: port !== false && !this.hasFixedPort, wantsLog: log !== undefined, timeoutMs };
+    const portWish = this.hasFixedPort ? 'fixed' : port === false ? 'none' : port === undefined ? 'default' : 'free';
+    const wishes = { portWish, wantsLog: log !== undefined, timeoutMs } as const;
     const data: LinkData = {
       ...memory,
       ...wishes,
@@ -164,8 +165,12 @@ class JoinedServer implements SkeinServer {
     return this.hasFixedPort ? this.joined.welcome.port : this.joined.port;
   }
 
+  get password(): string {
+    return this.joined.welcome.password;
+  }
+
   get url(): string {
-    return urlOf(this.host, this.port, this.joined.welcome.password);
+    return urlOf(this.host, this.port, this.password);
   }
 
   get db(): Db {
@@ -178,7 +183,7 @@ class JoinedServer implements SkeinServer {
 
   connect(): Duplex {
     if (this.hasEnded) throw serverClosed();
-    const socket = new ClientSocket(this.joined.endpoint);
+    const socket = new ClientSocket(this.joined.endpoint, 'own-client');
     this.clients.add(socket);
     return socket.on('close', () => this.clients.delete(socket));
   }

@@ -13,8 +13,11 @@ export interface LinkData {
   readonly settings: ExplicitSettings;
   /** THIS_THREAD of the application's thread. */
   readonly thread: string;
-  /** True if the thread opens a free port, and forwards its clients to the owner. */
-  readonly forwards: boolean;
+  /**
+   * The option `port`. With 'free' the thread opens a free port, and forwards its clients to the owner. With 'default'
+   * it does so unless the application has closed the server's port.
+   */
+  readonly portWish: 'none' | 'fixed' | 'free' | 'default';
   readonly wantsLog: boolean;
   /** The CONTROL words and the rings, in the same layout as between an attached thread and its server. */
   readonly control: SharedArrayBuffer;

@@ -28,8 +28,10 @@ import {
   connectToOwner,
   type Endpoint,
   type FromOwner,
+  MAX_CHANGES_BYTES,
   nextMessage,
   PROTOCOL,
+  type Proved,
   sendMessage,
   type Welcome,
 } from './ipc-messages.ts';
@@ -63,6 +65,8 @@ export class LinkThread {
   private readonly channels: Channels;
   /** The settings with which this thread starts the server if it takes over. */
   private settings: ExplicitSettings;
+  /** The changes of the last owner that admitted this process, with which this thread also starts the server. */
+  private previous: Proved['previous'];
   /** False once `settings` may have come from a less privileged owner. */
   private trustsOwners = true;
   private readonly forwardingPort = new ForwardingPort((run) => this.withOwner(run));
@@ -74,7 +78,6 @@ export class LinkThread {
   /** The current owner's endpoint, or null while no owner has admitted this process. */
   private endpoint: Endpoint | null = null;
   private readonly waiting = new Set<(endpoint: Endpoint) => void>();
-  private hasJoined = false;
   private isSuccessor = false;
   private lock: FileLock | null = null;
   private server: Promise<EmbeddedServer> | null = null;
@@ -91,6 +94,10 @@ export class LinkThread {
     this.channels = new Channels({ input, output, bell: bellOf(data.slot), accept: (one) => this.accept(one) });
   }
 
+  private get hasJoined(): boolean {
+    return this.previous !== undefined;
+  }
+
   /**
    * Runs the loop that joins the owner or takes over. Never rejects: a failure is sent to the application in the
    * `ended` message.
@@ -104,7 +111,6 @@ export class LinkThread {
     new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll(), systemScheduler);
     setInterval(() => this.tick(), TICK_MS);
     try {
-      if (data.forwards) this.port = await this.forwardingPort.listen();
       // Start at attempt 1, which skips the lock, because the application's thread has just failed to acquire it.
       for (let attempt = 1; !this.isEnding; attempt++) {
         if (attempt < 0) this.heartbeat.recordActivity();
@@ -155,11 +161,13 @@ export class LinkThread {
 
   private async tryToOwn(): Promise<void> {
     const { location } = this.data;
-    const start = this.trustsOwners ? { settings: this.settings, warnings: [] } : await this.inheritFromUntrusted();
+    const { settings, previous } = this;
+    const start = this.trustsOwners ? { settings, previous, warnings: [] } : await this.inheritFromUntrusted();
     if ('refusal' in start) return this.onRefusal(`${location.dir}: ${start.refusal}`);
     this.lock = this.isEnding ? null : lockOwnership(location);
     if (this.lock === null) return;
     this.settings = start.settings;
+    this.previous = start.previous;
     for (const text of start.warnings) this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${text}` });
     this.isLoading = true;
     const server = await (this.server = this.startServer());
@@ -178,15 +186,26 @@ export class LinkThread {
     this.isLoading = true;
     const { inheritFromUntrusted } = await import('../server-options.ts').then(() => import('./shared-settings.ts'));
     this.isLoading = false;
-    return inheritFromUntrusted(this.settings, this.data.settings);
+    const { token, changes } = this.previous!;
+    const named = inheritFromUntrusted(this.settings, this.data.settings);
+    if ('refusal' in named) return named;
+    const changed = inheritFromUntrusted(changes.settings, this.data.settings);
+    if ('refusal' in changed) return changed;
+    const previous = { token, changes: { ...changes, settings: changed.settings } };
+    return { settings: named.settings, previous, warnings: [...named.warnings, ...changed.warnings] };
   }
 
   private async startServer(): Promise<EmbeddedServer> {
     const { startInThisThread } = await import('../embedded-server.ts');
-    const { location, wantsLog } = this.data;
+    const { location, wantsLog, portWish } = this.data;
     const log = wantsLog ? (line: string) => this.notifyProgram({ kind: 'log', line }) : undefined;
-    const start = () =>
-      startInThisThread({ dir: location.dir, port: false, log }, { location, inherited: this.settings });
+    const own = {
+      location,
+      inherited: this.settings,
+      changes: this.previous?.changes,
+      isPortClosed: portWish === 'none',
+    };
+    const start = () => startInThisThread({ dir: location.dir, port: false, log }, own);
     let starting = start();
     for (const ms of START_PAUSES_MS) starting = starting.catch(() => pause(ms).then(start));
     return starting;
@@ -227,29 +246,40 @@ export class LinkThread {
     // Create the file exclusively, because the owner has chosen its name and may have put a symbolic link there.
     writeFileSync(proof, '', { flag: 'wx' });
     const startedMs = this.lock === null ? performance.timeOrigin : 0;
-    sendMessage(socket, { kind: 'proved', thread, settings: this.settings, isRejoin: this.hasJoined, startedMs });
+    sendMessage(socket, { kind: 'proved', thread, settings: this.settings, previous: this.previous, startedMs });
     for (;;) {
       this.mayPing = true;
-      const message = await nextMessage<FromOwner>(socket);
+      const message = await nextMessage<FromOwner>(socket, MAX_CHANGES_BYTES);
       // The owner normally removes the proof file, but it may have exited before doing so.
       if (message === null) removeQuietly(systemFiles, proof);
       if (message === null || message.kind === 'refusal') return message;
       this.heartbeat.recordActivity();
-      if (message.kind === 'welcome') this.onWelcome(this.endpoint ?? { address, token: message.token }, message);
+      if (message.kind === 'welcome') await this.onWelcome(this.endpoint ?? { address, token: message.token }, message);
       else if (message.kind === 'warning')
         this.notifyProgram({ kind: 'warning', text: `${location.dir}: ${message.text}` });
     }
   }
 
-  private onWelcome(endpoint: Endpoint, welcome: Welcome): void {
+  private async onWelcome(endpoint: Endpoint, welcome: Welcome): Promise<void> {
+    await this.updatePort(welcome);
     this.endpoint = endpoint;
     this.settings = welcome.settings;
     this.trustsOwners &&= isPrivateDirectory(this.data.location.dir);
     this.isSuccessor = welcome.isSuccessor;
-    this.hasJoined = true;
+    this.previous = { token: welcome.token, changes: welcome.changes };
     this.notifyProgram({ kind: 'joined', endpoint, welcome, port: this.port });
     for (const run of this.waiting) run(endpoint);
     this.waiting.clear();
+  }
+
+  /** Opens or closes the forwarding port. See `LinkData.portWish`. */
+  private async updatePort({ changes }: Welcome): Promise<void> {
+    const { portWish } = this.data;
+    const isClosed = changes.settings.some(([name, value]) => name === 'port' && value === 0);
+    const forwards = !this.isEnding && (portWish === 'free' || (portWish === 'default' && !isClosed));
+    if (forwards === (this.port !== 0)) return;
+    if (!forwards) this.forwardingPort.stopListening();
+    this.port = forwards ? await this.forwardingPort.listen() : 0;
   }
 
   /**

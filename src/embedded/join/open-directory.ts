@@ -142,6 +142,10 @@ class OpenServer implements SkeinServer {
     return this.#server.port;
   }
 
+  get password(): string {
+    return this.#server.password;
+  }
+
   get db(): Db {
     return this.#server.db;
   }

@@ -12,6 +12,7 @@ import type { Setting } from '../../config/setting.ts';
 import type { SettingValue } from '../../config/settings-codec.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { type SettingName, settingByName } from '../../config/settings-table.ts';
+import type { ChangeTracker, RuntimeChanges } from './runtime-changes.ts';
 
 /** The settings that were explicitly given as options, with their parsed values. Paths are absolute. */
 export type ExplicitSettings = readonly (readonly [SettingName, SettingValue])[];
@@ -87,14 +88,22 @@ export function explicitSettings({ values, mentioned }: LoadedSettings): Explici
   });
 }
 
+/** The running server, on which settings are applied. */
+export interface SettingsTarget {
+  readonly configSet: ConfigSet;
+  readonly tracker: ChangeTracker;
+}
+
 /**
- * The owner's record of the settings that its openers have set explicitly. Changes made by a client's CONFIG SET are
- * not recorded.
+ * The owner's record of the settings that its openers have set explicitly. Changes made by CONFIG SET are kept apart
+ * (runtime-changes.ts), so that an opener that repeats the application's options does not undo them.
  */
 export class SharedSettings {
   /** The startup values, updated with the changes of later openers. */
   private readonly configured: Map<SettingName, SettingValue>;
   private readonly named: Map<SettingName, SettingValue>;
+  /** True if this process has asked for a free port with `port: 0`. */
+  private readonly keepsFreePort: boolean;
   private lastAdoption: Promise<unknown> = Promise.resolve();
   private readonly trustsOpeners: () => boolean;
 
@@ -102,6 +111,7 @@ export class SharedSettings {
     this.trustsOpeners = trustsOpeners;
     this.configured = new Map(loaded.values);
     this.named = new Map(explicitSettings(loaded));
+    this.keepsFreePort = loaded.mentioned.has('port') && !this.named.has('port');
   }
 
   /** The settings with which the next owner starts. */
@@ -111,20 +121,62 @@ export class SharedSettings {
 
   /**
    * Applies an opener's settings. Concurrent calls are serialized. With `isRejoin`, the settings come from the previous
-   * owner, and only those that no opener of this server has set are applied. Rejects if `configSet` rejects.
+   * owner, and only those that no opener of this server has set are applied. `previous` are that owner's changes, if
+   * this server has not inherited them. Rejects if `configSet` rejects.
    */
-  adopt(settings: ExplicitSettings, isRejoin: boolean, configSet: ConfigSet): Promise<Verdict> {
-    const adopt = () => this.adoptNow(settings, isRejoin, configSet);
+  adopt(
+    settings: ExplicitSettings,
+    isRejoin: boolean,
+    previous: RuntimeChanges | undefined,
+    target: SettingsTarget,
+  ): Promise<Verdict> {
+    const adopt = async (): Promise<Verdict> => {
+      const verdict = await this.adoptNow(settings, isRejoin, target);
+      if ('refusal' in verdict || previous === undefined) return verdict;
+      const late = await this.inheritLate(new Map(settings), previous, target);
+      return 'refusal' in late ? late : { warnings: [...verdict.warnings, ...late.warnings] };
+    };
     return (this.lastAdoption = this.lastAdoption.then(adopt, adopt));
   }
 
-  private async adoptNow(settings: ExplicitSettings, isRejoin: boolean, configSet: ConfigSet): Promise<Verdict> {
+  /**
+   * Applies the changes of a previous owner, whose openers had set `named`. A setting is skipped if this server has a
+   * newer value, from an opener or from CONFIG SET.
+   */
+  private async inheritLate(
+    named: ReadonlyMap<SettingName, SettingValue>,
+    previous: RuntimeChanges,
+    { configSet, tracker }: SettingsTarget,
+  ): Promise<Verdict> {
+    const isNewer = (name: SettingName): boolean => named.get(name) !== this.named.get(name) || tracker.isChanged(name);
+    const keptUsers = isNewer('requirepass') ? ['default'] : [];
+    const changes = previous.settings.filter(([name, value]) => {
+      if (name === 'requirepass' && previous.generatedPasswords.includes(value as string)) return false;
+      return !isNewer(name) && !(name === 'port' && this.keepsFreePort);
+    });
+    const critical = changes.filter(([name, value]) => this.isCritical(name, value));
+    const reason = await this.set(critical, configSet);
+    if (reason !== null) return { refusal: notApplied(critical, reason) };
+    tracker.merge(previous, keptUsers);
+    const warnings: string[] = [];
+    for (const change of changes.filter((one) => !critical.includes(one))) {
+      const failure = await this.set([change], configSet);
+      if (failure !== null) warnings.push(`${notApplied([change], failure)}. The current value remains in effect`);
+    }
+    return { warnings };
+  }
+
+  private async adoptNow(settings: ExplicitSettings, isRejoin: boolean, target: SettingsTarget): Promise<Verdict> {
     const wanted = settings.filter(([name]) => !isRejoin || !this.named.has(name));
-    const changes = wanted.filter(([name, value]) => this.configured.get(name) !== value);
+    // The first opener that specifies a setting also overrides CONFIG SET and a generated password.
+    const overriding = target.tracker.settings();
+    const isChange = ([name, value]: ExplicitSettings[number]): boolean =>
+      value !== ((this.named.has(name) ? undefined : overriding.get(name)) ?? this.configured.get(name));
+    const changes = wanted.filter(isChange);
     // Apply durability and access settings first, so that a rejection changes nothing, and no port opens before its
     // password is in effect.
     const critical = changes.filter(([name, value]) => this.isCritical(name, value));
-    const reason = await this.apply(critical, configSet);
+    const reason = await this.apply(critical, target);
     if (reason !== null)
       return { refusal: `${notApplied(critical, reason)}. Stop all processes that use the directory to change it` };
     const others = changes.filter((change) => !critical.includes(change));
@@ -133,17 +185,19 @@ export class SharedSettings {
     // should take effect together.
     await this.apply(
       others.filter(([name]) => immutableReason(name) === null),
-      configSet,
+      target,
     );
-    for (const change of others.filter(([name, value]) => this.configured.get(name) !== value)) {
-      const failure = await this.apply([change], configSet);
+    for (const change of others.filter(isChange)) {
+      const failure = await this.apply([change], target);
       if (failure !== null) warnings.push(`${notApplied([change], failure)}. The current value remains in effect`);
     }
     // Pass on only values that have been in effect. An untested value, such as a different number of shards, could make
     // the next owner's startup fail.
-    for (const [name, value] of wanted)
-      if (isRejoin || (immutableReason(name) === null && this.configured.get(name) === value))
-        this.named.set(name, value);
+    for (const [name, value] of wanted) {
+      const isInEffect = immutableReason(name) === null && !isChange([name, value]);
+      if (isInEffect) this.configured.set(name, value);
+      if (isRejoin || isInEffect) this.named.set(name, value);
+    }
     return { warnings };
   }
 
@@ -154,19 +208,26 @@ export class SharedSettings {
     return PROTECTS_DATA.test(name) || PROTECTS_ACCESS.test(name);
   }
 
-  /** Applies all changes atomically. Returns null on success, or the reason why none was applied. */
-  private async apply(changes: ExplicitSettings, configSet: ConfigSet): Promise<string | null> {
-    if (changes.length === 0) return null;
-    const reason =
-      changes.map(([name]) => immutableReason(name)).find((one) => one !== null) ??
-      (changes.some(isPrivileged) && !this.trustsOpeners() ? UNTRUSTED : null) ??
-      (await configSet(changes.flatMap(([name, value]) => [name, textOf(name, value)])));
+  /** Applies and records an opener's changes. Returns null on success, or the reason why none was applied. */
+  private async apply(changes: ExplicitSettings, { configSet, tracker }: SettingsTarget): Promise<string | null> {
+    const reason = await this.set(changes, configSet);
     if (reason !== null) return reason;
     for (const [name, value] of changes) {
       this.configured.set(name, value);
       this.named.set(name, value);
+      tracker.forget(name);
     }
     return null;
+  }
+
+  /** Sets all values atomically. Returns null on success, or the reason why none was set. */
+  private async set(changes: ExplicitSettings, configSet: ConfigSet): Promise<string | null> {
+    if (changes.length === 0) return null;
+    return (
+      changes.map(([name]) => immutableReason(name)).find((one) => one !== null) ??
+      (changes.some(isPrivileged) && !this.trustsOpeners() ? UNTRUSTED : null) ??
+      (await configSet(changes.flatMap(([name, value]) => [name, textOf(name, value)])))
+    );
   }
 }
 

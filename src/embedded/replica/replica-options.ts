@@ -7,6 +7,7 @@ const DEFAULT_PORT = 6379;
 const DEFAULT_TIMEOUT_MS = 10_000;
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 const HOST_AND_PORT = /^[^/]+\s[^/]+$/;
+const BAD_MASTER = "The option replicaof must be 'host port', or a URL that begins with redis:// or rediss://";
 const PASSWORD_SETTING = /^(master|primary)auth(-file)?$/i;
 
 /** The defaults of an embedded replica that differ from those of other servers. */
@@ -34,14 +35,15 @@ export function replicaPlanOf(given: ServerSettings, options: ReplicaOptions | u
     if (options !== undefined) throw invalid('The option replica needs the option replicaof');
     return null;
   }
+  if (typeof master !== 'string') throw invalid(BAD_MASTER);
   const { waitForSync = true, timeout = DEFAULT_TIMEOUT_MS, ...unknown } = options ?? {};
   for (const name of Object.keys(unknown)) throw invalid(`There is no option replica.${name}`);
   if (typeof waitForSync !== 'boolean') throw invalid('The option replica.waitForSync must be true or false');
   if (!isTimeout(timeout)) throw invalid(`The option replica.timeout must be between 1 and ${MAX_TIMEOUT_MS} ms`);
   const defined = Object.fromEntries(Object.entries(given).filter(([, value]) => value !== undefined));
   const settings = { ...DEFAULTS, ...defined, ...(!HOST_AND_PORT.test(master) && urlSettings(master)) };
-  // If the master requires a password, open no port by default. A port would expose the protected data to every local
-  // process, and the password through CONFIG GET.
+  // If the master requires a password, open no port by default, because it gives access to the protected data, and to
+  // the password through CONFIG GET.
   if (Object.keys(settings).some((name) => PASSWORD_SETTING.test(name))) settings.port ??= false;
   return { settings, timeoutMs: timeout };
 }
@@ -57,8 +59,7 @@ export function isTimeout(ms: unknown): boolean {
  */
 function urlSettings(text: string): ServerSettings {
   const url = URL.parse(text);
-  if (url === null || !/^rediss?:$/.test(url.protocol) || url.hostname === '')
-    throw invalid("The option replicaof must be 'host port', or a URL that begins with redis:// or rediss://");
+  if (url === null || !/^rediss?:$/.test(url.protocol) || url.hostname === '') throw invalid(BAD_MASTER);
   if (!/^(\/0?)?$/.test(url.pathname + url.search + url.hash))
     throw invalid(
       'The URL of replicaof must not contain a database or query. A replica has all databases: use db.withDatabase()',

@@ -151,6 +151,12 @@ export class User {
     this.passwords = this.passwords.filter((one) => one !== hash);
   }
 
+  /** Returns true if the user has a password, and `candidates` contains all of its passwords. */
+  hasOnlyPasswordsOf(candidates: readonly string[]): boolean {
+    const hashes = candidates.map((password) => hashOf(`>${password}`));
+    return this.passwords.length > 0 && this.passwords.every((hash) => hashes.includes(hash));
+  }
+
   /** Compares in constant time: the duration does not depend on where a password differs. */
   acceptsPassword(password: Uint8Array): boolean {
     if (this.hasNoPassword) return true;

@@ -103,6 +103,10 @@ export class Users {
    * The internal user under which the server replays records. It is unrestricted, and no client can authenticate as it.
    */
   readonly server: User;
+  /** The passwords that an embedded server has generated for its ports. Only that server's one worker knows them. */
+  generatedPasswords: readonly string[] = [];
+  /** Called after each change that this thread makes, before the command replies. */
+  afterChange: (() => void) | null = null;
   private readonly deps: UsersDeps;
   private readonly words: Int32Array;
   private readonly log: SharedRecordLog;
@@ -177,6 +181,12 @@ export class Users {
   /** True if clients may run commands without authentication. */
   get isOpen(): boolean {
     return this.default.isOn && this.default.hasNoPassword;
+  }
+
+  /** True if the default user needs a password only because one was generated. */
+  get hasOnlyGeneratedPasswords(): boolean {
+    const { generatedPasswords: generated } = this;
+    return generated.length > 0 && this.default.isOn && this.default.hasOnlyPasswordsOf(generated);
   }
 
   private newUser(name: string, number: number): User {
@@ -343,6 +353,7 @@ export class Users {
       return [];
     });
     this.deps.announce();
+    this.afterChange?.();
     return hasCapacity ? errorText : NO_CAPACITY;
   }
 }

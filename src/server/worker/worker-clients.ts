@@ -81,6 +81,7 @@ export class WorkerClients {
     }
     session.nodePort = nodePort;
     session.isTls = tls !== null || 'encrypted' in socket;
+    if (isUnixSocket) session.vouchFor();
     if (session.isTls) logInByCertificate(session, tls?.ssl ?? (socket as TLSSocket));
     this.serve(socket, session, tls);
   }

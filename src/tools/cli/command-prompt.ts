@@ -1,6 +1,7 @@
 /** Reads commands from the terminal or from standard input, and runs them until the end. */
 import { readFileSync } from 'node:fs';
 import { fromByteString, splitWords } from '../../config/settings-words.ts';
+import { fileText, linesOf } from '../../config/typed-files.ts';
 import { meansAbsent } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import type { ClientSession } from './client-session.ts';
@@ -65,13 +66,13 @@ class CommandPrompt {
     const path = personalFile('REDISCLI_RCFILE', '.redisclirc');
     if (path === null) return;
     try {
-      for (const line of readFileSync(path, 'latin1').split('\n')) {
+      for (const line of linesOf(fileText(readFileSync(path)))) {
         const words = splitWords(line) ?? [];
         if (words.length > 0) this.setPreference(words, '.redisclirc: ');
       }
     } catch (error) {
-      if (!isSystemError(error)) throw error;
-      if (!meansAbsent(error)) process.stderr.write(`${path} cannot be read: ${error.message}\n`);
+      const isAbsent = isSystemError(error) && meansAbsent(error);
+      if (!isAbsent) process.stderr.write(`${path} cannot be read: ${(error as Error).message}\n`);
     }
   }
 

@@ -7,6 +7,7 @@ import { inspect } from 'node:util';
 import { Redis } from 'ioredis';
 import { createClient } from 'redis';
 import { describe, expect, onTestFinished, test } from 'vitest';
+import { PROTOCOL } from '../../../src/embedded/join/ipc-messages.ts';
 import type { ServerOptions, SkeinServer } from '../../../src/embedded/program-api.ts';
 import { nextIteration, pause, sleep } from '../../../src/env/pauses.ts';
 import { builtLibrary } from '../../support/built-library.ts';
@@ -42,7 +43,7 @@ const info = ({ db }: SkeinServer, name: string): string =>
 
 describe('a process that joins', () => {
   test('has the data of the owner through db, url and the adapters', async () => {
-    const { owner, server, db } = await pair({ requirepass: 'secret', port: false });
+    const { owner, server, db } = await pair({ requirepass: 'secret' });
     await owner.run("db.set('k', 'of the owner')");
     const large = Buffer.alloc(3_000_000, 'x\r\n');
     db.withDatabase(3).set('large', large);
@@ -387,7 +388,7 @@ describe('who may open', () => {
     };
     for (const line of [null, 7, { kind: 'db' }, { kind: 'client', token: '' }, 'x'.repeat(2 ** 21)])
       expect(await answerTo(line)).toBe('');
-    const request = { kind: 'join', protocol: 1 };
+    const request = { kind: 'join', protocol: PROTOCOL };
     expect(await answerTo(request, { kind: 'proved', thread: '', settings: [] })).toContain('requires write access');
     expect(await answerTo({ ...request, protocol: 0 })).toContain('version');
     expect(db.get('k')).toBe(null);

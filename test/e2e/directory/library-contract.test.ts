@@ -308,7 +308,7 @@ describe.each(Object.keys(ROLES))('%s', (role) => {
     [8e6, 'stream'],
     [role.includes('process') ? 8e6 : 50_000, 'TCP socket'],
   ])('close() delivers %i popped bytes to a %s that is read late', async (bytes, kind) => {
-    const { server, db } = await start();
+    const { server, db } = await start({ requirepass: false });
     const stream = kind === 'stream' ? server.connect() : net.connect(server.port, server.host);
     stream.write('BLPOP jobs 0\r\n');
     await waitUntil('the pop waits', () => String(db.call('INFO', 'clients')).includes('blocked_clients:1'));

@@ -33,7 +33,14 @@ const PATIENT = { timeout: 120_000 };
 const [library, dir, port, kills] = process.argv.slice(2);
 const { createServer } = createRequire(import.meta.url)(library) as typeof Library;
 const open = () =>
-  createServer({ dir, port: Number(port), shards: 4, ownerTimeout: 120_000, 'repl-diskless-sync-delay': 0 });
+  createServer({
+    dir,
+    port: Number(port),
+    requirepass: 'secret',
+    shards: 4,
+    ownerTimeout: 120_000,
+    'repl-diskless-sync-delay': 0,
+  });
 const anyOf = <T>(list: readonly T[]): T => list[Math.floor(Math.random() * list.length)];
 
 /** Accounts begin at 0 and may be overdrawn, so their sum must always be 0. */
@@ -88,7 +95,7 @@ class Supervisor {
     cluster.on('message', (worker, report) => this.reports.set(worker.id, report));
     cluster.on('exit', (worker) => assert(!this.living.has(worker), 'a worker has failed'));
     await this.startWorkers();
-    await using replica = await createServer({ replicaof: `redis://127.0.0.1:${port}`, port: false });
+    await using replica = await createServer({ replicaof: `redis://:secret@127.0.0.1:${port}`, port: false });
     for (let kill = 0; kill < Number(kills); kill++) {
       await pauseFor(Math.random() * 30);
       this.checkReplica(replica.db);

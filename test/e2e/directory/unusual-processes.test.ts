@@ -7,7 +7,6 @@ import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { bundleLibrary } from '../../../build/cached-build.ts';
 import { builtLibrary } from '../../support/built-library.ts';
-import { RespClient } from '../../support/resp-client.ts';
 import { run } from '../../support/run-program.ts';
 import { canUnshare, newDirectory, OWN_NETWORK } from './surroundings.ts';
 
@@ -49,11 +48,19 @@ function inClusterWorkers(options: string): Promise<string[]> {
 }
 
 test('workers of node:cluster each have their own directory and port', async () => {
-  expect(await inClusterWorkers("{ dir: dir + '/' + id }")).toEqual(['own data', 'own data', 'own data']);
+  expect(await inClusterWorkers("{ dir: dir + '/' + id, requirepass: false }")).toEqual([
+    'own data',
+    'own data',
+    'own data',
+  ]);
 });
 
 test.each([
-  ['directory without a journal', "{ dir, appendonly: false, save: '900 1' }", 'in use by another server'],
+  [
+    'directory without a journal',
+    "{ dir, appendonly: false, save: '900 1', requirepass: false }",
+    'in use by another server',
+  ],
   ['Unix socket', "{ unixsocket: dir + '/socket' }", 'another server listens there'],
 ])('of workers with the same %s, one starts and the others fail with the reason', async (_, options, reason) => {
   const refused = expect.stringContaining(reason);
@@ -79,7 +86,7 @@ test('an embedded server locks its directory when CONFIG SET enables its journal
   const { createServer } = await builtLibrary();
   const dir = newDirectory();
   await using server = await createServer({ dir, appendonly: false });
-  await (await RespClient.connect(server.port)).must('CONFIG', 'SET', 'appendonly', 'yes');
+  await server.db.async.call('CONFIG', 'SET', 'appendonly', 'yes');
   await expect(createServer({ dir })).rejects.toThrow('in use by another server');
 });
 

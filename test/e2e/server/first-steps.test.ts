@@ -22,8 +22,8 @@ afterEach(() => servers.removeAll());
 
 const start = (options: Options = {}, port?: number) => servers.start({ ...AS_USER, options, port });
 
-function connect({ port }: { port: number }): Redis {
-  const client = new Redis({ host: '127.0.0.1', port, retryStrategy: null });
+function connect({ port, password }: { port: number; password?: string }): Redis {
+  const client = new Redis({ host: '127.0.0.1', port, password, retryStrategy: null });
   onTestFinished(() => client.disconnect());
   return client;
 }

@@ -154,6 +154,8 @@ export class Session implements Listener {
   laddr = '';
   isUnixSocket = false;
   isTls = false;
+  /** See `vouchFor`. */
+  private isVouchedFor = false;
   /** The user named by the client's TLS certificate (tls-auth-clients-user), or null. */
   certifiedUser: User | null = null;
   /**
@@ -240,6 +242,15 @@ export class Session implements Listener {
     this.id = id;
     this.user = server.users.default;
     this.authenticated = server.users.isOpen;
+  }
+
+  /**
+   * Exempts the client from the password that an embedded server has generated for its ports. Call it for a client of
+   * the application itself, or one that file permissions or a certificate have admitted.
+   */
+  vouchFor(): void {
+    this.isVouchedFor = true;
+    this.authenticated ||= this.server.users.hasOnlyGeneratedPasswords;
   }
 
   /**
@@ -431,6 +442,7 @@ export class Session implements Listener {
     this.name = '';
     this.user = this.server.users.default;
     this.authenticated = this.server.users.isOpen;
+    if (this.isVouchedFor) this.vouchFor();
     this.replyMode = REPLY_MODE.on;
     this.noEvict = false;
     this.noTouch = false;

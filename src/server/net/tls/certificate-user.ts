@@ -12,10 +12,12 @@ const URI = 'URI:';
 
 /**
  * Authenticates a new session as the first enabled user that its certificate names. If the names match no enabled user,
- * the session keeps the default user, and the failure is recorded in the ACL LOG.
+ * the session keeps the default user, and the failure is recorded in the ACL LOG. Any valid certificate replaces a
+ * generated password.
  */
 export function logInByCertificate(session: Session, tls: TLSSocket | SslConnection): void {
   const { settings, users } = session.server;
+  if (users.hasOnlyGeneratedPasswords && validCertificate(tls)?.raw !== undefined) session.vouchFor();
   const field = settings.text('tls-auth-clients-user');
   const certificate = field === 'off' ? null : validCertificate(tls);
   if (certificate === null) return;

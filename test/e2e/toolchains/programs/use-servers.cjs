@@ -19,11 +19,11 @@ const FOUND = '*2\r\n:1\r\n$6\r\nshoe:1';
 function send(server, command) {
   return new Promise((resolve, reject) => {
     let text = '';
-    const socket = connect(server.port, server.host, () => socket.write(`${command}\r\nQUIT\r\n`));
+    const socket = connect(server.port, server.host, () => socket.write(`AUTH ${server.password}\r\n${command}\r\nQUIT\r\n`));
     socket.on('data', (bytes) => {
       text += bytes;
     });
-    socket.on('error', reject).on('close', () => resolve(text.replace(/\r\n\+OK\r\n$/, '')));
+    socket.on('error', reject).on('close', () => resolve(text.replace(/^\+OK\r\n|\r\n\+OK\r\n$/g, '')));
   });
 }
 
