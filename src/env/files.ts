@@ -426,6 +426,21 @@ export function readFully(files: Files, fd: number, buf: Uint8Array, length: num
   return done;
 }
 
+const REWRITE_BYTES = 2 ** 20;
+
+/**
+ * Writes the bytes from `start` up to `end` again, unchanged, so that the next sync makes them durable. After a failed
+ * fsync, Linux keeps the pages readable but marks them clean, so no later sync writes them, not even in a new process.
+ */
+export function rewriteInPlace(files: Files, fd: number, start: number, end: number): void {
+  const buf = Buffer.allocUnsafe(Math.max(0, Math.min(end - start, REWRITE_BYTES)));
+  for (let at = start; at < end; at += buf.length) {
+    const length = Math.min(buf.length, end - at);
+    if (readFully(files, fd, buf, length, at) < length) throw new Error('a file was truncated after it was verified');
+    writeAllParts(files, fd, [buf.subarray(0, length)], at);
+  }
+}
+
 /** Opens a file and calls `use` with its descriptor, which is closed when `use` returns or throws. */
 export function withFile<Result>(files: Files, path: string, mode: OpenMode, use: (fd: number) => Result): Result {
   const fd = files.open(path, mode);

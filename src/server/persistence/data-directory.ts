@@ -34,6 +34,7 @@ import {
   type RedisData,
 } from '../../storage/files/redis-files.ts';
 import { hasRedisGuard, writeRedisGuard } from '../../storage/files/redis-guard.ts';
+import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, openJournal } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
@@ -131,6 +132,8 @@ export class DataDirectory {
   /** True if `recover` has to create the data set. */
   private isNew = false;
   private recovered: RecoveredShard[] = [];
+  /** Controls the journals, once `recover` has opened them. */
+  private control: JournalControl | null = null;
 
   constructor(settings: SettingsStore, log: Log, host: Host, mode: DataMode) {
     this.mode = mode;
@@ -287,6 +290,8 @@ export class DataDirectory {
     const scans = await scanShards(scanRequests(this.location, this.dataSet), supervisor, access);
     this.recovered = cutShards(this.location, scans, {
       loadTruncated: this.settings.flag('aof-load-truncated'),
+      // A full disk must not prevent the server from serving reads.
+      toleratesFullDisk: true,
       warn,
     });
     if (memory.hasDurabilityProvider) return;
@@ -295,6 +300,7 @@ export class DataDirectory {
     sweepUnmoved(this.location);
     const policies = wantedPolicies(this.settings, memory.shards);
     for (const shard of this.recovered) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
+    this.control = new JournalControl(memory);
     this.streamPosition = takeSavedPosition(this.location, memory, this.settings.number('databases'));
   }
 
@@ -322,6 +328,8 @@ export class DataDirectory {
     }
     if (this.dataSet !== null) {
       await replayShards(this.recovered, loaders);
+      // If recovery had no space to make the files durable, writes must wait for new files.
+      for (const { shard, errno } of this.recovered) if (errno !== 0) this.control?.reportSyncFailure(shard, errno);
       return null;
     }
     const path = this.snapshotPath;

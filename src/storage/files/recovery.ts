@@ -8,11 +8,12 @@
  *   1 scan, cut, checks   modifies nothing; if startup is aborted, the files are as after step 0
  *   2 truncate and sync   file by file, each shard's last file first. The removed bytes belong to no kept
  *                         epoch. The previous increment and the shard's directory are synced as well, because an
- *                         interrupted rewrite may not have synced them
+ *                         interrupted rewrite may not have synced them. Bytes that are not known to be durable are
+ *                         written again first, because a failed fsync may have left them only in the page cache
  *   3 replay              by the caller (replay.ts), each shard on any thread
  *   4 append              only after step 2 has finished for all shards
  */
-import { type Files, OPEN } from '../../env/files.ts';
+import { errnoOf, type Files, isNoSpace, OPEN, rewriteInPlace, withFile } from '../../env/files.ts';
 import type { JournalStart, Policy } from '../journal/journal-memory.ts';
 import { applyCommitLog, commitLogPath } from './commit-log-file.ts';
 import { DamageError } from './damage.ts';
@@ -24,6 +25,8 @@ import { batchesOf, type ScanResult, type ShardFile, scanShard } from './scan.ts
 export interface RecoveryOptions {
   /** The aof-load-truncated setting. If true, a torn tail is truncated; otherwise recovery throws TruncatedError. */
   loadTruncated: boolean;
+  /** If true, recovery may set `RecoveredShard.errno` instead of throwing. The caller must then refuse writes. */
+  toleratesFullDisk?: boolean;
   /** Logs a warning for the operator. */
   warn: (text: string) => void;
 }
@@ -38,6 +41,11 @@ export interface RecoveredShard {
   fd: number;
   fileBytes: number;
   salt: number;
+  /**
+   * 0, or the error number if there was no space to write the unsynced bytes again, which a copy-on-write file system
+   * needs. The files can then be replayed, but are in the state that a failed fsync leaves.
+   */
+  errno: number;
 }
 
 /** Thrown if a file would have to be truncated, but aof-load-truncated is `no`. */
@@ -120,7 +128,7 @@ export function cutShards(
       );
     options.warn(text);
   });
-  return scans.map((scan, shard) => applyCut(location, scan, scans.length, cut.positions[shard], cutPositions[shard]));
+  return scans.map((scan, shard) => applyCut(location, scan, cut.positions[shard], cutPositions[shard], options));
 }
 
 /** The location of a cut: at byte `end` of the file with index `file`, whose current size is `size`. */
@@ -162,23 +170,37 @@ function cutText(scan: ScanResult, { file, end, size }: CutPosition, position: n
 function applyCut(
   location: DataSetLocation,
   scan: ScanResult,
-  shards: number,
   cut: number,
   at: CutPosition,
+  { toleratesFullDisk }: RecoveryOptions,
 ): RecoveredShard {
   const { files } = location;
+  const shards = scan.required.length;
   const lastIndex = scan.files.length - 1;
   const fd = files.open(lastFile(scan).path, OPEN.update);
   const emptied = at.file < lastIndex;
-  const { end, size } = emptied ? { end: 0, size: scan.fileBytes[lastIndex] } : at;
-  if (end < size) files.truncate(fd, end);
+  let errno = 0;
+  // The file is truncated even if it has that size, because the sync of an earlier truncation may have failed.
+  const keep = (file: number, index: number, bytes: number): void => {
+    files.truncate(file, bytes);
+    try {
+      rewriteInPlace(files, file, scan.syncedBytes[index], bytes);
+    } catch (error) {
+      if (!toleratesFullDisk || !isNoSpace(errnoOf(error))) throw error;
+      errno = errnoOf(error);
+    }
+  };
+  keep(fd, lastIndex, emptied ? 0 : at.end);
   if (lastIndex > 0 && !scan.files[lastIndex - 1].isBase) {
     // Otherwise a power loss could restore the previous manifest, which does not list the file that gets new writes.
     files.syncDirectory(shardDirectory(location, scan.shard));
     // The truncation of the last file must be durable before the previous file is truncated. Otherwise a crash could
     // leave a gap between the two.
     if (emptied) files.syncData(fd);
-    truncatePreviousIncrement(files, scan.files[lastIndex - 1].path, emptied ? at.end : Number.POSITIVE_INFINITY);
+    withFile(files, scan.files[lastIndex - 1].path, OPEN.update, (previous) => {
+      keep(previous, lastIndex - 1, emptied ? at.end : scan.fileBytes[lastIndex - 1]);
+      files.syncData(previous);
+    });
   }
   const begin = scan.unbegun || emptied;
   const begun = begin ? beginIncrement(location, fd, { shard: scan.shard, shards, start: cut }) : null;
@@ -189,8 +211,9 @@ function applyCut(
     files: replayRanges(scan, at),
     position: cut,
     fd,
-    fileBytes: begun?.fileBytes ?? end,
+    fileBytes: begun?.fileBytes ?? at.end,
     salt: begun?.salt ?? scan.salt,
+    errno,
   };
 }
 
@@ -201,14 +224,6 @@ function replayRanges({ files }: ScanResult, at: CutPosition): RecoveredShard['f
 function replayEnd(index: number, lastIndex: number, at: CutPosition): number {
   if (index === at.file) return at.end;
   return index === lastIndex ? 0 : Number.POSITIVE_INFINITY;
-}
-
-/** Truncates the second-to-last increment to at most `end` bytes, and syncs it. */
-function truncatePreviousIncrement(files: Files, path: string, end: number): void {
-  const fd = files.open(path, OPEN.update);
-  if (end < files.size(fd)) files.truncate(fd, end);
-  files.syncData(fd);
-  files.close(fd);
 }
 
 function lastFile(scan: ScanResult): ShardFile {

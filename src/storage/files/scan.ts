@@ -29,6 +29,8 @@ const MARK_BYTES = 64 * 1024;
  * its memory stays a small fraction of the file's size.
  */
 const BATCHES_PER_RANGE = 256;
+/** The distance between checkpoints, and so about the most durable bytes that count as possibly unsynced. */
+const CHECKPOINT_BYTES = 64 * 1024;
 const SECTOR_BYTES = 512;
 const ZEROS = Buffer.alloc(SECTOR_BYTES);
 
@@ -49,6 +51,13 @@ export interface LinkedRange {
   required: number[];
 }
 
+/** The end of a batch with records. Its file is durable up to `offset` if the shard is durable up to `position`. */
+interface Checkpoint {
+  position: number;
+  file: number;
+  offset: number;
+}
+
 /** The result of scanning one shard. Can be posted to another thread. */
 export interface ScanResult {
   shard: number;
@@ -60,6 +69,8 @@ export interface ScanResult {
   salt: number;
   /** The greatest durable position that the files record. */
   safe: number;
+  /** For each increment, a number of bytes at its start that `safe` proves to be on stable storage. */
+  syncedBytes: number[];
   /** For each shard, the position that it must reach because a batch before `safe` links to it. */
   required: number[];
   /** The batches with links that are not covered by `required`, in ascending order. */
@@ -95,12 +106,14 @@ export function* scanSteps(
     endOffset: 0,
     salt: 0,
     safe: 0,
+    syncedBytes: shardFiles.map(() => 0),
     required: new Array<number>(shards).fill(0),
     ranges: [],
     tornBytes: 0,
     fileBytes: [],
     unbegun: false,
   };
+  const checkpoints: Checkpoint[] = [];
   for (const [index, file] of shardFiles.entries()) {
     if (file.isBase && isRdbFile(files, file.path)) {
       result.fileBytes[index] = 0;
@@ -109,7 +122,7 @@ export function* scanSteps(
     }
     const fd = files.open(file.path, OPEN.read);
     try {
-      yield* new FileScan(files, fd, index, result, shards).steps();
+      yield* new FileScan(files, fd, index, result, checkpoints).steps();
     } finally {
       files.close(fd);
     }
@@ -152,6 +165,8 @@ class FileScan {
   private readonly window: ByteWindow;
   private readonly file: ShardFile;
   private readonly result: ScanResult;
+  /** The shard's checkpoints after `result.safe`, in ascending order. */
+  private readonly checkpoints: Checkpoint[];
   private readonly shards: number;
   private readonly index: number;
   private readonly isLast: boolean;
@@ -161,15 +176,17 @@ class FileScan {
   /** The journal position and the file offset after the last valid batch. */
   private position = 0;
   private offset = 0;
+  private checkpointOffset = 0;
   private sealed = false;
   /** How many more batches the last range of the result can take. */
   private rangeSpace = 0;
 
-  constructor(files: Files, fd: number, index: number, result: ScanResult, shards: number) {
+  constructor(files: Files, fd: number, index: number, result: ScanResult, checkpoints: Checkpoint[]) {
     this.window = new ByteWindow(files, fd);
     this.file = result.files[index];
     this.result = result;
-    this.shards = shards;
+    this.checkpoints = checkpoints;
+    this.shards = result.required.length;
     this.index = index;
     this.isLast = index === result.files.length - 1;
     this.mayBeTorn = index >= result.files.length - 2 && !this.file.isBase;
@@ -240,7 +257,11 @@ class FileScan {
       throw this.damage(
         `it belongs to shard ${line.shard} of ${line.shards}, expected shard ${result.shard} of ${shards}`,
       );
-    if (!this.file.isBase && result.end < 0) result.safe = line.start;
+    if (!this.file.isBase && result.end < 0) {
+      // A manifest lists an increment as the first one only after its first line has been synced.
+      result.safe = line.start;
+      result.syncedBytes[this.index] = bytes;
+    }
     this.salt = line.salt;
     this.position = line.start;
     this.offset = bytes;
@@ -303,6 +324,9 @@ class FileScan {
     this.sealed = header.bytes === 0 && header.safe === header.end;
     this.position = header.end;
     this.offset = dataOffset + header.bytes;
+    if (this.file.isBase || header.bytes === 0 || this.offset < this.checkpointOffset + CHECKPOINT_BYTES) return;
+    this.checkpointOffset = this.offset;
+    this.checkpoints.push({ position: this.position, file: this.index, offset: this.offset });
   }
 
   /** Adds the batch to the last range, or begins a range if the batch has links. */
@@ -332,6 +356,11 @@ class FileScan {
     for (; folded < ranges.length && ranges[folded].end <= safe; folded++)
       for (const [shard, end] of ranges[folded].required.entries()) required[shard] = Math.max(required[shard], end);
     if (folded > 0) ranges.splice(0, folded);
+    const { checkpoints } = this;
+    let passed = 0;
+    for (; passed < checkpoints.length && checkpoints[passed].position <= safe; passed++)
+      this.result.syncedBytes[checkpoints[passed].file] = checkpoints[passed].offset;
+    if (passed > 0) checkpoints.splice(0, passed);
   }
 
   /** Returns true if the invalid batch at `offset` is the torn end of the last write. */

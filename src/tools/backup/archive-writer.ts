@@ -6,7 +6,7 @@
  */
 import { renameSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import { OPEN, systemFiles, withFile } from '../../env/files.ts';
+import { OPEN, rewriteInPlace, systemFiles, withFile } from '../../env/files.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
 import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
@@ -106,7 +106,10 @@ export class ArchiveWriter {
         );
         systemFiles.truncate(fd, size);
       }
-      if (isOpen) systemFiles.syncData(fd);
+      if (!isOpen) return;
+      // The previous archiver may have exited because of a failed fsync.
+      rewriteInPlace(systemFiles, fd, 0, size);
+      systemFiles.syncData(fd);
     });
     if (isOpen && size === 0) systemFiles.remove(path + OPEN_SUFFIX);
     else if (isOpen) this.markFinished(path);

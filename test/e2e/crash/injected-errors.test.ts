@@ -142,6 +142,22 @@ describeSkein('a disk that fails', () => {
       expect(await (await again.connect()).call('SET', 'other', '1')).toBe('OK');
     });
 
+    test('without space to write the tail again, a start serves reads, and writes once it has new files', async () => {
+      const first = await start('everysec');
+      await (await first.connect()).must('SET', 'k0', '1');
+      await first.kill();
+      const paths = [0, 1].flatMap((shard) => ['-P', lastIncrement(first.directory, shard)]);
+      const fault = [...paths, '-e', 'inject=pwrite64,pwritev,pwritev2:error=ENOSPC'];
+      // Without -f only the main thread is traced, which runs the recovery.
+      const args = ['-D', '-qq', '-o', '/dev/null', ...fault, SKEIN.program, ...SKEIN.args];
+      const server = servers.add(await first.restart({ command: { ...SKEIN, program: 'strace', args } }));
+      await expectKeys(server, 1);
+      await waitUntil('new files', () => /no space left[\s\S]*The AOF is writable again/i.test(server.log()));
+      await (await server.connect()).must('SET', 'k1', '1');
+      await server.kill();
+      await expectKeys(servers.add(await first.restart()), 2);
+    });
+
     test('a slow fsync under everysec is counted and does not block reads or writes', async () => {
       const server = await start('everysec');
       const client = await server.connect();

@@ -4,7 +4,7 @@
  * are open for writing, as it does after an error. This needs root, mount, mkfs.ext4 and perl.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmdirSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmdirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { waitUntil } from '../../support/wait-until.ts';
@@ -20,8 +20,9 @@ export class LoopDisk {
   private readonly home: string;
   private readonly image: string;
 
-  constructor(megabytes: number) {
-    this.home = mkdtempSync(join(tmpdir(), 'skein-disk-'));
+  /** The image is created below `parent`. */
+  constructor(megabytes: number, parent = tmpdir()) {
+    this.home = mkdtempSync(join(parent, 'skein-disk-'));
     this.directory = join(this.home, 'mounted');
     this.image = join(this.home, 'image');
     mkdirSync(this.directory);
@@ -43,6 +44,15 @@ export class LoopDisk {
   becomeReadOnly(): void {
     const device = execFileSync('findmnt', ['-n', '-o', 'SOURCE', this.directory], { encoding: 'utf8' }).trim();
     writeFileSync(`/sys/fs/ext4/${basename(device)}/trigger_fs_error`, '1');
+  }
+
+  /**
+   * Gives the image space for all blocks that are in use, and none for the free blocks. If the file system of the image
+   * is then full, the writeback of new data fails as on a thin-provisioned volume, while the metadata can be written.
+   */
+  provisionThinly(): void {
+    run('fallocate', '-l', String(statSync(this.image).size), this.image);
+    run('fstrim', this.directory);
   }
 
   /** Remounts the disk. All processes with open files on it must have exited. */

@@ -20,6 +20,8 @@ export class Segment {
   readonly name: string;
   /** Where each log entry begins, and where the last one ends. */
   readonly offsets = [0];
+  /** The offset of the last write that the scan has found. All writes before it were synced. */
+  lastWriteOffset = 0;
 
   constructor(first: number) {
     this.first = first;
@@ -115,9 +117,13 @@ export function* entriesAfter(
 function findEntries(segment: Segment, bytes: Buffer, salt: number, onSlice: OnSlice): void {
   for (;;) {
     const entry = decodeEntry(bytes, segment.bytes, segment.next, salt, onSlice);
-    if (entry === null) return;
+    if (entry === null) break;
     segment.offsets.push(segment.bytes + recordBytes(entry.bytes.length));
   }
+  const last = segment.next - 1;
+  if (last < segment.first) return;
+  const { indexInBatch } = decodeHeader(bytes, segment.offsetOf(last), last, last, salt)!;
+  segment.lastWriteOffset = segment.offsetOf(Math.max(last - indexInBatch, segment.first));
 }
 
 /** Returns true if the file contains a header that was written after log entry `next` had been synced. */

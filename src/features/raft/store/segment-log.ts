@@ -10,7 +10,15 @@
  * Invariant 3: a segment is immutable once a later segment begins with, or directly after, a committed log entry. So
  *              regions can share it through hard links.
  */
-import { closeQuietly, type Files, OPEN, removeQuietly, writeAllParts, writeSynced } from '../../../env/files.ts';
+import {
+  closeQuietly,
+  type Files,
+  OPEN,
+  removeQuietly,
+  rewriteInPlace,
+  writeAllParts,
+  writeSynced,
+} from '../../../env/files.ts';
 import type { LogEntry } from '../core/raft-types.ts';
 import type { OnSlice } from '../long-work.ts';
 import type { Done } from '../region-ports.ts';
@@ -70,6 +78,8 @@ export class SegmentLog {
     this.firstIndex = segments[0].first;
     for (const segment of obsolete) files.remove(this.pathOf(segment));
     this.fd = files.open(this.pathOf(this.last), OPEN.update);
+    // The previous process may have ended between a failed sync and the undoing of its write.
+    rewriteInPlace(files, this.fd, this.last.lastWriteOffset, this.last.bytes);
     this.truncateTail();
   }
 

@@ -50,8 +50,6 @@ export class File {
   content = new Content();
   private durable = new Content();
   private unsynced: Change[] = [];
-  /** The changes whose sync has failed. As on Linux, they stay readable, but no later sync writes them. */
-  private dropped: Change[] = [];
 
   constructor(ino: number) {
     this.ino = ino;
@@ -66,18 +64,9 @@ export class File {
     for (const change of this.unsynced.splice(0)) this.durable.apply(change);
   }
 
+  /** Drops the unsynced changes. As on Linux, they stay readable, but no later sync writes them, in any process. */
   failSync(): void {
-    this.dropped.push(...this.unsynced.splice(0));
-  }
-
-  /** Makes the dropped changes pending again. A new process cannot know that an earlier sync has failed. */
-  forgetFailedSyncs(): void {
-    if (this.dropped.splice(0).length === 0) return;
-    const { size } = this.content;
-    this.unsynced = [
-      { position: 0, bytes: Buffer.from(this.content.view()) },
-      { position: size, bytes: null },
-    ];
+    this.unsynced = [];
   }
 
   /** Keeps none of the unsynced changes, a prefix of them that ends in a torn write, or random sectors of them. */
@@ -91,7 +80,6 @@ export class File {
     if (way === 'sectors') this.keepSectors(kept, choice);
     else for (const change of kept) durable.apply(change);
     this.unsynced = [];
-    this.dropped = [];
     this.content = new Content();
     this.content.apply({ position: 0, bytes: durable.view() });
   }

@@ -171,7 +171,6 @@ export class Process {
     for (const endpoint of machine.network.endpointsOf(machine.ip)) endpoint.close();
     for (const file of this.descriptors.values()) machine.disk.close(file);
     this.descriptors.clear();
-    for (const [, file] of machine.disk.files()) file.forgetFailedSyncs();
     this.observer.onEnd(ending);
   }
 
