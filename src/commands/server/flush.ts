@@ -96,6 +96,7 @@ export function swapdb(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
     const ks = ctx.spaceOf(shard);
     ctx.signalSwap(ks, a, b);
     ks.swap(a, b);
+    if (a !== b) for (const db of [a, b]) ctx.versions?.shards[shard].gaps.markBroken(db, ctx.usedMs);
     ctx.records.swapped(ctx, ks, a, b);
   }
   ctx.countChanges();

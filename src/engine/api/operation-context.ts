@@ -673,6 +673,7 @@ export class OperationContext implements RecordingOperation {
    */
   flush(ks: Keyspace, db: number): number {
     if (this.listening !== 0) this.listeners!.flushing(this, ks, db);
+    this.versions?.shards[ks.shard].gaps.markReplaced(db, this.usedMs);
     return ks.flush(db);
   }
 

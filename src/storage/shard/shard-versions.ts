@@ -13,6 +13,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { BLOCK_VERSION_WORDS, BlockVersions } from '../../../native-free-shm/snapshots/block-versions.ts';
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { HISTORY_GAP_WORDS, HistoryGaps } from './history-gaps.ts';
 
 /** The number of counters, a power of two. Keys that share a counter share their version. */
 const COUNTERS = 64 * 1024;
@@ -24,7 +25,9 @@ const ERA = BLOCK_VERSION_WORDS;
 const LAST_EPOCH = ERA + 1;
 const ALL_CHANGED = ERA + 2;
 const FIRST_COUNTER = 16;
-const WORDS = FIRST_COUNTER + COUNTERS;
+const FIRST_GAP = FIRST_COUNTER + COUNTERS;
+/** A multiple of a cache line. */
+const WORDS = FIRST_GAP + 8 * Math.ceil(HISTORY_GAP_WORDS / 8);
 
 /** Creates the words of all shards. */
 export function createVersionMemory(shards: number): SharedArrayBuffer {
@@ -54,11 +57,13 @@ export function newEra(random32: () => number): number {
  */
 export class ShardVersions {
   readonly blocks: BlockVersions;
+  readonly gaps: HistoryGaps;
   private readonly words: Float64Array;
 
   constructor(blocks: BlockVersions, words: Float64Array) {
     this.blocks = blocks;
     this.words = words;
+    this.gaps = new HistoryGaps(words.subarray(FIRST_GAP));
   }
 
   markKey(hash: number): void {

@@ -244,6 +244,32 @@ describe('histories', () => {
     expect(a.line('KEYS *')).toEqual(['user:1']);
   });
 
+  test.each(['FLUSHALL', 'FLUSHDB', 'SWAPDB 0 1'])(
+    'the time before %s is not known, and the time after it is',
+    (line) => {
+      rig.keepHistory('* 1h');
+      a.line('SELECT 1; SET k other; SELECT 0; SET k 1; SET again 1');
+      const before = rig.nowMs;
+      rig.nowMs += 10;
+      a.line(`${line}; SET again 2`);
+      const [after, value] = [rig.nowMs, a.line('GET k')];
+      rig.nowMs += 10;
+      a.line('SET k 3; SET again 3');
+      for (const key of ['k', 'again'])
+        expect(b.line(`CLIENT SNAPSHOT AT ${before}; GET ${key}`)).toMatchObject(failure('NOHISTORY'));
+      expect(b.line(`CLIENT SNAPSHOT AT ${after}; MGET k again`)).toEqual([value, '2']);
+    },
+  );
+
+  test('a flush or swap of other databases leaves the past readable', () => {
+    rig.keepHistory('* 1h');
+    a.line('SET k 1');
+    const before = rig.nowMs;
+    rig.nowMs += 10;
+    a.line('SET k 2; SELECT 1; FLUSHDB; SWAPDB 1 2; SWAPDB 0 0');
+    expect(b.line(`CLIENT SNAPSHOT AT ${before}; MGET k never`)).toEqual(['1', null]);
+  });
+
   test('the current millisecond can be read, and later writes do not change the result', () => {
     rig.keepHistory('* 1h');
     a.line(`SET k 1; CLIENT SNAPSHOT AT ${rig.nowMs}`);

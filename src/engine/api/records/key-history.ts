@@ -110,21 +110,22 @@ function fieldsOf(ctx: RecordingOperation, { ks, name }: HistoryEntry, root: Han
 
 /**
  * Appends an entry to a key's history and trims entries older than the retention time. The stream is set to expire
- * together with its last entry.
+ * together with its last entry. Returns false if the entry cannot be stored.
  */
-export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void {
+export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): boolean {
   const { ks, db, name, keepMs } = entry;
   const { streams } = ks.values;
   const hash = ks.hasher.hash(name, 0, name.length);
   let h = ks.find(db, hash, name, 0, name.length);
-  if (name.length > MAX_KEY_BYTES || (h !== 0 && ks.typeOf(h) !== TYPE_STREAM)) return;
+  // `valueInHistory` never trusts such a history.
+  if (name.length > MAX_KEY_BYTES || (h !== 0 && ks.typeOf(h) !== TYPE_STREAM)) return true;
   if (h !== 0 && isOutdated(ctx, ks, h)) {
     removeHistory(ctx, entry, h);
     h = 0;
   }
   let root = h === 0 ? 0 : ks.structure(h);
   const fields = fieldsOf(ctx, entry, root, entry.old) ?? fieldsOf(ctx, entry, root, NOT_KEPT);
-  if (fields === null || !chooseId(ks, root, ctx.nowMs)) return;
+  if (fields === null || !chooseId(ks, root, ctx.nowMs)) return false;
   ks.accounts.charge(db, name, 0, name.length);
   root ||= streams.create();
   streams.add(root, id, fields, 0, FIELDS, fields.buf.length);
@@ -135,6 +136,7 @@ export function addToHistory(ctx: RecordingOperation, entry: HistoryEntry): void
   else h = ks.setExpiry(db, h, expiry);
   record(ctx, entry, h, fields);
   ctx.signalKeyEvent(ks, db, name, 0, name.length, STREAM_EVENT.xadd);
+  return true;
 }
 
 /**
@@ -177,6 +179,20 @@ function record(ctx: RecordingOperation, { ks, db, name }: HistoryEntry, h: Hand
   expire.argText('PEXPIREAT');
   expire.arg(name, 0, name.length);
   expire.argNumber(ks.expiryOf(h));
+}
+
+/** Returns true if the history of a key has an entry from `atMs` or earlier. */
+export function hasEntryBy(ks: Keyspace, db: number, key: Buffer, atMs: number): boolean {
+  const name = historyKey(key, 0, key.length);
+  const h = name.length > MAX_KEY_BYTES ? 0 : ks.find(db, ks.hasher.hash(name, 0, name.length), name, 0, name.length);
+  if (h === 0 || ks.typeOf(h) !== TYPE_STREAM) return false;
+  const { streams } = ks.values;
+  id.setMs(0);
+  otherId.setMax();
+  streams.cursor.begin(streams.nodesOf(ks.structure(h)), id, otherId, false);
+  if (!streams.cursor.next()) return false;
+  id.setMs(atMs + 1);
+  return streams.cursor.id.compare(id) < 0;
 }
 
 /** Returns the state of a key at the end of millisecond `atMs`, or null if the key has not changed since then. */

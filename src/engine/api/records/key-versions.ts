@@ -102,8 +102,15 @@ export class KeyVersions {
     this.hasPending = true;
   }
 
+  /** Tracks whether a record from upstream that has changed this key is followed by a history entry. */
+  expectEntry(shard: number, db: number, buf: Buffer, start: number, end: number, nowMs: number): void {
+    if (this.belongsToHistory(db, buf, start, end))
+      this.shards[shard].gaps.owedMs = isHistoryKey(buf, start, end) ? 0 : nowMs;
+  }
+
   storeHistory(): void {
-    for (const entry of this.pending.values()) addToHistory(this.ctx, entry);
+    for (const entry of this.pending.values())
+      if (!addToHistory(this.ctx, entry)) this.shards[entry.ks.shard].gaps.markBroken(entry.db, this.ctx.nowMs);
     this.pending.clear();
     this.hasPending = false;
   }

@@ -19,7 +19,7 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { RdbReader } from '../../../storage/types/encodings/rdb-reader.ts';
-import { NO_KEY, type OldValue, valueInHistory } from '../../api/records/key-history.ts';
+import { hasEntryBy, NO_KEY, type OldValue, valueInHistory } from '../../api/records/key-history.ts';
 import type { Operation } from '../../api/records/operation.ts';
 import type { LocalSlots } from '../../api/session/placement.ts';
 import { type ReadView, ReadViewError, type ReadViewOpener, type ReadViewTable } from '../../api/session/read-view.ts';
@@ -380,6 +380,13 @@ class HistoryView implements ReadView {
     const { f64 } = readViews.access.headers[shard];
     const nowMs = f64[SHARD_F64.newestMs];
     if (!rules.reaches(db, key, this.atMs, nowMs, f64[SHARD_F64.setBackToMs])) throw new ReadViewError(TOO_EARLY);
+    const { gaps } = readViews.access.versions[shard];
+    // A gap in the future is from before the clock was set back.
+    const isBefore = (gapMs: number): boolean =>
+      this.atMs < gapMs && (gapMs <= nowMs || f64[SHARD_F64.setBackToMs] === 0);
+    if (isBefore(gaps.brokenMs(db))) throw new ReadViewError(TOO_EARLY);
+    if (isBefore(gaps.replacedMs(db)) && !hasEntryBy(ctx.spaces[shard], db, key, this.atMs))
+      throw new ReadViewError(TOO_EARLY);
     const old = valueInHistory(ctx, ctx.spaces[shard], db, key, this.atMs);
     if (old === null) return readViews.findUnchanged(ctx, shard, db, hash, key);
     if (old.type === NO_KEY.type || (old.expires >= 0 && old.expires <= this.atMs))

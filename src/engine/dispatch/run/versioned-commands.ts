@@ -69,6 +69,15 @@ export class VersionedCommands {
     // Also mark the keys after changes that produce no record, such as updating a stream consumer's seen time.
     if (isRecorded || executor.mutations() !== mutations) this.markKeys(keys);
     if (isRecorded && entries !== null) for (const entry of entries) versions.keep(entry);
+    if (isRecorded && ctx.origin.obeysUpstream && versions.rules !== null) this.expectEntries(args, keys);
+  }
+
+  private expectEntries({ buf, starts, ends }: Args, keys: number): void {
+    const { ctx } = this;
+    for (let i = 0; i < keys; i++) {
+      const arg = this.executor.router.keyArgs[i];
+      this.versions.expectEntry(ctx.shardOfArg[arg], ctx.db, buf, starts[arg], ends[arg], ctx.usedMs);
+    }
   }
 
   /** Works like ShardRouter.keysOf, without the keys that the command only reads. */
