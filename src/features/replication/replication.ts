@@ -83,6 +83,10 @@ export function failover(session: Session, args: Args, reply: ReplyWriter): void
   const named = replicas.filter((one) => host === '' || (one.ip === host && one.port === port));
   if (named.length === 0) return reply.error('ERR FAILOVER target HOST and PORT is not a replica.');
   if (host !== '' && !named[0].isOnline) return reply.error('ERR FAILOVER target replica is not online.');
+  if (!force && named.every(({ lacksWrites }) => lacksWrites))
+    return reply.error(
+      'ERR FAILOVER would lose data that the dialect of the replica cannot express. See repl-dialect, or use FORCE.',
+    );
   const candidates = named.map(({ client, ip, port: own }) => ({ client, address: `${ip} ${own}` }));
   control.ask(session, { kind: 'failover', order: { candidates, timeoutMs, force } });
 }

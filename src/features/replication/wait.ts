@@ -55,8 +55,8 @@ export function wait(session: Session, args: Args, reply: ReplyWriter): void {
   const { blocked, replication } = session.server;
   // All writes of this connection are before this offset.
   const offset = replication.changedNow();
-  const answer = (to: ReplyWriter): void => to.integer(replication.replicas.countAcked(offset));
-  const isDone = (): boolean => replication.replicas.countAcked(offset) >= replicas;
+  const answer = (to: ReplyWriter): void => to.integer(replication.replicas.countCopies(offset));
+  const isDone = (): boolean => replication.replicas.countCopies(offset) >= replicas;
   if (isDone() || session.isExecuting) return answer(reply);
   replication.requestAck(offset);
   blocked.blockUntil(session, args, timeoutMs, answer, { positions: [], areDurable: isDone }, reply);
@@ -72,7 +72,7 @@ export function waitaof(session: Session, args: Args, reply: ReplyWriter): void 
   // The writes of this connection are before these positions.
   const positions = endPositions(journals);
   const offset = replication.changedNow();
-  const synced = (): number => replication.replicas.countAcked(offset, true);
+  const synced = (): number => replication.replicas.countCopies(offset, true);
   const answer = (to: ReplyWriter): void => {
     to.array(2);
     to.integer(positions.length > 0 && areSynced(journals, positions) ? 1 : 0);

@@ -19,8 +19,8 @@ export function dialectWarnings(counters: Pick<ServerCounters, 'sum'>, log: Pick
     if (omissions === reported || nowMs < quietUntilMs) return;
     log.line(
       'warning',
-      `Hash field expiry times, stream producer ids, nacked entries or arrays were omitted from ${omissions - reported} values or changes sent to a peer, ` +
-        'because its dialect does not support them. See the settings repl-dialect and dump-dialect',
+      `Hash field expiry times, stream producer ids, nacked entries, arrays or module commands were omitted from ${omissions - reported} values or changes sent to a peer, ` +
+        'because its dialect does not support them. WAIT does not count such a replica. See the settings repl-dialect and dump-dialect',
     );
     reported = omissions;
     quietUntilMs = nowMs + MIN_WARNING_INTERVAL_MS;

@@ -12,6 +12,8 @@ import { MAX_REPLICAS, REPLICA_WORDS, type ReplicationMemory, StreamWords } from
 
 /** The states, in the order in which a replica passes through them. */
 export const REPLICA_STATE = { free: 0, waiting: 1, loading: 2, online: 3 } as const;
+/** The base of a replica whose snapshot has omitted data. */
+export const NO_BASE = -1;
 /** The longest address that a replica may announce. */
 export const MAX_ADDRESS_BYTES = 255;
 
@@ -24,13 +26,14 @@ const ADDRESS_LENGTH = 2;
 const STOPPED = 3;
 const FOREIGN = 14;
 const ARCHIVER = 15;
-const ADDRESS = 16;
+const ADDRESS = 18;
 // Float64
 const CLIENT = 2;
 const CURSOR = 3;
 const ACKED = 4;
 const ACKED_MS = 5;
 const SYNCED = 6;
+const BASE = 8;
 
 /**
  * Identifies a replica by its table index and client id. The index alone is not enough for other threads, because the
@@ -58,6 +61,8 @@ export interface ReplicaStats extends ReplicaRef {
   isOnline: boolean;
   /** True if the replica cannot apply the stream, and only repeats its last good offset in its ACKs. */
   hasStopped: boolean;
+  /** True if the replica has not been sent all data, because the dialect cannot express it. */
+  lacksWrites: boolean;
   /** The last offset that the replica acknowledged (-1 if none yet), and the time of its last ACK in monotonic ms. */
   acked: number;
   ackedMs: number;
@@ -105,6 +110,8 @@ export class ReplicaTable {
     f64[first + CURSOR] = Number.POSITIVE_INFINITY;
     f64[first + ACKED] = f64[first + SYNCED] = -1;
     f64[first + ACKED_MS] = nowMs;
+    // Until its snapshot is written, a replica is neither known to have all data nor to lack some.
+    f64[first + BASE] = Number.NaN;
     this.setState(index, REPLICA_STATE.waiting);
     return index;
   }
@@ -117,6 +124,21 @@ export class ReplicaTable {
   /** Returns true if the replica is not a Skein server. */
   isForeign(index: number): boolean {
     return this.words.i32[this.wordAt(index) + FOREIGN] === 1;
+  }
+
+  /** Sets the *base* of a foreign replica: the position up to which it has been sent all data, or NO_BASE. */
+  setBase(index: number, base: number): void {
+    const { f64, lowestBase } = this.words;
+    f64[this.doubleAt(index) + BASE] = base;
+    f64[lowestBase] = Math.min(f64[lowestBase], base);
+  }
+
+  private lacksWrites(index: number): boolean {
+    return this.isForeign(index) && this.words.f64[this.doubleAt(index) + BASE] < this.words.f64[this.words.omitted];
+  }
+
+  private hasAllWrites(index: number): boolean {
+    return !this.isForeign(index) || this.words.f64[this.doubleAt(index) + BASE] >= this.words.f64[this.words.omitted];
   }
 
   private isArchiver(index: number): boolean {
@@ -194,6 +216,7 @@ export class ReplicaTable {
         state: STATE_NAMES[state],
         isOnline: state === REPLICA_STATE.online,
         hasStopped: Atomics.load(i32, at + STOPPED) === 1,
+        lacksWrites: this.lacksWrites(index),
         acked: f64[first + ACKED],
         ackedMs: f64[first + ACKED_MS],
       });
@@ -209,17 +232,29 @@ export class ReplicaTable {
     return this.all().filter(({ isArchiver }) => !isArchiver);
   }
 
+  /** Counts the online candidates that have acknowledged `offset`. */
+  countAcked(offset: number): number {
+    let count = 0;
+    for (let index = 0; index < MAX_REPLICAS; index++) count += Number(this.hasReached(index, ACKED, offset));
+    return count;
+  }
+
   /**
-   * Counts the online candidates that have acknowledged `offset`. With `isSynced`, counts those that have synced it to
-   * their AOF.
+   * Counts the online candidates that have all writes before `offset`, for WAIT. With `isSynced`, counts those that
+   * have synced them to their AOF. A foreign replica also acknowledges the wrapped records that it has ignored, so it
+   * does not count once it lacks a write.
    */
-  countAcked(offset: number, isSynced = false): number {
+  countCopies(offset: number, isSynced = false): number {
     const word = isSynced ? SYNCED : ACKED;
     let count = 0;
     for (let index = 0; index < MAX_REPLICAS; index++)
-      if (this.stateOf(index) === REPLICA_STATE.online && this.words.f64[this.doubleAt(index) + word] >= offset)
-        count += Number(!this.isArchiver(index));
+      count += Number(this.hasReached(index, word, offset) && this.hasAllWrites(index));
     return count;
+  }
+
+  private hasReached(index: number, word: number, offset: number): boolean {
+    const isOnline = this.stateOf(index) === REPLICA_STATE.online;
+    return isOnline && this.words.f64[this.doubleAt(index) + word] >= offset && !this.isArchiver(index);
   }
 
   /**

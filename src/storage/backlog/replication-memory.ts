@@ -26,7 +26,7 @@ const MAX_BYTES = 4 * SEGMENT_BYTES - BLOCK_BYTES;
 
 export const ID_DIGITS = 40;
 export const MAX_REPLICAS = 64;
-export const REPLICA_WORDS = 80;
+export const REPLICA_WORDS = 82;
 
 /** The states of a replica's connection to its master. */
 export const LINK = { none: 0, connecting: 1, syncing: 2, connected: 3, down: 4, handshake: 5 } as const;
@@ -146,6 +146,10 @@ export class StreamWords implements ChainWords {
   readonly exported = MASTER_DOUBLE + 5;
   /** Like `slowest`, without archivers. */
   readonly slowestCandidate = MASTER_DOUBLE + 6;
+  /** A position within the last operation of which foreign replicas get only a part, or 0. */
+  readonly omitted = MASTER_DOUBLE + 7;
+  /** The lowest base (ReplicaTable.setBase) of all foreign replicas that may continue this history, or Infinity. */
+  readonly lowestBase = MASTER_DOUBLE + 8;
   /** The current and the second replication id, as latin1. */
   readonly ids: Buffer;
 

@@ -322,6 +322,7 @@ export class StreamLog extends ChainAppender {
   private rename(id: string, dialect: PeerDialectName): void {
     const { i32, f64, ids, head, secondOffset, hasNewDialect } = this.words;
     i32[hasNewDialect] = Number(dialect !== this.dialect.name);
+    if (i32[hasNewDialect] === 1) f64[this.words.lowestBase] = Number.POSITIVE_INFINITY;
     i32[this.words.dialect] = PEER_DIALECT_NAMES.indexOf(dialect);
     // If changes were not being recorded, the old id does not describe the data, so it is not kept as the second id.
     ids.write(id + (this.isOpen ? this.id : '0'.repeat(ID_DIGITS)), 'latin1');
@@ -362,9 +363,22 @@ export class StreamLog extends ChainAppender {
     });
   }
 
-  /** Adds to the count of wrapped records, which only Skein replicas can apply. */
-  markWrapped(records: number): void {
-    Atomics.add(this.words.i32, this.words.wrapped, records);
+  /**
+   * Adds to the count of wrapped records, which only Skein replicas can apply. They belong to the operation that is
+   * being appended. With `omitsWrites`, the other replicas lack data from then on (ReplicaStats.lacksWrites).
+   */
+  markWrapped(records: number, omitsWrites: boolean): void {
+    const { i32, f64, wrapped, omitted, head } = this.words;
+    Atomics.add(i32, wrapped, records);
+    if (omitsWrites) f64[omitted] = f64[head] + 1;
+  }
+
+  /** Sets the base (ReplicaTable.setBase) of foreign replicas whose snapshot has been written. */
+  setBases(replicas: readonly ReplicaRef[], base: number): void {
+    this.locked(() => {
+      for (const one of replicas) if (this.replicas.isConnected(one)) this.replicas.setBase(one.index, base);
+    });
+    this.wakeWorkers();
   }
 
   /** Returns the number of wrapped records since the last call on any thread, and resets the count. */
@@ -566,7 +580,11 @@ export class StreamLog extends ChainAppender {
    */
   resume(index: number, id: string, position: number): boolean {
     return this.locked(() => {
-      if (!this.keeps(id, position, this.replicas.isForeign(index))) return false;
+      const { f64, lowestBase } = this.words;
+      const isForeign = this.replicas.isForeign(index);
+      if (!this.keeps(id, position, isForeign)) return false;
+      // The replica may be any of those that have followed this history.
+      if (isForeign) this.replicas.setBase(index, Math.min(position, f64[lowestBase]));
       this.replicas.setCursor(index, position);
       this.replicas.setState(index, REPLICA_STATE.online);
       return true;
@@ -598,7 +616,8 @@ export class StreamLog extends ChainAppender {
     this.marks.clear();
     resetChain(this.memory.pool, this.memory, this.words, f64[head]);
     f64[start] = f64[this.words.changed] = f64[head];
-    f64[this.words.asked] = f64[this.words.awaited] = 0;
+    f64[this.words.asked] = f64[this.words.awaited] = f64[this.words.omitted] = 0;
+    f64[this.words.lowestBase] = Number.POSITIVE_INFINITY;
     this.moveTo(f64[head]);
     i32[isOpen] = 1;
   }

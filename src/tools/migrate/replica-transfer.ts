@@ -38,6 +38,8 @@ export class ReplicaTransfer implements Transfer {
   private suspects: KeyBatch[] = [];
   /** The source's VADD call count when the comparison began. */
   private comparedAdds = 0;
+  /** The source's `dialect_omissions` when the comparison began. */
+  private comparedOmissions: string | undefined;
   private refuseEvictions = async (): Promise<void> => {};
 
   constructor(values: KeyValues, plan: ReplicaPlan) {
@@ -54,6 +56,7 @@ export class ReplicaTransfer implements Transfer {
     await this.warnAboutDialect();
     this.refuseEvictions = await watchEvictions(target);
     this.comparedAdds = await this.vectorAdds();
+    this.comparedOmissions = await this.sourceOmissions();
     const keys = await this.compareAll();
     await this.compareSuspects();
     const rest = `Only ${differenceText(this.suspects)} differed, possibly because of writes in flight. They are compared again during the hand-over.`;
@@ -63,6 +66,8 @@ export class ReplicaTransfer implements Transfer {
   async complete(): Promise<void> {
     const { isSkein } = this.values.source;
     if (!isSkein) await this.suspectVectorSets();
+    // The comparison lists the keys from which the dialect has omitted data since.
+    else if ((await this.sourceOmissions()) !== this.comparedOmissions) await this.compareAll();
     await this.compareSuspects();
     if (!isSkein && this.suspects.length > 0) await this.copyModuleValues();
     refuseDifferences(this.suspects);
@@ -70,6 +75,12 @@ export class ReplicaTransfer implements Transfer {
     await compareState(this.values);
     await this.refuseEvictions();
     await this.refuseFullTarget();
+  }
+
+  /** Returns how often the source has omitted data that the target may need. */
+  private async sourceOmissions(): Promise<string | undefined> {
+    const { source, target } = this.values;
+    return target.isSkein ? undefined : (await source.info('stats')).get('dialect_omissions');
   }
 
   private async vectorAdds(): Promise<number> {

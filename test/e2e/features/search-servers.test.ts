@@ -2,6 +2,7 @@
  * Checks on real servers that search indexes stay consistent with the data across restarts, replication, leader changes
  * and concurrent writes.
  */
+
 import { afterAll, expect, onTestFinished, test } from 'vitest';
 import { freePort } from '../../support/free-port.ts';
 import { planted } from '../../support/planted-server.ts';
@@ -21,6 +22,7 @@ import {
 import { blobOf } from '../../unit/features/search/search-server.ts';
 import { SeededChoice } from '../differential/seeded-choice.ts';
 import { RaftGroup } from '../raft/raft-group.ts';
+import { untilApplied } from '../replication/info-waits.ts';
 
 const SEED = seedOf('SEARCH_SEED');
 const ROUNDS = Number(process.env['SEARCH_SERVER_ROUNDS'] ?? 1);
@@ -219,7 +221,7 @@ test.skipIf(REDIS === null)('a Redis replica syncs despite indexes, and gets the
   await client.must('FT.ALIASADD', 'a', 'i');
   await client.pipeline([['MULTI'], ['FT.ALTER', 'i', 'SCHEMA', 'ADD', 'x', 'TAG'], ['SET', 'kept', 1], ['EXEC']]);
   await client.must('FT.DROPINDEX', 'a', 'DD');
-  await client.must('WAIT', 1, 0);
+  await untilApplied(client, reader);
   expect(await reader.must('KEYS', '*')).toEqual(['kept']);
   expect(await reader.must('INFO', 'stats')).toMatch(/unexpected_error_replies:0/);
 });

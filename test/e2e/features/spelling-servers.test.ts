@@ -1,10 +1,12 @@
 /** Checks on real servers that spelling dictionaries and synonyms are data. */
+
 import { afterEach, expect, test } from 'vitest';
 import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { RaftGroup } from '../raft/raft-group.ts';
+import { untilApplied } from '../replication/info-waits.ts';
 
 const OPTIONS = { workers: 2, shards: 4, 'enable-debug-command': 'yes', 'repl-diskless-sync-delay': 0 };
 const REWRITTEN = /^(?=.*aof_rewrite_in_progress:0)(?=.*aof_rewrites:1)/s;
@@ -65,7 +67,7 @@ test('a replica gets them from the snapshot and the stream, and a Redis replica 
   for (const replica of [own, redis]) await replica.must('REPLICAOF', '127.0.0.1', master.port);
   for (const replica of [own, redis]) await untilShown(replica, /master_link_status:up/);
   await change(client, 1);
-  await client.must('WAIT', 2, 0);
+  await untilApplied(client, own, redis);
   await expectRounds(own, 2);
   expect(await redis.must('INFO', 'stats')).toMatch(/unexpected_error_replies:0/);
 });

@@ -3,7 +3,7 @@
  * compares the data itself.
  */
 
-import { afterAll, beforeAll, beforeEach, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, onTestFinished, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
 import { isInstalled, referenceServer, type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -47,6 +47,78 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
   beforeEach(async () => {
     await makeEmptyMasters(skein, second, redis, valkey, old);
     await runLines(skein, 'CONFIG SET repl-dialect redis-7', 'CONFIG SET repl-dialect auto dump-dialect skein');
+  });
+
+  let marker = 0;
+  /** Waits until these replicas have applied and acknowledged the stream, also if WAIT does not count them. */
+  async function untilReceived(...replicas: Side[]): Promise<void> {
+    await runLines(skein, `SET marker ${++marker}`);
+    const offset = Number(await infoField(skein.client, 'master_repl_offset'));
+    for (const { client, server } of replicas) {
+      await waitUntil('the marker', async () => (await client.call('GET', 'marker')) === String(marker));
+      const acked = new RegExp(`port=${server.port},state=online,offset=(\\d+)`);
+      await waitUntil('the ACK', async () => {
+        await skein.client.must('WAIT', 3, 1);
+        return Number(acked.exec(String(await skein.client.must('INFO', 'replication')))?.[1]) >= offset;
+      });
+    }
+  }
+  const copiesAfter = async (...replicas: Side[]): Promise<unknown> => {
+    await untilReceived(...replicas);
+    return skein.client.must('WAIT', 3, 1);
+  };
+
+  test.each([TIMED_HASH, 'ARSET h 0 x', 'BF.ADD h x'])(
+    'after %s, WAIT counts only replicas that have it',
+    async (line) => {
+      await runLines(redis, 'CONFIG SET repl-rdb-channel no');
+      onTestFinished(() => runLines(redis, 'CONFIG SET repl-rdb-channel yes'));
+      await follow(skein, second);
+      await follow(skein, redis);
+      expect(await skein.client.must('WAIT', 2, TIMEOUT_MS)).toBe(2);
+      await runLines(skein, line);
+      expect(await copiesAfter(redis, second)).toBe(1);
+      await runLines(redis, 'CLIENT KILL TYPE master');
+      expect(await copiesAfter(redis, second)).toBe(1);
+      expect(await infoField(skein.client, 'sync_full')).toBe('2');
+      await expect(skein.client.must('FAILOVER', 'TO', '127.0.0.1', redis.server.port)).rejects.toThrow(/lose data/);
+    },
+  );
+
+  test('a replica whose snapshot omits data counts once it has synchronized in its own dialect', async () => {
+    await runLines(redis, 'CONFIG SET repl-rdb-channel no');
+    onTestFinished(() => runLines(redis, 'CONFIG SET repl-rdb-channel yes'));
+    await runLines(skein, TIMED_HASH);
+    await follow(skein, redis);
+    expect(await copiesAfter(redis)).toBe(0);
+    await runLines(skein, 'CONFIG SET repl-dialect redis-8');
+    expect([await skein.client.must('WAIT', 1, TIMEOUT_MS), await expiryOf(redis)]).toEqual([1, FAR]);
+    await runLines(redis, 'CLIENT KILL TYPE master');
+    expect(await copiesAfter(redis)).toBe(1);
+  });
+
+  test.each([TIMED_HASH, 'ARSET h 0 x'])('after %s, a Skein replica and the feed get one RESTORE', async (line) => {
+    await runLines(skein, 'CONFIG SET feed-backlog-size 1mb', line);
+    onTestFinished(() => runLines(skein, 'CONFIG SET feed-backlog-size 0'));
+    await follow(skein, second);
+    await runLines(second, 'CONFIG RESETSTAT');
+    const [position] = (await skein.client.must('FEED', 'READ', '$')) as string[];
+    const payload = await skein.client.must('DUMP', 'h');
+    await skein.client.pipeline([['MULTI'], ['SET', 'a', 1], ['RESTORE', 'copy', 0, String(payload)], ['EXEC']]);
+    const [, [[, changes]]] = (await skein.client.must('FEED', 'READ', position)) as [string, [string, string[][][]][]];
+    expect(changes.map(([, , [name, , , value]]) => [name, value])).toEqual([
+      ['SET', undefined],
+      ['RESTORE', payload],
+    ]);
+    await untilReceived(second);
+    expect(
+      await second.client.pipeline([
+        ['GET', 'a'],
+        ['DUMP', 'copy'],
+      ]),
+    ).toEqual(['1', payload]);
+    const calls = String(await second.client.must('INFO', 'commandstats')).match(/(restore|del):calls=\d+/g);
+    expect(calls).toEqual(['restore:calls=1']);
   });
 
   test.each(['redis-8', 'valkey-9'])('HPERSIST between two FAILOVERs reaches the old master: %s', async (dialect) => {
@@ -110,9 +182,9 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await waitUntil('Redis has a new snapshot', async () => {
       return String(await redis.client.call('HPEXPIRETIME', 'h', 'FIELDS', 1, 'f')) === '-1';
     });
-    await runLines(skein, 'SET marker 1', `WAIT 2 ${TIMEOUT_MS}`);
+    await untilReceived(redis, valkey);
     await logs(skein, 'supports the dialect redis-8, but receives only the data that redis-7 can represent');
-    await logs(skein, 'Hash field expiry times, stream producer ids, nacked entries or arrays were omitted');
+    await logs(skein, 'WAIT does not count such a replica');
     await runLines(skein, 'CONFIG RESETSTAT', 'HPERSIST h FIELDS 1 f');
     await infoBecomes(skein.client, 'dialect_omissions', 1);
   });
@@ -127,7 +199,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
       const reply = await skein.client.callRaw(['DUMP', key]);
       await skein.client.must('RESTORE', `{b}${key}`, 0, reply.subarray(reply.indexOf('\n') + 1, -2));
     }
-    await runLines(skein, `WAIT 2 ${TIMEOUT_MS}`);
+    await untilReceived(peer, second);
     for (const side of [peer, second]) expect(await expiryOf(side, '{b}h')).toBe(FAR);
     const owners = async ({ client }: Side) =>
       Promise.all(
@@ -147,7 +219,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await runLines(skein, 'ARSET source 0 x', 'SET target old');
     const reply = await skein.client.callRaw(['DUMP', 'source']);
     await skein.client.must('RESTORE', 'target', 0, reply.subarray(reply.indexOf('\n') + 1, -2), 'REPLACE');
-    await runLines(skein, `WAIT 2 ${TIMEOUT_MS}`);
+    await untilReceived(valkey, second);
     expect(await second.client.must('ARGET', 'target', 0)).toBe('x');
     expect(await valkey.client.must('EXISTS', 'target')).toBe(0);
     expect(await infoField(valkey.client, 'unexpected_error_replies')).toBe('0');
@@ -160,7 +232,7 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     await skein.client.must('XDEL', 's', String(await add('repeated')));
     await add('repeated');
     await add('trimmed', 'MAXLEN', '0');
-    await runLines(skein, `WAIT 1 ${TIMEOUT_MS}`);
+    expect(await skein.client.must('WAIT', 1, TIMEOUT_MS)).toBe(1);
     expect(await infoField(redis.client, 'unexpected_error_replies')).toBe('0');
     expect(await infoField(skein.client, 'dialect_omissions')).toBe('1');
   });

@@ -2,6 +2,7 @@
  * Tests Skein as the master of Redis replicas: what they receive and when, and how the master reports them to its
  * clients.
  */
+
 import net from 'node:net';
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -9,6 +10,7 @@ import type { RespClient } from '../../support/resp-client.ts';
 import { SKEIN, STOCK } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+import { untilApplied } from './info-waits.ts';
 
 const MEGABYTE = 'x'.repeat(2 ** 20);
 
@@ -110,7 +112,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     await writer.must('HSETEX', 'after', 'PXAT', far, 'FIELDS', 2, 'f', '1', 'fields', '2');
     await writer.must('HSET', 'short', 'f', '1', 'g', '2');
     await writer.must('HPEXPIRE', 'short', 50, 'FIELDS', 1, 'f');
-    expect(await writer.call('WAIT', 1, 10_000)).toBe(1);
+    await untilApplied(writer, reader);
     expect(await reader.call('HGETALL', 'before')).toEqual(['f', '1', 'g', '2']);
     expect(await reader.call('HGETALL', 'after')).toEqual(['f', '1', 'fields', '2']);
     await waitUntil('the field is gone', async () => (await reader.call('HLEN', 'short')) === 1);
@@ -175,7 +177,7 @@ describeWith(['redis-server'], 'Skein as a master', () => {
     const writer = await master.connect();
     const { reader } = await startReplica(master);
     await writer.must('XADD', 's', 'IDMP', 'producer', 'one', '*', 'field', 'value');
-    expect(await writer.call('WAIT', 1, 10_000)).toBe(1);
+    await untilApplied(writer, reader);
     expect(await reader.call('XLEN', 's')).toBe(1);
   });
 

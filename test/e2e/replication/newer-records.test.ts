@@ -2,6 +2,7 @@
  * Tests commands and types that Redis 7.0 does not know. A Skein replica gets all of them; a Redis replica gets what it
  * can read.
  */
+
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
@@ -14,6 +15,7 @@ import { waitUntil } from '../../support/wait-until.ts';
 import { fromRows, type Words } from '../differential/arbitrary-parts.ts';
 import { newerCommands } from '../differential/newer-arbitraries.ts';
 import { NEWER_STREAMS } from '../differential/newer-stream-arbitraries.ts';
+import { untilApplied } from './info-waits.ts';
 
 const RUNS = Number(process.env['REPLICATION_RUNS'] ?? 20);
 const FAR = 4_000_000_000_000;
@@ -50,7 +52,7 @@ describeWith(['redis-server'], 'newer records', () => {
   afterAll(() => servers.removeAll());
 
   const expectNoErrors = async (): Promise<void> => {
-    await master.must('WAIT', 2, 0);
+    await untilApplied(master, skein, stock);
     expect(await stock.must('INFO', 'stats')).toContain('unexpected_error_replies:0');
   };
 

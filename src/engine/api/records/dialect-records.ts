@@ -79,13 +79,14 @@ function putArgument(out: ReplyWriter, arg: number): void {
   out.bulk(args.buf, args.starts[arg], args.ends[arg]);
 }
 
-function putWrapped(staged: StagedRecords, db: number, frame: Buffer): void {
+function putWrapped(staged: StagedRecords, db: number, frame: Buffer, omitsWrite = true): void {
   const wrapped = Buffer.concat([WRAP_PREFIX, frame]);
   const out = staged.start(db);
   out.array(2);
   out.bulkText('PING');
   out.bulk(wrapped, 0, wrapped.length);
   staged.wrapped++;
+  staged.omitsWrites ||= omitsWrite;
 }
 
 function findKey(ks: Keyspace, db: number): Handle {
@@ -146,7 +147,7 @@ function fieldsByExpiry(ks: Keyspace, db: number, first: number): Map<number, nu
 function wrapIfEntryIsGone({ staged, db, ks }: Rewrite): void {
   entryId.parse(args.buf, args.starts[ENTRY_ID], args.ends[ENTRY_ID], false);
   if (ks.values.streams.find(ks.structure(findKey(ks, db)), entryId)) return;
-  putWrapped(staged, db, staged.pop());
+  putWrapped(staged, db, staged.pop(), false);
   // Without a preceding XADD, the record comes from a duplicate request. The replica already has that id and loses
   // nothing by ignoring the record, so do not count it as wrapped.
   if (staged.count === staged.first + 1) staged.wrapped--;
@@ -154,7 +155,7 @@ function wrapIfEntryIsGone({ staged, db, ks }: Rewrite): void {
 
 /**
  * Re-encodes the payload of RESTORE key ms payload REPLACE … in the dialect. If that encoding loses data, the original
- * record is appended in wrapped form. If the dialect has no encoding for the type, its servers only delete the key.
+ * record is appended in wrapped form, and replaces the other at a Skein replica. If the dialect has no encoding for the type, its servers only delete the key.
  */
 function splitRestore({ staged, db, ks, dialect }: Rewrite): void {
   const rdbType = args.buf[args.starts[PAYLOAD]];

@@ -18,6 +18,8 @@ export class StagedRecords {
   count = 0;
   /** How many of the records are wrapped (wrapped-records.ts). */
   wrapped = 0;
+  /** True if a record is wrapped because the dialect lacks its command or its value. See StreamLog.markWrapped. */
+  omitsWrites = false;
   /** The first record of the running operation. The records before it are deferred (stream-sink.ts). */
   first = 0;
   private databases: number[] = [];
@@ -89,6 +91,7 @@ export class StagedRecords {
     }
     if (this.borrowed.length > 0) this.borrowed = [];
     this.count = this.wrapped = this.first = 0;
+    this.omitsWrites = false;
     this.out.rewind(0);
   }
 }

@@ -141,7 +141,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
 
   private commit(): void {
     const { log, staged } = this;
-    if (staged.wrapped > 0 && log.isRecording) log.markWrapped(staged.wrapped);
+    if (staged.wrapped > 0 && log.isRecording) log.markWrapped(staged.wrapped, staged.omitsWrites);
     log.commit();
     this.discard();
   }

@@ -7,6 +7,7 @@ import type { Args } from '../../../resp/args.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 
 export const WRAP_PREFIX = Buffer.from('skein:');
+const WRAPPED_RESTORE = /^skein:\*\d+\r\n\$7\r\nRESTORE\r/;
 
 const reader = new RequestReader();
 reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
@@ -21,4 +22,12 @@ export function unwrapRecord(args: Args, record: Args): boolean {
   reader.forget();
   record.located = 0;
   return reader.read(buf, start, end, record) === end && record.count > 0;
+}
+
+/**
+ * Returns true for a wrapped RESTORE, which replaces the record before it in its transaction. That record is what other
+ * servers get instead: a RESTORE of the parts of the value that the dialect supports, or a DEL (dialect-records.ts).
+ */
+export function replacesPrevious(args: Args): boolean {
+  return args.count === 2 && args.equalsIgnoreCase(0, 'ping') && WRAPPED_RESTORE.test(args.textPrefix(1, 32));
 }

@@ -72,6 +72,8 @@ export class Transaction {
   private used = 0;
   private words = new Int32Array(FIRST_WORDS);
   private wordsUsed = 0;
+  /** The index in `words` of the last command's descriptor. */
+  private lastAt = 0;
   private flagBits = 0;
   /**
    * The flags among `loading` and `stale` that at least one queued command does not have. EXEC then loses those flags
@@ -102,6 +104,12 @@ export class Transaction {
     this.lackedFlags |= ~command.flagBits & (FLAG.loading | FLAG.stale);
   }
 
+  /** Removes the command that has just been queued. Its bytes, shards and flags still count. */
+  dropLast(): void {
+    this.commands.pop();
+    this.wordsUsed = this.lastAt;
+  }
+
   /** Prepares for commands that are not known before EXEC runs: they may use any shard, and may write. */
   expectAnyCommand(shards: number): void {
     for (let shard = 0; shard < shards; shard++) this.shards.add(shard);
@@ -125,7 +133,7 @@ export class Transaction {
   /** Appends a command's descriptor to `words`. `shift` converts offsets in `args.buf` to offsets in the chunk. */
   private describe(args: Args, shift: number, framed: boolean): void {
     const { count, starts, ends } = args;
-    const at = this.wordsUsed;
+    const at = (this.lastAt = this.wordsUsed);
     const end = at + RANGES + 2 * count;
     if (end > this.words.length) this.growWords(end);
     const { words } = this;

@@ -87,7 +87,7 @@ function waitForCopies(
   // later.
   const offset = stream.changedNow();
   const count = (): number =>
-    copies.followers + (stream.isOpen ? stream.replicas.countAcked(offset, local !== null) : 0);
+    copies.followers + (stream.isOpen ? stream.replicas.countCopies(offset, local !== null) : 0);
   const answer = (to: ReplyWriter): void => {
     if (copies.isDeposed) return to.error(NOT_LEADER);
     if (local !== null) {

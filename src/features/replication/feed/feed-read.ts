@@ -6,6 +6,7 @@
  */
 
 import { ERR } from '../../../engine/api/errors.ts';
+import { replacesPrevious } from '../../../engine/api/records/wrapped-records.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
@@ -137,12 +138,22 @@ export class FeedRead {
     const records = new FeedRecords(this.log, { offset: this.offset, db: this.db! }, this.head);
     const stop = this.offset + STEP_BYTES;
     let changes = 0;
+    /** The state of the output before the last record. */
+    let [lastPos, lastChanges] = [0, 0];
     while (this.offset < stop && entries.length < 3 * this.maxEntries) {
       const found = records.next();
       if (found === 'end') break;
       // Return the entries collected so far, if any. The client's next call then gets the error.
       if (found === 'gone' || found === 'too large') return entries.length > 0 ? null : FEED_ERROR[found];
-      if (found === 'command' && this.changes.write(records.db, records.args, written)) changes++;
+      if (found === 'command') {
+        if (changes > 0 && replacesPrevious(records.args)) {
+          written.rewind(lastPos);
+          changes = lastChanges;
+        }
+        lastPos = written.pos;
+        lastChanges = changes;
+        if (this.changes.write(records.db, records.args, written)) changes++;
+      }
       if (records.inTransaction) continue;
       this.offset = records.offset;
       this.db = records.db;

@@ -61,9 +61,10 @@ export class Failover {
     // it.
     const offset = stream.requestFinalAck();
     const replicas = stream.replicas.all();
-    const complete = order.candidates.find(({ client }) =>
-      replicas.some((replica) => replica.client === client && replica.acked >= offset),
-    );
+    const statsOf = ({ client }: { client: number }) => replicas.find((replica) => replica.client === client);
+    const fit = order.candidates.filter((one) => order.force || statsOf(one)?.lacksWrites !== true);
+    if (fit.length === 0) return this.end('the replicas lack data that their dialect cannot express');
+    const complete = fit.find((one) => (statsOf(one)?.acked ?? -1) >= offset);
     const isLate = host.clock.uptimeMs() >= this.endMs;
     if (complete !== undefined && !isMovingKeys) host.watch(this.handOver(complete.address, 'is synced'));
     else if (isLate && order.force) host.watch(this.handOver(order.candidates[0].address, 'time out exceeded'));

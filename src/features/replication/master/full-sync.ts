@@ -19,7 +19,9 @@ import { type Cut, type Snapshots, temporaryName } from '../../../server/persist
 import { type SaveFile, type SavePipe, type SaveResult, STOPPED } from '../../../server/threads/background-tasks.ts';
 import type { Supervisor } from '../../../server/threads/supervisor.ts';
 import { isForeignReplica } from '../../../storage/backlog/replica-options.ts';
+import { NO_BASE } from '../../../storage/backlog/replica-table.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import { isDefinitionText } from '../../../storage/keyspace/definitions.ts';
 import type { DialectName } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { LOADING_BITS, NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
@@ -262,9 +264,13 @@ export class FullSync {
   }
 
   private async write(cut: Cut, target: SaveFile | SavePipe): Promise<SaveResult> {
-    const { snapshots, counters } = this.deps;
+    const { snapshots, counters, stream } = this.deps;
     const result = await snapshots.write(cut, [target], true, this.dialect());
     counters[COUNTER.dialectOmissions] += result.lossyKeys;
+    // Other servers ignore the definitions in a snapshot, such as search indexes.
+    const isLossy = result.lossyKeys > 0 || cut.libraries.some(isDefinitionText);
+    if (result.errorText === '' && isForeignReplica(this.replicas[0].options))
+      stream.setBases(this.replicas, isLossy ? NO_BASE : this.start!.offset);
     return result;
   }
 

@@ -14,7 +14,7 @@
 import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { FROM_SERVER, type Writer } from '../../../engine/api/origin.ts';
-import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
+import { replacesPrevious, unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../../engine/api/session/verdict.ts';
@@ -293,7 +293,7 @@ export class MasterCommands implements MasterClientState {
   private runAlone(named: Command | null, sent: Args, input: Buffer, end: number, bits: number): ExecutionResult {
     const { executor, transactions, session, log } = this.deps;
     const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
-    if (args !== sent && this.attempts === 0) log.markWrapped(1);
+    if (args !== sent && this.attempts === 0) log.markWrapped(1, !log.dialect.records.includes(args.text(0)));
     const command = this.checked(args === sent ? named : executor.commands.lookupOwn(args), args);
     const { multi } = session;
     if (multi === null && command?.isScript === true) return this.runScript(command, args, input, end, bits);
@@ -301,7 +301,9 @@ export class MasterCommands implements MasterClientState {
     if (multi !== null || command?.fullName === 'multi') {
       this.queued.raw(input, this.pos, end);
       if (multi === null) return this.call(command!, args, bits);
-      if (command !== null) transactions.queue(session, multi, command, args, command.flagBits);
+      if (command === null) return DONE;
+      if (args !== sent && multi.count > 0 && replacesPrevious(sent)) multi.dropLast();
+      transactions.queue(session, multi, command, args, command.flagBits);
       return DONE;
     }
     log.pendingCommand.set(input, this.pos, end, this);

@@ -17,7 +17,6 @@ import { seriesAt } from '../../../../src/features/time-series/series-access.ts'
 import type { Args } from '../../../../src/resp/args.ts';
 import { GENERIC_EVENT, LIFECYCLE_EVENT } from '../../../../src/storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
-import { RDB_TYPE } from '../../../../src/storage/keyspace/rdb/rdb-types.ts';
 import { PROCESS, STATE } from '../../../../src/storage/shard/shared-memory.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
@@ -164,11 +163,6 @@ export class Probe {
     for (const id of new Set([...before.keys(), ...after.keys()]))
       this.access(execution, id, ABSENT).after = after.get(id) ?? ABSENT;
     if (ctx.dirty === 0) return;
-    // A replica may get such a value twice: first without what the stream's dialect lacks (differences.md).
-    const isNewerType = (key: string): boolean =>
-      (after.get(keyId(db, key))?.payload.charCodeAt(0) ?? 0) > RDB_TYPE.streamListpacks2;
-    if (life.server.settings['repl-backlog-size'] !== undefined)
-      for (const key of named.filter(isNewerType)) this.writes.set(key, (this.writes.get(key) ?? 0) + 1);
     // As in Redis, PFCOUNT updates its cache without counting as the first write of a script.
     if (command.fullName !== 'pfcount') execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
     if (ctx.isBatch) this.afterWriteInBatch(life);
