@@ -503,6 +503,7 @@ describe('recovery of several shards to a consistent cut', () => {
       safe: 0,
       required: [0, 0, 0],
       ranges,
+      syncedBytes: [],
       tornBytes: 0,
       fileBytes: [end],
       unbegun: false,
