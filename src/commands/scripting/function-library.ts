@@ -102,6 +102,7 @@ export function functionFlush(ctx: CommandContext, args: Args, reply: ReplyWrite
   if (args.count !== 2 && !isMode) return reply.error('ERR FUNCTION FLUSH only supports SYNC|ASYNC option');
   if (!isDuplicateRecord(ctx)) {
     ctx.scripting!.store.flushLibraries();
+    ctx.scripting!.store.changeJsonSettings(RUNS.function);
     record(ctx, ['FUNCTION', 'FLUSH']);
   }
   reply.ok();
@@ -163,8 +164,7 @@ function codesIn(payload: Buffer): Buffer[] | null {
 function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy): string | null {
   const scripting = ctx.scripting!;
   const { store } = scripting;
-  store.sync();
-  const before = new Map(store.libraries);
+  const before = store.saveLibraries();
   if (policy === 'flush') store.flushLibraries();
   for (const code of codes) {
     const loaded = scripting.libraries.add(
@@ -173,8 +173,7 @@ function restore(ctx: CommandContext, codes: readonly Buffer[], policy: Policy):
       libraryBudget(ctx),
     );
     if (typeof loaded !== 'string') continue;
-    store.flushLibraries();
-    for (const [name, old] of before) store.putLibrary(name, old);
+    store.restoreLibraries(before);
     // Remove the quotes around the name, to match Redis's error for FUNCTION RESTORE.
     return loaded.replace(/'(.*)' already exists$/, '$1 already exists');
   }

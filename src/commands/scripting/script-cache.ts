@@ -3,6 +3,7 @@
 import { busyError } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { scriptSha, shaOfArgument } from '../../engine/scripting/script-sha.ts';
+import { RUNS } from '../../engine/scripting/script-store.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -43,7 +44,9 @@ export function scriptShow(session: Session, args: Args, reply: ReplyWriter): vo
 export function scriptFlush(session: Session, args: Args, reply: ReplyWriter): void {
   const isMode = args.count === 3 && (args.equalsIgnoreCase(2, 'sync') || args.equalsIgnoreCase(2, 'async'));
   if (args.count !== 2 && !isMode) return reply.error('ERR SCRIPT FLUSH only support SYNC|ASYNC option');
-  session.server.scripting.store.scripts.flush();
+  const { store } = session.server.scripting;
+  store.scripts.flush();
+  store.changeJsonSettings(RUNS.script);
   reply.ok();
 }
 

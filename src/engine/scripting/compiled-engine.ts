@@ -10,8 +10,9 @@ import type { Library } from '../../lua/compiler/bindings.ts';
 import { compile, HEAP_BYTES_PER_CHARACTER } from '../../lua/compiler/compile.ts';
 import { LuaSyntaxError } from '../../lua/compiler/lexer.ts';
 import { baseFunctions } from '../../lua/library/base-library.ts';
-import { resetJsonSettings } from '../../lua/library/json/json-library.ts';
-import { beginRandom, endRandom, type RandomSequence } from '../../lua/library/math-random.ts';
+import { jsonSettings } from '../../lua/library/json/json-library.ts';
+import { DEFAULT_SETTINGS } from '../../lua/library/json/json-settings.ts';
+import { beginRandom, endRandom } from '../../lua/library/math-random.ts';
 import { codeLength, releaseCode } from '../../lua/runtime/code-files.ts';
 import {
   allocate,
@@ -24,6 +25,7 @@ import {
 import { LuaError, runningLine } from '../../lua/runtime/lua-errors.ts';
 import { first, type LuaFunction, type LuaValue } from '../../lua/runtime/lua-values.ts';
 import { textOfNumber } from '../../lua/runtime/number-texts.ts';
+import type { Closure } from '../../lua/runtime/observed-values.ts';
 import { errorOf } from '../../lua/runtime/protected-call.ts';
 import { LuaTable } from '../../lua/runtime/table.ts';
 import type { Args } from '../../resp/args.ts';
@@ -38,10 +40,13 @@ import {
   type ScriptHost,
 } from './engine.ts';
 import { FunctionLoader, type Registered } from './function-loader.ts';
-import { loadingGlobals, scriptLibrary } from './lua-environment.ts';
+import { LibraryVariables } from './library-variables.ts';
+import { builtinObjects, loadingGlobals, scriptLibrary } from './lua-environment.ts';
 import { IS_COUNTED, RedisLibrary } from './redis-library.ts';
 import { ScriptHeap } from './script-heap.ts';
 import { writeResult } from './script-results.ts';
+import { RUNS, type ScriptStore } from './script-store.ts';
+import { Builtins } from './variable-encoding.ts';
 
 const SCRIPT = 'user_script';
 const FUNCTION = 'user_function';
@@ -69,6 +74,9 @@ const BYTES_PER_SCRIPT = 3000;
  */
 const CODE_SHARE = 1 / 8;
 const LAZY_TEXT_SHARE = 1 / 8;
+/** The fraction of the scripts' heap limit for the variables of all libraries. */
+const VARIABLES_SHARE = 1 / 2;
+const TOO_MANY_VARIABLES = "ERR not enough memory for the library's variables, so this call has not changed them";
 /** Longer error messages are truncated, because a message is copied several times on its way to the client. */
 const MAX_ERROR_LENGTH = 1024 * 1024;
 
@@ -79,13 +87,17 @@ export interface EngineDeps {
   uptimeMs: () => number;
   /** See Machine.heapBytes. The growth while a library loads counts as that library's memory. */
   heapBytes: () => number;
-  /** The sequence of math.random. If it is omitted, each script gets the same numbers, as before Redis 7. */
-  randomSequence?: RandomSequence;
+  /**
+   * What scripts leave for later ones: the sequence of math.random and the settings of cjson. If it is omitted, each
+   * script gets the same numbers, as before Redis 7, and the default settings.
+   */
+  shared?: Pick<ScriptStore, 'randomSequence' | 'jsonSettings' | 'changeJsonSettings'>;
 }
 
 interface CompiledLibrary {
   readonly main: LuaFunction;
-  readonly functions: readonly Registered[];
+  readonly names: readonly string[];
+  readonly variables: LibraryVariables;
 }
 
 /**
@@ -104,7 +116,12 @@ export class CompiledEngine implements ScriptEngine {
   private readonly loading: Library;
   private readonly scripts = new Map<string, LuaFunction>();
   private readonly libraries = new Map<string, CompiledLibrary>();
-  private readonly functions = new Map<string, LuaFunction>();
+  private readonly functions = new Map<string, { readonly variables: LibraryVariables; readonly index: number }>();
+  private builtins: Builtins | null = null;
+  /** The variables of the running function's library, or null. */
+  private variables: LibraryVariables | null = null;
+  /** One of RUNS: whose cjson settings are in use. */
+  private kind: number = RUNS.nothing;
   private lastPollMs = Number.NaN;
   private isCompiling = false;
   /** The deadline, in uptime ms, for the current compilation or library load. Infinity otherwise. */
@@ -114,7 +131,7 @@ export class CompiledEngine implements ScriptEngine {
     this.deps = deps;
     this.redis = new RedisLibrary(deps.host, deps.version, this.loader.register);
     this.library = scriptLibrary(this.redis.table, this.redis.withoutResults, deps.uptimeMs);
-    this.loading = { ...this.library, mainGlobals: loadingGlobals(this.redis.loadTable) };
+    this.loading = { ...this.library, mainGlobals: loadingGlobals(this.redis.loadTable), describesClosures: true };
     this.maxCodeBytes = Math.floor(this.heap.maxBytes * CODE_SHARE);
   }
 
@@ -157,7 +174,7 @@ export class CompiledEngine implements ScriptEngine {
 
   run(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
     const { globals } = this.library;
-    this.begin();
+    this.begin(RUNS.script);
     // Allow unflattened concatenated strings only in scripts. Functions (FCALL) get no such allowance, because their
     // strings can outlive the call.
     run.lazyBytes = this.heap.maxBytes * LAZY_TEXT_SHARE;
@@ -186,10 +203,14 @@ export class CompiledEngine implements ScriptEngine {
     this.deadlineMs = Number.POSITIVE_INFINITY;
     this.redis.releaseBuffers();
     endRandom(false);
+    if (jsonSettings.isChanged && this.kind !== RUNS.nothing)
+      this.deps.shared?.changeJsonSettings(this.kind, (text) => jsonSettings.addChangesTo(text));
     resetLimits();
   }
 
-  private begin(): void {
+  private begin(kind: number = RUNS.nothing): void {
+    const { shared } = this.deps;
+    this.kind = kind;
     this.isRunning = true;
     this.failure.text = '';
     this.failure.line = 0;
@@ -199,8 +220,9 @@ export class CompiledEngine implements ScriptEngine {
     this.hasEnded = false;
     this.shortage = null;
     resetLimits(this.mayContinue);
-    resetJsonSettings();
-    beginRandom(this.deps.randomSequence ?? null);
+    jsonSettings.load(shared?.jsonSettings(kind) ?? DEFAULT_SETTINGS);
+    // Every thread runs the code of a library, and must get the same numbers.
+    beginRandom(kind === RUNS.nothing ? null : (shared?.randomSequence ?? null));
   }
 
   /** True if `mayContinue` has terminated the script, for example because `ScriptHost.runsOn` returned false. */
@@ -236,6 +258,8 @@ export class CompiledEngine implements ScriptEngine {
     if (thrown === SCRIPT_ENDED) {
       // The script is restarted or has been killed, so its random numbers have had no effect.
       endRandom(true);
+      // Its second run must also start with the same settings as the first.
+      if (!this.hasEnded) this.kind = RUNS.nothing;
       this.failure.line = this.redis.endLine;
       return this.hasEnded ? OUTCOME.stopped : OUTCOME.ended;
     }
@@ -291,9 +315,15 @@ export class CompiledEngine implements ScriptEngine {
     return {
       functions: functions.map(({ name, description, flags }) => ({ name, description, flags })),
       bytes: codeBytes(main, code) + variableBytes,
-      install: (library) => {
-        this.libraries.set(library, { main, functions });
-        for (const { name, callback } of functions) this.functions.set(name, callback);
+      install: (library, stored) => {
+        this.builtins ??= new Builtins(builtinObjects(this.loading), this.library);
+        const { builtins, prepareChange } = this;
+        const roots = functions.map(({ callback }) => callback);
+        const [chunk] = (main as Closure).parts!();
+        const variables = new LibraryVariables({ roots, chunk, builtins, stored, prepareChange });
+        const names = functions.map(({ name }) => name);
+        this.libraries.set(library, { main, names, variables });
+        for (const [index, name] of names.entries()) this.functions.set(name, { variables, index });
       },
       discard: () => releaseCode(main),
     };
@@ -316,10 +346,27 @@ export class CompiledEngine implements ScriptEngine {
   forgetLibrary(name: string): void {
     const library = this.libraries.get(name);
     if (library === undefined) return;
-    for (const one of library.functions) this.functions.delete(one.name);
+    for (const one of library.names) this.functions.delete(one);
     releaseCode(library.main);
     this.libraries.delete(name);
   }
+
+  needsReload(library: string): boolean {
+    return this.libraries.get(library)!.variables.isBroken;
+  }
+
+  get hasOldVariables(): boolean {
+    return this.variables?.isCurrent === false;
+  }
+
+  /** See LibraryVariablesDeps. A change to a variable cannot be undone, so the function must not be restarted after it. */
+  private readonly prepareChange = (): void => {
+    if (!hasStack()) throw new LuaError('stack overflow', 1);
+    run.isInServer = true;
+    const isFinal = this.deps.host.makeFinal();
+    run.isInServer = false;
+    if (!isFinal) throw SCRIPT_ENDED;
+  };
 
   retainsTooMuch(): boolean {
     return this.heap.isOverRetained();
@@ -330,9 +377,26 @@ export class CompiledEngine implements ScriptEngine {
   }
 
   callFunction(name: string, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
-    this.begin();
+    const { variables, index } = this.functions.get(name)!;
+    this.variables = variables;
+    const outcome = this.runFunction(index, args, firstKey, keys, reply);
+    this.variables = null;
     try {
-      const f = this.functions.get(name)!;
+      // As in Redis, the variables keep their changes even if the function has failed or was killed.
+      if (variables.publish(this.heap.maxBytes * VARIABLES_SHARE)) return outcome;
+      throw new LuaError(new LuaTable().with('err', TOO_MANY_VARIABLES));
+    } catch (thrown) {
+      this.error.isCounted = false;
+      return this.fail(thrown);
+    }
+  }
+
+  private runFunction(index: number, args: Args, firstKey: number, keys: number, reply: ReplyWriter): number {
+    const variables = this.variables!;
+    this.begin(RUNS.function);
+    try {
+      variables.catchUp();
+      const f = variables.callback(index);
       const result = f(tableOf(args, firstKey, firstKey + keys), tableOf(args, firstKey + keys, args.count));
       return this.answer(first(result), reply);
     } catch (thrown) {

@@ -2,12 +2,14 @@
  * The interface between the server and a script engine. The engine is replaceable; the server does not depend on Lua.
  * Each thread has one engine.
  *
- * Invariant 1: an engine stores no server data. A script changes data only through `ScriptHost.call`.
+ * Invariant 1: an engine stores no server data. A script changes data only through `ScriptHost.call`, and the variables
+ *              of a library only after `ScriptHost.makeFinal`.
  * Invariant 2: after `call` has returned false, the running script makes no further `call`, even if it catches the
  *              error.
  */
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
+import type { StoredVariables } from './variable-log.ts';
 
 /**
  * An opaque handle to a server command. Engines obtain it from `ScriptHost.find` and pass it back to `ScriptHost.call`.
@@ -32,6 +34,11 @@ export interface ScriptHost {
    * must not use the engine. Returns false if the script must be terminated.
    */
   runsOn(): boolean;
+  /**
+   * Acquires the latches of all shards, and ensures that the script will not be restarted. Returns false if the script
+   * must terminate immediately instead.
+   */
+  makeFinal(): boolean;
   /** Sets whether the AOF and the replicas get the next commands of the script (redis.set_repl). */
   setReplicated(toAof: boolean, toReplicas: boolean): void;
   /** Writes a line to the log (redis.log). `level` goes from 0 (debug) to 3 (warning). */
@@ -46,7 +53,7 @@ export const OUTCOME = {
   done: 0,
   /** The script failed, and `failure` says why. */
   failed: 1,
-  /** The script was terminated because `ScriptHost.call` returned false. */
+  /** The script was terminated because `ScriptHost.call` or `ScriptHost.makeFinal` returned false. */
   ended: 2,
   /** The script was stopped because `ScriptHost.runsOn` returned false. */
   stopped: 3,
@@ -79,7 +86,7 @@ export interface LoadedLibrary {
   /** The heap memory that its code and its variables take. */
   readonly bytes: number;
   /** Makes the library's functions callable. The library name and the function names must not already be in use. */
-  install(name: string): void;
+  install(name: string, variables: StoredVariables): void;
   discard(): void;
 }
 
@@ -107,6 +114,10 @@ export interface ScriptEngine {
    */
   loadLibrary(code: Buffer, timeoutMs: number): LoadedLibrary | string;
   forgetLibrary(name: string): void;
+  /** Returns true if an installed library must be loaded again before its next call. */
+  needsReload(library: string): boolean;
+  /** True if another thread has changed the variables of the running function's library since the call began. */
+  readonly hasOldVariables: boolean;
   /**
    * Returns true if the variables of libraries leave too little of the heap for scripts. It is cheap, unless the heap
    * is nearly full.

@@ -38,9 +38,14 @@ export interface KnownFunction extends LibraryFunction {
   readonly library: string;
 }
 
-interface KnownLibrary {
+interface LibrarySource {
   /** The library's source code; the same Buffer that the store holds. */
   code: Buffer;
+  /** See ScriptStore.instances. */
+  readonly instance: number;
+}
+
+interface KnownLibrary extends LibrarySource {
   readonly functions: readonly LibraryFunction[];
 }
 
@@ -95,11 +100,17 @@ export class LoadedLibraries {
     if (store.libraryChanges === this.seenChanges || this.engine().isRunning) return;
     this.seenChanges = store.libraryChanges;
     for (const [name, library] of this.known) {
-      const code = store.libraries.get(name);
-      if (code !== undefined && (code === library.code || code.equals(library.code))) library.code = code;
+      if (store.instances.get(name) === library.instance) library.code = store.libraries.get(name)!;
       else this.drop(name);
     }
-    for (const [name, code] of store.libraries) if (!this.known.has(name)) this.loadStored(name, code);
+    for (const [name, code, instance] of store.saveLibraries())
+      if (!this.known.has(name)) this.loadStored(name, { code, instance });
+  }
+
+  /** True if a library has been loaded or deleted since the last `sync`. */
+  get isOutdated(): boolean {
+    this.store.sync();
+    return this.store.libraryChanges !== this.seenChanges;
   }
 
   /** Returns the function that argument `i` names, or undefined. */
@@ -114,12 +125,12 @@ export class LoadedLibraries {
     this.limitVariables();
     let found = this.find(args, i);
     const code = found === undefined ? undefined : this.compiled.get(found.library);
-    if (code !== undefined) {
+    if (code !== undefined && !this.engine().needsReload(found!.library)) {
       code.isUsed = true;
       return found!;
     }
     if (found === undefined) this.retryFailed();
-    else this.loadStored(found.library, this.known.get(found.library)!.code);
+    else this.loadStored(found.library, this.known.get(found.library)!);
     found = this.find(args, i);
     if (found === undefined) return this.notFound();
     // The library may have been evicted again by another library that the retry loaded afterwards. If so, start over.
@@ -161,7 +172,8 @@ export class LoadedLibraries {
       loaded.discard();
       return error;
     }
-    this.install(name, this.store.libraries.get(name) ?? code, loaded);
+    const { libraries, instances } = this.store;
+    this.install(name, { code: libraries.get(name) ?? code, instance: instances.get(name) ?? -1 }, loaded);
     return named;
   }
 
@@ -183,27 +195,28 @@ export class LoadedLibraries {
     return null;
   }
 
-  private install(name: string, code: Buffer, loaded: LoadedLibrary): void {
+  private install(name: string, source: LibrarySource, loaded: LoadedLibrary): void {
     this.drop(name);
-    this.addMetadata(name, code, loaded.functions);
-    loaded.install(name);
+    this.addMetadata(name, source, loaded.functions);
+    loaded.install(name, this.store.variables.of(name, source.instance));
     this.compiled.set(name, { bytes: loaded.bytes, isUsed: false }, this.engine().maxCodeBytes);
   }
 
-  private loadStored(name: string, code: Buffer): void {
+  private loadStored(name: string, source: LibrarySource): void {
+    const { code } = source;
     const engine = this.engine();
     const beganMs = engine.monotonicMs();
     const named = libraryName(code);
     const loaded = typeof named === 'string' ? named : engine.loadLibrary(withoutHeader(code), STORED_TIMEOUT_MS);
     const reason = typeof loaded === 'string' ? loaded : this.conflictOf(name, loaded.functions);
     if (typeof loaded !== 'string') {
-      if (reason === null) return this.install(name, code, loaded);
+      if (reason === null) return this.install(name, source, loaded);
       loaded.discard();
     }
     const error = reason!.slice(0, MAX_LOGGED_LENGTH);
     if (error !== this.errorOf(name)) this.warn(`The function library '${name}' could not be loaded: ${error}`);
     this.drop(name);
-    this.addMetadata(name, code, []);
+    this.addMetadata(name, source, []);
     const nowMs = engine.monotonicMs();
     this.failures.set(name, { error, retryMs: nowMs + Math.max(MIN_RETRY_MS, (nowMs - beganMs) * RETRY_FACTOR) });
   }
@@ -212,7 +225,7 @@ export class LoadedLibraries {
   retryFailed(): void {
     for (const [name, { retryMs }] of [...this.failures]) {
       const engine = this.engine();
-      if (!engine.isRunning && engine.monotonicMs() >= retryMs) this.loadStored(name, this.known.get(name)!.code);
+      if (!engine.isRunning && engine.monotonicMs() >= retryMs) this.loadStored(name, this.known.get(name)!);
     }
   }
 
@@ -223,18 +236,18 @@ export class LoadedLibraries {
   }
 
   /**
-   * Unloads all libraries if their variables have filled the heap, because the memory cannot be attributed to a single
-   * library. They are reloaded on demand.
+   * Unloads all libraries if they have filled the heap, because the memory cannot be attributed to a single library.
+   * They are reloaded on demand, and get their variables from the store.
    */
   limitVariables(): void {
     if (this.compiled.size === 0 || !this.engine().retainsTooMuch()) return;
-    this.warn('Variables of function libraries take too much memory. This worker is reloading its libraries.');
+    this.warn('Function libraries take too much memory. This worker is reloading them, with their variables.');
     this.compiled.removeIf(() => true);
     this.engine().collectLibraries();
   }
 
-  private addMetadata(name: string, code: Buffer, functions: readonly LibraryFunction[]): void {
-    this.known.set(name, { code, functions });
+  private addMetadata(name: string, { code, instance }: LibrarySource, functions: readonly LibraryFunction[]): void {
+    this.known.set(name, { code, instance, functions });
     this.listedBytes += listingBytes(functions);
     for (const one of functions) {
       this.functions.set(one.name.toLowerCase(), { ...one, library: name });

@@ -3,16 +3,17 @@
 import { type Library, STANDARD_RESULTS } from '../../lua/compiler/bindings.ts';
 import { baseFunctions } from '../../lua/library/base-library.ts';
 import { bitLibrary } from '../../lua/library/bit-library.ts';
-import { coroutineLibrary } from '../../lua/library/coroutine-library.ts';
-import { jsonLibrary } from '../../lua/library/json/json-library.ts';
+import { coroutineLibrary, WRAPPER_CODE } from '../../lua/library/coroutine-library.ts';
+import { ARRAY_METATABLE } from '../../lua/library/json/json-decode.ts';
+import { INSTANCE_CODE, jsonLibrary } from '../../lua/library/json/json-library.ts';
 import { loadFunctions } from '../../lua/library/load-library.ts';
 import { mathLibrary } from '../../lua/library/math-library.ts';
 import { msgpackLibrary } from '../../lua/library/msgpack/msgpack-library.ts';
-import { stringLibrary } from '../../lua/library/string-library.ts';
+import { MATCHER_CODE, stringLibrary } from '../../lua/library/string-library.ts';
 import { structLibrary } from '../../lua/library/struct-library.ts';
 import { tableLibrary } from '../../lua/library/table-library.ts';
 import { LuaError } from '../../lua/runtime/lua-errors.ts';
-import type { LuaFunction, LuaValue } from '../../lua/runtime/lua-values.ts';
+import { all, type LuaFunction, type LuaValue } from '../../lua/runtime/lua-values.ts';
 import { setStringMethods } from '../../lua/runtime/operators.ts';
 import { LuaTable, TableCursor } from '../../lua/runtime/table.ts';
 
@@ -79,6 +80,21 @@ export function scriptLibrary(
   lock(globals);
   setStringMethods(stringLibrary);
   return library;
+}
+
+/**
+ * Returns all objects that Lua code can obtain without creating them, and the code of the closures that library
+ * functions create. The order is the same in every thread.
+ */
+export function builtinObjects({ globals, mainGlobals }: Library): object[] {
+  const found = new Set<unknown>([globals, mainGlobals, ARRAY_METATABLE, WRAPPER_CODE, INSTANCE_CODE, MATCHER_CODE]);
+  found.add(baseFunctions.getmetatable('')).add(all(baseFunctions.ipairs(globals))[0]);
+  for (const table of found) {
+    if (!(table instanceof LuaTable)) continue;
+    found.add(table.metatable);
+    for (const [key, value] of table.hash ?? []) if (!PER_SCRIPT.some((name) => name === key)) found.add(value);
+  }
+  return [...found].filter((value) => Object(value) === value) as object[];
 }
 
 /** Returns the globals that the code of a library sees while it is loaded. */

@@ -1,14 +1,15 @@
 /**
  * Scripting state shared by all threads (rule "no handler waits for a thread"): script sources by SHA1, function
- * libraries, definitions, and the script that each thread is running.
+ * libraries and their variables, definitions, the settings of cjson, and the script that each thread is running.
  *
  *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use |
- *                     | bytes of definitions | – … | Uint64: state of math.random | – … |
+ *                     | bytes of definitions | last instance of a library | – … | Uint64: state of math.random | – … |
  *                     per thread, a cache line:  | kind | wrote, or killed | version of the description | number of scripts begun | bytes of the description | – |
  *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
- *   log       the libraries and the definitions (src/storage/keyspace/definitions.ts), see
+ *   variables see variable-log.ts
+ *   log       the libraries, the settings of cjson and the definitions (src/storage/keyspace/definitions.ts), see
  *             native-free-shm/sync/shared-record-log.ts
  *
  * Invariant 1: a library is available in all threads by the time the client receives the reply to FUNCTION LOAD,
@@ -20,8 +21,10 @@ import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
 import { beginChange, endChange, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { type LogRecord, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
+import { DEFAULT_SETTINGS } from '../../lua/library/json/json-settings.ts';
 import { type Definition, definitionOf, definitionText } from '../../storage/keyspace/definitions.ts';
 import { createScriptSources, ScriptSources, type ScriptSourcesMemory } from './script-sources.ts';
+import { createVariableLog, VariableLog, type VariableLogMemory } from './variable-log.ts';
 
 /** The default capacity for libraries, and for the sources of scripts. */
 const SCRIPT_LOG_BYTES = 1 << 29;
@@ -33,6 +36,7 @@ const LIBRARY_BYTES = 5;
 /** 1 once the first library has been stored. */
 const IS_LOG_USED = 6;
 const DEFINITION_BYTES = 7;
+const LAST_INSTANCE = 8;
 /** On a cache line of its own, because every batch reads the words above. */
 const RANDOM = 32;
 const RUNNING = 64;
@@ -63,7 +67,9 @@ const MIN_DEAD_BYTES = 1024 * 1024;
  */
 const LOG_BASE_BYTES = 4096;
 
-const RECORD = { library: 1, noLibrary: 2, noLibraries: 3, definition: 4, noDefinition: 5 } as const;
+const RECORD = { library: 1, noLibrary: 2, noLibraries: 3, definition: 4, noDefinition: 5, jsonSettings: 6 } as const;
+/** The body of a library's record starts with its instance number. */
+const INSTANCE_BYTES = 4;
 /** What a thread is currently running: nothing, a script (EVAL) or a function (FCALL). */
 export const RUNS = { nothing: 0, script: 1, function: 2 } as const;
 
@@ -71,17 +77,22 @@ export interface ScriptStoreMemory {
   control: SharedArrayBuffer;
   sources: ScriptSourcesMemory;
   log: SharedArrayBuffer;
+  variables: VariableLogMemory;
 }
 
+/** The libraries of a store by name, with their instance numbers. */
+export type SavedLibraries = readonly (readonly [name: string, code: Buffer, instance: number])[];
+
 /**
- * Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries. Script sources get a
- * separate area of the same size.
+ * Allocates the shared store. `logBytes`, a multiple of 512, is the capacity for libraries. Script sources and
+ * the variables of libraries each get a separate area of the same size.
  */
 export function createScriptStore(logBytes: number = SCRIPT_LOG_BYTES): ScriptStoreMemory {
   return {
     control: sparseBytes(TEXTS + MAX_THREADS * TEXT_BYTES),
     sources: createScriptSources(logBytes),
     log: createGrowingMemory(logBytes),
+    variables: createVariableLog(logBytes),
   };
 }
 
@@ -90,7 +101,17 @@ export function createScriptStore(logBytes: number = SCRIPT_LOG_BYTES): ScriptSt
  * without `code`.
  */
 function bytesOfLibrary(name: string, code: Buffer | undefined): number {
-  return code === undefined ? 0 : 2 * (name.length + 16) + code.length;
+  return code === undefined ? 0 : 2 * (name.length + 16) + INSTANCE_BYTES + code.length;
+}
+
+function libraryRecord(name: string, code: Buffer, instance: number): LogRecord {
+  const body = Buffer.concat([Buffer.alloc(INSTANCE_BYTES), code]);
+  body.writeInt32LE(instance);
+  return { kind: RECORD.library, name, body };
+}
+
+function settingsRecord(kind: number, text: string): LogRecord {
+  return { kind: RECORD.jsonSettings, name: String(kind), body: Buffer.from(text) };
 }
 
 function bodyOf(definition: Definition): Buffer {
@@ -107,6 +128,11 @@ export class ScriptStore {
   readonly randomSequence: BigUint64Array;
   /** Code of libraries by name. */
   readonly libraries = new Map<string, Buffer>();
+  /** A number for each library that identifies its FUNCTION LOAD. Each load starts with new variables. */
+  readonly instances = new Map<string, number>();
+  readonly variables: VariableLog;
+  /** The settings of cjson that differ from the defaults, by RUNS. */
+  private readonly settings = new Map<number, string>();
   /** Incremented with each added or removed library. */
   libraryChanges = 0;
   /**
@@ -133,6 +159,7 @@ export class ScriptStore {
     this.randomSequence = new BigUint64Array(memory.control, RANDOM * 4, 1);
     this.texts = bufferOf(memory.control, TEXTS);
     this.scripts = new ScriptSources(memory.sources);
+    this.variables = new VariableLog(memory.variables, (name) => this.instances.get(name));
     this.log = new SharedRecordLog(this.words, memory.log, {
       apply: (kind, name, body) => this.apply(kind, name, body),
       clear: () => this.clear(),
@@ -147,6 +174,8 @@ export class ScriptStore {
 
   private clear(): void {
     this.libraries.clear();
+    this.instances.clear();
+    this.settings.clear();
     this.libraryChanges++;
     this.definitions.clear();
     this.definitionChanges++;
@@ -159,14 +188,22 @@ export class ScriptStore {
       else this.definitions.set(name, definitionOf(body.toString('latin1'))!);
       return;
     }
+    if (kind === RECORD.jsonSettings) return void this.settings.set(Number(name), body.toString());
     this.libraryChanges++;
-    if (kind === RECORD.library) this.libraries.set(name, Buffer.from(body));
-    else if (kind === RECORD.noLibrary) this.libraries.delete(name);
-    else this.libraries.clear();
+    if (kind === RECORD.library) {
+      this.libraries.set(name, Buffer.from(body.subarray(INSTANCE_BYTES)));
+      this.instances.set(name, body.readInt32LE());
+      return;
+    }
+    for (const map of [this.libraries, this.instances]) {
+      if (kind === RECORD.noLibrary) map.delete(name);
+      else map.clear();
+    }
   }
 
   private *lasting(): Generator<LogRecord> {
-    for (const [name, body] of this.libraries) yield { kind: RECORD.library, name, body };
+    for (const [name, code] of this.libraries) yield libraryRecord(name, code, this.instances.get(name)!);
+    for (const [kind, text] of this.settings) yield settingsRecord(kind, text);
     for (const [name, one] of this.definitions) yield { kind: RECORD.definition, name, body: bodyOf(one) };
   }
 
@@ -181,7 +218,7 @@ export class ScriptStore {
     log.change(() => {
       const before = words[LIBRARY_BYTES];
       const others = kind === RECORD.noLibraries ? 0 : before - bytesOfLibrary(name, this.libraries.get(name));
-      const added = bytesOfLibrary(name, body ?? undefined);
+      const added = bytesOfLibrary(name, body?.subarray(INSTANCE_BYTES));
       fits = body === null || (others + added <= Math.max(maxBytes, before) && this.reserveLogMemory(added));
       if (fits) words[LIBRARY_BYTES] = others + added;
       if (fits && body !== null) words[IS_LOG_USED] = 1;
@@ -209,7 +246,34 @@ export class ScriptStore {
    * exceed `maxBytes`.
    */
   putLibrary(name: string, code: Buffer, maxBytes = Number.POSITIVE_INFINITY): boolean {
-    return this.change({ kind: RECORD.library, name, body: code }, maxBytes);
+    return this.change(libraryRecord(name, code, Atomics.add(this.words, LAST_INSTANCE, 1)), maxBytes);
+  }
+
+  saveLibraries(): SavedLibraries {
+    this.sync();
+    return [...this.libraries].map(([name, code]) => [name, code, this.instances.get(name)!]);
+  }
+
+  /** Undoes all changes since `saveLibraries`. The libraries keep their variables. */
+  restoreLibraries(saved: SavedLibraries): void {
+    this.flushLibraries();
+    for (const library of saved) this.change(libraryRecord(...library), Number.POSITIVE_INFINITY);
+  }
+
+  /** Returns the settings of cjson as text. As in Redis, scripts and functions have their own; `kind` is one of RUNS. */
+  jsonSettings(kind: number): string {
+    this.sync();
+    return this.settings.get(kind) ?? DEFAULT_SETTINGS;
+  }
+
+  /** Replaces the settings of cjson atomically by what `change` returns for them, or else by the defaults. */
+  changeJsonSettings(kind: number, change = (_text: string): string => DEFAULT_SETTINGS): void {
+    this.log.change(() => {
+      const before = this.settings.get(kind) ?? DEFAULT_SETTINGS;
+      const text = change(before);
+      return text === before ? [] : [settingsRecord(kind, text)];
+    });
+    this.compactIfSparse();
   }
 
   deleteLibrary(name: string): void {

@@ -89,6 +89,8 @@ export interface FunctionBody {
    * The Lua 5.0 compatibility table `arg`. It exists only in a vararg function that uses `arg` and does not use `...`.
    */
   argTable: Variable | null;
+  /** The variables of outer functions that this function or its inner functions use. */
+  upvalues: readonly Variable[];
   body: Statement[];
   line: number;
 }

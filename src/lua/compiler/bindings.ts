@@ -21,6 +21,8 @@ export interface Library {
   results: ReadonlyMap<string, StaticType>;
   /** Maps a function to a variant that is called instead when the results are discarded. */
   withoutResults?: ReadonlyMap<LuaFunction, LuaFunction>;
+  /** True if closures must describe themselves, and keep the variables that they assign in Cells (observed-values.ts). */
+  describesClosures?: boolean;
 }
 
 export interface Binding {

@@ -7,6 +7,7 @@
  * `yield`.
  */
 import { allocate, spend } from '../runtime/limits.ts';
+import type { ClosureCode } from '../runtime/observed-values.ts';
 import type { Call, Expression, FunctionBody, Variable } from './ast.ts';
 import type { Binding, Bindings } from './bindings.ts';
 import { chunkTooLarge, countNode, MAX_CODE_LENGTH } from './chunk-limits.ts';
@@ -100,6 +101,14 @@ export interface CodeContextDeps {
   bindings: Bindings;
   /** True if every function is a generator, so that coroutines can yield in it. */
   hasCoroutines: boolean;
+  /** What the closures name as their code, or null if they do not describe themselves. */
+  closureCode: ClosureCode | null;
+}
+
+/** The code of a closure that describes itself, and the names of its upvalues, separated by commas. */
+export interface DescribedFunction {
+  readonly code: string;
+  readonly upvalues: string;
 }
 
 /** The code generator's state for one chunk. `current` is the function whose code is being generated. */
@@ -108,6 +117,9 @@ export class CodeContext {
   readonly types: VariableTypes;
   readonly bindings: Bindings;
   readonly hasCoroutines: boolean;
+  readonly closureCode: ClosureCode | null;
+  /** With `closureCode`, all functions of the chunk by their index. */
+  readonly functions: DescribedFunction[] = [];
   /** Values that the code refers to by L0, L1 … */
   readonly constants: unknown[] = [];
   /** Long strings, which the code refers to by S[0], S[1] … */
@@ -122,7 +134,8 @@ export class CodeContext {
   private readonly firstLines = new Map<Expression, number>();
   current!: FunctionCode;
 
-  constructor({ name, types, bindings, hasCoroutines }: CodeContextDeps) {
+  constructor({ name, types, bindings, hasCoroutines, closureCode }: CodeContextDeps) {
+    this.closureCode = closureCode;
     this.name = name;
     this.types = types;
     this.bindings = bindings;
@@ -160,6 +173,23 @@ export class CodeContext {
   declare(variable: Variable): string {
     this.current.owned.add(variable);
     return nameOf(variable);
+  }
+
+  private isInCell({ isCaptured, isAssigned }: Variable): boolean {
+    return this.closureCode !== null && isCaptured && isAssigned;
+  }
+
+  /** Returns the statements that must follow the declaration of these variables, before any of them is used. */
+  moveToCells(variables: readonly Variable[]): string {
+    return variables.map((one) => (this.isInCell(one) ? `${nameOf(one)}=new Cell(${nameOf(one)});` : '')).join('');
+  }
+
+  read(variable: Variable): string {
+    return this.isInCell(variable) ? `${nameOf(variable)}.value` : nameOf(variable);
+  }
+
+  write(variable: Variable, value: string): string {
+    return this.isInCell(variable) ? `${nameOf(variable)}.set(${value})` : `${nameOf(variable)}=${value}`;
   }
 
   /** Returns names for `count` temporaries, which are reserved until `release(count)`. */

@@ -3,7 +3,7 @@
  * operand or argument: anything other than a name, a literal or a call is parenthesized.
  */
 import type { BinaryOperator, Expression } from './ast.ts';
-import { atLine, type CodeContext, literal, nameOf, operatorLine } from './code-context.ts';
+import { atLine, type CodeContext, literal, operatorLine } from './code-context.ts';
 import { isMultiple, results, valueList } from './generate-calls.ts';
 import { functionCode } from './generate-functions.ts';
 
@@ -54,7 +54,7 @@ function expressionCode(ctx: CodeContext, e: Expression): string {
     case 'vararg':
       return 'va[0]';
     case 'local':
-      return nameOf(e.variable);
+      return ctx.read(e.variable);
     case 'global':
       return global(ctx, e);
     case 'index':

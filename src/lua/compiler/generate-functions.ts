@@ -43,11 +43,21 @@ export function functionCode(ctx: CodeContext, body: FunctionBody): string {
   // can call it again.
   if (own.maxNesting > MAX_UNCOUNTED_NESTING) own.mayRecurse = true;
   const temporaries = ['t', ...Array.from({ length: own.maxTemporaries }, (_, i) => `t${i}`)].join();
-  const start = `${own.mayRecurse ? enter(own) : ''}let ${temporaries};${argTable}`;
+  const cells = ctx.moveToCells(body.argTable === null ? body.parameters : [...body.parameters, body.argTable]);
+  const start = `${own.mayRecurse ? enter(own) : ''}let ${temporaries};${argTable}${cells}`;
   const turns = `${own.isLoop ? `${BEGIN}:for(;;){` : ''}${countSteps(code)}`;
   const inner = turns + withReturns(code, own.mayRecurse) + (own.isLoop ? '}' : '');
   const text = `(${parameters.join()}){${start}${inner}}`;
-  return ctx.hasCoroutines ? `generator(function*${text})` : `(function${text})`;
+  const closure = ctx.hasCoroutines ? `generator(function*${text})` : `(function${text})`;
+  return ctx.closureCode === null ? closure : described(ctx, closure, body);
+}
+
+/** Returns the code of a closure together with its ClosureParts, and adds it to `ctx.functions`. */
+function described(ctx: CodeContext, closure: string, body: FunctionBody): string {
+  const upvalues = body.upvalues.map(nameOf).join();
+  const code = `described(${closure},()=>[${ctx.constant(ctx.closureCode)},${ctx.functions.length},${upvalues}])`;
+  ctx.functions.push({ code, upvalues });
+  return code;
 }
 
 /** The label of the loop around a function body. A self tail call jumps to it. */

@@ -23,7 +23,7 @@ export function numericFor(ctx: CodeContext, s: Of<'for'>): string {
   const name = ctx.declare(s.variable);
   // An assignment to the loop variable must not affect the iteration, so such a loop uses a separate counter.
   const counter = s.variable.isAssigned ? `$i${id}` : name;
-  const copy = counter === name ? '' : `let ${name}=${counter};`;
+  const copy = counter === name ? '' : `let ${name}=${counter};${ctx.moveToCells([s.variable])}`;
   const [up, down] = [`${counter}<=${limit}`, `${counter}>=${limit}`];
   const test = stepValue.type === 'number' && stepValue.value > 0 ? up : `(${step}>0?${up}:${down})`;
   // Lua subtracts the step from the start and then adds it again. The rounding error is observable, so do the same.
@@ -44,7 +44,7 @@ export function forIn(ctx: CodeContext, s: Of<'forIn'>): string {
   const [first] = s.variables;
   const names = s.variables.map((variable, i) => `${ctx.declare(variable)}=${results}[${i}]`);
   const next = `${results}=all(callFromLoop(${atLine(s.line)}${f},${state},${control}));`;
-  const body = `let ${names.join()};if(${nameOf(first)}===undefined)break;${control}=${nameOf(first)};${block(ctx, s.body)}`;
+  const body = `let ${names.join()};if(${nameOf(first)}===undefined)break;${control}=${nameOf(first)};${ctx.moveToCells(s.variables)}${block(ctx, s.body)}`;
   return `${head}for(;;){${countSteps(body)}${next}${body}}}`;
 }
 
@@ -60,5 +60,5 @@ function overTable(ctx: CodeContext, s: Of<'forIn'>, { args, line }: Call, path:
   const values = [`${cursor}.key`, `${cursor}.value`];
   const names = s.variables.map((variable, i) => `${ctx.declare(variable)}=${values[i] ?? 'undefined'}`);
   const body = block(ctx, s.body);
-  return `for(${head};${cursor}.advance();){${countSteps(body)}let ${names.join()};${body}}`;
+  return `for(${head};${cursor}.advance();){${countSteps(body)}let ${names.join()};${ctx.moveToCells(s.variables)}${body}}`;
 }

@@ -1,6 +1,6 @@
 /** Generates JavaScript for statements. */
 import type { Expression, Statement, Target } from './ast.ts';
-import { type CodeContext, literal, nameOf, operatorLine } from './code-context.ts';
+import { type CodeContext, literal, operatorLine } from './code-context.ts';
 import { isMultiple, resultsOf, statementCall, valueList } from './generate-calls.ts';
 import { condition, expression, isReadLast, withValue } from './generate-expressions.ts';
 import { functionCode, jumpToBegin, returnCode } from './generate-functions.ts';
@@ -26,9 +26,9 @@ export function block(ctx: CodeContext, statements: readonly Statement[]): strin
 function statement(ctx: CodeContext, s: Statement): string {
   switch (s.type) {
     case 'local':
-      return local(ctx, s);
+      return local(ctx, s) + ctx.moveToCells(s.variables);
     case 'localFunction':
-      return `let ${ctx.declare(s.variable)}=${functionCode(ctx, s.body)};`;
+      return `let ${ctx.declare(s.variable)}=${functionCode(ctx, s.body)};${ctx.moveToCells([s.variable])}`;
     case 'assign':
       return assign(ctx, s);
     case 'call':
@@ -149,7 +149,7 @@ function store(ctx: CodeContext, target: Target, value: Expression): string {
 }
 
 function storeAt(ctx: CodeContext, target: Target, [object, key]: string[], value: string): string {
-  if (target.type === 'local') return `${nameOf(target.variable)}=${value}`;
+  if (target.type === 'local') return ctx.write(target.variable, value);
   if (target.type === 'global')
     return `${operatorLine(target.line, value).mark}setIndex(${target.isMain ? 'M' : 'G'},${literal(target.name)},${value})`;
   const { mark, names } = operatorLine(target.line, object, key, value);

@@ -20,7 +20,7 @@ class Parser extends LoopParser {
     this.lexer.next();
     const body = this.statements();
     this.expect(t.END_OF_SOURCE);
-    const main = { parameters: [], isVararg: true, argTable: null, body, line: 0 };
+    const main = { parameters: [], isVararg: true, argTable: null, upvalues: [], body, line: 0 };
     return { main, globals: this.names.globals };
   }
 
@@ -184,7 +184,7 @@ class Parser extends LoopParser {
     if (arg !== null && usesVararg) body.unshift({ type: 'local', variables: [arg], values: [], line });
     names.closeFunction();
     this.registers = registers;
-    return { parameters, isVararg, argTable: usesVararg ? null : arg, body, line };
+    return { parameters, isVararg, argTable: usesVararg ? null : arg, upvalues: current.upvalues, body, line };
   }
 
   private parameters(list: Variable[]): void {

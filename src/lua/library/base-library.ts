@@ -98,7 +98,7 @@ function setmetatable(table: LuaValue, metatable: LuaValue): LuaResults {
   }
   if (metamethod(checked, '__metatable') !== undefined) throw new LuaError('cannot change a protected metatable', 1);
   if (checked.isReadonly) setFromLibrary(checked, 1, undefined);
-  checked.metatable = metatable ?? null;
+  checked.setMetatable(metatable);
   return checked;
 }
 

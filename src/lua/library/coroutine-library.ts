@@ -4,6 +4,7 @@ import { Coroutine, canYield, yieldFunction } from '../runtime/coroutine.ts';
 import { counted, joinedText, run } from '../runtime/limits.ts';
 import { LuaError, where } from '../runtime/lua-errors.ts';
 import type { LuaFunction, LuaResults, LuaValue } from '../runtime/lua-values.ts';
+import { NativeCode } from '../runtime/observed-values.ts';
 import { errorOf } from '../runtime/protected-call.ts';
 import { LuaTable } from '../runtime/table.ts';
 
@@ -32,17 +33,19 @@ function resume(...args: LuaValue[]): LuaResults {
   }
 }
 
+/** The code of the functions that coroutine.wrap returns. */
+export const WRAPPER_CODE = new NativeCode((upvalues: [Coroutine]) => (...values) => {
+  try {
+    return upvalues[0].resume(values);
+  } catch (thrown) {
+    const { value } = errorOf(thrown);
+    // As in Lua, prefix a string error with the position of this call.
+    throw new LuaError(typeof value === 'string' ? joinedText(where(1) + value) : value);
+  }
+});
+
 function wrap(...args: LuaValue[]): LuaFunction {
-  const coroutine = new Coroutine(checkBody(args[0], 'wrap'));
-  return (...values) => {
-    try {
-      return coroutine.resume(values);
-    } catch (thrown) {
-      const { value } = errorOf(thrown);
-      // As in Lua, prefix a string error with the position of this call.
-      throw new LuaError(typeof value === 'string' ? joinedText(where(1) + value) : value);
-    }
-  };
+  return WRAPPER_CODE.closure([new Coroutine(checkBody(args[0], 'wrap'))]);
 }
 
 export const coroutineLibrary = LuaTable.of({

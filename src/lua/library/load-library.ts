@@ -35,10 +35,12 @@ function chunkName(given: string): string {
 
 /** Returns the functions load and loadstring. `library` provides the globals of the loaded code. */
 export function loadFunctions(library: Library): Record<'load' | 'loadstring', LuaFunction> {
+  // A function library can keep the loaded code in its variables.
+  const described = { ...library, describesClosures: true };
   const load = (source: string, name: string): LuaResults => {
     spend(CHUNK_STEPS);
     try {
-      return compile(source, chunkName(name), library);
+      return compile(source, chunkName(name), described);
     } catch (error) {
       if (error instanceof LuaSyntaxError) return [undefined, error.message];
       // As in Lua, an out-of-memory error is returned instead of thrown.

@@ -3,6 +3,7 @@ import { badArgument, checkFunction, checkInteger, checkText } from '../runtime/
 import { allocateText, joinedText, spend } from '../runtime/limits.ts';
 import { LuaError } from '../runtime/lua-errors.ts';
 import { isTrue, type LuaFunction, type LuaResults, type LuaValue, NO_RESULTS } from '../runtime/lua-values.ts';
+import { Cell, NativeCode } from '../runtime/observed-values.ts';
 import { LuaTable } from '../runtime/table.ts';
 import { convertInSegments } from './segmented-conversion.ts';
 import { captureOf, capturesOf } from './string-captures.ts';
@@ -157,21 +158,28 @@ function match(text: LuaValue, patternText: LuaValue, from: LuaValue): LuaResult
     : capturesOf(pattern, subject, pattern.matchStart, end);
 }
 
+/** The code of the iterators of string.gmatch. */
+export const MATCHER_CODE = new NativeCode((upvalues: [subject: string, source: string, position: Cell]) => {
+  let pattern: ReturnType<typeof patternOf> | undefined;
+  return () => {
+    const [subject, source, position] = upvalues;
+    const from = position.value as number;
+    pattern ??= patternOf(source);
+    const end = from > subject.length ? -1 : search(pattern, subject, from);
+    if (end < 0) return NO_RESULTS;
+    position.set(end > pattern.matchStart ? end : end + 1);
+    return pattern.captures.length < 2
+      ? captureOf(pattern, subject, 0, pattern.matchStart, end)
+      : capturesOf(pattern, subject, pattern.matchStart, end);
+  };
+});
+
 function gmatch(text: LuaValue, patternText: LuaValue): LuaFunction {
   const given = arguments.length;
   const subject = checkText(text, 1, 'gmatch', given);
   const source = checkText(patternText, 2, 'gmatch', given);
   // gmatch does not support anchoring, so escape a leading ^ to match it literally.
-  const pattern = patternOf(source.startsWith('^') ? `%${source}` : source);
-  let from = 0;
-  return () => {
-    const end = from > subject.length ? -1 : search(pattern, subject, from);
-    if (end < 0) return NO_RESULTS;
-    from = end > pattern.matchStart ? end : end + 1;
-    return pattern.captures.length < 2
-      ? captureOf(pattern, subject, 0, pattern.matchStart, end)
-      : capturesOf(pattern, subject, pattern.matchStart, end);
-  };
+  return MATCHER_CODE.closure([subject, source.startsWith('^') ? `%${source}` : source, new Cell(0)]);
 }
 
 /**

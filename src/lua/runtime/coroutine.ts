@@ -10,6 +10,7 @@
 import { run, spend } from './limits.ts';
 import { callFromLibrary, LuaError } from './lua-errors.ts';
 import { all, type LuaFunction, type LuaResults, type LuaValue, NO_RESULTS } from './lua-values.ts';
+import type { ValueObserver } from './observed-values.ts';
 
 /**
  * A running generator. It yields the arguments of coroutine.yield, and is resumed with the values that coroutine.yield
@@ -87,15 +88,23 @@ type Step = IteratorResult<readonly LuaValue[], LuaResults>;
 export class Coroutine {
   static current: Coroutine | null = null;
   status: CoroutineStatus = 'suspended';
-  private readonly body: GeneratorFunction;
+  observer: ValueObserver | null = null;
+  private readonly body: GeneratorFunction | null;
   private running: Running | null = null;
   private outer: Coroutine | null = null;
   /** The coroutine's call depth, saved while it is suspended. While it runs, `run.depth` holds the depth. */
   private depth = 0;
 
-  /** `body` must be a function for which `canYield` is true. */
-  constructor(body: LuaFunction) {
-    this.body = (body as Resumable).generator!;
+  /**
+   * `body` must be a function for which `canYield` is true. With null, this stands for a coroutine of another thread, and
+   * its observer must prevent that it is resumed.
+   */
+  constructor(body: LuaFunction | null) {
+    this.body = (body as Resumable | null)?.generator ?? null;
+  }
+
+  get hasBody(): boolean {
+    return this.body !== null;
   }
 
   /**
@@ -104,6 +113,7 @@ export class Coroutine {
    */
   resume(args: readonly LuaValue[]): readonly LuaValue[] {
     if (this.status !== 'suspended') throw new LuaError(`cannot resume ${this.status} coroutine`);
+    this.observer?.willChange(this);
     // Charge per nested call, because resuming re-enters every generator in the `yield*` chain.
     spend(this.depth * STEPS_PER_CALL);
     this.outer = Coroutine.current;
@@ -114,7 +124,7 @@ export class Coroutine {
     let next: CoroutineStatus = 'dead';
     try {
       const isNew = this.running === null;
-      this.running ??= this.body(...args);
+      this.running ??= this.body!(...args);
       const step = this.resumeBody(this.running, isNew ? NO_RESULTS : args);
       if (step.done !== true) next = 'suspended';
       return all(step.value);

@@ -16,6 +16,7 @@ import { lastArrayKey } from './array-sizing.ts';
 import { allocate, checkArrayLength, spend } from './limits.ts';
 import { LuaError } from './lua-errors.ts';
 import type { LuaValue } from './lua-values.ts';
+import type { TableChange, TableObserver } from './observed-values.ts';
 import { TableCursor } from './table-cursor.ts';
 
 export { TableCursor };
@@ -29,7 +30,14 @@ const MIN_KEYS_FOR_GAPS = 16;
 const KEPT_TOMBSTONES = 16;
 /** Moving 32 values within an array costs one step. */
 const MOVED_PER_STEP_LOG2 = 5;
-const READONLY = 'Attempt to modify a readonly table';
+const READONLY: TableObserver = {
+  change() {
+    throw new LuaError('Attempt to modify a readonly table', 1);
+  },
+};
+
+/** What decides, apart from its contents, how a table grows and which keys `next` accepts. */
+export type TableShape = [integers: number, gaps: number, removed: number, hasLostKeys: boolean];
 
 /** Throws for nil and NaN, which cannot be keys. */
 export function checkKey(key: LuaValue): void {
@@ -42,8 +50,8 @@ export class LuaTable {
   array: LuaValue[];
   hash: Map<LuaValue, LuaValue> | null = null;
   metatable: LuaTable | null = null;
-  /** True if Lua code cannot modify the table, even with rawset. */
-  isReadonly = false;
+  /** If set, it receives each change instead of the table. */
+  observer: TableObserver | null = null;
   /**
    * The number of positive integer keys that were added to `hash`. Such keys move to the array part when it grows to
    * reach them.
@@ -74,6 +82,43 @@ export class LuaTable {
     return table;
   }
 
+  /** True if Lua code cannot modify the table, even with rawset. */
+  get isReadonly(): boolean {
+    return this.observer === READONLY;
+  }
+
+  set isReadonly(isReadonly: boolean) {
+    this.observer = isReadonly ? READONLY : null;
+  }
+
+  get shape(): TableShape {
+    return [this.integers, this.gaps, this.removed, this.hasLostKeys];
+  }
+
+  /** Replaces the contents by those of a table on another thread. The observer is not told. */
+  restore(array: LuaValue[], hash: Map<LuaValue, LuaValue> | null, shape: TableShape): void {
+    this.array = array;
+    [this.integers, this.gaps, this.removed, this.hasLostKeys] = shape;
+    this.hash = hash ?? (this.integers > 0 ? new Map() : null);
+    this.cursor = null;
+  }
+
+  /** Makes a change without telling the observer. */
+  perform([method, a, b]: TableChange): void {
+    const { observer } = this;
+    this.observer = null;
+    try {
+      this[method](a as never, b);
+    } finally {
+      this.observer = observer;
+    }
+  }
+
+  setMetatable(metatable: LuaTable | undefined): void {
+    if (this.observer !== null) return this.observer.change(this, ['setMetatable', metatable]);
+    this.metatable = metatable ?? null;
+  }
+
   get(key: LuaValue): LuaValue {
     if (typeof key === 'number') {
       const { array } = this;
@@ -89,7 +134,7 @@ export class LuaTable {
   }
 
   set(key: LuaValue, value: LuaValue): void {
-    if (this.isReadonly) throw new LuaError(READONLY, 1);
+    if (this.observer !== null) return this.observer.change(this, ['set', key, value]);
     if (typeof key === 'number') {
       const { length } = this.array;
       if (key > 0 && key <= length && Number.isInteger(key)) {
@@ -237,6 +282,7 @@ export class LuaTable {
 
   /** Inserts `value` at `position` (1 … length), shifting the following elements up by one. */
   insert(position: number, value: LuaValue): void {
+    if (this.observer !== null) return this.observer.change(this, ['insert', position, value]);
     const { array } = this;
     spend((array.length - position) >> MOVED_PER_STEP_LOG2);
     checkArrayLength(array.length);
@@ -247,6 +293,7 @@ export class LuaTable {
 
   /** Removes the value at `position` (1 … length), and moves those after it down. */
   remove(position: number): void {
+    if (this.observer !== null) return this.observer.change(this, ['remove', position]);
     const { array } = this;
     spend((array.length - position) >> MOVED_PER_STEP_LOG2);
     if (position === 1) array.shift();

@@ -157,7 +157,7 @@ export class WorkerThread implements ConnectionThread {
     const store = new ScriptStore(start.scripts);
     this.scripting = new ScriptRuntime(
       store,
-      () => new CompiledEngine({ ...engineParts, host: this.dispatcher.scripts, randomSequence: store.randomSequence }),
+      () => new CompiledEngine({ ...engineParts, host: this.dispatcher.scripts, shared: store }),
       (text) => control.logAt('warning', text),
     );
     this.pushes = this.makePushHub();

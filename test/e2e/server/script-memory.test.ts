@@ -114,9 +114,17 @@ describeSkein('memory of scripts', () => {
     await client.must(
       'FUNCTION',
       'LOAD',
-      `#!lua name=l\nlocal kept = {} redis.register_function('f', function() ${keep} return #kept end)`,
+      `#!lua name=l\nlocal kept = {} redis.register_function('f', function() ${keep} return #kept end)
+      redis.register_function('size', function() return #kept end)`,
     );
-    for (let i = 0; i < 300; i++) expect(await client.call('FCALL', 'f', '0')).toBeLessThan(100);
+    let count = 0;
+    for (let reply = await client.call('FCALL', 'f', '0'); typeof reply === 'number'; ) {
+      expect(reply).toBe(++count);
+      expect(count).toBeLessThan(100);
+      reply = await client.call('FCALL', 'f', '0');
+    }
+    expect(await errorOf('FCALL', 'f', '0')).toMatch(/^ERR not enough memory for the library's variables/);
+    expect(await client.call('FCALL', 'size', '0')).toBe(count);
     await client.must('FUNCTION', 'FLUSH');
     await expectUnharmed();
   });

@@ -7,8 +7,8 @@
  *         └────────────────── restart with all latches, also in future calls ◄────────────────────┘
  *
  * Invariant 1: unless all shards are latched, every change can be undone, by restoring the UndoLog and the saved roots
- *              of each latched shard and discarding the staged records. A command that cannot be undone (PUBLISH) runs
- *              only with all latches.
+ *              of each latched shard and discarding the staged records. What cannot be undone (PUBLISH, a change to the
+ *              variables of a library) happens only with all latches.
  * Invariant 2: after `call` has returned false, the script calls no further command.
  * Invariant 3: as in EXEC, no command waits, and all commands see the same time.
  * Invariant 4: after its first write, a script is not checked against the server's state (rule "admitted as a whole").
@@ -168,6 +168,11 @@ export class Scripts implements ScriptHost {
     modes?.begin(session, command, args);
     const outcome = (modes ?? atomicBatch).latchCollected(reply, called.mayWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
+    if (called.isFunction && this.runtime.libraries.isOutdated) {
+      // The library may have been replaced while this thread held no latch (rule "decide under the latch").
+      atomicBatch.releaseLatches();
+      return this.run(session, command, args, reply, gateBits, attempt);
+    }
     const mayMeetLock = atomicBatch.hasLocks && called.mayWrite;
     if (mayMeetLock && executor.locks.isAnyKeyLocked(command, args)) return atomicBatch.waitForLocks();
     if (modes?.answers(reply)) {
@@ -481,7 +486,17 @@ export class Scripts implements ScriptHost {
     const before = shards.count;
     if (!this.atomicBatch.tryLatchMore(wanted)) return false;
     for (let i = before; this.undoable && i < shards.count; i++) this.batchUndo.capture(shards.ids[i]);
-    return true;
+    // A function without keys has held no latch so far, so its library or the variables may have changed.
+    const { engine, libraries } = this.runtime;
+    return before > 0 || !this.called!.isFunction || !(engine.hasOldVariables || libraries.isOutdated);
+  }
+
+  makeFinal(): boolean {
+    if (!this.undoable) return true;
+    const { shards } = this.executor.ctx;
+    const all = new ShardList(shards);
+    all.select(() => true);
+    return (this.latchMore(all) && this.tryEndUndo()) || this.startAgain();
   }
 
   private refuseByPlacement(command: Command, args: Args): string | null {

@@ -7,6 +7,7 @@ import type { Transaction } from '../../../engine/api/session/transaction.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { TransactionGuard } from '../../../engine/dispatch/acquire/attempt.ts';
 import { BatchUndo } from '../../../engine/dispatch/run/atomic-batch.ts';
+import type { SavedLibraries } from '../../../engine/scripting/script-store.ts';
 import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
 
@@ -21,7 +22,7 @@ export class MasterUndo implements TransactionGuard {
    * The function libraries before the transaction, saved separately because they are not stored in the shards. Null if
    * the transaction does not change them.
    */
-  private libraries: Buffer[] | null = null;
+  private libraries: SavedLibraries | null = null;
 
   constructor(deps: MasterCommandsDeps, errors: MasterErrors) {
     this.deps = deps;
@@ -32,7 +33,7 @@ export class MasterUndo implements TransactionGuard {
   begin({ commands }: Transaction): void {
     const { scripting } = this.deps;
     this.shards.begin();
-    this.libraries = commands.some(changesLibraries) ? scripting.store.libraryPayloads() : null;
+    this.libraries = commands.some(changesLibraries) ? scripting.store.saveLibraries() : null;
   }
 
   accepts(command: CommandInfo, replyAt: number): boolean {
@@ -49,8 +50,6 @@ export class MasterUndo implements TransactionGuard {
     const { executor, scripting } = this.deps;
     executor.large.dropReplies();
     this.shards.undo();
-    if (this.libraries === null) return;
-    scripting.store.flushLibraries();
-    for (const code of this.libraries) scripting.storeLibrary(code);
+    if (this.libraries !== null) scripting.store.restoreLibraries(this.libraries);
   }
 }

@@ -14,7 +14,7 @@ import { ARRAY_MARK, type JsonSettings, STACK_SLOTS } from './json-settings.ts';
 import { readJsonString } from './json-string.ts';
 
 export const JSON_NULL = new LightUserdata(0);
-const ARRAY_METATABLE = LuaTable.of({ [ARRAY_MARK]: true });
+export const ARRAY_METATABLE = LuaTable.of({ [ARRAY_MARK]: true });
 ARRAY_METATABLE.isReadonly = true;
 
 /** Steps and memory are charged once per this many input bytes. */

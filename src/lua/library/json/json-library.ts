@@ -1,28 +1,45 @@
 /**
  * The library cjson.
  *
- * As in Redis, the table is read-only for scripts, but its settings are not. The engine calls `resetJsonSettings`
- * before each script, so what one script sets does not affect the next.
+ * As in Redis, the table is read-only for scripts, but its settings are not. They are kept as JSON text between
+ * scripts: by the engine for the global table, and in a Cell for each table of `cjson.new`.
  */
 import { badArgument, checkInteger, checkText } from '../../runtime/arguments.ts';
 import type { LuaFunction, LuaValue } from '../../runtime/lua-values.ts';
+import { Cell, NativeCode } from '../../runtime/observed-values.ts';
 import { LuaTable } from '../../runtime/table.ts';
 import { JSON_NULL, JsonDecoder } from './json-decode.ts';
 import { encodeJson } from './json-encode.ts';
-import { JsonSettings } from './json-settings.ts';
+import { DEFAULT_SETTINGS, JsonSettings } from './json-settings.ts';
 
 export { JSON_NULL };
 
 const MAX_INT = 2 ** 31 - 1;
 const MAX_PRECISION = 14;
 
-const settings = new JsonSettings();
-export const jsonLibrary = jsonLibraryWith(settings);
+/** The settings of the global table. */
+export const jsonSettings = new JsonSettings();
+export const jsonLibrary = jsonLibraryWith(jsonSettings);
 
-/** Resets all settings of `jsonLibrary` to their defaults. */
-export function resetJsonSettings(): void {
-  if (!settings.isChanged) return;
-  Object.assign(settings, new JsonSettings());
+/** The tables of `cjson.new` take turns with these settings and functions. */
+const instanceSettings = new JsonSettings();
+const instanceLibrary = jsonLibraryWith(instanceSettings);
+
+/** The code of the functions in the tables of `cjson.new`. */
+export const INSTANCE_CODE = new NativeCode((upvalues: [name: string, settings: Cell]) => (...args) => {
+  const [name, settings] = upvalues;
+  instanceSettings.load(settings.value as string);
+  const results = (instanceLibrary.field(name) as LuaFunction)(...args);
+  settings.set(instanceSettings.addChangesTo(settings.value as string));
+  return results;
+});
+
+function newInstance(): LuaTable {
+  const settings = new Cell(DEFAULT_SETTINGS);
+  const table = new LuaTable();
+  for (const [name, value] of instanceLibrary.hash!)
+    table.set(name, typeof value === 'function' ? INSTANCE_CODE.closure([name as string, settings]) : value);
+  return table;
 }
 
 function jsonLibraryWith(settings: JsonSettings): LuaTable {
@@ -59,7 +76,7 @@ function jsonLibraryWith(settings: JsonSettings): LuaTable {
     },
     decode_invalid_numbers: switchSetting(settings, 'decodeInvalid', 'decode_invalid_numbers'),
     decode_array_with_array_mt: switchSetting(settings, 'marksArrays', 'decode_array_with_array_mt'),
-    new: () => jsonLibraryWith(new JsonSettings()),
+    new: newInstance,
     null: JSON_NULL,
     _NAME: 'cjson',
     _VERSION: '2.1.0',

@@ -3,9 +3,7 @@
 const MAX_INT = 2 ** 31 - 1;
 
 /** The settings of one cjson instance, initialized to the defaults. */
-export class JsonSettings {
-  /** True if a script has called one of the functions that change the settings. */
-  isChanged = false;
+class SettingValues {
   /** True if an excessively sparse array is written as an object, instead of causing an error. */
   sparseAsObject = false;
   /** An array is excessively sparse if fewer than one in `sparseRatio` elements are present. 0 disables the check. */
@@ -25,6 +23,33 @@ export class JsonSettings {
   decodeInvalid = true;
   /** True if decoded arrays get a metatable with ARRAY_MARK, so that an empty one is encoded as an array again. */
   marksArrays = false;
+}
+
+/** The default settings as text. */
+export const DEFAULT_SETTINGS = '{}';
+
+/** Settings that can be loaded from, and saved to, a JSON text with the values that scripts have set. */
+export class JsonSettings extends SettingValues {
+  /** True if a script has called one of the functions that change the settings since `load`. */
+  isChanged = false;
+  private text = DEFAULT_SETTINGS;
+
+  load(text: string): void {
+    if (text === this.text && !this.isChanged) return;
+    Object.assign(this, valuesOf(text), { text, isChanged: false });
+  }
+
+  /** Returns `text` with the values that have changed since `load`. Its other values may be those of a later script. */
+  addChangesTo(text: string): string {
+    if (!this.isChanged) return text;
+    const loaded = Object.entries(valuesOf(this.text)) as [keyof SettingValues, unknown][];
+    const changes = loaded.filter(([name, value]) => this[name] !== value).map(([name]) => [name, this[name]]);
+    return JSON.stringify({ ...JSON.parse(text), ...Object.fromEntries(changes) });
+  }
+}
+
+function valuesOf(text: string): SettingValues {
+  return Object.assign(new SettingValues(), JSON.parse(text));
 }
 
 /** A table whose metatable has this field is always encoded as an array. */

@@ -131,6 +131,10 @@ export class RecordedScripts implements ScriptHost {
   /** Does nothing, because loaded records are not propagated to replicas. */
   setReplicated(): void {}
 
+  makeFinal(): boolean {
+    return this.scripts.makeFinal();
+  }
+
   runsOn(): boolean {
     return this.scripts.runsOn();
   }

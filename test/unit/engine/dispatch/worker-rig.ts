@@ -223,12 +223,14 @@ export class RigWorker {
       () => (rig.uptimeMs === systemClock.uptimeMs ? 0 : rig.uptimeMs()),
       () => {},
     );
+    const store = new ScriptStore(rig.scripts);
     const scripting = new ScriptRuntime(
-      new ScriptStore(rig.scripts),
+      store,
       () =>
         new CompiledEngine({
           heapBytes,
           host: this.dispatcher.scripts,
+          shared: store,
           version: REDIS_VERSION,
           uptimeMs: () => rig.uptimeMs(),
         }),

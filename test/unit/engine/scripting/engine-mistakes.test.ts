@@ -14,7 +14,15 @@ function run(source: string, logged: string[] = []): number {
   const log = (_: number, text: string) => void logged.push(text);
   const engine = new CompiledEngine({
     heapBytes,
-    host: { call: mistake, runsOn: () => true, log, setReplicated() {}, allows: mistake, find: () => null },
+    host: {
+      call: mistake,
+      runsOn: () => true,
+      log,
+      setReplicated() {},
+      makeFinal: () => true,
+      allows: mistake,
+      find: () => null,
+    },
     version: '7.2.0',
     uptimeMs: () => 0,
   });
@@ -38,7 +46,15 @@ test.each(["pcall(redis.call, 'ping')", "coroutine.resume(coroutine.create(funct
     const call = (): boolean => !call();
     const engine = new CompiledEngine({
       heapBytes,
-      host: { call, runsOn: () => true, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+      host: {
+        call,
+        runsOn: () => true,
+        log() {},
+        setReplicated() {},
+        makeFinal: () => true,
+        allows: () => true,
+        find: () => null,
+      },
       version: '7.2.0',
       uptimeMs: () => 0,
     });

@@ -29,6 +29,7 @@ class Thread {
       runsOn: () => true,
       log() {},
       setReplicated() {},
+      makeFinal: () => true,
       allows: () => true,
       find: () => null,
       ...own,

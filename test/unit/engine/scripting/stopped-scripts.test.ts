@@ -11,7 +11,15 @@ test('a stopped script reports the stop, at whichever instruction it happens', (
   let nowMs = 0;
   const engine = new CompiledEngine({
     heapBytes,
-    host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+    host: {
+      call: () => true,
+      runsOn: () => false,
+      log() {},
+      setReplicated() {},
+      makeFinal: () => true,
+      allows: () => true,
+      find: () => null,
+    },
     version: '7.2.0',
     uptimeMs: () => ++nowMs,
   });
@@ -41,6 +49,7 @@ test.each([
       runsOn: () => false,
       log() {},
       setReplicated() {},
+      makeFinal: () => true,
       allows: () => true,
       find: () => null,
     },
@@ -58,7 +67,15 @@ test('a script can be stopped while its result is converted', () => {
   let nowMs = 0;
   const engine = new CompiledEngine({
     heapBytes,
-    host: { call: () => true, runsOn: () => false, log() {}, setReplicated() {}, allows: () => true, find: () => null },
+    host: {
+      call: () => true,
+      runsOn: () => false,
+      log() {},
+      setReplicated() {},
+      makeFinal: () => true,
+      allows: () => true,
+      find: () => null,
+    },
     version: '7.2.0',
     uptimeMs: () => ++nowMs,
   });

@@ -26,10 +26,10 @@ function library(readonly: boolean): Library {
 beforeEach(() => resetLimits());
 
 /** The results of a chunk, or the text of its error. */
-function results(source: string, readonly = true): readonly unknown[] | string {
+function results(source: string, readonly = true, describesClosures = false): readonly unknown[] | string {
   setStringMethods(stringLibrary);
   try {
-    return all(compile(source, 'chunk', library(readonly))());
+    return all(compile(source, 'chunk', { ...library(readonly), describesClosures })());
   } catch (error) {
     return String(errorOf(error).value);
   }
@@ -38,6 +38,7 @@ function results(source: string, readonly = true): readonly unknown[] | string {
 describe.each([true, false])('a compiled program returns the expected results (library read-only: %s)', (readonly) => {
   test.each(PROGRAMS)('%s', (_, source, expected) => {
     expect(results(source, readonly)).toEqual(expected);
+    expect(results(source, readonly, true)).toEqual(expected);
   });
 });
 

@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
-import { jsonLibrary, resetJsonSettings } from '../../../../../src/lua/library/json/json-library.ts';
+import { jsonLibrary, jsonSettings } from '../../../../../src/lua/library/json/json-library.ts';
+import { DEFAULT_SETTINGS } from '../../../../../src/lua/library/json/json-settings.ts';
 import { run, SCRIPT_ENDED } from '../../../../../src/lua/runtime/limits.ts';
 import { first, type LuaFunction, type LuaResults } from '../../../../../src/lua/runtime/lua-values.ts';
 import { LuaTable } from '../../../../../src/lua/runtime/table.ts';
@@ -12,7 +13,7 @@ const decode = jsonLibrary.get('decode') as LuaFunction;
 const { mayGoOn, maxHeapBytes } = run;
 
 afterEach(() => {
-  resetJsonSettings();
+  jsonSettings.load(DEFAULT_SETTINGS);
   Object.assign(run, { mayGoOn, maxHeapBytes });
 });
 
@@ -109,7 +110,7 @@ describe('settings', () => {
   test('persist across scripts until they are reset; cjson.new() has its own', () => {
     resultsOf('cjson.encode_max_depth(7)');
     expect(resultsOf('return cjson.encode_max_depth(), cjson.new().encode_max_depth()')).toEqual([7, 1000]);
-    resetJsonSettings();
+    jsonSettings.load(DEFAULT_SETTINGS);
     expect(resultsOf('return cjson.encode_max_depth()')).toEqual([1000]);
   });
 });
