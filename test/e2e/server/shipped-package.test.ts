@@ -5,8 +5,10 @@
  */
 import { spawnSync } from 'node:child_process';
 import {
+  cpSync,
   existsSync,
   globSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -17,6 +19,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { SKEIN_VERSION } from '../../../src/config/version.ts';
 import { sealed } from '../../support/module-payloads.ts';
@@ -154,8 +157,36 @@ describeSkein('the package', () => {
 
   test('has no install scripts', () => {
     const { scripts } = JSON.parse(readFileSync(join(installed, 'package.json'), 'utf8')) as PackageJson;
-    expect(Object.keys(scripts).filter((name) => /install|^prepare$/.test(name))).toEqual([]);
+    expect(Object.keys(scripts).filter((name) => /install/.test(name))).toEqual([]);
   });
+
+  test("a clone's own `npm install` builds nothing", () => {
+    run('npm', ['run', 'prepare'], project);
+    expect(existsSync(join(project, 'dist'))).toBe(false);
+  });
+
+  test(
+    'an installation from a git URL has the files of the tarball, and works',
+    () => {
+      const [repository, application] = [join(home, 'repository'), join(home, 'application')];
+      copyProject(repository);
+      cpSync(join(PROJECT_DIRECTORY, '.gitignore'), join(repository, '.gitignore'));
+      run('git', ['init'], repository);
+      run('git', ['add', '.'], repository);
+      run('git', ['-c', 'user.name=test', '-c', 'user.email=test@example.com', 'commit', '-m', 'test'], repository);
+      mkdirSync(application);
+      writeFileSync(join(application, 'package.json'), '{}');
+      run('npm', ['install', '--prefer-offline', '--no-audit', `git+${pathToFileURL(repository)}`], application);
+      const fromGit = join(application, 'node_modules/skein-server');
+      // The names of chunks contain a hash, which depends on the path of the build.
+      const filesOf = (cwd: string) => globSync('**', { cwd, exclude: ['dist/src/server/*'] }).sort();
+      expect(filesOf(fromGit)).toEqual(filesOf(installed));
+      run(process.execPath, [join(application, 'node_modules/.bin/skein'), '--version'], application);
+      const program = "await (await (await import('skein-server')).createServer()).close()";
+      run(process.execPath, ['--input-type=module', '--eval', program], application);
+    },
+    20 * TIMEOUT_MS,
+  );
 
   test('runs scripts, snapshots, cli and check, and keeps its data across a restart', async () => {
     const server = await servers.start(start);

@@ -1,0 +1,22 @@
+/**
+ * The `prepare` script, which builds dist/ when another project installs Skein from a git URL or a directory. npm runs
+ * `prepack` for neither. It also runs `prepare` after a clone's own `npm install`, which needs no build.
+ *
+ * This file is JavaScript, because it may run on the system's Node.js.
+ */
+import { execSync } from 'node:child_process';
+import { existsSync, realpathSync } from 'node:fs';
+
+/** The root of the project in which the user has run npm. npm runs this script in the root of Skein. */
+const installer = process.env.npm_config_local_prefix ?? '.';
+if (realpathSync(installer) !== realpathSync('.')) {
+  if (!existsSync('node_modules/rolldown')) {
+    // With `--global`, npm installs no development dependencies, and links to a clone that it then deletes.
+    console.error(
+      'Skein cannot be built without its development dependencies. In a directory, run `npm install` first.\n' +
+        'For a global installation from a git URL, run `npm pack URL`, and install the file that it writes.',
+    );
+    process.exit(1);
+  }
+  execSync('node build/build.ts', { stdio: 'inherit' });
+}
