@@ -1,5 +1,5 @@
 /**
- * Bindings to libc functions through `node:ffi` (Node.js 26), without any native addon. Only this file uses that
+ * Bindings to libc functions through `node:ffi` (Node.js 26.9), without any native addon. Only this file uses that
  * experimental module, and the server also works without it.
  */
 import { runInThisContext } from 'node:vm';

@@ -7,10 +7,11 @@ import { PROJECT_DIRECTORY } from './server-command.ts';
 const INSTALLED = join(PROJECT_DIRECTORY, 'node_modules/.cache/node-versions');
 
 /**
- * The oldest version that `engines` allows, and a recent version of each older LTS line. The versions are pinned, so
- * that a new Node.js release cannot break CI.
+ * The oldest release that `engines` allows of each line with long-term support, and a recent release of the older
+ * lines. 26.9.0 is the first with `node:ffi`, and so with io_uring and direct calls of OpenSSL. The versions are pinned,
+ * so that a new Node.js release cannot break CI.
  */
-export const OTHER_VERSIONS = ['22.12.0', '22.24.0', '24.24.0'];
+export const OTHER_VERSIONS = ['22.12.0', '22.24.0', '24.0.0', '24.24.0', '26.0.0', '26.9.0'];
 
 /**
  * Returns the newest version with this major number among `OTHER_VERSIONS` and the running version. Throws if there is

@@ -13,8 +13,8 @@ import { installNode, OTHER_VERSIONS } from './node-installs.ts';
 import { PROJECT_DIRECTORY } from './server-command.ts';
 
 /**
- * These files cover startup, saving and loading all types, and uses of Node.js internals: io_uring, socket passing and
- * Unix socket modes.
+ * These files cover startup, saving and loading all types, and uses of Node.js internals: io_uring, TLS, socket
+ * passing and Unix socket modes.
  */
 const SHORT_FILES = [
   'test/compat/states-go-round.test.ts',
@@ -22,9 +22,11 @@ const SHORT_FILES = [
   'test/e2e/server/local-secrets.test.ts',
   'test/e2e/server/page-pool.test.ts',
   'test/e2e/server/io-backend.test.ts',
+  'test/e2e/clients/tls.test.ts',
 ];
 const FILES = [
   ...SHORT_FILES,
+  'test/e2e/server/descriptors.test.ts',
   'test/e2e/clients/blocking.test.ts',
   'test/e2e/clients/ioredis.test.ts',
   'test/e2e/clients/scripts.test.ts',

@@ -4,7 +4,8 @@
  *
  * Invariant 1: `staging` is the only JavaScript memory that OpenSSL accesses. So there is no pointer arithmetic, and a
  *              wrong offset causes an exception rather than memory corruption.
- * Invariant 2: this thread's OpenSSL error queue, which node:crypto shares, is cleared after every failed call.
+ * Invariant 2: this thread's OpenSSL error queue is left empty. node:crypto shares it, and some versions of Node.js
+ *              throw an entry that they find there as the error of their own call.
  */
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import { type Libc, libc } from '../libc.ts';
@@ -214,7 +215,7 @@ export function openSsl(): OpenSsl | string {
 
 function load(): OpenSsl | string {
   const functions = libc();
-  if (functions === null) return 'it requires Linux and Node.js 26 (node:ffi)';
+  if (functions === null) return 'it requires Linux and Node.js 26.9 (node:ffi)';
   try {
     const library = new OpenSsl(functions);
     const version = library.call.OPENSSL_version_major();

@@ -197,13 +197,15 @@ export class SslContext {
     what: string,
   ): boolean {
     const { library } = this;
-    library.call.ERR_clear_error();
     // Pass an empty passphrase, because without one OpenSSL would prompt on the terminal for an encrypted object.
     const object = read(bio, 0n, 0n, library.stage(NO_BYTES));
-    if (object === 0n) return false;
-    const result = use(object);
-    free(object);
-    library.check(result === 1, what);
-    return true;
+    if (object !== 0n) {
+      const result = use(object);
+      free(object);
+      library.check(result === 1, what);
+    }
+    // The end of the input queues "no start line", and a successful read may queue the errors of decoders that it tried.
+    library.call.ERR_clear_error();
+    return object !== 0n;
   }
 }

@@ -98,9 +98,10 @@ test('free pages are returned to the OS if INFO reports mem_returns_pages, and o
   const freedBytes = async () => fullBytes - (await infoNumber(client, 'used_memory_rss'));
   await client.must('DEL', ...doomed.splice(16));
   await client.must('MEMORY', 'PURGE');
-  const [, major] = /node_version:(\d+)/.exec(String(await client.must('INFO', 'server')))!;
-  expect(await infoNumber(client, 'mem_returns_pages')).toBe(+(Number(major) >= 26));
-  if (Number(major) < 26) return expect(await infoNumber(client, 'allocator_rss_bytes')).toBeGreaterThan(60 * MIB);
+  const [, major, minor] = /node_version:(\d+)\.(\d+)/.exec(String(await client.must('INFO', 'server')))!;
+  const hasFfi = Number(major) > 26 || (Number(major) === 26 && Number(minor) >= 9);
+  expect(await infoNumber(client, 'mem_returns_pages')).toBe(+hasFfi);
+  if (!hasFfi) return expect(await infoNumber(client, 'allocator_rss_bytes')).toBeGreaterThan(60 * MIB);
   expect(await infoNumber(client, 'allocator_rss_bytes')).toBeLessThan(40 * MIB);
   await client.must('DEL', ...doomed);
   await waitUntil('the other pages are returned in the background', async () => (await freedBytes()) > 100 * MIB);

@@ -2,7 +2,9 @@
  * Tests the ownership of OpenSSL's `SSL` objects, how much data they buffer, and what they leave in OpenSSL's error
  * queue.
  */
-import { describe, expect, test } from 'vitest';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import { describe, expect, test, vi } from 'vitest';
 import { type OpenSsl, OpenSslError, openSsl, STAGING_BYTES } from '../../../src/env/tls/openssl.ts';
 import { RECORD_BYTES, SSL_RESULT, SslConnection } from '../../../src/env/tls/ssl-connection.ts';
 import { SSL_TICKET_KEY_BYTES, SslContext, type SslContextOptions } from '../../../src/env/tls/ssl-context.ts';
@@ -85,6 +87,20 @@ describe.skipIf(typeof openSsl() === 'string')('OpenSSL', () => {
     expect([ssl.handshake(), library.call.ERR_peek_error()]).toEqual([SSL_RESULT.failed, 0]);
     expect(ssl.failure).toMatch(/^error:\w+:SSL routines::wrong version number$/);
     ssl.free();
+  });
+
+  test('the error queue is empty when a context calls node:crypto, which Node.js 26.9 requires', () => {
+    const unlocked = crypto.createPrivateKey(key);
+    const queued: number[] = [];
+    const spy = vi.spyOn(crypto, 'createPrivateKey').mockImplementationOnce(() => {
+      queued.push(library.call.ERR_peek_error());
+      return unlocked;
+    });
+    syncBuiltinESMExports();
+    new SslContext(library, { ...OPTIONS, ca: [cert] }).free();
+    spy.mockRestore();
+    syncBuiltinESMExports();
+    expect([...queued, library.call.ERR_peek_error()]).toEqual([0, 0]);
   });
 
   test.each<Partial<SslContextOptions>>([
