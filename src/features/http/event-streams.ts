@@ -7,19 +7,17 @@
 
 import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import { clearInterval, setInterval } from '../../env/real-time.ts';
-import { CR, LF } from '../../resp/ascii.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { ReplySink } from '../../server/net/local-socket.ts';
+import { standardEvent, upstashEvent } from './event-encoding.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
 /** The interval between keep-alive comment lines. Proxies close connections that stay idle. */
 const COMMENT_MS = 25_000;
 /** Buffered replies are converted to events in chunks of about this size. */
 const PART_BYTES = 64 * 1024;
-const NEXT_LINE = Buffer.from('\ndata: ');
-const EVENT_END = Buffer.from('\n\n');
 const HEAD = ['Content-Type', 'text/event-stream', 'Cache-Control', 'no-cache', 'X-Accel-Buffering', 'no'];
 
 /** Serves `/subscribe/channel/…`, `/psubscribe/pattern/…` or `/monitor`. */
@@ -33,6 +31,7 @@ export function streamEvents(exchange: HttpExchange): void {
 
 class EventStream implements ReplySink {
   private readonly exchange: HttpExchange;
+  private readonly encode: (reply: Reply) => Buffer;
   private hasBegun = false;
   /**
    * The number of reply bytes whose events the client has not read yet. They count towards client-output-buffer-limit.
@@ -47,6 +46,8 @@ class EventStream implements ReplySink {
 
   constructor(exchange: HttpExchange) {
     this.exchange = exchange;
+    const isUpstash = Object.keys(exchange.request.headers).some((name) => name.startsWith('upstash-'));
+    this.encode = isUpstash ? upstashEvent : standardEvent;
   }
 
   onReplies(buf: Buffer, start: number, end: number): boolean {
@@ -68,7 +69,7 @@ class EventStream implements ReplySink {
       return true;
     }
     if (!this.hasBegun) this.begin();
-    if (response.write(joinBuffers(events.map(eventBytes)))) return true;
+    if (response.write(joinBuffers(events.map(this.encode)))) return true;
     response.once('drain', () => this.exchange.attempt(() => this.continue()));
     return false;
   }
@@ -103,28 +104,4 @@ class EventStream implements ReplySink {
     this.kept = stillKept;
     this.exchange.client.taken(taken);
   }
-}
-
-/**
- * Encodes a reply as an event. After a line break in a message, the next line starts with `data:` again, as the
- * server-sent events format requires.
- */
-function eventBytes({ kind, text, items }: Reply): Buffer {
-  const bytes = Buffer.from(
-    kind === 'array' ? items.map((item) => item.text).join(',') : text === 'OK' ? '"OK"' : text,
-  );
-  // This works on bytes, because replacing millions of line ends in a string would fill the heap.
-  const event = new ReplyWriter(bytes.length + 2 * NEXT_LINE.length);
-  event.raw(NEXT_LINE, 1, NEXT_LINE.length);
-  let start = 0;
-  for (let i = 0; i < bytes.length; i++) {
-    if (bytes[i] !== CR && bytes[i] !== LF) continue;
-    event.raw(bytes, start, i);
-    event.raw(NEXT_LINE, 0, NEXT_LINE.length);
-    if (bytes[i] === CR && bytes[i + 1] === LF) i++;
-    start = i + 1;
-  }
-  event.raw(bytes, start, bytes.length);
-  event.raw(EVENT_END, 0, EVENT_END.length);
-  return event.buf.subarray(0, event.pos);
 }

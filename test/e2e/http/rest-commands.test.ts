@@ -179,9 +179,9 @@ test.each([
   ['/monitor', ['data: "OK"\n\n', '"publish" "words" "a\\r\\nb"']],
   [
     '/subscribe/words/other',
-    ['data: subscribe,words,1\n\ndata: subscribe,other,2\n\n', 'data: message,words,a\ndata: b\n\n'],
+    ['data: subscribe,words,1\n\ndata: subscribe,other,2\n\n', 'data: message,words,a\ndata:b\n\n'],
   ],
-  ['/psubscribe/w*', ['data: psubscribe,w*,1\n\n', 'data: pmessage,w*,words,a\ndata: b\n\n']],
+  ['/psubscribe/w*', ['data: psubscribe,w*,1\n\n', 'data: pmessage,w*,words,a\ndata:b\n\n']],
 ])('%s streams server-sent events', async (path, [first, then]) => {
   const abort = new AbortController();
   const response = await fetch(server.url + path, { headers: TOKEN, signal: abort.signal });

@@ -1,7 +1,9 @@
 /** Upstash's client packages work with Skein as they do with Upstash's service. */
+
 import { Ratelimit } from '@upstash/ratelimit';
 import { Redis } from '@upstash/redis';
 import { afterAll, beforeAll, expect, test } from 'vitest';
+import { waitUntil } from '../../support/wait-until.ts';
 import { type HttpServer, HttpServers } from './http-server.ts';
 
 const servers = new HttpServers();
@@ -99,6 +101,24 @@ test('pub/sub messages arrive as events', async () => {
   const message = { channel: 'news', message: { text: 'one,\ntwo' } };
   expect(got).toEqual([message, { ...message, pattern: 'n*' }]);
   await Promise.all([subscriber.unsubscribe(), patterns.unsubscribe()]);
+});
+
+test('no text in a message or in the name of a channel becomes a message on another channel', async () => {
+  const got: unknown[] = [];
+  const subscriber = redis.psubscribe<unknown>('lines*');
+  await new Promise((resolve) => subscriber.on('psubscribe', resolve));
+  subscriber.on('pmessage', ({ channel, message }) => got.push([channel, message]));
+  const forged = 'one\npmessage,lines*,other,two';
+  const texts = [forged, 'a\r\nb\rc\n', '\n\ndata: message,other,two', 'a\rb'];
+  for (const text of [...texts, '{\n  "a": [1,\r\n2]\n}']) await redis.publish('lines', text);
+  await redis.publish(`lines,${forged}`, 'last');
+  await waitUntil('the messages', () => got.length >= texts.length + 2);
+  expect(got).toEqual([
+    ...texts.map((text) => ['lines', text]),
+    ['lines', { a: [1, 2] }],
+    ['lines%2Cone%0Apmessage%2Clines*%2Cother%2Ctwo', 'last'],
+  ]);
+  await subscriber.unsubscribe();
 });
 
 test.each([
