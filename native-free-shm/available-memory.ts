@@ -107,7 +107,17 @@ export function committableBytes(): number {
   const underLimit = bytesBelowLimit('data size', 'VmData');
   if (!procText('sys/vm/overcommit_memory').startsWith('2')) return underLimit;
   const text = procText('meminfo');
-  return text === '' ? underLimit : Math.min(underLimit, bytesIn(text, 'CommitLimit') - bytesIn(text, 'Committed_AS'));
+  if (text === '') return underLimit;
+  return Math.min(underLimit, bytesIn(text, 'CommitLimit') - bytesIn(text, 'Committed_AS') - reservedBytes());
+}
+
+/**
+ * Returns the part of CommitLimit that strict overcommit accounting withholds from this process: a reserve for root, and
+ * a reserve for other processes of up to 1/32 of this one's size (the kernel's Documentation/admin-guide/sysctl/vm.rst).
+ */
+function reservedBytes(): number {
+  const reserve = (name: string): number => Number(procText(`sys/vm/${name}_reserve_kbytes`)) * 1024;
+  return reserve('admin') + Math.min(reserve('user'), bytesIn(procText('self/status'), 'VmSize') / 32);
 }
 
 /** Returns the bytes of address space that are left under `ulimit -v`, or Infinity. */

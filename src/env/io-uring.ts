@@ -14,6 +14,7 @@
  * Invariant: memory whose address was passed to the kernel stays referenced until its operation has completed.
  */
 import { type Libc, libc, type SystemCalls } from './libc.ts';
+import { sleep } from './pauses.ts';
 
 const SYSTEM_CALL = { setup: 425, enter: 426, register: 427 } as const;
 /** SUBMIT_ALL, COOP_TASKRUN, TASKRUN_FLAG, SINGLE_ISSUER and CQSIZE. */
@@ -46,8 +47,12 @@ const SUBMISSIONS = 512;
 const COMPLETIONS = 2048;
 const SUBMISSION_WORDS = 16;
 const TWO_32 = 4294967296;
-/** Retry limit for io_uring_enter. The kernel rejects submissions only while it is out of memory. */
-const MAX_FAILED_ENTERS = 1000;
+/**
+ * The kernel rejects submissions (EAGAIN) only while it is out of memory. They are retried after a pause, in which it can
+ * reclaim some, for 30 s in all.
+ */
+const RETRY_MS = 1;
+const MAX_FAILED_ENTERS = 30_000;
 
 const RECEIVE_BUFFERS = 256;
 /**
@@ -102,7 +107,7 @@ export class IoUring {
   /** Throws NoUringError. */
   constructor() {
     const functions = libc();
-    if (functions === null) throw new NoUringError('it requires Linux and Node.js 26 (node:ffi)');
+    if (functions === null) throw new NoUringError('it requires Linux and Node.js 26.9 (node:ffi)');
     if (process.arch !== 'x64' && process.arch !== 'arm64') throw new NoUringError('it requires x86-64 or arm64');
     this.libc = functions;
     this.system = functions.systemCalls();
@@ -259,6 +264,7 @@ export class IoUring {
     system.enter(SYSTEM_CALL.enter, fd, this.queued, completions, ENTER_GETEVENTS, 0n, 0);
     for (let failures = 0; this.queued !== 0; failures++) {
       if (failures === MAX_FAILED_ENTERS) throw new Error('io_uring_enter repeatedly failed to submit operations');
+      sleep(RETRY_MS);
       system.enter(SYSTEM_CALL.enter, fd, this.queued, 0, ENTER_GETEVENTS, 0n, 0);
     }
   }
