@@ -4,10 +4,12 @@
  * Invariant: no application request is sent until authentication and SELECT have succeeded, and the server has reported
  *            that it is a master.
  */
+
 import type net from 'node:net';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { systemNetwork } from '../../env/process-host.ts';
 import { setImmediate } from '../../env/real-time.ts';
+import { keepAlive, LINK_IDLE_SECONDS } from '../../server/net/keep-alive.ts';
 import { dial } from '../../server/net/outgoing/dial.ts';
 import { DbConnection, type SentRequest } from '../db/db-connection.ts';
 import { Request } from '../db/request.ts';
@@ -17,7 +19,6 @@ import { afterTimeout } from './timeouts.ts';
 
 /** The maximum number of intermediate replicas between this replica and the master. */
 const MAX_HOPS = 3;
-const KEEP_ALIVE_MS = 5000;
 /** Matches the error replies for failed authentication or missing permissions. */
 const DENIAL = /\b(NOAUTH|WRONGPASS|NOPERM|DENIED|Unable to AUTH)\b/;
 
@@ -95,7 +96,7 @@ export class MasterConnection {
     const socket = (this.socket = dial(systemNetwork, settings, host, Number(port), {
       tls: settings.flag('tls-replication'),
     }));
-    socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS);
+    keepAlive(socket.setNoDelay(true), LINK_IDLE_SECONDS);
     socket.on('close', () => connections.delete(this));
     connections.add(this);
     this.access = access;

@@ -20,8 +20,6 @@ export interface ListenOptions {
   /** The port, or 0 for an ephemeral port, which is then used for all addresses. */
   port: number;
   backlog: number;
-  /** The delay of TCP keepalive, or 0 to turn it off. */
-  keepAliveSeconds: number;
 }
 
 /** Listens on every address of `bind`. If one fails, closes the others and throws its error. */
@@ -31,23 +29,14 @@ export async function listenTcp(
   accept: Accept,
   warn: Warn,
 ): Promise<net.Server[]> {
-  const { backlog, keepAliveSeconds } = options;
+  const { backlog } = options;
   let { port } = options;
   const servers: net.Server[] = [];
   for (const address of options.bind) {
     const optional = address.startsWith('-');
     const name = optional ? address.slice(1) : address;
     const ip = name === '*' ? '0.0.0.0' : name === '::*' ? '::' : name;
-    const server = host.network.createServer(
-      {
-        pauseOnConnect: true,
-        noDelay: true,
-        allowHalfOpen: true,
-        keepAlive: keepAliveSeconds > 0,
-        keepAliveInitialDelay: keepAliveSeconds * 1000,
-      },
-      accept,
-    );
+    const server = host.network.createServer({ pauseOnConnect: true, noDelay: true, allowHalfOpen: true }, accept);
     try {
       // Set `ipv6Only`, so that `*` and `::*` can both bind the same port.
       const ipv6Only = ip.includes(':');

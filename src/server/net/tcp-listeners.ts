@@ -9,6 +9,7 @@ import type { SettingValue } from '../../config/settings-codec.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import type { Host } from '../../env/host.ts';
+import { keepAlive } from './keep-alive.ts';
 import { listenTcp } from './listener.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from './tls/tls-store.ts';
 
@@ -260,12 +261,10 @@ export class TcpListeners {
       bind: bind.split(' ').filter(Boolean),
       port: node < 0 ? port : portOfNode(port, node),
       backlog: settings.number('tcp-backlog'),
-      keepAliveSeconds: 0,
     };
     const onSocket = (socket: net.Socket): void => {
       // The setting is read for each connection, because CONFIG SET changes it while the port stays open.
-      const seconds = settings.number('tcp-keepalive');
-      if (seconds > 0) socket.setKeepAlive(true, seconds * 1000);
+      keepAlive(socket, settings.number('tcp-keepalive'));
       accept(socket, kind, node);
     };
     return listenTcp(this.deps.host, options, onSocket, warn);

@@ -1,15 +1,16 @@
 /** A connection of the client program: sends commands, and reads replies and pushed messages in their order. */
+
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
 import { type Reply, ReplyDecoder } from '../../resp/reply-decoder.ts';
 import { frameText } from '../../resp/request-frame.ts';
+import { keepAlive, LINK_IDLE_SECONDS } from '../../server/net/keep-alive.ts';
 import { listCaDirectory, readCaBundle, readPem } from '../../server/net/tls/pem-files.ts';
 import type { CliOptions, TlsOptions } from './cli-options.ts';
 import { systemReason } from './option-values.ts';
 
 export type Address = Pick<CliOptions, 'host' | 'port' | 'socket' | 'tls'>;
 
-const KEEP_ALIVE_MS = 15_000;
 const HIGH_WATER_REPLIES = 1000;
 
 /** The connection could not be opened, or has closed. */
@@ -65,7 +66,7 @@ export class ServerLink {
   private constructor(socket: net.Socket) {
     this.socket = socket;
     socket.setNoDelay(true);
-    socket.setKeepAlive(true, KEEP_ALIVE_MS);
+    keepAlive(socket, LINK_IDLE_SECONDS);
     socket.on('data', (chunk: Buffer) => this.read(chunk));
     socket.on('error', (error) => this.end(linkError(error)));
     socket.on('close', () => this.end(new LinkError('Server closed the connection')));

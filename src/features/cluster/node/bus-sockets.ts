@@ -2,6 +2,7 @@
 import type { AddressInfo, Socket } from 'node:net';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host } from '../../../env/host.ts';
+import { keepAlive } from '../../../server/net/keep-alive.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
 import { plainTransport, type Transport, transportOf } from '../../../server/net/outgoing/peer-transport.ts';
 import { listenOptions } from '../../raft/node/own-address.ts';
@@ -64,7 +65,7 @@ export class BusSockets {
     this.transport = transportOf(owner.host.network, owner.settings);
     const servers = await listenTcp(
       owner.host,
-      { ...listenOptions(owner.settings, port), keepAliveSeconds: KEEP_ALIVE_SECONDS },
+      listenOptions(owner.settings, port),
       (socket) => this.accept(socket),
       (text) => owner.log('warning', text),
     );
@@ -89,6 +90,7 @@ export class BusSockets {
     const { unidentifiedLinks } = this;
     socket.on('error', () => {});
     if (!this.owner.isRunning) return void socket.destroy();
+    keepAlive(socket, KEEP_ALIVE_SECONDS);
     const [oldest] = unidentifiedLinks;
     if (unidentifiedLinks.size >= MAX_UNIDENTIFIED_LINKS) this.drop(oldest, 'too many connections from unknown nodes');
     const link = --this.lastAccepted;

@@ -17,7 +17,7 @@ export function raftPort(settings: SettingsStore): number {
 
 /** Returns the options to listen on `port` at the addresses of the setting `bind`. */
 export function listenOptions(settings: SettingsStore, port: number): ListenOptions {
-  return { bind: settings.text('bind').split(' '), port, backlog: settings.number('tcp-backlog'), keepAliveSeconds: 0 };
+  return { bind: settings.text('bind').split(' '), port, backlog: settings.number('tcp-backlog') };
 }
 
 /**

@@ -7,6 +7,7 @@ import { isAllocationFailure } from '../../../env/thrown.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
+import { keepAlive, LINK_IDLE_SECONDS } from '../../../server/net/keep-alive.ts';
 import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
@@ -17,7 +18,6 @@ import { type LinkedState, notLeaderError, proofOf, STEP } from './link-protocol
 /** The number of the reply to the first step `adopt`, which follows the reply to `challenge`. */
 export const FIRST_ADOPT_REPLY = 1;
 const HANDSHAKE_MS = 5000;
-const KEEP_ALIVE_MS = 5000;
 const PUSH = 62;
 /** The errors of a member that is starting, and does not know its group or its id yet. A retry may succeed. */
 const STARTING = /^(LOADING|NOTMEMBER) /;
@@ -88,7 +88,8 @@ export class MemberLink {
       onread,
     });
     const onBreak = host.guard(() => this.end(BROKEN), undefined);
-    return socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).on('error', onBreak).on('close', onBreak);
+    keepAlive(socket, LINK_IDLE_SECONDS);
+    return socket.setNoDelay(true).on('error', onBreak).on('close', onBreak);
   }
 
   get isReady(): boolean {

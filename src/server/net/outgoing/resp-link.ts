@@ -9,6 +9,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host, Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { type Reply, ReplyDecoder } from '../../../resp/reply-decoder.ts';
+import { keepAlive, LINK_IDLE_SECONDS } from '../keep-alive.ts';
 import { dial } from './dial.ts';
 
 /**
@@ -23,7 +24,6 @@ const SHORT_BYTES = 16 * 1024;
 /** The maximum reply size: a string of 64 KiB plus its RESP framing. */
 const MAX_REPLY_BYTES = 65 * 1024;
 const MAX_TIMER_MS = 2 ** 31 - 1;
-const KEEP_ALIVE_MS = 5000;
 const MARKS: Partial<Record<Reply['kind'], string>> = {
   status: '+',
   error: '-',
@@ -97,7 +97,7 @@ export class RespLink {
       undefined,
     );
     const onEnd = host.guard(() => this.fail('the target has closed the connection'), undefined);
-    this.socket.setNoDelay(true).setKeepAlive(true, KEEP_ALIVE_MS).unref();
+    keepAlive(this.socket.setNoDelay(true).unref(), LINK_IDLE_SECONDS);
     this.socket.on('data', onData).on('error', onError).on('end', onEnd);
   }
 
