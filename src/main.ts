@@ -28,13 +28,18 @@ const [subcommand, ...words] = process.argv.slice(2);
 // Overwrite the process title, because these subcommands' arguments may contain a password that `ps` would show to all
 // users.
 if (['cli', 'tune', 'migrate'].includes(subcommand)) process.title = `skein ${subcommand}`;
-if (Object.hasOwn(SUBCOMMANDS, subcommand)) process.exit(await SUBCOMMANDS[subcommand as Subcommand](words));
+if (Object.hasOwn(SUBCOMMANDS, subcommand)) {
+  const { runTool } = await import('./tools/run-tool.ts');
+  process.exit(await runTool(() => SUBCOMMANDS[subcommand as Subcommand](words)));
+}
 if (!THREADS_SHARE_FILES || process.versions.bun !== undefined) {
   process.stderr.write(
     'The server needs Node.js: Bun and Deno cannot pass sockets between threads. createServer() works in both.\n',
   );
   process.exit(1);
 }
+const { inheritedDescriptors, keepAcrossExec } = await import('./env/descriptors/inherited.ts');
+const inherited = inheritedDescriptors();
 const { libcTunables } = await import('./env/libc-tunables.ts');
 const { privateCompileCache } = await import('./env/compile-cache.ts');
 
@@ -57,8 +62,10 @@ if (typeof process.execve === 'function' && !hasReExecuted && process.permission
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
   const next = { ...env, ...wanted, SKEIN_STARTED_OVER: String(process.pid) };
   const opener = startWithNotifySocket(args, env);
+  // The settings may name an inherited descriptor, which matters more than the tuning.
+  const keepsDescriptors = keepAcrossExec(inherited ?? []);
   if (opener !== null) reExec(opener.path, opener.args, { ...next, ...opener.env });
-  if (Object.keys(wanted).length > 0) reExec(process.execPath, args, next);
+  if (keepsDescriptors && Object.keys(wanted).length > 0) reExec(process.execPath, args, next);
 }
 const { enlargeYoungGeneration } = await import('./env/compiler.ts');
 enlargeYoungGeneration();
@@ -71,4 +78,4 @@ if (compileCache !== null) {
   nodeModule.enableCompileCache(compileCache);
 }
 const { startServer } = await import('../workers/acceptor.ts');
-await startServer(process.argv.slice(2));
+await startServer(process.argv.slice(2), inherited);

@@ -12,9 +12,9 @@ import { maxWorkers, workerRange } from '../src/server/threads/worker-count.ts';
 
 /**
  * Starts the server with the given command-line arguments, and resolves when it accepts connections. Exits the process
- * if startup fails.
+ * if startup fails. `inherited` is the result of `inheritedDescriptors`.
  */
-export async function startServer(args: readonly string[]): Promise<void> {
+export async function startServer(args: readonly string[], inherited: readonly number[] | null): Promise<void> {
   const { threads, machine } = processHost;
   // Start the first worker early, so that it loads its modules in parallel with this thread. This thread must load the
   // features before it can parse the arguments, because features define settings.
@@ -23,9 +23,9 @@ export async function startServer(args: readonly string[]): Promise<void> {
     import('../src/features/list.ts'),
     import('../src/server/main/start-options.ts'),
   ]);
-  const start = prepareStart(args, FEATURES.commands);
+  const start = prepareStart(args, FEATURES.commands, inherited);
   if (start === null) return;
-  await enterBackground(start);
+  await enterBackground(start, inherited ?? []);
   const number = (name: SettingName) => start.values.get(name) as number;
   const capacity = maxWorkers(number('max-workers'), number('workers'), machine.cores);
   const length = workerRange({ number }, capacity, machine.cores).min;

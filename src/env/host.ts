@@ -101,7 +101,7 @@ export interface Host extends Platform {
   onStopSignal(run: () => void): () => void;
   /** Calls `run` when a standalone server exits its process, while the other threads are still running. */
   onProcessExit(run: () => void): void;
-  /** Writes a log line. Used when the `logfile` setting is empty. */
+  /** Writes a log line. Used when the `logfile` setting is empty. Throws if the line is lost. */
   print(line: string): void;
   /** Reports why the server is exiting, as a line on standard error. */
   printError(text: string): void;

@@ -1,5 +1,4 @@
 /** The host of a standalone server, and the platform that it shares with the host of an embedded server. */
-import { writeSync } from 'node:fs';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
@@ -8,6 +7,7 @@ import { systemScheduler } from '../../native-free-shm/sync/scheduler.ts';
 import { containerMemoryLimit } from './cgroups.ts';
 import { microsecondClock, systemClock } from './clock.ts';
 import { collectGarbage, collector } from './compiler.ts';
+import { OutputQueue } from './descriptors/output-queue.ts';
 import { systemFileSystem } from './file-system.ts';
 import { makeServerDirectory } from './files.ts';
 import type { Host, Network, Platform } from './host.ts';
@@ -37,6 +37,29 @@ export const systemPlatform: Platform = {
   nextIteration,
 };
 
+/**
+ * How long an exit waits for the reader of the log. After a failure the wait is short, because the other threads may still
+ * be serving clients.
+ */
+const FLUSH_MS = { clean: 30_000, failure: 1000 } as const;
+const [output, errorOutput] = [/* @__PURE__ */ new OutputQueue(1), /* @__PURE__ */ new OutputQueue(2)];
+
+function printError(text: string): void {
+  try {
+    errorOutput.write(`${text}\n`);
+  } catch {
+    // Standard error is closed or full, and no other channel remains.
+  }
+}
+
+/** Writes the queued lines before the process ends. A further signal ends the wait. */
+function flushOutput(ms: number): void {
+  if (!output.isEmpty) process.removeAllListeners('SIGTERM').removeAllListeners('SIGINT');
+  const lost = output.flush(ms);
+  if (lost > 0) printError(`${lost} log lines were lost: standard output was not read before the server exited`);
+  errorOutput.flush(FLUSH_MS.failure);
+}
+
 export const processHost: Host = {
   ...systemPlatform,
   clock: systemClock,
@@ -52,6 +75,7 @@ export const processHost: Host = {
     process.on('SIGHUP', () => {});
     const abort = (): void => {
       onAbort();
+      flushOutput(FLUSH_MS.failure);
       process.off('SIGABRT', abort);
       process.kill(process.pid, 'SIGABRT');
     };
@@ -65,15 +89,18 @@ export const processHost: Host = {
     process.on('SIGTERM', run).on('SIGINT', run);
     return () => void process.off('SIGTERM', run).off('SIGINT', run);
   },
-  onProcessExit: (run) => void process.once('exit', run),
-  print: (line) => void writeSync(1, line),
-  printError: (text) => void process.stderr.write(`${text}\n`),
+  onProcessExit: (run) => void process.once('exit', run).once('exit', () => flushOutput(FLUSH_MS.failure)),
+  print: (line) => output.write(line),
+  printError,
   enterDirectory(dir, creates = false) {
     if (creates) makeServerDirectory(dir);
     process.chdir(dir);
   },
   currentDirectory: () => process.cwd(),
-  exit: (code) => process.exit(code),
+  exit(code) {
+    flushOutput(code === 0 ? FLUSH_MS.clean : FLUSH_MS.failure);
+    process.exit(code);
+  },
   trimMemory() {
     collectGarbage();
     trimHeapsOfLibc();
@@ -81,7 +108,10 @@ export const processHost: Host = {
   memoryLimit: containerMemoryLimit,
   bufferBytes: () => getHeapStatistics().external_memory,
   collectBuffers: () => collector()(),
-  kill: (signal) => void process.kill(process.pid, signal),
+  kill(signal) {
+    flushOutput(FLUSH_MS.failure);
+    process.kill(process.pid, signal);
+  },
   atExit() {},
   afterThreads() {},
 };

@@ -64,6 +64,7 @@ export const LAYERS = [
   'src/features/list.ts',
   'src/tools/transfer',
   'src/embedded',
+  'src/tools/run-tool.ts',
   'src/tools/cli',
   'src/tools/health',
   'src/tools/tune',

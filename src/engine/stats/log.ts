@@ -1,6 +1,7 @@
 /** The server log: pid, role, time, level and text, in the format of Redis or in one of Valkey's. */
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { RealDate } from '../../env/real-time.ts';
+import { isError } from '../../env/thrown.ts';
 import { hidesUserData, REDACTED, shownText } from './user-data.ts';
 
 export type LogLevel = 'debug' | 'verbose' | 'notice' | 'warning';
@@ -37,8 +38,11 @@ export class Log {
   private readonly nowMs: () => number;
   private readonly write: (line: string) => void;
   private readonly settings: SettingsStore;
+  /** The lines that could not be written since the last line that could, and the last reason. */
+  private lostLines = 0;
+  private lossReason = '';
 
-  /** `write` gets whole lines and must not throw. */
+  /** `write` gets whole lines, and throws if it loses one. */
   constructor(pid: number, nowMs: () => number, write: (line: string) => void, settings: SettingsStore) {
     this.pid = pid;
     this.nowMs = nowMs;
@@ -47,8 +51,26 @@ export class Log {
   }
 
   line(level: LogLevel, text: string): void {
-    if (ORDER.indexOf(level) >= this.settings.number('loglevel'))
-      this.write(`${this.format(level, this.shown(text))}\n`);
+    if (ORDER.indexOf(level) < this.settings.number('loglevel')) return;
+    this.reportLoss();
+    if (this.lostLines > 0 || !this.tryWrite(level, this.shown(text))) this.lostLines++;
+  }
+
+  /** Logs how many lines were lost, if there are any and the log can be written again. */
+  reportLoss(): void {
+    if (this.lostLines > 0 && this.tryWrite('warning', `${this.lostLines} log lines were lost: ${this.lossReason}`))
+      this.lostLines = 0;
+  }
+
+  /** Returns false if the line is lost. The server keeps running without a log. */
+  private tryWrite(level: LogLevel, message: string): boolean {
+    try {
+      this.write(`${this.format(level, message)}\n`);
+      return true;
+    } catch (error) {
+      this.lossReason = isError(error) ? error.message : String(error);
+      return false;
+    }
   }
 
   /** Applies the same redaction as `line` to a message that is written to standard error. */

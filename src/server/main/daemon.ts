@@ -3,8 +3,11 @@
  * until that child accepts clients. Meanwhile it forwards the child's standard error. So, unlike in Redis, a startup
  * that fails early prints the reason and exits with code 1.
  */
-import { spawn } from 'node:child_process';
+import { type ChildProcessByStdio, spawn } from 'node:child_process';
 import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import type { Readable, Writable } from 'node:stream';
+import { deserialize, serialize } from 'node:v8';
 
 /** The environment variable that marks the background process. */
 const IN_BACKGROUND = 'SKEIN_DAEMON';
@@ -20,17 +23,20 @@ export function isDaemon(): boolean {
 }
 
 /**
- * Spawns this command again in the background, with `input` as its standard input. Resolves with the exit code for this
- * process, once the child accepts clients or has exited.
+ * Spawns this command again in the background, and passes it `files` and the `inherited` descriptors. Resolves with the
+ * exit code for this process, once the child accepts clients or has exited.
  */
-export async function startDaemon(input: Uint8Array): Promise<number> {
+export async function startDaemon(files: Map<string, Uint8Array>, inherited: readonly number[]): Promise<number> {
+  const others = Array.from({ length: Math.max(2, ...inherited) + 1 }, (_, fd) =>
+    inherited.includes(fd) ? fd : 'ignore',
+  );
   const server = spawn(process.execPath, [...process.execArgv, ...process.argv.slice(1)], {
     detached: true,
     env: { ...process.env, [IN_BACKGROUND]: 'yes' },
-    stdio: ['pipe', 'ignore', 'pipe'],
-  });
+    stdio: ['pipe', 'ignore', 'pipe', ...others.slice(3)],
+  }) as ChildProcessByStdio<Writable, null, Readable>;
   // Ignore write errors: a child that exits before reading its input reports the reason itself.
-  server.stdin.on('error', () => {}).end(input);
+  server.stdin.on('error', () => {}).end(serialize(files));
   const started = new Promise<number>((resolve) => {
     server.stderr.on('data', (bytes: Buffer) => {
       process.stderr.write(bytes.toString().replace(STARTED, ''));
@@ -42,6 +48,11 @@ export async function startDaemon(input: Uint8Array): Promise<number> {
     return (code as number | null) ?? 1;
   });
   return Promise.race([started, ended]);
+}
+
+/** Returns the `files` that the parent process has passed to `startDaemon`. */
+export function filesOfParent(): Map<string, Uint8Array> {
+  return deserialize(readFileSync(0));
 }
 
 /**

@@ -14,17 +14,23 @@ import type { SettingName } from '../../config/settings-table.ts';
 import { supervisorOf } from '../../config/supervisor-of.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
+import { namesClosedDescriptor } from '../../env/descriptors/inherited.ts';
 import { realDirectory } from '../../env/files.ts';
+import { processHost } from '../../env/process-host.ts';
 import { renameCommands } from '../threads/command-names.ts';
-import { DAEMON_PID_FILE, isDaemon, startDaemon } from './daemon.ts';
+import { DAEMON_PID_FILE, filesOfParent, isDaemon, startDaemon } from './daemon.ts';
 
 export interface StartSettings extends LoadedSettings {
-  /** The configuration read from standard input, which a daemonized process needs too. */
-  stdin: Uint8Array;
+  /**
+   * The contents of the files that were read, by path, with `-` for standard input. A daemonized process gets them from
+   * its parent, because a pipe can be read only once.
+   */
+  files: Map<string, Uint8Array>;
 }
 
-const SOURCES: Omit<SettingsSources, 'readStdin'> = {
-  readFile: (path) => readFileSync(path),
+const NOT_INHERITED = 'the server has not inherited a file or a pipe with this descriptor';
+
+const SOURCES: Omit<SettingsSources, 'readFile' | 'readStdin'> = {
   listFiles: (pattern) => globSync(pattern).sort(),
   directory: realDirectory,
   cwd: process.cwd(),
@@ -34,7 +40,11 @@ const SOURCES: Omit<SettingsSources, 'readStdin'> = {
  * Loads the settings from the command line. Returns null after printing --version or --help. Exits the process with
  * code 1 if the settings are invalid.
  */
-export function prepareStart(args: readonly string[], commands: CommandTable): StartSettings | null {
+export function prepareStart(
+  args: readonly string[],
+  commands: CommandTable,
+  inherited: readonly number[] | null,
+): StartSettings | null {
   const wanted = informationWanted(args);
   if (wanted === 'version')
     process.stdout.write(`Skein server v=${SKEIN_VERSION} redis=${REDIS_VERSION} node=${process.versions.node}\n`);
@@ -49,23 +59,38 @@ export function prepareStart(args: readonly string[], commands: CommandTable): S
   const title = redactCommandLine(args);
   if (title !== null) process.title = title;
   try {
-    let stdin = new Uint8Array();
-    const loaded = loadSettings(args, { ...SOURCES, readStdin: () => (stdin = readFileSync(0)) });
+    const files = isDaemon() ? filesOfParent() : new Map<string, Uint8Array>();
+    const readFile = (path: string): Uint8Array => {
+      if (namesClosedDescriptor(path, inherited)) throw new Error(NOT_INHERITED);
+      if (!files.has(path)) files.set(path, readFileSync(path === '-' ? 0 : path));
+      return files.get(path)!;
+    };
+    const loaded = loadSettings(args, { ...SOURCES, readFile, readStdin: () => readFile('-') });
+    checkDescriptors(loaded, inherited);
     checkRenames(loaded, commands);
-    return { ...loaded, stdin };
+    return { ...loaded, files };
   } catch (error) {
     if (!(error instanceof SettingsError)) throw error;
-    process.stderr.write(`${error.message}\n`);
-    process.exit(1);
+    processHost.printError(error.message);
+    return processHost.exit(1, error.message);
   }
 }
 
 /** Applies the setting `daemonize`. Returns only in the process that will run the server; the parent process exits. */
-export async function enterBackground({ values, stdin }: StartSettings): Promise<void> {
+export async function enterBackground({ values, files }: StartSettings, inherited: readonly number[]): Promise<void> {
   const number = (name: SettingName): number => values.get(name) as number;
   if (number('daemonize') === 0 || supervisorOf({ number }, process.env) !== 'no') return;
-  if (!isDaemon()) process.exit(await startDaemon(stdin));
+  if (!isDaemon()) process.exit(await startDaemon(files, inherited));
   if (values.get('pidfile') === '') values.set('pidfile', DAEMON_PID_FILE);
+}
+
+/** Throws SettingsError if a setting such as `logfile` names a descriptor that the parent process has not passed. */
+function checkDescriptors({ values, locations }: LoadedSettings, inherited: readonly number[] | null): void {
+  for (const [name, value] of values)
+    if (typeof value === 'string' && namesClosedDescriptor(value, inherited))
+      throw new SettingsError(
+        `${locations.get(name)?.at(-1)}: '${name} ${value}' cannot be applied: ${NOT_INHERITED}.`,
+      );
 }
 
 /** Validates `rename-command`, which the workers apply later. Throws SettingsError. */

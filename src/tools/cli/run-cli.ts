@@ -20,16 +20,6 @@ const terminal: Console = {
   warn: (bytes) => process.stderr.write(`${bytes}\n`, 'latin1'),
 };
 
-/** Runs the CLI and returns the exit status. `args` are the arguments after `cli`. */
-export async function runCli(args: readonly string[]): Promise<number> {
-  process.stdout.on('error', exitOnOutputError);
-  const status = await runProgram(args);
-  // Wait until standard output is flushed, because writes to a pipe may still be pending.
-  const error = await new Promise<Error | null | undefined>((resolve) => process.stdout.write('', resolve));
-  if (error) exitOnOutputError(error);
-  return status;
-}
-
 /**
  * Exits quietly if the reader of a pipe has closed the pipe early, as in `skein cli --scan | head`. Any other error,
  * such as a full disk, means that output was lost.
@@ -40,7 +30,9 @@ function exitOnOutputError(error: NodeJS.ErrnoException): never {
   process.exit(1);
 }
 
-async function runProgram(args: readonly string[]): Promise<number> {
+/** Runs the CLI and returns the exit status. `args` are the arguments after `cli`. */
+export async function runCli(args: readonly string[]): Promise<number> {
+  process.stdout.on('error', exitOnOutputError);
   try {
     const options = parseCliOptions(args, { env: process.env, isTerminal: process.stdout.isTTY });
     if (options.showsPassword)

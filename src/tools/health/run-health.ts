@@ -13,20 +13,16 @@ export async function runHealth(args: string[]): Promise<number> {
     options = parseHealthOptions(args, process.env);
   } catch (error) {
     if (!(error instanceof UsageError)) throw error;
-    await print(process.stderr, `${error.message}\nSee skein health --help.\n`);
+    process.stderr.write(`${error.message}\nSee skein health --help.\n`);
     return 1;
   }
   if (options === null) {
-    await print(process.stdout, HEALTH_USAGE);
+    process.stdout.write(HEALTH_USAGE);
     return 0;
   }
   const lines = await Promise.race([findReasons(options), timeout(options.timeoutMs)]);
-  await print(process.stdout, `${lines.join('\n') || 'ok'}\n`);
+  process.stdout.write(`${lines.join('\n') || 'ok'}\n`);
   return lines.length === 0 ? 0 : 1;
-}
-
-function print(stream: NodeJS.WriteStream, text: string): Promise<void> {
-  return new Promise((resolve) => stream.write(text, () => resolve()));
 }
 
 function timeout(ms: number): Promise<string[]> {

@@ -11,7 +11,7 @@ import { OTHER_STATE } from '../check/other-state.ts';
 import { isReplayError, ReplayRefusedError } from '../check/trial-replay.ts';
 import { parseOptions, UsageError } from '../cli/option-values.ts';
 import { parseKinds } from './migrate-options.ts';
-import { counted, flushed, say } from './migrate-screen.ts';
+import { counted, say } from './migrate-screen.ts';
 import { Omissions } from './omissions.ts';
 import { type DataSettings, isDataPath, loadStoppedData } from './stopped-data.ts';
 
@@ -73,8 +73,6 @@ export async function runExport(args: readonly string[]): Promise<number> {
       error instanceof UsageError ? `${error.message.endsWith('.') ? '' : '.'} See skein export --help.` : '';
     process.stderr.write(`${error.message}${hint}\n`);
     return 1;
-  } finally {
-    await flushed();
   }
 }
 

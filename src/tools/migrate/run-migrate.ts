@@ -7,7 +7,7 @@ import { UsageError } from '../cli/option-values.ts';
 import { showLines, showProgress, showSentences } from '../tune/tune-screen.ts';
 import { KeyValues } from './key-values.ts';
 import { MIGRATE_USAGE, type MigrateOptions, parseMigrateOptions } from './migrate-options.ts';
-import { flushed, isConfirmed, say } from './migrate-screen.ts';
+import { isConfirmed, say } from './migrate-screen.ts';
 import { Omissions } from './omissions.ts';
 import { MigrateError, Peer } from './peer.ts';
 import { isFollowing, planReplica, type ReplicaPlan, sourceAddress } from './replica-plan.ts';
@@ -38,8 +38,6 @@ export async function runMigrate(args: readonly string[]): Promise<number> {
     showProgress('');
     process.stderr.write(`${error.message}${error instanceof UsageError ? ' See skein migrate --help.' : ''}\n`);
     return 1;
-  } finally {
-    await flushed();
   }
 }
 

@@ -81,3 +81,19 @@ test('redacting a very long text that repeats a pattern does not stall the log',
   expect(log.shown(text) === text).toBe(true);
   expect(log.shown('TypeError: '.repeat(500_000))).toBe('TypeError: *redacted*');
 });
+
+test('lines that cannot be written are counted, and reported before the next line that can', () => {
+  const lines: string[] = [];
+  let isFull = true;
+  const write = (line: string) => {
+    if (isFull) throw new Error('ENOSPC');
+    lines.push(JSON.parse(line).message);
+  };
+  const log = new Log(7, () => NOW_MS, write, new SettingsStore(SettingsStore.create({ 'log-format': 'json' })));
+  for (const level of ['notice', 'debug', 'warning'] as const) log.line(level, 'lost');
+  log.reportLoss();
+  isFull = false;
+  log.line('notice', 'kept');
+  log.reportLoss();
+  expect(lines).toEqual(['2 log lines were lost: ENOSPC', 'kept']);
+});
