@@ -3,14 +3,19 @@
  * skipped and logged. Skein has all types of this Redis, so the tests remove its reader for Redis's vector sets, and
  * give ARSET the name of a module command.
  */
-import { cpSync, mkdtempSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { MODULE_PART } from '../../src/storage/keyspace/rdb/rdb-foreign-values.ts';
+import { RDB_OPCODE, RDB_TYPE } from '../../src/storage/keyspace/rdb/rdb-types.ts';
+import { moduleId } from '../../src/storage/keyspace/rdb/rdb-unknown.ts';
+import { RdbWriter } from '../../src/storage/types/encodings/rdb-writer.ts';
 import { describeWith } from '../support/describe-with.ts';
 import { planted } from '../support/planted-server.ts';
 import type { RespClient } from '../support/resp-client.ts';
-import { referenceServer } from '../support/server-command.ts';
-import { type Options, ServerGroup, ServerProcess } from '../support/server-process.ts';
+import { referenceServer, SKEIN } from '../support/server-command.ts';
+import { freePort, type Options, ServerGroup, ServerProcess } from '../support/server-process.ts';
 import { waitUntil } from '../support/wait-until.ts';
 
 const REDIS = referenceServer('redis-8.8');
@@ -91,5 +96,55 @@ describeWith([REDIS?.program ?? 'redis-8.8'], 'types that Skein does not have', 
     // a key that the replica stores.
     await client.must('RESTORE', 'restored', 0, (await client.must('DUMP', 'vectors')) as string);
     await waitUntil('the error', async () => /master_apply_error/.test(String(await reader.call('INFO'))));
+  });
+});
+
+describe('data of a module besides the keys', () => {
+  const servers = new ServerGroup();
+  afterAll(() => servers.removeAll());
+
+  /** Returns a directory whose dump.rdb has one key, and auxiliary data with a count and that many names. */
+  function directoryWith(names: string[]): string {
+    const out = new RdbWriter();
+    out.text('REDIS0012');
+    out.byte(RDB_OPCODE.moduleAux);
+    out.bigLength(moduleId('ft_index0', 20));
+    for (const number of [MODULE_PART.unsigned, 1, MODULE_PART.unsigned, names.length]) out.length(number);
+    for (const name of names) {
+      out.length(MODULE_PART.string);
+      out.stringText(name);
+    }
+    out.length(MODULE_PART.end);
+    out.byte(RDB_TYPE.string);
+    for (const text of ['key', 'value']) out.stringText(text);
+    out.byte(RDB_OPCODE.eof);
+    const directory = mkdtempSync(join(tmpdir(), 'skein-module-data-'));
+    onTestFinished(() => rmSync(directory, { recursive: true, force: true }));
+    // A checksum of 0 is not verified.
+    writeFileSync(join(directory, 'dump.rdb'), Buffer.concat([out.buf.subarray(0, out.pos), Buffer.alloc(8)]));
+    return directory;
+  }
+
+  async function valueAfterStart(directory: string, options: Options): Promise<unknown> {
+    const server = await servers.start({ command: SKEIN, directory, options });
+    const value = await (await server.connect()).must('GET', 'key');
+    await server.kill();
+    return value;
+  }
+
+  test.each(['yes', 'no'])('aborts startup with appendonly %s, unless it is skipped', async (appendonly) => {
+    const directory = directoryWith(['products']);
+    const before = readFileSync(join(directory, 'dump.rdb'));
+    const refused = servers.add(await ServerProcess.spawn({ command: SKEIN, directory, options: { appendonly } }));
+    expect((await refused.exit()).code).toBe(1);
+    expect(refused.log()).toMatch(/search indexes \(ft_index0\).*skein migrate.*skip-unknown-types yes/s);
+    expect(readFileSync(join(directory, 'dump.rdb'))).toEqual(before);
+    expect(await valueAfterStart(directory, { appendonly, ...SKIPS })).toBe('value');
+  });
+
+  test('does not stop a replica, or a server if the module has saved nothing', async () => {
+    const replicaof = ['127.0.0.1', await freePort()];
+    expect(await valueAfterStart(directoryWith(['products']), { replicaof })).toBe('value');
+    expect(await valueAfterStart(directoryWith([]), {})).toBe('value');
   });
 });

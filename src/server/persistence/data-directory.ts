@@ -319,12 +319,14 @@ export class DataDirectory {
    */
   async load(supervisor: Supervisor, access: ShardAccess): Promise<LoadTotals | null> {
     const { host, settings, log } = this;
-    const checksSums = settings.flag('rdbchecksum');
+    // The file of a replica is only a copy, so the master still has what it skips.
+    const refusesModuleData = !settings.flag('skip-unknown-types') && settings.text('replicaof') === '';
+    const rules = { checksSums: settings.flag('rdbchecksum'), refusesModuleData };
     const loaders = { host, supervisor, access, log };
     if (this.redis !== null) {
       const onError = enumWord('propagation-error-behavior', settings.number('propagation-error-behavior'));
       const loadTruncated = settings.flag('aof-load-truncated');
-      return loadRedisData(this.redis, { checksSums, loadTruncated, failureStops: onError === 'panic' }, loaders);
+      return loadRedisData(this.redis, { ...rules, loadTruncated, failureStops: onError === 'panic' }, loaders);
     }
     if (this.dataSet !== null) {
       await replayShards(this.recovered, loaders);
@@ -337,7 +339,7 @@ export class DataDirectory {
     this.streamPosition = positionOfFields(readAuxFields(host.files, path), settings.number('databases'));
     // Data that is part of a replication history keeps its expired keys, because only a DEL from the master may remove
     // a key.
-    return loadRdbFile(path, { checksSums, keepsExpired: this.streamPosition !== null }, loaders);
+    return loadRdbFile(path, { ...rules, keepsExpired: this.streamPosition !== null }, loaders);
   }
 
   /**

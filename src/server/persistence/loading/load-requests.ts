@@ -4,6 +4,7 @@
 
 import type { Log } from '../../../engine/stats/log.ts';
 import type { Host } from '../../../env/host.ts';
+import { UnknownDataError } from '../../../storage/files/damage.ts';
 import { checkShares, UNSUMMED } from '../../../storage/files/rdb/rdb-input.ts';
 import type { RdbLoaded } from '../../../storage/files/rdb/rdb-load.ts';
 import type { FileScanRequest } from '../../../storage/files/recovery.ts';
@@ -15,6 +16,10 @@ import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import type { Supervisor } from '../../threads/supervisor.ts';
 import type { RecordsRequest, ReplayRequest } from '../../threads/thread-messages.ts';
 import { loaderOf, loadingWorkers } from './load-shares.ts';
+
+const ADVICE_FOR_MODULE_DATA =
+  '`skein migrate` copies the indexes of a running Redis. Or set `skip-unknown-types yes`, which loads the keys, and ' +
+  'create the indexes again.';
 
 export interface Loaders {
   host: Host;
@@ -68,6 +73,8 @@ export interface RdbRules {
   keepsExpired: boolean;
   /** The rdbchecksum setting. If true, loading fails if the file's checksum is wrong. */
   checksSums: boolean;
+  /** If true, loading fails if a module has stored data outside the keys, which the next save would drop. */
+  refusesModuleData?: boolean;
   /** The shards to load. Keys of other shards are skipped. */
   shards?: ShardRange;
 }
@@ -93,6 +100,11 @@ export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loader
       return (await done).loaded;
     }),
   );
+  const [{ modules, endOffset }] = parts;
+  if (rules.refusesModuleData === true && modules.length > 0) {
+    const what = `it has data of modules besides the keys, such as search indexes (${modules.join(', ')})`;
+    throw new UnknownDataError(path, endOffset, what, ADVICE_FOR_MODULE_DATA);
+  }
   const total = sumOfLoads(path, parts, log);
   log.line('notice', `DB loaded from disk: ${total.keys} keys in ${secondsSince(host, begunMs)} seconds`);
   return total;

@@ -15,10 +15,11 @@ import type { RdbLoaded } from '../../../storage/files/rdb/rdb-load.ts';
 import type { RedisData } from '../../../storage/files/redis-files.ts';
 import { redisVersionOf } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { RecordsRequest } from '../../threads/thread-messages.ts';
-import { type Loaders, loadRdbFile, loadRecordsFile } from './load-requests.ts';
+import { type Loaders, loadRdbFile, loadRecordsFile, type RdbRules } from './load-requests.ts';
 
 /** Settings for the load; see RdbRules and RecordsRequest. */
-export type TakeoverRules = Pick<RecordsRequest, 'loadTruncated' | 'failureStops'> & { checksSums: boolean };
+export type TakeoverRules = Pick<RecordsRequest, 'loadTruncated' | 'failureStops'> &
+  Pick<RdbRules, 'checksSums' | 'refusesModuleData'>;
 
 /** The number of keys loaded from RDB data, and the number of keys skipped because they had expired. */
 export type LoadTotals = Pick<RdbLoaded, 'keys' | 'expired'>;
@@ -26,14 +27,14 @@ export type LoadTotals = Pick<RdbLoaded, 'keys' | 'expired'>;
 /** Loads the files of a Redis server into memory (step 1). */
 export async function loadRedisData(data: RedisData, rules: TakeoverRules, loaders: Loaders): Promise<LoadTotals> {
   loaders.log.line('notice', `Importing Redis data from ${data.what}`);
-  const { loadTruncated, failureStops, checksSums } = rules;
+  const { loadTruncated, failureStops, ...rdbRules } = rules;
   const { files } = loaders.host;
   const total: LoadTotals = { keys: 0, expired: 0 };
   let redisVersion = 0;
   for (const { path, inJournal, mayBeTorn } of data.files) {
     let from = 0;
     if (isRdbFile(files, path)) {
-      const loaded = await loadRdbFile(path, { keepsExpired: inJournal, checksSums }, loaders);
+      const loaded = await loadRdbFile(path, { ...rdbRules, keepsExpired: inJournal }, loaders);
       total.keys += loaded.keys;
       total.expired += loaded.expired;
       if (!inJournal) continue;

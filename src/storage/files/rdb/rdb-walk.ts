@@ -43,7 +43,7 @@ export abstract class RdbWalk {
   libraries = 0;
   /** The database selected in the replication stream at the snapshot point (aux field `repl-stream-db`). */
   streamDb = 0;
-  /** The modules whose auxiliary data was skipped. */
+  /** The modules whose auxiliary data, such as the definitions of search indexes, was skipped. */
   readonly modules = new Set<string>();
   protected readonly reader: RdbInput;
   protected db = 0;
@@ -80,6 +80,17 @@ export abstract class RdbWalk {
     if (name === DEFINITION_AUX) this.library(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd));
     if (name === 'repl-stream-db')
       this.streamDb = Math.max(Number(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd)) | 0, 0);
+  }
+
+  private moduleAux(): void {
+    const { reader } = this;
+    const name = moduleName(reader.bigLength());
+    // Skips the two fields (`when_opcode` and `when`) that say whether the module wrote this data before or after the
+    // keys.
+    reader.length();
+    reader.length();
+    // A module that has nothing to save may still write a count of 0, whereas an index or a dictionary has a name.
+    if (skipModuleParts(reader)) this.modules.add(name);
   }
 
   /** Reads an entry, starting at its key. Throws if its type is not supported or its key is too long. */
@@ -142,12 +153,7 @@ export abstract class RdbWalk {
         for (let i = 0; i < 3; i++) reader.length();
         return false;
       case RDB_OPCODE.moduleAux:
-        this.modules.add(moduleName(reader.bigLength()));
-        // Skips the two fields (`when_opcode` and `when`) that say whether the module wrote this data before or after
-        // the keys.
-        reader.length();
-        reader.length();
-        skipModuleParts(reader);
+        this.moduleAux();
         return false;
       case RDB_OPCODE.hashTemplate:
         if (reader.isValkey) throwUnknownOpcode(code);

@@ -38,13 +38,13 @@ export function skipForeignValue(from: RdbReader): string {
   return name;
 }
 
-/** Skips parts of a module's data, up to their end mark. */
-export function skipModuleParts(from: RdbReader): void {
-  for (;;) {
+/** Skips parts of a module's data, up to their end mark. Returns true if one of them is a string. */
+export function skipModuleParts(from: RdbReader): boolean {
+  for (let hasString = false; ; ) {
     const part = from.length();
     switch (part) {
       case MODULE_PART.end:
-        return;
+        return hasString;
       case MODULE_PART.signed:
       case MODULE_PART.unsigned:
         from.bigLength();
@@ -57,6 +57,7 @@ export function skipModuleParts(from: RdbReader): void {
         break;
       case MODULE_PART.string:
         from.skipString();
+        hasString = true;
         break;
       default:
         throw new DamagedRdbError(`module data contains a field of unknown kind ${part}`);
