@@ -150,12 +150,10 @@ export class Acceptor {
     // Only an explicitly configured shard count is enforced on an existing data set. A default, such as the library's
     // single shard, applies only to a new data set.
     const isShardCountExplicit = wanted !== 0 && loaded.mentioned.has('shards');
+    const requested = wantedShards(wanted, host.machine.availableCores(), process.env['SKEIN_DEFAULT_SHARDS']);
+    if (typeof requested === 'string') this.startup.fatal(requested);
     const shards = startup.step(CANNOT_LOAD, () =>
-      dataDirectory.open(
-        wantedShards(wanted, host.machine.availableCores()),
-        isShardCountExplicit,
-        loaded.mentioned.has('appendonly'),
-      ),
+      dataDirectory.open(requested, isShardCountExplicit, loaded.mentioned.has('appendonly')),
     );
     const policyError = unknownShardError(settings.text('shard-appendfsync'), shards);
     if (policyError !== null) startup.fatal(policyError);

@@ -3,7 +3,7 @@
  * number of shards.
  */
 
-const MAX_SHARDS = 256;
+export const MAX_SHARDS = 256;
 
 /** A reusable set of shard numbers from 0 to 255. It allocates nothing after its construction. */
 export class ShardSet {
