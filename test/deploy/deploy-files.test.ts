@@ -38,6 +38,14 @@ const output = (name: string, line: string): string =>
 const RULES = read('deploy/prometheus/alerts.yaml');
 const CHART = 'deploy/helm/skein --set image.repository=image --set passwordSecret=secret';
 
+/** Renders the chart with `values`, which may contain spaces. */
+function render(values: string, chart = 'deploy/helm/skein'): string {
+  const args = ['template', chart, '--set', `image.repository=image,passwordSecret=secret,${values}`];
+  return execFileSync(tool('helm'), args, { cwd: PROJECT_DIRECTORY, encoding: 'utf8', stdio: 'pipe' });
+}
+const sizesOf = (objects: string): string =>
+  all(objects, /(?:--workers,|--maxmemory,|SKEIN_DEFAULT_SHARDS, value:) "(.*?)"/g).join(' ');
+
 test('each health failure reason has an alert, and each alert has a test and a runbook', () => {
   const checks = [...CORE_HEALTH, ...FEATURES.features.flatMap(({ health = [] }) => health)];
   expect(new Set(all(RULES, /reason="(.*?)"/g))).toEqual(new Set(checks.map(({ reason }) => reason)));
@@ -140,22 +148,6 @@ async function runAsContainer(command: string[], config: string, probes: string[
   }
 }
 
-/**
- * Returns a function that renders the chart with new values, as an upgrade of a release that has the values `before`
- * and `ready` ready pods. A copy of the chart reads the release's objects from files instead of looking them up in a
- * Kubernetes cluster.
- */
-function releaseWith(before: string, ready: number): (values: string) => string {
-  const chart = mkdtempSync(join(home, 'chart-'));
-  cpSync(join(PROJECT_DIRECTORY, 'deploy/helm/skein'), chart, { recursive: true });
-  writeFileSync(join(chart, 'ConfigMap'), output('helm', `template ${CHART},${before} -s templates/configmap.yaml`));
-  writeFileSync(join(chart, 'StatefulSet'), `status: {readyReplicas: ${ready}}`);
-  const checks = read('deploy/helm/skein/templates/upgrade-checks.yaml');
-  const fromFiles = checks.replace(/lookup "\S+" ("\w+") \S+ \$name/g, '.Files.Get $1 | fromYaml');
-  writeFileSync(join(chart, 'templates/upgrade-checks.yaml'), fromFiles);
-  return (values) => output('helm', `template ${CHART.replace('deploy/helm/skein', chart)},${values}`);
-}
-
 describeWith(
   [...['helm', 'promtool', 'actionlint', 'docker-compose'].map(tool), 'systemd-analyze'],
   'their own tools',
@@ -207,7 +199,7 @@ describeWith(
       const objects = output('helm', `template ${values}`);
       for (const line of ['kind: CronJob', 'kind: ServiceMonitor', 'whenUnsatisfiable: ScheduleAnyway'])
         expect(objects).toContain(`${line}\n`);
-      expect(all(objects, /(team: shop)/g)).toHaveLength(2);
+      expect(all(objects, /(team: shop)/g)).toHaveLength(3);
     });
 
     test('helm accepts the chart, but not without a password', () => {
@@ -236,34 +228,60 @@ describeWith(
       expect(all(objects, /key: \S+, path: ([\w.]+)/g)).toEqual(all(objects, /-file \/run\/secrets\/(\S+)/g));
     });
 
-    const [ONE, GROUP, TLS] = ['raft.enabled=false', 'raft.enabled=true', 'tls.secret=certificate'];
-
     test.each([
-      [GROUP, ONE, 'raft.members=3'],
-      [`${GROUP},raft.members=5`, GROUP, 'raft.members=5'],
-      [GROUP, `${GROUP},raft.members=7`, 'cannot change its members'],
-      [ONE, GROUP, 'one server'],
-      [`${GROUP},${TLS}`, GROUP, 'cannot turn TLS on or off'],
-      [GROUP, `${GROUP},${TLS}`, 'cannot turn TLS on or off'],
-    ])('the chart never upgrades from %s to %s', (before, after, reason) => {
-      const upgrade = releaseWith(before, 5);
-      expect(upgrade(`${before},image.tag=next`)).toContain('image:next');
-      expect(() => upgrade(`${after},confirmRevision=1`)).toThrow(reason);
+      ['tls.enabled=true', "'enabled' not allowed"],
+      ['replicaCount=3', "'replicaCount' not allowed"],
+      ['resources.limit.memory=4Gi', "'limit' not allowed"],
+      ['resources.limits.memory=4GB', '/resources/limits/memory'],
+      ['raft.enabled=yes', '/raft/enabled'],
+      ['archive.keep=6m', '/archive/keep'],
+      ['config=maxmemory 4gb', 'does not fit into the memory limit of 1Gi'],
+      ['config=maxmemory 1Gi', 'such as 512mb'],
+      ['resources.limits.memory=256Mi', 'no room for data'],
+    ])('the chart rejects %s', (values, reason) => {
+      expect(() => render(values)).toThrow(reason);
     });
 
     test.each([
-      [TLS, ONE, 1, 'turns TLS off'],
-      [`${TLS},tls.authClients=true`, TLS, 1, 'need no certificate'],
-      [GROUP, GROUP, 2, 'Only 2 of 3'],
-    ])(
-      'an upgrade from %s to %s with %i ready pods needs the confirmation of its revision',
-      (before, after, ready, reason) => {
-        const upgrade = releaseWith(before, ready);
-        expect(() => upgrade(after)).toThrow(new RegExp(`${reason}.*confirmRevision=1`));
-        expect(() => upgrade(`${after},confirmRevision=7`)).toThrow(reason);
-        expect(upgrade(`${after},confirmRevision=1`)).toContain('kind: StatefulSet');
-      },
-    );
+      ['config=maxmemory-policy allkeys-lru', '1 286mb 1'],
+      ['config=maxmemory 1mb\n MAXMEMORY\t"500MB"\r\n# maxmemory 3mb', '1 500MB 1'],
+      ['config=maxmemory 0', '1 0 1'],
+      ['config=workers 3', '3 180mb 3'],
+      ['config=raft-regions 4', '1 286mb 4'],
+      ['config=repl-backlog-size 171mb', '1 186mb 1'],
+      ['resources.requests.cpu=250m,resources.limits.memory=1073741824', '1 286mb 1'],
+      ['resources.limits.cpu=2500m,resources.limits.memory=1.5G', '2 472mb 2'],
+      ['resources.requests.cpu=96,resources.limits.memory=64Gi', '60 35111mb 16'],
+      ['resources.limits=null', '1 286mb 1'],
+      ['resources=null', '1 0 1'],
+    ])('with %j, workers, maxmemory and the shards of a new data set are %s', (values, expected) => {
+      expect(sizesOf(render(values))).toBe(expected);
+    });
+
+    test("the guide's table has the values that the chart derives", () => {
+      const rows = [...read('docs/guide/deployment.md').matchAll(/^\| (\d+) \| (\d+Gi) \| (\d+mb) \|$/gm)];
+      expect(rows).toHaveLength(3);
+      for (const [, cpus, memory, maxmemory] of rows) {
+        const objects = render(`resources.requests.cpu=${cpus},resources.limits.memory=${memory}`);
+        expect(sizesOf(objects)).toBe(`${cpus} ${maxmemory} ${cpus}`);
+      }
+    });
+
+    // `helm upgrade --reuse-values` renders the chart with the values.yaml of the installed version.
+    test('the chart renders the same objects if values.yaml lacks its later values', () => {
+      const chart = mkdtempSync(join(home, 'chart-'));
+      cpSync(join(PROJECT_DIRECTORY, 'deploy/helm/skein'), chart, { recursive: true });
+      const later = /^(backup|archive|restore|serviceMonitor|affinity|usersSecret|extra\w+|\w+Name):.*\n( .*\n)*/gm;
+      writeFileSync(join(chart, 'values.yaml'), read('deploy/helm/skein/values.yaml').replace(later, ''));
+      const enabled = ['backup', 'archive', 'serviceMonitor'].map((name) => `${name}.enabled=true`);
+      for (const values of ['raft.enabled=true', ...enabled, 'restore.args={--before-flush}'])
+        expect(render(values, chart)).toBe(render(values));
+    });
+
+    test("the restore job gets the server's settings for its files", () => {
+      const objects = render('config=databases 32\ndbfilename shop.rdb,restore.args={--before-flush}');
+      expect(objects).toContain('["skein","restore","--dir","/data","--databases","32","--dbfilename","shop.rdb"]');
+    });
 
     test('the chart runs as a given user, or as one that the platform picks, but not as root', () => {
       const ids = (value: string) =>
@@ -294,7 +312,13 @@ describeWith(
         `fetch('http://127.0.0.1:${port}${path}').then(({ ok }) => process.exit(ok ? 0 : 1))`,
       ]);
       expect(probes).toHaveLength(2);
-      await runAsContainer(all(objects, /command: \[(.*)\]/g)[0].split(', '), config, probes);
+      await runAsContainer(
+        all(objects, /command: \[(.*)\]/g)[0]
+          .replaceAll('"', '')
+          .split(', '),
+        config,
+        probes,
+      );
     });
   },
 );

@@ -4,9 +4,13 @@ image:
   # Defaults to the chart's appVersion.
   tag: ""
   pullSecrets: []
+  # Always, IfNotPresent or Never. By default Kubernetes chooses.
+  pullPolicy: ""
 
 # Required: the name of a Secret whose `password` key holds the default user's password. The Secret is mounted as a file.
 passwordSecret: ""
+# The name of a Secret whose `users.acl` key holds further users, each as a line `user NAME RULES…`.
+usersSecret: ""
 
 tls:
   # The name of a Secret with the keys tls.crt, tls.key and ca.crt. If set, all ports accept only TLS. Set it at installation.
@@ -21,14 +25,14 @@ raft:
   members: 3
 
 # Lines for skein.conf. They are stored in a ConfigMap, so they must not contain passwords.
-config: |
-  maxmemory 256mb
+config: ""
 
-# docs/guide/sizing.md explains how much memory to allocate for a given maxmemory.
+# maxmemory, workers and the shards of a new data set are derived from these, unless `config` sets them.
 resources:
   requests: {cpu: "1", memory: 1Gi}
   limits: {memory: 1Gi}
 
+# The volume of each server. docs/guide/deployment.md shows how to enlarge it.
 storage:
   size: 8Gi
   className: ""
@@ -47,6 +51,14 @@ podLabels: {}
 zoneSpread: ScheduleAnyway
 nodeSelector: {}
 tolerations: []
+# For the servers. The other pods take only its nodeAffinity. The members of a group always avoid each other's nodes.
+affinity: {}
+priorityClassName: ""
+serviceAccountName: ""
+# For the server's container, as in a pod's spec.
+extraEnv: []
+extraVolumes: []
+extraVolumeMounts: []
 
 # A job that writes one backup for each day of the week to a volume of its own.
 backup:
@@ -55,8 +67,28 @@ backup:
   # It must hold eight backups.
   size: 16Gi
   className: ""
+  # For the job, and for the container in which you run `skein restore`. Replaying an archive needs as much memory as the server.
   resources:
     requests: {cpu: 500m, memory: 256Mi}
+
+# An archiver that stores every write on a volume of its own, for restores to a point in time.
+archive:
+  enabled: false
+  # How far back a restore must be possible, and the time between snapshots: a number with h or d.
+  keep: 7d
+  snapshotEvery: 1d
+  # With these times it must hold nine snapshots and eight days of writes, and one more snapshot for each change of a Raft leader.
+  size: 32Gi
+  className: ""
+  resources:
+    requests: {cpu: 100m, memory: 256Mi}
+
+# Only for `helm template --show-only templates/restore.yaml`, which renders the restore job.
+restore:
+  # The arguments of `skein restore`, such as [/backup/Mon.rdb] or [/archive, --before-flush].
+  args: []
+  # If true, also renders the claim of the first server, to restore onto a new volume.
+  newVolume: false
 
 # Needs the Prometheus Operator.
 serviceMonitor:

@@ -11,6 +11,10 @@ data:
     http-port 8079
     http-bind * -::*
     requirepass-file /run/secrets/password
+    {{- /* Not `aclfile`, with which the server would ignore the password above. */}}
+    {{- if .Values.usersSecret }}
+    include /run/secrets/users.acl
+    {{- end }}
     {{- if .Values.tls.secret }}
     port 0
     tls-port 6379
@@ -32,4 +36,4 @@ data:
     {{- end }}
     raft-peers {{ join "," $peers }}
     {{- end }}
-    {{- .Values.config | nindent 4 }}
+    {{- .Values.config | default "" | nindent 4 }}

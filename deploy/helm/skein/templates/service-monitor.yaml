@@ -1,4 +1,5 @@
-{{- if dig "serviceMonitor" "enabled" false .Values.AsMap }}
+{{- include "skein.addDefaults" . }}
+{{- if .Values.serviceMonitor.enabled }}
 apiVersion: monitoring.coreos.com/v1
 kind: ServiceMonitor
 metadata:

@@ -18,20 +18,10 @@ spec:
         checksum/config: {{ include (print .Template.BasePath "/configmap.yaml") . | sha256sum | quote }}
         {{- with .Values.podAnnotations }}{{ toYaml . | nindent 8 }}{{ end }}
     spec:
-      automountServiceAccountToken: false
-      enableServiceLinks: false
+      {{- include "skein.pod" . | nindent 6 }}
       terminationGracePeriodSeconds: {{ .Values.terminationGracePeriodSeconds }}
-      imagePullSecrets: {{ toJson .Values.image.pullSecrets }}
-      nodeSelector: {{ toJson .Values.nodeSelector }}
-      tolerations: {{ toJson .Values.tolerations }}
-      {{- if .Values.raft.enabled }}
-      affinity:
-        podAntiAffinity:
-          requiredDuringSchedulingIgnoredDuringExecution:
-            - topologyKey: kubernetes.io/hostname
-              labelSelector:
-                matchLabels: {{- include "skein.labels" . | nindent 18 }}
-      {{- if .Values.zoneSpread }}
+      affinity: {{ include "skein.serverAffinity" . }}
+      {{- if and .Values.raft.enabled .Values.zoneSpread }}
       topologySpreadConstraints:
         - topologyKey: topology.kubernetes.io/zone
           maxSkew: 1
@@ -39,14 +29,16 @@ spec:
           labelSelector:
             matchLabels: {{- include "skein.labels" . | nindent 14 }}
       {{- end }}
-      {{- end }}
-      securityContext: {{- include "skein.podSecurity" . | nindent 8 }}
       containers:
         - name: skein
-          image: {{ include "skein.image" . }}
-          command: [skein, /etc/skein/skein.conf]
+          {{- include "skein.container" . | nindent 10 }}
+          # These settings are in the same object as the resources, so that no failed upgrade can change one without the other.
+          command: [skein, /etc/skein/skein.conf, --workers, {{ include "skein.workers" . | quote }}, --maxmemory, {{ include "skein.maxmemory" . | quote }}]
           env:
             - {name: SKEIN_AUTH_FILE, value: /run/secrets/password}
+            # Not the setting `shards`, with which a server whose data set or group has another number would refuse to start.
+            - {name: SKEIN_DEFAULT_SHARDS, value: {{ include "skein.defaultShards" . | quote }} }
+            {{- with .Values.extraEnv }}{{ toYaml . | nindent 12 }}{{ end }}
           ports:
             - {name: redis, containerPort: 6379}
             - {name: http, containerPort: 8079}
@@ -67,15 +59,12 @@ spec:
             timeoutSeconds: 5
             failureThreshold: 3
           resources: {{ toJson .Values.resources }}
-          securityContext:
-            allowPrivilegeEscalation: false
-            readOnlyRootFilesystem: true
-            capabilities: {drop: [ALL]}
           volumeMounts:
             - {name: data, mountPath: /data}
             - {name: config, mountPath: /etc/skein, readOnly: true}
             - {name: secrets, mountPath: /run/secrets, readOnly: true}
             - {name: tmp, mountPath: /tmp}
+            {{- with .Values.extraVolumeMounts }}{{ toYaml . | nindent 12 }}{{ end }}
       volumes:
         - name: config
           configMap:
@@ -84,14 +73,8 @@ spec:
           {{- include "skein.secrets" . | nindent 10 }}
         - name: tmp
           emptyDir: {}
+        {{- with .Values.extraVolumes }}{{ toYaml . | nindent 8 }}{{ end }}
   volumeClaimTemplates:
     - metadata:
         name: data
-      spec:
-        accessModes: [ReadWriteOnce]
-        {{- with .Values.storage.className }}
-        storageClassName: {{ quote . }}
-        {{- end }}
-        resources:
-          requests:
-            storage: {{ .Values.storage.size }}
+      spec: {{- include "skein.claim" .Values.storage | nindent 8 }}

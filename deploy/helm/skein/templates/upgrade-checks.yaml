@@ -3,15 +3,10 @@ Rejects an upgrade that would harm the running release. Renders no resources. `h
 configuration is compared with the one in the cluster. `helm template` has no access to the cluster, so it checks nothing.
 */}}
 
-{{- /* Takes a list of a configuration text and a setting name. Returns the setting's last value, or an empty string if it is not set. */}}
-{{- define "skein.setting" -}}
-{{- $lines := regexFindAll (printf "(?mi)^ *%s +.*$" (index . 1)) (index . 0) -1 }}
-{{- if $lines }}{{ regexReplaceAll "^ *\\S+ +" (last $lines) "" | trim }}{{ end }}
-{{- end }}
-
+{{- include "skein.addDefaults" . }}
 {{- $name := include "skein.name" . }}
 {{- $running := lookup "v1" "ConfigMap" .Release.Namespace $name }}
-{{- $pods := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
 {{- if $running }}
   {{- $wanted := include (print .Template.BasePath "/configmap.yaml") . | fromYaml }}
   {{- $old := dict }}
@@ -31,16 +26,60 @@ configuration is compared with the one in the cluster. `helm template` has no ac
     {{- fail (printf "A group cannot turn TLS on or off (tls.secret): its members would not understand each other. %s" $advice) }}
   {{- end }}
 
+  {{- /* The API server would reject the following changes, but only after Helm has applied the other objects. */}}
+  {{- range dig "spec" "volumeClaimTemplates" list $set }}
+    {{- $size := .spec.resources.requests.storage }}
+    {{- $class := .spec.storageClassName | default "" }}
+    {{- if or (ne (include "skein.quantity" $size) (include "skein.quantity" $.Values.storage.size)) (ne $class ($.Values.storage.className | default "")) }}
+      {{- $steps := printf "To enlarge the volumes, patch each claim data-%s-N, run `kubectl delete statefulset %s --cascade=orphan`, which keeps the pods running, and repeat this upgrade." $name $name }}
+      {{- fail (printf "This release has storage.size=%s and storage.className=%q, which Kubernetes cannot change in a StatefulSet. %s %s" $size $class $advice $steps) }}
+    {{- end }}
+  {{- end }}
+  {{- range $store := include "skein.stores" . | fromJsonArray }}
+    {{- with (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (include "skein.nameWith" (list $ $store))).spec }}
+      {{- $values := get $.Values $store }}
+      {{- $size := .resources.requests.storage }}
+      {{- $class := .storageClassName | default "" }}
+      {{- $shrinks := lt (include "skein.quantity" $values.size | float64) (include "skein.quantity" $size | float64) }}
+      {{- if or $shrinks (ne $class ($values.className | default $class)) }}
+        {{- fail (printf "The claim has %s.size=%s and %s.className=%q. It cannot shrink or change its class. %s" $store $size $store $class $advice) }}
+      {{- end }}
+    {{- end }}
+  {{- end }}
+
   {{- $risks := list }}
   {{- if and (get $old "tls-port") (has (get $new "tls-port") (list "" "0")) (ne (get $old "tls-port") "0") }}
     {{- $risks = append $risks (printf "This upgrade turns TLS off (tls.secret). %s" $advice) }}
   {{- else if and (eq (get $old "tls-auth-clients") "yes") (ne (get $new "tls-auth-clients") "yes") }}
     {{- $risks = append $risks (printf "After this upgrade clients need no certificate (tls.authClients). %s" $advice) }}
   {{- end }}
-  {{- $ready := dig "status" "readyReplicas" 0 $pods | int }}
+
+  {{- /* The pods are asked, because they outlive a StatefulSet that was deleted to enlarge the volumes. */}}
+  {{- $ready := 0 }}
+  {{- $template := dig "spec" "template" dict $set }}
+  {{- range until (max 1 $members | int) }}
+    {{- $pod := lookup "v1" "Pod" $.Release.Namespace (printf "%s-%d" $name .) }}
+    {{- $template = $template | default $pod }}
+    {{- range dig "status" "conditions" list $pod }}
+      {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}{{ $ready = add1 $ready }}{{ end }}
+    {{- end }}
+  {{- end }}
   {{- if lt $ready $members }}
     {{- $risks = append $risks (printf "Only %d of %d members are ready, so the restart of another one may cost the majority." $ready $members) }}
   {{- end }}
+
+  {{- if and $template (not (include "skein.setting" (list .Values.config "maxmemory"))) }}
+    {{- /* As in the server, the arguments are further lines of the configuration. */}}
+    {{- $arguments := (first $template.spec.containers).command | join " " | replace " --" "\n" }}
+    {{- $before := include "skein.setting" (list (print (index $running.data "skein.conf") "\n" $arguments) "maxmemory") }}
+    {{- $after := include "skein.maxmemory" . }}
+    {{- $beforeBytes := include "skein.bytes" $before | int64 }}
+    {{- if and (ne $after "0") (or (eq $beforeBytes 0) (lt (include "skein.bytes" $after | int64) $beforeBytes)) }}
+      {{- $change := printf "from %s to the %s that resources allow" (eq $beforeBytes 0 | ternary "no limit" $before) $after }}
+      {{- $risks = append $risks (printf "This upgrade lowers maxmemory %s. With more data than that, the server evicts keys or refuses writes. Set maxmemory in config to choose it yourself. %s" $change $advice) }}
+    {{- end }}
+  {{- end }}
+
   {{- /* The confirmation is tied to the revision number, so that a later upgrade which reuses it is checked again. */}}
   {{- if and $risks (ne (int .Values.confirmRevision) .Release.Revision) }}
     {{- fail (printf "%s To upgrade all the same, add --set confirmRevision=%d" (join " " $risks) .Release.Revision) }}
