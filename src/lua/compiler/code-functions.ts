@@ -1,8 +1,8 @@
 /** Functions that only compiled code calls. */
 import { checkTable } from '../runtime/arguments.ts';
-import { joinedText } from '../runtime/limits.ts';
+import { joinedText, run } from '../runtime/limits.ts';
 import { callMetamethod, LuaError, raise } from '../runtime/lua-errors.ts';
-import type { LuaResults, LuaValue } from '../runtime/lua-values.ts';
+import type { LuaFunction, LuaResults, LuaValue } from '../runtime/lua-values.ts';
 import { numberOf, textOfNumber } from '../runtime/number-texts.ts';
 import { callable, lessOrEqual, lessThan } from '../runtime/operators.ts';
 import { LuaTable, TableCursor } from '../runtime/table.ts';
@@ -29,6 +29,35 @@ export function loopNumber(value: LuaValue, what: string): number {
 /** Calls the iterator function of a generic `for` loop. */
 export function callFromLoop(f: LuaValue, state: LuaValue, control: LuaValue): LuaResults {
   return callMetamethod(callable(f), state, control);
+}
+
+/** From this call depth on, tail calls use a trampoline. It is slower than a plain call, but needs no stack. */
+const TRAMPOLINE_DEPTH = 200;
+/** The `this` of a function that a trampoline has called. Only such a function may return a TailCall. */
+const TRAMPOLINE = Symbol('trampoline');
+
+class TailCall {
+  readonly f: LuaFunction;
+  readonly args: readonly LuaValue[];
+
+  constructor(f: LuaFunction, args: readonly LuaValue[]) {
+    this.f = f;
+    this.args = args;
+  }
+}
+
+/** Returns the function to call for the tail call `return f(…)`. `receiver` is the `this` of the calling function. */
+export function tailTarget(receiver: unknown, f: LuaFunction): LuaFunction {
+  return run.depth < TRAMPOLINE_DEPTH ? f : trampolined(receiver, f);
+}
+
+function trampolined(receiver: unknown, f: LuaFunction): LuaFunction {
+  if (receiver === TRAMPOLINE) return (...args) => new TailCall(f, args) as unknown as LuaResults;
+  return (...args) => {
+    let results: unknown = new TailCall(f, args);
+    while (results instanceof TailCall) results = results.f.call(TRAMPOLINE, ...results.args);
+    return results as LuaResults;
+  };
 }
 
 /** Creates the Lua 5.0 compatibility table `arg` of a vararg function. */

@@ -41,7 +41,7 @@ export function results(ctx: CodeContext, e: Call, isLast = false): string {
   const last = e.args.at(-1);
   if (last !== undefined && last.type !== 'vararg' && isMultiple(ctx, last))
     return withLastCall(ctx, e, last as Call, isLast);
-  const [target, self] = targetOf(ctx, e);
+  const [target, self] = plainTargetOf(ctx, e, isLast);
   return `${target}(${callAnnotation(ctx, e, isLast)}${[self, valueList(ctx, e.args)].filter(Boolean).join()})`;
 }
 
@@ -102,6 +102,13 @@ function targetOf(ctx: CodeContext, e: Call): [target: string, self: string] {
   return [`(typeof(t=${code})==='function'?t:${line}callable(t,${names}))${line}`, ''];
 }
 
+/** Like `targetOf` outside generators, where a tail call that may reach Lua code must not use up the stack. */
+function plainTargetOf(ctx: CodeContext, e: Call, isLast: boolean): [target: string, self: string] {
+  const [target, self] = targetOf(ctx, e);
+  const isLibrary = e.type === 'call' && typeof ctx.resolve(e.callee)?.value === 'function';
+  return [isLast && !isLibrary ? `(tailTarget(this,${target}))${atLine(e.line)}` : target, self];
+}
+
 /**
  * Returns the code for a call whose last argument is a call, as in f(a, g()). It avoids allocating an array in the
  * common case that g returns one value. Operands that are evaluated before g are stored in temporaries.
@@ -116,7 +123,7 @@ function withLastCall(ctx: CodeContext, e: Call, last: Call, isLast: boolean): s
     assignments.push(`${name}=${code}`);
     return name;
   };
-  const [target, self] = targetOf(ctx, e);
+  const [target, self] = plainTargetOf(ctx, e, isLast);
   const callee = keep(target);
   const args = [...(self === '' ? [] : [self]), ...e.args.slice(0, -1).map((arg) => expression(ctx, arg))].map(keep);
   assignments.push(`${result}=${results(ctx, last)}`);

@@ -153,5 +153,20 @@ export const PROGRAMS: readonly [name: string, source: string, expected: readonl
     'local function f(n, sum) if n == 0 then return sum end return f(n - 1, sum + n) end return f(1e5, 0)',
     [5000050000],
   ],
+  [
+    'tail calls between functions, methods and callable tables use no stack',
+    `local t, odd = {}
+    local callable = setmetatable({}, {__call = function(_, n) return t.even(t, n) end})
+    function t:even(n) if n == 0 then return 'even', n end return odd(select(1, n - 1)) end
+    function odd(n) if n == 0 then return 'odd', n end return t:next(n - 1) end
+    function t:next(n) if n == 500 then return callable(n) end return self:even(n) end
+    return t:even(50001), pcall(t.even, t, 50000)`,
+    ['odd', true, 'even', 0],
+  ],
+  [
+    'an error after many tail calls has its line',
+    "local a\nlocal function b(n) return a(n) end\nfunction a(n) if n == 0 then error('end') end return b(n - 1) end return a(50000)",
+    'chunk:3: end',
+  ],
   ['endless recursion', 'local function f() return 1 + f() end return f()', 'chunk:1: stack overflow'],
 ];
