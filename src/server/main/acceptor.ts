@@ -399,6 +399,7 @@ export class Acceptor {
     await underAllLatchesSoon(access, () => {
       for (const part of featureParts) part.endLoading?.();
       setHistoryRules(access.process, settings.text('history-rule'), 0);
+      for (const { gaps } of access.versions) gaps.markLoaded(this.host.clock.wallMs());
       access.setState(STATE.loading, false);
     });
     for (const part of featureParts) await part.beforeAccept?.();

@@ -114,6 +114,33 @@ test('a replica gets sessions and histories; syncs and reloads invalidate snapsh
   expect(await line(restarted, `CLIENT SNAPSHOT AT ${atMs}; GET k`)).toBe('1');
 });
 
+test('the past is not known where the server or its master has run without the rule', async () => {
+  const rule = { 'history-rule': ['*', '1h'] };
+  const first = await start({ ...JOURNAL, 'repl-diskless-sync-delay': 0 });
+  const [master, replica] = [await first.connect(), await (await start(rule)).connect()];
+  const past = async (): Promise<string> => {
+    const atMs = Date.now();
+    await waitForClock(atMs + 2);
+    return `CLIENT SNAPSHOT AT ${atMs}; GET k`;
+  };
+  await line(master, 'SET k 1');
+  const beforeSync = await past();
+  await replica.must('REPLICAOF', '127.0.0.1', first.port);
+  await untilShown(replica, /master_link_status:up/);
+  expect(await line(replica, beforeSync)).toMatchObject(failure('NOHISTORY'));
+  const afterSync = await past();
+  expect(await line(replica, afterSync)).toBe('1');
+  await line(master, 'SET k 2; WAIT 1 0');
+  expect(await line(replica, afterSync)).toMatchObject(failure('NOHISTORY'));
+  await first.kill();
+  const restarted = await servers.start({
+    ...planted([]),
+    directory: first.directory,
+    skeinOptions: { ...JOURNAL, ...rule },
+  });
+  expect(await line(await restarted.connect(), afterSync)).toMatchObject(failure('NOHISTORY'));
+});
+
 test('users have separate sessions, and neither sessions nor snapshots bypass ACLs', async () => {
   const server = await start();
   const [admin, user] = [await server.connect(), await server.connect(3)];
