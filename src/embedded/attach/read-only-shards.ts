@@ -66,7 +66,7 @@ export class ReadOnlyContext extends OperationContext {
 
   override findRead(arg: number): Handle {
     const h = this.findPeek(arg);
-    if (h !== 0 && this.settings.evictsByReads) this.reportUse(arg, h);
+    if (h !== 0 && this.ks.usage.mode !== USAGE.modification) this.reportUse(arg, h);
     return h;
   }
 

@@ -2,10 +2,10 @@
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX, type SettingName } from '../../config/settings-table.ts';
 import { EVENT_CLASS } from '../../storage/keyspace/key-events.ts';
-import { type KeyUsage, USAGE } from '../../storage/keyspace/key-usage.ts';
+import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import type { SizeLimits } from '../../storage/types/size-limits.ts';
 import { eventBitsOf } from '../pubsub/key-event-records.ts';
-import { needsUsage, readKeyUsage } from './key-usage-setting.ts';
+import { readKeyUsage } from './key-usage-setting.ts';
 
 const MIN_REPLY_LIMIT = 2 ** 30;
 
@@ -32,8 +32,6 @@ export class CommandSettings {
   signalsOverwrites = false;
   /** True if notify-keyspace-events contains the letter m. */
   signalsMisses = false;
-  /** True if a configured eviction policy depends on key reads (LRU or LFU). */
-  evictsByReads = false;
   private readonly store: SettingsStore;
 
   /** Subscribes to `store` permanently, and keeps both the fields and `keyspaces` up to date. */
@@ -61,7 +59,6 @@ export class CommandSettings {
     const { store } = this;
     readSizeLimits(store, limits);
     readKeyUsage(store, usage);
-    this.evictsByReads = needsUsage(store) && usage.mode !== USAGE.modification;
     this.maxBulkBytes = store.number('proto-max-bulk-len');
     // The first number of this setting is the hard limit of normal clients. 0 means no limit.
     const hardBytes = store.values[INDEX['client-output-buffer-limit']] || Number.POSITIVE_INFINITY;

@@ -180,8 +180,8 @@ test('a read whose reply exceeds the output buffer limit falls back to the serve
   expect(read('SRANDMEMBER', 'set', '-2')).toEqual(['member', 'member']);
 });
 
-test('local reads count in INFO, and as uses for eviction', async () => {
-  const { server, db, read } = await start({ 'maxmemory-policy': 'allkeys-lru' });
+test.each(['noeviction', 'allkeys-lru'] as const)('local reads count in INFO, and as uses with %s', async (policy) => {
+  const { server, db, read } = await start({ 'maxmemory-policy': policy });
   db.mset({ used: 1, unused: 1 });
   await server.clock.advance(3_600_000);
   expect([read('GET', 'used'), read('GET', 'missing')]).toEqual(['1', null]);
