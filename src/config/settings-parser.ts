@@ -13,7 +13,7 @@ import { Refusal } from './settings-codec.ts';
 import type { SettingName } from './settings-table.ts';
 import { SETTINGS, settingByName } from './settings-table.ts';
 import { fromByteString, quoteWord, splitComment, splitWords, toByteString, trimLine } from './settings-words.ts';
-import { fileText, linesOf } from './typed-files.ts';
+import { fileText, lineHint, linesOf } from './typed-files.ts';
 
 /** The file system operations that the parser needs. */
 export interface SettingsSources {
@@ -321,14 +321,6 @@ class SettingsLoader {
 /** Returns a hint to append to the error for an unknown setting name (the correct syntax or a similar name), or ''. */
 function suggestion(name: string): string {
   return /^-|=/.test(name) ? '. Settings are written --name value' : similarSettingHint(name);
-}
-
-/** Returns a hint to append to the error of a line, if it has a likely cause that is hard to see, or ''. */
-function lineHint(line: string): string {
-  if (/\xc2\xa0|\xe2\x80[\x80-\x8b\xaf]|\xef\xbb\xbf/.test(line))
-    return '. The line contains a non-breaking space or an invisible character';
-  if (/\xe2\x80[\x98-\x9e]/.test(line)) return '. The line contains typographic quotes: use " or \'';
-  return /[ \t]#(?![0-9a-f]{64})[^ \t]/.test(line) ? ". A comment after a value must begin with '# '" : '';
 }
 
 /** Returns ". Did you mean '…'?" with the setting name that is most similar to `name`, or '' if none is similar. */

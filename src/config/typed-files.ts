@@ -25,9 +25,18 @@ export function linesOf(text: string): string[] {
   return text.split(/\r\n|\r|\n/);
 }
 
-/** Returns the only line of a password file, ignoring empty lines, or '' if it has none. Throws if it has several. */
+/** Returns the only line of a password file, ignoring blank lines, or '' if it has none. Throws if it has several. */
 export function passwordIn(bytes: Uint8Array): string {
-  const lines = linesOf(fileText(bytes)).filter((line) => line !== '');
-  if (lines.length > 1) throw new Error('the file contains more than one line');
-  return lines[0] ?? '';
+  const lines = linesOf(fileText(bytes));
+  const [password = lines[0], ...others] = lines.filter((line) => /[^ \t]/.test(line));
+  if (others.length > 0) throw new Error('the file contains more than one line');
+  return password;
+}
+
+/** Returns a hint to append to the error of a line, if it has a likely cause that is hard to see, or ''. */
+export function lineHint(line: string): string {
+  if (/\xc2\xa0|\xe2\x80[\x80-\x8b\xaf]|\xef\xbb\xbf/.test(line) || line.includes('\x1b'))
+    return '. The line contains a non-breaking space or an invisible character';
+  if (/\xe2\x80[\x98-\x9e]/.test(line)) return '. The line contains typographic quotes: use " or \'';
+  return /[ \t]#(?![0-9a-f]{64})[^ \t]/.test(line) ? ". A comment after a value must begin with '# '" : '';
 }

@@ -1,5 +1,5 @@
 /** Parses and writes the text of an ACL file, which has a line `user <name> <rules …>` for each user. */
-import { linesOf } from '../../config/typed-files.ts';
+import { lineHint, linesOf } from '../../config/typed-files.ts';
 import type { ListedUser, UserLine, Users } from './users.ts';
 
 const NOTHING_CHANGED = 'WARNING: ACL errors detected, no change to the previously active ACL rules was performed';
@@ -19,12 +19,12 @@ export function parseAclFile(text: string, path: string, users: Users): UserLine
     const rules = rest.includes('#') ? rest.slice(0, rest.indexOf('#')) : rest;
     const location = `${path}:${i + 1}`;
     if (keyword !== 'user' || name === undefined) {
-      errors += `${location} should start with user keyword followed by the username. `;
+      errors += `${location} should start with user keyword followed by the username${lineHint(line)}. `;
     } else if (names.has(name)) {
       errors += `WARNING: Duplicate user '${name}' found on line ${i + 1}. `;
     } else {
       const errorText = users.check({ name, rules });
-      if (errorText !== null) errors += `${location}: ${errorText.message}. `;
+      if (errorText !== null) errors += `${location}: ${errorText.message}${lineHint(line)}. `;
       names.add(name);
       lines.push({ name, rules });
     }

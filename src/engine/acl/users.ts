@@ -361,6 +361,8 @@ export class Users {
 /** Returns an error unless the name can be read back as the second word of a line in an ACL file. */
 function nameError(name: string): RuleError | null {
   if (name === '') return EMPTY_NAME;
+  // With a non-breaking space, `user default off` would define another user, and leave the default user open.
+  if (name.startsWith(`${DEFAULT_USER}\xc2\xa0`)) return BAD_NAME;
   return isOneWord(name) ? null : BAD_NAME;
 }
 

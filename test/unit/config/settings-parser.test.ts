@@ -376,7 +376,7 @@ describe('files as people type them', () => {
 
   test.each(['\n', '\r\n', '\r', '\r\r\n'])('lines may end with %j', (end) => {
     expect(read(['\ufeff# mine', 'port 7000', 'requirepass secret', ''].join(end), 'requirepass')).toBe('secret');
-    expect(shown(['--requirepass-file', '/p'], { '/p': `\ufeffsecret${end}${end}` }, 'requirepass')).toBe('secret');
+    expect(shown(['--requirepass-file', '/p'], { '/p': `\ufeffsecret${end} ${end}` }, 'requirepass')).toBe('secret');
   });
 
   test('an error in a file with CR line ends names its line', () => {

@@ -134,3 +134,8 @@ test.each(['\n', '\r\n', '\r'])('an ACL file may have a byte order mark, comment
   expect(users.isOpen).toBe(false);
   expect(users.find('ann')!.acceptsPassword(Buffer.from('a#b'))).toBe(true);
 });
+
+test.each(['user\u00a0default off', 'user default\u00a0off'])('the non-breaking space in %j is reported', (text) => {
+  const files = { ...systemPlatform.files, readToEnd: () => Buffer.from(text) };
+  expect(loadUsers(files, loadConfig('aclfile /users.acl'), openUsers())).toContain('non-breaking space');
+});
