@@ -44,7 +44,7 @@ export class ChangeTracker {
   private readonly startUsers: ReadonlyMap<string, string>;
   private generatedPasswords: readonly string[];
 
-  /** Call it before the server accepts clients. `store` must already contain `start.settings`; the users are applied. */
+  /** Applies `start.users`. Call it before clients are accepted. `store` must already contain `start.settings`. */
   constructor(store: SettingsStore, users: Users, start: RuntimeChanges) {
     this.store = store;
     this.users = users;
