@@ -132,6 +132,11 @@ export class Budget {
     if (this.work > this.nextCheckAt) this.checkWorkLimit();
   }
 
+  /** Returns true if `work` more units are within the step's allowance. */
+  allows(work: number): boolean {
+    return this.kind === 'record' || this.work + work - this.exemptWork <= this.maxWork;
+  }
+
   private checkWorkLimit(): void {
     this.nextCheckAt = this.work + WORK_PER_STEP;
     if (this.kind !== 'record' && this.work - this.exemptWork > this.maxWork) throw new BudgetError(TOO_MUCH_WORK);

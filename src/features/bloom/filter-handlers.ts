@@ -1,7 +1,7 @@
 /** The handlers of the BF commands. */
 
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
-import { MIN_REFUSED_VALUE_BYTES, TOO_MUCH_WORK } from '../../engine/api/budget.ts';
+import { MIN_REFUSED_VALUE_BYTES } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { KEY_SLACK_BYTES, typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
@@ -81,8 +81,16 @@ export function bfReserve(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   reply.ok();
 }
 
+/** Throws BudgetError if looking up the items needs too much work, as it can in a crafted filter. */
+function checkWork({ ks, args, budget }: CommandContext, root: Handle, firstItem: number): void {
+  const filters = filtersOf(ks);
+  if (budget.allows((args.count - firstItem) * filters.maxLookupWork(root))) return;
+  for (let arg = firstItem; arg < args.count; arg++)
+    filters.has(budget, root, args.buf, args.starts[arg], args.ends[arg]);
+}
+
 /**
- * Adds the items in order until the filter is full or the budget is exhausted. The first rejected item gets an error
+ * Adds the items in order until the filter is full. The first rejected item gets an error
  * reply, and later items get no reply. The caller must have looked up the key.
  */
 function insert(
@@ -93,6 +101,7 @@ function insert(
 ): void {
   const { buf, starts, ends, count } = ctx.args;
   const isNew = ctx.entry === 0;
+  if (!isNew && count - firstItem > 1) checkWork(ctx, foundRoot(ctx), firstItem);
   const root = prepare(ctx, shape, count - firstItem, reply);
   if (root === 0) return;
   const filters = filtersOf(ctx.ks);
@@ -102,16 +111,15 @@ function insert(
   for (; end < count; end++) {
     // A record may overfill the filter: a master with a different hash function can accept an item when this filter is
     // already full, and dropping the item would cause a false negative.
-    result = filters.add(ctx, root, buf, starts[end], ends[end], ctx.isRecord);
-    if (result === ADD.full || result === ADD.tooMuchWork) break;
+    result = filters.add(root, buf, starts[end], ends[end], ctx.isRecord);
+    if (result === ADD.full) break;
     if (result === ADD.added) added++;
     reply.boolean(result === ADD.added);
   }
   // A replay must fail as a whole, because an error inside an array would go unnoticed.
   const hasFailed = ctx.isRecord && end < count;
   if (hasFailed) reply.rewind(mark);
-  if (result === ADD.tooMuchWork) reply.error(TOO_MUCH_WORK);
-  else if (result === ADD.full) {
+  if (result === ADD.full) {
     const isFixed = filters.word(root, ROOT.expansion) === 0;
     reply.error(isFixed ? 'ERR non scaling filter is full' : 'ERR filter is full: it has reached its max size');
   }
@@ -183,7 +191,7 @@ function findFilterRoot(ctx: CommandContext): Handle {
 
 function replyHas(ctx: CommandContext, root: Handle, arg: number, reply: ReplyWriter): void {
   const { buf, starts, ends } = ctx.args;
-  reply.boolean(root !== 0 && filtersOf(ctx.ks).has(ctx, root, buf, starts[arg], ends[arg]));
+  reply.boolean(root !== 0 && filtersOf(ctx.ks).has(ctx.budget, root, buf, starts[arg], ends[arg]));
 }
 
 export function bfExists(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {

@@ -14,8 +14,7 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Handle, HandleField } from '../../../native-free-shm/memory/handle.ts';
 import { byteIndex, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
-import { BudgetError } from '../../engine/api/budget.ts';
-import type { CommandContext } from '../../engine/api/command-context.ts';
+import type { Budget } from '../../engine/api/budget.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { MurmurHash64 } from '../../storage/types/hyper-log-log/murmur-hash.ts';
 import type { ValueKind } from '../../storage/types/value-kind.ts';
@@ -58,7 +57,7 @@ const ROOT_BYTES = 48;
 const NO_BITS = Buffer.alloc(PAGE_BYTES);
 
 /** The results of `add`. */
-export const ADD = { known: 0, added: 1, full: 2, tooMuchWork: 3 } as const;
+export const ADD = { known: 0, added: 1, full: 2 } as const;
 
 /**
  * The seed, `mix` and `bitOf` are part of the file format: changing them would cause false negatives in saved filters.
@@ -209,9 +208,9 @@ export class Filters implements ValueKind {
 
   /**
    * Returns true if the item buf[start, end) may have been added. False positives are possible; false negatives are
-   * not. Throws BudgetError.
+   * not. Throws BudgetError if there is a `budget`.
    */
-  has(ctx: CommandContext, root: Handle, buf: Buffer, start: number, end: number): boolean {
+  has(budget: Budget | null, root: Handle, buf: Buffer, start: number, end: number): boolean {
     const directory = this.handle(root, ROOT.directory);
     const table = this.handle(root, ROOT.table);
     const redisLayers = this.word(root, ROOT.redisLayers);
@@ -240,8 +239,17 @@ export class Filters implements ValueKind {
       else excess += i - FREE_PROBES_PER_LAYER;
       first += bits;
     }
-    if (excess > 0) ctx.budget.spend(excess * WORK_PER_PROBE);
+    if (excess > 0) budget?.spend(excess * WORK_PER_PROBE);
     return isFound;
+  }
+
+  /** Returns an upper bound on the work that `has` charges. */
+  maxLookupWork(root: Handle): number {
+    const redisLayers = this.word(root, ROOT.redisLayers);
+    const layers = this.word(root, ROOT.layers) - redisLayers;
+    let probes = layers * (this.word(root, ROOT.hashes) + (layers - 1) / 2);
+    for (let layer = 0; layer < redisLayers; layer++) probes += this.redisLayer(root, layer).hashes;
+    return Math.max(probes - FREE_PROBES, 0) * WORK_PER_PROBE;
   }
 
   private isSet(directory: Handle, bit: number): boolean {
@@ -255,14 +263,8 @@ export class Filters implements ValueKind {
    * Adds the item buf[start, end) and returns one of ADD. With `overfills`, a full filter also sets the item's bits,
    * but does not increment its item count.
    */
-  add(ctx: CommandContext, root: Handle, buf: Buffer, start: number, end: number, overfills: boolean): number {
-    try {
-      if (this.has(ctx, root, buf, start, end)) return ADD.known;
-    } catch (error) {
-      // The command must continue, because it has to record the items that it has already added.
-      if (error instanceof BudgetError) return ADD.tooMuchWork;
-      throw error;
-    }
+  add(root: Handle, buf: Buffer, start: number, end: number, overfills: boolean): number {
+    if (this.has(null, root, buf, start, end)) return ADD.known;
     const items = this.word(root, ROOT.items);
     if (items < this.word(root, ROOT.totalCapacity) || this.grow(root))
       this.arena.changeWord(root, ROOT.items, items + 1);

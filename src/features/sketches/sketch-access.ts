@@ -1,5 +1,4 @@
 /** What the handlers of all sketches share. The functions that reject a command throw CommandError. */
-import { BudgetError } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { ERR } from '../../engine/api/errors.ts';
@@ -71,19 +70,6 @@ export function createSketch(ctx: CommandContext, type: DataType, shape: SketchS
 export function signalChange(ctx: CommandContext, sketch: Sketch, event: KeyEvent, changes = 1): void {
   ctx.ks.setStructure(ctx.db, ctx.entry, sketch.root, 0);
   ctx.signalModified(1, event, changes);
-}
-
-// ---- commands that may stop between two items
-
-/** Charges `work` to the budget. Returns false instead of throwing, so that it can be called after a change. */
-export function trySpend(ctx: CommandContext, work: number): boolean {
-  try {
-    ctx.budget.spend(work);
-    return true;
-  } catch (error) {
-    if (error instanceof BudgetError) return false;
-    throw error;
-  }
 }
 
 /** Writes the reply of an INFO command: a map of integers, to which the caller adds `more` pairs. */

@@ -8,6 +8,7 @@
 import type { Budget } from '../../../engine/api/budget.ts';
 import { MurmurHash64 } from '../../../storage/types/hyper-log-log/murmur-hash.ts';
 import { PAGE_BYTES, type Sketch, type SketchView } from '../sketch.ts';
+import type { SketchCells } from '../sketch-draft.ts';
 import type { SketchShape } from '../sketch-type.ts';
 
 /** The fields of the sketch, in the order of Redis's format. `buckets` is the size of the first sub-filter. */
@@ -72,14 +73,20 @@ export function cuckooShape(header: CuckooHeader): SketchShape {
   return { fields, bytes: filterSizes(header).reduce((sum, size) => sum + size) };
 }
 
+/** Returns an upper bound on the work of inserting `items` items. A new sub-filter takes at least one bucket of them. */
+export function maxInsertionWork({ filters, bucketSize, iterations, expansion }: CuckooHeader, items: number): number {
+  const maxFilters = filters + (expansion === 0 ? 0 : Math.ceil(items / bucketSize));
+  return items * (4 * maxFilters + 2 * iterations + 2) * (WORK_PER_BUCKET + bucketSize);
+}
+
 /** Returns the hash that selects the other bucket of a fingerprint. Applying it twice gives `hash` again. */
 function alternate(hash: number, fingerprint: number): number {
   return hash ^ Math.imul(fingerprint, 0x5bd1e995);
 }
 
 /** Operations on one filter. `select` chooses the item on which `has`, `count`, `insert` and `remove` work. */
-export class CuckooFilter {
-  readonly sketch: Sketch;
+export class CuckooFilter<Cells extends SketchCells = Sketch> {
+  readonly sketch: Cells;
   private readonly bucketSize: number;
   private readonly expansion: number;
   private readonly budget: Budget;
@@ -90,8 +97,8 @@ export class CuckooFilter {
   private start = 0;
   private buckets = 0;
 
-  /** The methods add their work to `budget`, but never throw. The caller checks the limit between two items. */
-  constructor(sketch: Sketch, budget: Budget) {
+  /** The methods add their work to `budget`, but never throw. */
+  constructor(sketch: Cells, budget: Budget) {
     this.sketch = sketch;
     this.budget = budget;
     this.bucketSize = sketch.get(CUCKOO.bucketSize);
@@ -205,7 +212,7 @@ export class CuckooFilter {
   }
 
   /** Removes one occurrence of the item. Returns false if there is none. */
-  remove(): boolean {
+  remove(this: CuckooFilter): boolean {
     const { sketch } = this;
     const at = this.find(this.fingerprint);
     if (at < 0) return false;
@@ -239,7 +246,7 @@ export class CuckooFilter {
    * Moves fingerprints into older sub-filters, and drops the empty sub-filters at the end. Unless `isThorough`, it
    * stops at the first sub-filter that it cannot empty. It allocates less than every write command has reserved.
    */
-  compact(isThorough: boolean): void {
+  compact(this: CuckooFilter, isThorough: boolean): void {
     const { sketch } = this;
     let bytes = sketch.bytes;
     const maxWork = this.budget.work + MAX_COMPACTION_WORK;
@@ -255,7 +262,7 @@ export class CuckooFilter {
   }
 
   /** Moves each fingerprint of the current sub-filter to the oldest one with room. Returns true if none is left. */
-  private moveToOlderFilters(maxWork: number): boolean {
+  private moveToOlderFilters(this: CuckooFilter, maxWork: number): boolean {
     const { sketch, start, buckets, bucketSize } = this;
     const end = start + buckets * bucketSize;
     let [at, isEmptied] = [start, true];

@@ -1,5 +1,5 @@
 /** The handlers of the CF commands, except CF.SCANDUMP and CF.LOADCHUNK. */
-import { NEVER_FITS, TOO_MUCH_WORK } from '../../../engine/api/budget.ts';
+import { NEVER_FITS } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { arityErrorOf } from '../../../engine/api/command-error.ts';
 import type { DataHandler } from '../../../engine/api/command-spec.ts';
@@ -19,9 +19,18 @@ import {
   reserveSketch,
   signalChange,
   TOO_LARGE,
-  trySpend,
 } from '../sketch-access.ts';
-import { CUCKOO, CuckooFilter, ceilPowerOfTwo, cuckooShape, headerOf, MAX } from './cuckoo-filter.ts';
+import { type SketchCells, SketchDraft } from '../sketch-draft.ts';
+import {
+  CUCKOO,
+  CuckooFilter,
+  type CuckooHeader,
+  ceilPowerOfTwo,
+  cuckooShape,
+  headerOf,
+  MAX,
+  maxInsertionWork,
+} from './cuckoo-filter.ts';
 import { type CuckooParameters, RECORD_DEFAULTS } from './cuckoo-settings.ts';
 import { CUCKOO_TYPE } from './cuckoo-type.ts';
 
@@ -58,10 +67,13 @@ function checkCapacity(ctx: CommandContext, capacity: number, bucketSize: number
     fail(`Capacity must be in the range [${minimum}, ${MAX.capacity}]`);
 }
 
-function createFilter(ctx: CommandContext, { capacity, bucketSize, iterations, expansion }: CuckooParameters): Sketch {
+function newHeader({ capacity, bucketSize, iterations, expansion }: CuckooParameters): CuckooHeader {
   const buckets = ceilPowerOfTwo(Math.max(Math.floor(capacity / bucketSize), 2));
-  const header = { filters: 1, buckets, items: 0, deletes: 0, bucketSize, iterations };
-  return createSketch(ctx, CUCKOO_TYPE, cuckooShape({ ...header, expansion: ceilPowerOfTwo(expansion) }));
+  return { filters: 1, buckets, items: 0, deletes: 0, bucketSize, iterations, expansion: ceilPowerOfTwo(expansion) };
+}
+
+function createFilter(ctx: CommandContext, parameters: CuckooParameters): Sketch {
+  return createSketch(ctx, CUCKOO_TYPE, cuckooShape(newHeader(parameters)));
 }
 
 /** Journals a CF.RESERVE with all parameters, because the settings may differ in a replay. */
@@ -104,8 +116,7 @@ function parseInsert(args: Args): { firstItem: number; mayCreate: boolean; capac
 }
 
 /** Inserts the selected item, and adds a sub-filter if necessary. Returns an OUTCOME, or an error with no change. */
-function insertItem(ctx: CommandContext, filter: CuckooFilter, onlyNew: boolean): number | string {
-  if (!trySpend(ctx, 0)) return TOO_MUCH_WORK;
+function insertItem(ctx: CommandContext, filter: CuckooFilter<SketchCells>, onlyNew: boolean): number | string {
   if (onlyNew && filter.has()) return OUTCOME.known;
   if (filter.insert()) return OUTCOME.added;
   const { sketch } = filter;
@@ -114,10 +125,29 @@ function insertItem(ctx: CommandContext, filter: CuckooFilter, onlyNew: boolean)
   if (sketch.get(CUCKOO.filters) === MAX.filters) return MAX_EXPANSIONS;
   if (bytes > MAX_SKETCH_BYTES) return TOO_LARGE;
   if (bytes > ctx.budget.maxValueBytes(ctx.ks)) return NEVER_FITS;
-  if (!reserveSketch(ctx, { bytes }, bytes - sketch.bytes)) return ERR.OOM;
+  if (sketch instanceof Sketch && !reserveSketch(ctx, { bytes }, bytes - sketch.bytes)) return ERR.OOM;
   filter.grow();
   filter.insert();
   return OUTCOME.added;
+}
+
+/** Throws BudgetError, and changes nothing, if inserting the items needs too much work. `found` is null for a new filter. */
+function checkWork(
+  ctx: CommandContext,
+  found: Sketch | null,
+  parameters: CuckooParameters,
+  firstItem: number,
+  onlyNew: boolean,
+): void {
+  const { args, budget } = ctx;
+  const header = found === null ? newHeader(parameters) : headerOf(found);
+  if (budget.allows(maxInsertionWork(header, args.count - firstItem))) return;
+  const draft = new CuckooFilter(new SketchDraft(found ?? cuckooShape(header), budget), budget);
+  for (let arg = firstItem; arg < args.count; arg++) {
+    budget.spend(0);
+    draft.select(args.buf, args.starts[arg], args.ends[arg]);
+    if (typeof insertItem(ctx, draft, onlyNew) === 'string') return;
+  }
 }
 
 /**
@@ -159,6 +189,7 @@ export function cfInsertion(name: Insertion): DataHandler {
       fail(MAX_EXPANSIONS);
     const defaults = found === null ? defaultsOf(ctx) : RECORD_DEFAULTS;
     const parameters = capacity === undefined ? defaults : { ...defaults, capacity };
+    if (args.count - firstItem > 1) checkWork(ctx, found, parameters, firstItem, name.endsWith('nx'));
     // A new filter may need two records, each of which contains the key.
     if (found === null && !reserveRecord(ctx, ctx.ks, 0, args.length(1), reply)) return;
     const sketch = found ?? createFilter(ctx, parameters);

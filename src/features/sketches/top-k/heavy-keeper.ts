@@ -11,6 +11,7 @@ import type { Budget } from '../../../engine/api/budget.ts';
 import { mix } from '../../bloom/filters.ts';
 import { murmurHash32 } from '../murmur-hash-32.ts';
 import type { Sketch } from '../sketch.ts';
+import type { SketchCells } from '../sketch-draft.ts';
 import type { SketchShape } from '../sketch-type.ts';
 
 /** The fields of the sketch. `random` is the state of the generator, an unsigned 32-bit integer. */
@@ -26,6 +27,8 @@ const MAX_COUNT = 2 ** 32 - 1;
 const WORK_PER_DRAW = 2;
 const WORK_PER_POWER = 16;
 
+const comparisonWork = (bytes: number): number => 64 + bytes / 8;
+
 /** Returns the shape of an empty sketch. */
 export function topKShape(k: number, width: number, depth: number, decay: number): SketchShape {
   return { fields: [k, width, depth, decay], bytes: CELL_BYTES * (k + width * depth), strings: k };
@@ -39,8 +42,8 @@ function power(base: number, exponent: number): number {
 }
 
 /** Operations on one sketch. `select` chooses the item on which `estimate`, `heapIndex` and `add` work. */
-export class HeavyKeeper {
-  readonly sketch: Sketch;
+export class HeavyKeeper<Cells extends SketchCells = Sketch> {
+  readonly sketch: Cells;
   readonly k: number;
   readonly depth: number;
   private readonly width: number;
@@ -51,8 +54,8 @@ export class HeavyKeeper {
   private end = 0;
   private fingerprint = 0;
 
-  /** Decay and heap searches add their work to `budget`, but never throw. The caller checks it between two items. */
-  constructor(sketch: Sketch, budget: Budget) {
+  /** Decay and heap searches add their work to `budget`, but never throw. */
+  constructor(sketch: Cells, budget: Budget) {
     this.sketch = sketch;
     this.budget = budget;
     this.k = sketch.get(TOP_K.k);
@@ -96,6 +99,11 @@ export class HeavyKeeper {
       if (this.fingerprintAt(cell) === this.fingerprint) count = Math.max(count, this.countAt(cell));
     }
     return count;
+  }
+
+  /** Returns the most work that `add` needs for an item of `bytes` bytes, without hashing and equal fingerprints. */
+  maxWork(increment: number, bytes: number): number {
+    return this.depth * increment * (WORK_PER_DRAW + WORK_PER_POWER) + this.k + comparisonWork(bytes);
   }
 
   /** Counts `increment` occurrences of the item. Calls `report` once, with the item that leaves the heap or null. */
@@ -145,7 +153,7 @@ export class HeavyKeeper {
     this.budget.work += this.k;
     for (let index = this.k - 1; index >= 0; index--) {
       if (this.fingerprintAt(index) !== this.fingerprint) continue;
-      this.budget.work += 64 + (this.end - this.start) / 8;
+      this.budget.work += comparisonWork(this.end - this.start);
       if (this.sketch.string(index)?.compare(this.buf, this.start, this.end) === 0) return index;
     }
     return -1;

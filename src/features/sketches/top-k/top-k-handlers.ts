@@ -1,5 +1,4 @@
 /** The handlers of the TOPK commands. */
-import { TOO_MUCH_WORK } from '../../../engine/api/budget.ts';
 import type { CommandContext } from '../../../engine/api/command-context.ts';
 import { arityErrorOf } from '../../../engine/api/command-error.ts';
 import type { DataHandler } from '../../../engine/api/command-spec.ts';
@@ -10,16 +9,8 @@ import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../../storage/keyspace/key-events.ts';
 import { record } from '../../bloom/filter-handlers.ts';
 import { hashWork } from '../murmur-hash-32.ts';
-import {
-  createSketch,
-  doubleAt,
-  fail,
-  findSketch,
-  integerAt,
-  replyInfo,
-  signalChange,
-  trySpend,
-} from '../sketch-access.ts';
+import { createSketch, doubleAt, fail, findSketch, integerAt, replyInfo, signalChange } from '../sketch-access.ts';
+import { SketchDraft } from '../sketch-draft.ts';
 import { HeavyKeeper, MAX_DEPTH, MAX_K, TOP_K, topKShape } from './heavy-keeper.ts';
 import { TOP_K_TYPE } from './top-k-type.ts';
 
@@ -63,30 +54,46 @@ function reserveItems({ args, ks }: CommandContext, step: number): void {
   if (!ks.reserve(total, largest)) fail(ERR.OOM);
 }
 
+const incrementAt = (args: Args, arg: number, step: number): number => (step === 1 ? 1 : longAt(args, arg + 1));
+
+/** Charges the work of adding the items before argument `end`. Throws BudgetError, and changes nothing. */
+function chargeItems({ args, budget }: CommandContext, keeper: HeavyKeeper, step: number, end: number): void {
+  let maxWork = 0;
+  for (let arg = 2; arg < end; arg += step) {
+    budget.spend(hashWork(keeper.depth, args.length(arg)));
+    maxWork += keeper.maxWork(incrementAt(args, arg, step), args.length(arg));
+  }
+  if (budget.allows(maxWork)) return;
+  const draft = new HeavyKeeper(new SketchDraft(keeper.sketch, budget), budget);
+  for (let arg = 2; arg < end; arg += step) {
+    budget.spend(0);
+    draft.select(args.buf, args.starts[arg], args.ends[arg]);
+    draft.add(incrementAt(args, arg, step), () => {});
+  }
+}
+
 /**
- * Returns the handler of TOPK.ADD or TOPK.INCRBY. An item that gets an error ends the command, and the record then
- * contains only the items before it.
+ * Returns the handler of TOPK.ADD or TOPK.INCRBY. As in Redis, an invalid increment ends the command, and the record
+ * then contains only the items before it.
  */
 export function topkAddition(name: 'topk.add' | 'topk.incrby'): DataHandler {
   const step = name === 'topk.add' ? 1 : 2;
+  const isValid = (increment: number): boolean => increment >= 0 && increment <= MAX_INCREMENT;
   return (ctx, args, reply) => {
     const { buf, starts, ends, count } = args;
     if (count % step !== 0) throw arityErrorOf(args);
     const keeper = find(ctx, 'write');
+    let end = 2;
+    while (end < count && isValid(incrementAt(args, end, step))) end += step;
+    chargeItems(ctx, keeper, step, end);
     reserveItems(ctx, step);
     const mark = reply.mark();
     const replyItem = (item: Buffer | null): void => (item === null ? reply.null() : reply.bulk(item, 0, item.length));
-    let end = 2;
-    for (; end < count; end += step) {
-      const increment = step === 1 ? 1 : longAt(args, end + 1);
-      const isValid = increment >= 0 && increment <= MAX_INCREMENT;
-      if (!isValid || !trySpend(ctx, hashWork(keeper.depth, args.length(end)))) {
-        reply.error(isValid ? TOO_MUCH_WORK : BAD_INCREMENT);
-        break;
-      }
-      keeper.select(buf, starts[end], ends[end]);
-      keeper.add(increment, replyItem);
+    for (let arg = 2; arg < end; arg += step) {
+      keeper.select(buf, starts[arg], ends[arg]);
+      keeper.add(incrementAt(args, arg, step), replyItem);
     }
+    if (end < count) reply.error(BAD_INCREMENT);
     reply.arrayBefore(mark, (Math.min(end + step, count) - 2) / step);
     if (end === 2) return;
     signalChange(ctx, keeper.sketch, EVENT[name], (end - 2) / step);

@@ -1,8 +1,6 @@
 /** Tests the BF commands, and the false positive rate, memory usage and DUMP payloads of Bloom filters. */
 import { describe, expect, test } from 'vitest';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
-import { Budget, NO_SHARD_LIMITS } from '../../../../src/engine/api/budget.ts';
-import type { CommandContext } from '../../../../src/engine/api/command-context.ts';
 import { extentFor, MAX_LAYERS, shapeFor } from '../../../../src/features/bloom/filter-shape.ts';
 import { filtersOf } from '../../../../src/features/bloom/filters.ts';
 import { TAIL_BYTES } from '../../../support/module-payloads.ts';
@@ -204,9 +202,8 @@ describe('memory', () => {
       return allocate(bytes) as Handle;
     };
     const root = filters.create(shape, 0);
-    const ctx = { budget: new Budget('onePiece', NO_SHARD_LIMITS) } as CommandContext;
     for (const prefix of ['first', 'second']) {
-      for (const item of items(count, prefix)) filters.add(ctx, root, Buffer.from(item), 0, item.length, false);
+      for (const item of items(count, prefix)) filters.add(root, Buffer.from(item), 0, item.length, false);
       expect(left).toBeGreaterThanOrEqual(0);
       left = filters.growthBytes(root, shape, count);
     }

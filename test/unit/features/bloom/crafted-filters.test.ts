@@ -1,7 +1,7 @@
 /** A loaded filter with nearly all bits set cannot make a command arbitrarily slow. */
 import { expect, test } from 'vitest';
 import { TOO_MUCH_WORK } from '../../../../src/engine/api/budget.ts';
-import { BloomServer, items, ones } from './bloom-server.ts';
+import { BloomServer, items } from './bloom-server.ts';
 
 /** The header words of filters with 256 layers. See filter-chunks.ts. */
 const HEADERS = {
@@ -28,14 +28,14 @@ test.each([
   expect(server.call('BF.MEXISTS f', ...items(2000))).toBe(`-${TOO_MUCH_WORK}`);
 });
 
-test('BF.MADD stops at the work limit, and records exactly the earlier items', () => {
+test('a BF.MADD that exceeds the work limit adds nothing', () => {
   const server = new BloomServer();
   load(server, HEADERS.Redis, 'ffffff7f');
   server.effects();
-  const replies = server.call('BF.MADD f', ...items(2000)) as unknown[];
-  expect(replies.pop()).toBe(`-${TOO_MUCH_WORK}`);
-  expect(server.call('BF.CARD f')).toBe(ones(replies));
-  expect(server.effects()).toEqual([`0 0 BF.MADD f ${items(replies.length).join(' ')}`]);
+  const before = server.dump('f');
+  expect(server.call('BF.MADD f', ...items(2000))).toBe(`-${TOO_MUCH_WORK}`);
+  expect([server.dump('f').equals(before), server.effects()]).toEqual([true, []]);
+  expect(server.call('BF.MADD f', ...items(10))).toHaveLength(10);
 });
 
 test('an ordinary filter with the maximum number of layers has no work limit', () => {

@@ -102,9 +102,7 @@ describe('the replay is equal', () => {
   });
 
   test.each([
-    ['CF.RESERVE k 4', 'CF.INSERT k ITEMS', Array(20_000).fill('a'), TOO_MUCH_WORK],
     ['CF.RESERVE k 65536 EXPANSION 32768', 'CF.INSERT k ITEMS', Array(9).fill('a'), 'larger than 512 MiB'],
-    ['TOPK.RESERVE k 100000', 'TOPK.ADD k', items(1000), TOO_MUCH_WORK],
     ['TOPK.RESERVE k 2', 'TOPK.INCRBY k', 'a 1 b x c 1'.split(' '), 'increment must be'],
   ])('after %s and a %s that stops at an error', (create, add, words, error) => {
     const server = new BloomServer();
@@ -112,6 +110,29 @@ describe('the replay is equal', () => {
     const reply = server.call(add, ...words) as unknown[];
     expect(reply.length).toBeGreaterThan(1);
     expect(reply.at(-1)).toContain(error);
+    expectSameReplay(server, 'k');
+  });
+
+  test.each([
+    ['CF.RESERVE k 4', 'CF.INSERT k ITEMS', Array(20_000).fill('a')],
+    ['DEL k', 'CF.INSERT k ITEMS', Array(20_000).fill('a')],
+    ['TOPK.RESERVE k 100000', 'TOPK.ADD k', items(1000)],
+  ])('after %s and a %s that exceeds the work limit, and so changes nothing', (create, add, words) => {
+    const server = new BloomServer();
+    server.call(create);
+    server.effects();
+    const before = server.call('DUMP k');
+    expect(server.call(add, ...words)).toBe(`-${TOO_MUCH_WORK}`);
+    expect([server.call('DUMP k') === before, server.effects()]).toEqual([true, []]);
+  });
+
+  test.each([
+    ['DEL k', 'CF.INSERT k ITEMS', items(10_000)],
+    ['TOPK.RESERVE k 10 5000 7 0.9', 'TOPK.INCRBY k', items(500).flatMap((item) => [item, '100000'])],
+  ])('after %s and a %s of which only the worst case exceeds the work limit', (create, add, words) => {
+    const server = new BloomServer();
+    server.call(create);
+    expect(server.call(add, ...words)).toHaveLength(words.length / (add.includes('INCRBY') ? 2 : 1));
     expectSameReplay(server, 'k');
   });
 
