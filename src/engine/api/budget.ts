@@ -47,9 +47,15 @@ export interface ShardLimits {
   /** Returns the size in bytes of the largest value that fits under all applicable limits, or Infinity. */
   maxBytesOf(rule: number): number;
   roomFor(rule: number): MemoryAvailability;
+  /** Returns the OOM error for a write to a key of this rule if the rule is full, and otherwise null. */
+  refusalOf(rule: number): string | null;
 }
 
-export const NO_SHARD_LIMITS: ShardLimits = { maxBytesOf: () => Number.POSITIVE_INFINITY, roomFor: () => 'now' };
+export const NO_SHARD_LIMITS: ShardLimits = {
+  maxBytesOf: () => Number.POSITIVE_INFINITY,
+  roomFor: () => 'now',
+  refusalOf: () => null,
+};
 
 /** Thrown when the work or heap limit of a budget is exceeded. */
 export class BudgetError extends CommandError {}
@@ -244,6 +250,12 @@ export class Budget {
    */
   checkValue(ks: Keyspace, bytes: number): void {
     if (bytes > MIN_REFUSED_VALUE_BYTES && bytes > this.maxValueBytes(ks)) throw new CommandError(NEVER_FITS);
+  }
+
+  /** Throws a CommandError if memory rule `rule` is full. The engine checks only the keys among the arguments. */
+  checkRule(rule: number): void {
+    const refusal = this.limits.refusalOf(rule);
+    if (refusal !== null) throw new CommandError(refusal);
   }
 
   /** Returns the size beyond which `checkValue` throws, or Infinity. */

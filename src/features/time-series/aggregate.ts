@@ -17,7 +17,14 @@ export interface Buckets {
 /** The `start` of an aggregate that has no bucket yet. */
 export const NO_BUCKET = -1;
 /** The number of doubles that `Aggregate.save` writes. */
-export const AGGREGATE_NUMBERS = 12;
+export const AGGREGATE_NUMBERS = 14;
+const copied = new Float64Array(AGGREGATE_NUMBERS);
+const copiedView = new DataView(copied.buffer);
+
+/** Returns true for the standard deviations and the variances. */
+export function isVariance(aggregator: Aggregator): boolean {
+  return aggregator.includes('.');
+}
 
 /** Returns the aggregator with this name, in any case, or undefined. */
 export function aggregatorOf(name: string): Aggregator | undefined {
@@ -43,7 +50,14 @@ export class Aggregate {
   count = 0;
   nans = 0;
   sum = 0;
+  /** The sum of the squares. Only Redis's format needs it. */
   squares = 0;
+  /**
+   * The sums of the differences from `first`, and of their squares. A variance from unshifted sums would lose all its
+   * digits if the values are large and close (Chan, Golub and LeVeque, "Algorithms for computing the sample variance").
+   */
+  shiftedSum = 0;
+  shiftedSquares = 0;
   min = Number.POSITIVE_INFINITY;
   max = Number.NEGATIVE_INFINITY;
   first = Number.NaN;
@@ -57,7 +71,7 @@ export class Aggregate {
   /** Begins the bucket at `start`. The latest sample stays, as the predecessor of the bucket's samples. */
   open(start: number): void {
     this.start = this.areaFrom = start;
-    this.count = this.nans = this.sum = this.squares = this.area = 0;
+    this.count = this.nans = this.sum = this.squares = this.shiftedSum = this.shiftedSquares = this.area = 0;
     this.min = Number.POSITIVE_INFINITY;
     this.max = Number.NEGATIVE_INFINITY;
     this.first = Number.NaN;
@@ -83,6 +97,9 @@ export class Aggregate {
     }
     this.sum += value;
     this.squares += value * value;
+    const shifted = value - this.first;
+    this.shiftedSum += shifted;
+    this.shiftedSquares += shifted * shifted;
     if (value < this.min) this.min = value;
     if (value > this.max) this.max = value;
     this.last = value;
@@ -116,7 +133,7 @@ export class Aggregate {
     if (aggregator === 'avg') return this.sum / count;
     if (aggregator === 'range') return this.max - this.min;
     if (aggregator === 'min' || aggregator === 'max' || aggregator === 'first') return this[aggregator];
-    const deviations = Math.max(this.squares - (this.sum * this.sum) / count, 0);
+    const deviations = Math.max(this.shiftedSquares - (this.shiftedSum * this.shiftedSum) / count, 0);
     const variance = count === 1 ? 0 : deviations / (aggregator.endsWith('.p') ? count : count - 1);
     return aggregator.startsWith('std') ? Math.sqrt(variance) : variance;
   }
@@ -127,6 +144,12 @@ export class Aggregate {
     const atEnd = this.interpolate(end, next.timestamp, next.value);
     if (this.count === 0) return (this.interpolate(this.start, next.timestamp, next.value) + atEnd) / 2;
     return end === areaFrom ? last : (area + ((last + atEnd) / 2) * (end - lastAt)) / (end - areaFrom);
+  }
+
+  /** Takes the state of another aggregate. */
+  copy(other: Aggregate): void {
+    other.save(copied, 0);
+    this.load(copiedView, 0);
   }
 
   /** Writes the state to the AGGREGATE_NUMBERS doubles from index `at` on. */
@@ -143,6 +166,8 @@ export class Aggregate {
     to[at + 9] = this.lastAt;
     to[at + 10] = this.area;
     to[at + 11] = this.areaFrom;
+    to[at + 12] = this.shiftedSum;
+    to[at + 13] = this.shiftedSquares;
   }
 
   /** Reads what `save` has written, from byte `at` of `from`. Returns this object. */
@@ -159,6 +184,8 @@ export class Aggregate {
     this.lastAt = from.getFloat64(at + 72, true);
     this.area = from.getFloat64(at + 80, true);
     this.areaFrom = from.getFloat64(at + 88, true);
+    this.shiftedSum = from.getFloat64(at + 96, true);
+    this.shiftedSquares = from.getFloat64(at + 104, true);
     return this;
   }
 }

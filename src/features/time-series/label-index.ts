@@ -195,6 +195,14 @@ export class LabelIndex {
     return tree.entry();
   }
 
+  /** Yields the value of the first label of each block that may have a label with this name. */
+  *valuesOf(name: string): Generator<string> {
+    const first = Math.floor(this.hashOf(name, '') / 2 ** 32) * 2 ** 32;
+    const cursor: PostingCursor = { hash: first, serial: 0 };
+    for (let block: Handle; (block = this.nextPosting(cursor, first + 2 ** 32 - 1)) !== 0; )
+      yield this.labelsOf(block)[1];
+  }
+
   /** Returns true if the cursor is at the posting of the block's first label, as it is once for each series. */
   isFirstPosting(cursor: PostingCursor, block: Handle): boolean {
     return this.number(block, FIRST_HASH) === cursor.hash;

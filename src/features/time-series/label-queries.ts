@@ -2,10 +2,12 @@
  * The commands that find series by label. They name no keys, so they check the user's key patterns themselves: a query
  * for samples fails if it matches a key that the user may not read, and a query for keys or labels omits that key.
  */
+
+import { KEY_USE } from '../../engine/acl/selector.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
-import { keyReadCheck } from '../../engine/api/session/permission.ts';
+import { unnamedKeyCheck } from '../../engine/api/session/permission.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { Aggregate } from './aggregate.ts';
 import { forEachMatch, LabelFilter, labelValue, sortedInSteps } from './label-filter.ts';
@@ -32,7 +34,13 @@ function readCheckOf({ ctx, args }: QueryCall): (key: Buffer) => boolean {
   checkAllShards(ctx);
   const { user, server } = ctx.session!;
   if (user.isUnrestricted) return () => true;
-  return keyReadCheck(user, server.commands.lookup(args) ?? server.commands.lookupOwn(args)!, args, ctx.db);
+  return unnamedKeyCheck(
+    user,
+    server.commands.lookup(args) ?? server.commands.lookupOwn(args)!,
+    args,
+    ctx.db,
+    KEY_USE.read,
+  );
 }
 
 /** Collects the distinct strings that `pick` returns for the matching series that the user may read, and sorts them. */

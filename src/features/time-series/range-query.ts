@@ -4,7 +4,8 @@ import { arityErrorOf } from '../../engine/api/command-error.ts';
 import { floatAt, longAt } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import { MINUS, PLUS } from '../../resp/ascii.ts';
-import { type Aggregator, aggregatorOf, type Buckets } from './aggregate.ts';
+import { AGGREGATORS, type Aggregator, aggregatorOf, type Buckets } from './aggregate.ts';
+import { MAX_LABEL_BYTES } from './label-index.ts';
 import { seriesError } from './series-access.ts';
 import { isSign, MAX_TIMESTAMP, parseBound } from './series-arguments.ts';
 
@@ -15,6 +16,16 @@ const KEYWORDS = [
   ...['latest', 'filter_by_ts', 'filter_by_value', 'count', 'align', 'aggregation', 'buckettimestamp', 'empty'],
   ...['withlabels', 'selected_labels', 'excludeempty', 'filter', 'groupby'],
 ];
+/** What follows the keywords that have a recognizable argument. The others end a list of labels only in capitals. */
+const FIRST_ARGUMENTS: Readonly<Record<string, RegExp | undefined>> = {
+  filter: /=|^$/,
+  filter_by_ts: /^\d+$/,
+  filter_by_value: /^[-+]?(\d|\.\d|inf(inity)?$)/i,
+  count: /^-?\d+$/,
+  align: /^([-+]|start|end|\d+)$/i,
+  aggregation: new RegExp(`^(${AGGREGATORS.join('|')})(,|$)`, 'i'),
+  buckettimestamp: /^([-+~]|start|mid|end|low|high)$/i,
+};
 const NOT_REDUCERS: readonly Aggregator[] = ['first', 'last', 'twa'];
 
 export interface Aggregation extends Buckets {
@@ -90,6 +101,19 @@ class QueryParser {
     return textsOf(this.args, first, this.at, this.budget);
   }
 
+  /** Takes the names after SELECTED_LABELS. A keyword among them is a name, unless it is written as an option. */
+  private takeLabels(): string[] {
+    const { args, at: first } = this;
+    for (; this.at < args.count; this.at++) {
+      const keyword = this.keywordAt(this.at);
+      if (keyword === undefined) continue;
+      const pattern = FIRST_ARGUMENTS[keyword];
+      const next = this.at + 1 < args.count ? args.textPrefix(this.at + 1, MAX_LABEL_BYTES) : '';
+      if (pattern?.test(next) ?? (this.at > first && args.text(this.at) === keyword.toUpperCase())) break;
+    }
+    return textsOf(args, first, this.at, this.budget);
+  }
+
   /** Takes the argument of a keyword, and returns its index. */
   private takeOne(): number {
     if (this.at === this.args.count) throw arityErrorOf(this.args);
@@ -156,7 +180,7 @@ class QueryParser {
   private readShownLabels(showsAll: boolean): void {
     const { query } = this;
     if (query.shownLabels.length > 0) throw seriesError('cannot accept WITHLABELS and SELECTED_LABELS together');
-    query.shownLabels = showsAll ? 'all' : this.takeWords();
+    query.shownLabels = showsAll ? 'all' : this.takeLabels();
     if (query.shownLabels.length === 0) throw seriesError('SELECTED_LABELS should have at least 1 parameter');
   }
 

@@ -7,7 +7,7 @@ import { byteIndex, type Handle } from '../../../native-free-shm/memory/handle.t
 import type { Budget } from '../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 import { Aggregate, type Aggregator, bucketEnd, bucketStart } from './aggregate.ts';
-import { ALLOWED_BYTES_PER_SAMPLE, WORK_PER_SAMPLE } from './compaction.ts';
+import { ALLOWED_BYTES_PER_SAMPLE, WORK_PER_SAMPLE } from './edited-series.ts';
 import { CHUNK_HEADER_BYTES, ChunkReader, chunkBytes, type Sample, startChunk } from './gorilla.ts';
 import type { Aggregation, RangeQuery } from './range-query.ts';
 import type { Series } from './series-access.ts';

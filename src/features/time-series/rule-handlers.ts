@@ -7,7 +7,8 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
 import { aggregatorOf } from './aggregate.ts';
-import { type Change, changeSeries, reserveChanges } from './linked-changes.ts';
+import { type Change, changeSeries, Reservation } from './linked-changes.ts';
+import { linkedKeyCheck, noPermissionError } from './linked-rights.ts';
 import {
   findDestination,
   findSeries,
@@ -36,6 +37,10 @@ function linkedKey(args: Args, arg: number): string {
 export function destinationsOf(ctx: CommandContext, { store, root }: Series, key: string): [string, Series | null][] {
   const names = store.links.rulesOf(root).map((rule) => store.links.destinationOf(rule));
   return names.map((name) => [name, findDestination(ctx, key, name)]);
+}
+
+export function hasActiveRule(ctx: CommandContext, series: Series, key: string): boolean {
+  return destinationsOf(ctx, series, key).some(([, active]) => active !== null);
 }
 
 /** Returns the key of a series' source and that source, or null unless it has an active rule for the series. */
@@ -74,7 +79,9 @@ export function tsCreaterule(ctx: CommandContext, args: Args, reply: ReplyWriter
   }
   if (sourceRules.filter(([name, active]) => active !== null && name !== to).length >= MAX_RULES)
     throw seriesError(`a series can have at most ${MAX_RULES} compaction rules`);
-  for (const { ks } of [source, destination]) reserveChanges(ctx, ks, MAX_RULES / 2);
+  const reservation = new Reservation(ctx);
+  for (const ks of new Set([source.ks, destination.ks])) reservation.addLinks(ks, MAX_RULES / 2);
+  reservation.take();
   // Remove the inactive links of both series, so that none can become active again and form a chain of rules.
   for (const [name, active] of sourceRules) if (active === null) changeSeries(ctx, source, from, ['UNRULE', name]);
   for (const [name] of destinationRules) changeSeries(ctx, destination, to, ['UNRULE', name]);
@@ -117,8 +124,13 @@ function changesOfRename(ctx: CommandContext, args: Args): [key: string, change:
   const destinations = destinationsOf(ctx, series, from).filter(([, active]) => active !== null);
   if (source === null && destinations.length === 0) return [];
   const to = linkedKey(args, 2);
-  for (const [, peer] of [...destinations, ...(source === null ? [] : [source])])
-    reserveChanges(ctx, peer!.ks, 1 + destinations.length);
+  const mayWrite = linkedKeyCheck(ctx, args);
+  const reservation = new Reservation(ctx);
+  for (const [name, peer] of [...destinations, ...(source === null ? [] : [source])]) {
+    if (mayWrite?.(name) === false) throw noPermissionError();
+    reservation.addLinks(peer!.ks, 1);
+  }
+  reservation.take();
   const changes = destinations.map(([name]): [string, Change] => [name, ['SOURCE', to]]);
   if (source !== null) changes.push([source[0], ['RENAME', from, to]]);
   return changes.filter(([name]) => name !== to && name !== from);
@@ -141,6 +153,27 @@ export function withRenamedLinks(spec: CommandSpec): CommandSpec {
         for (const arg of [1, 2]) record.arg(args.buf, args.starts[arg], args.ends[arg]);
       }
       for (const [name, change] of changes) changeSeries(ctx, findSeries(ctx, name)!, name, change);
+    },
+  };
+}
+
+/** Extends MOVE, so that it refuses to take a series away from the other end of an active rule. */
+export function withGuardedLinks(spec: CommandSpec): CommandSpec {
+  return {
+    ...spec,
+    usesLinkedKeys: (ctx, args) => !ctx.isRecord && hasLinks(ctx, args),
+    run(ctx, args, reply, prepared) {
+      if (ctx.isRecord || !hasLinks(ctx, args)) return spec.run!(ctx, args, reply, prepared);
+      const key = args.text(1);
+      const series = findSeries(ctx, key);
+      if (series !== null && (sourceOf(ctx, series, key) !== null || hasActiveRule(ctx, series, key)))
+        throw seriesError('MOVE would stop a compaction rule of this series. Use TS.DELETERULE first');
+      spec.run!(ctx, args, reply, prepared);
+      // The command is its own record, but that needs saying while all shards are latched.
+      if (ctx.dirty === 0 || ctx.hasExplicitEffects) return;
+      const record = ctx.effect(1, 3);
+      record.argText('MOVE');
+      for (const arg of [1, 2]) record.arg(args.buf, args.starts[arg], args.ends[arg]);
     },
   };
 }

@@ -6,11 +6,13 @@ import { ERR } from '../../engine/api/errors.ts';
 import { removeExpiredKey } from '../../engine/api/records/expired-keys.ts';
 import type { Args } from '../../resp/args.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { slotOf } from '../../storage/keyspace/slot.ts';
 import type { Rule } from './series-links.ts';
 import { TYPE_TIME_SERIES } from './series-root.ts';
 import { type SeriesStore, seriesStoreOf } from './series-store.ts';
 
 const WRONG_TYPE = `ERR ${ERR.WRONGTYPE}`;
+const LINK_IS_MOVING = 'TRYAGAIN A key of a compaction rule may be on another node during the migration of its slot';
 
 /** A series that has been looked up. It is valid until the latch is released. */
 export interface Series {
@@ -52,8 +54,8 @@ export function shardOfName(ctx: CommandContext, key: string): number {
 
 /**
  * Returns the series with this key, or null. A write command deletes an expired key, so that its replicas see the same.
- * A key in another Raft region counts as missing: a split can separate two linked series, and no command could then
- * delete their rule. Throws a CommandError if the command does not hold the key's latch.
+ * A key in another Raft region counts as missing: RESTORE can create such a link, and no command could then delete its
+ * rule. Throws a CommandError if the command does not hold the key's latch, or writes and cannot tell that it is missing.
  */
 export function findSeries(ctx: CommandContext, name: string): Series | null {
   const key = Buffer.from(name, 'latin1');
@@ -67,6 +69,8 @@ export function findSeries(ctx: CommandContext, name: string): Series | null {
     return seriesAt(ctx.ks, old);
   }
   const entry = ks.find(ctx.db, hash, key, 0, key.length);
+  if (entry === 0 && ctx.writes && !ctx.isRecord && ctx.placement?.isSlotOpen(slotOf(key, 0, key.length)))
+    throw new CommandError(LINK_IS_MOVING);
   if (entry === 0 || !ctx.isExpired(ks, entry)) return seriesAt(ks, entry);
   if (ctx.writes) removeExpiredKey(ctx, ks, ctx.db, entry);
   else ctx.signalExpired();

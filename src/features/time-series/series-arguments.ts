@@ -1,8 +1,4 @@
-/**
- * Parses samples and the options of a series. The parsers throw a CommandError. As in Redis, an option's keyword counts
- * wherever it first occurs, even among the labels, and unknown arguments are ignored: redis-py sends IGNORE after
- * LABELS.
- */
+/** Parses samples and the options of a series. The parsers throw a CommandError. As in Redis, unknown arguments are ignored. */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { floatAt, longAt } from '../../engine/api/integer-arguments.ts';
@@ -20,6 +16,19 @@ import {
 } from './series-root.ts';
 
 export const MAX_TIMESTAMP = Number.MAX_SAFE_INTEGER;
+const KEYWORDS = [
+  ...['retention', 'encoding', 'uncompressed', 'chunk_size', 'duplicate_policy', 'on_duplicate', 'ignore', 'timestamp'],
+];
+const oneOf = (words: readonly string[]): string => `(${words.join('|')}|${words.join('|').toUpperCase()})`;
+/**
+ * The options that client libraries such as redis-py send after the labels, each word followed by NUL. Any other word
+ * there is a label, and so is the first pair.
+ */
+const TRAILING_OPTIONS = new RegExp(
+  `^(((ON_DUPLICATE|DUPLICATE_POLICY)\0${oneOf(POLICIES)}|ENCODING\0${oneOf(['compressed', 'uncompressed'])}|` +
+    `UNCOMPRESSED|${oneOf(['ignore'])}\0\\d+\0\\d[\\d.e+-]*)\0)+$`,
+);
+const MAX_TRAILING_WORDS = 10;
 /** The defaults for options that a record omits, independent of the settings. They are part of the journal format. */
 export const RECORD_DEFAULTS: SeriesOptions = {
   retention: 0,
@@ -100,53 +109,106 @@ export function parseBound(args: Args, arg: number, name: 'fromTimestamp' | 'toT
   return bound;
 }
 
-/** Parses the policy after `keyword`. Returns undefined if the keyword is absent from argument `first` on. */
-export function parsePolicy(args: Args, first: number, keyword: string): DuplicatePolicy | undefined {
-  const at = findKeyword(args, first, keyword);
-  if (at < 0) return undefined;
-  if (at + 1 === args.count) throw seriesError("Couldn't parse DUPLICATE_POLICY");
-  const policy = POLICIES.find((name) => args.equalsIgnoreCase(at + 1, name));
-  if (policy === undefined) throw seriesError('Unknown DUPLICATE_POLICY');
-  return policy;
-}
+/** The options of a command that creates or alters a series, and its labels. */
+export class SeriesArguments {
+  private readonly args: Args;
+  private readonly first: number;
+  private readonly isRecord: boolean;
+  /** The index of LABELS, or -1. */
+  private readonly labelsAt: number;
+  private readonly labelsEnd: number;
 
-function parseEncoding(args: Args, first: number): boolean | undefined {
-  const at = findKeyword(args, first, 'encoding');
-  if (at < 0) return findKeyword(args, first, 'uncompressed') < 0 ? undefined : true;
-  if (at + 1 === args.count) throw arityErrorOf(args);
-  if (args.equalsIgnoreCase(at + 1, 'uncompressed')) return true;
-  if (args.equalsIgnoreCase(at + 1, 'compressed')) return false;
-  throw seriesError('unknown ENCODING parameter');
-}
+  /** The options begin at argument `first`. */
+  constructor({ isRecord }: CommandContext, args: Args, first: number) {
+    this.args = args;
+    this.first = first;
+    this.isRecord = isRecord;
+    this.labelsAt = findKeyword(args, first, 'labels');
+    this.labelsEnd = this.labelsAt < 0 ? 0 : this.findEndOfLabels();
+  }
 
-/** Returns `defaults`, overridden by the options from argument `first` on. */
-export function parseOptions(args: Args, first: number, defaults: SeriesOptions): SeriesOptions {
-  const after = (keyword: string, fallback: number, parse = longAt, offset = 1): number => {
-    const at = findKeyword(args, first, keyword);
-    const number = at < 0 ? fallback : parse(args, at + offset);
-    if (Number.isNaN(number)) throw seriesError(`Couldn't parse ${keyword.toUpperCase()}`);
-    return parse === longAt ? Math.min(number, MAX_TIMESTAMP) : number;
-  };
-  const retention = after('retention', defaults.retention);
-  if (retention < 0) throw new CommandError("TSDB: Couldn't parse RETENTION");
-  const chunkSize = after('chunk_size', defaults.chunkSize);
-  if (!isChunkSize(chunkSize))
-    throw seriesError(`CHUNK_SIZE value must be a multiple of 8 in the range [${MIN_CHUNK_SIZE} .. ${MAX_CHUNK_SIZE}]`);
-  const isUncompressed = parseEncoding(args, first) ?? defaults.isUncompressed;
-  const policy = parsePolicy(args, first, 'duplicate_policy') ?? defaults.policy;
-  const ignoredTime = after('ignore', defaults.ignoredTime);
-  const ignoredValue = after('ignore', defaults.ignoredValue, floatAt, 2);
-  if (ignoredTime < 0 || ignoredValue < 0) throw seriesError('IGNORE arguments cannot be negative');
-  return { retention, isUncompressed, chunkSize, policy, ignoredTime, ignoredValue };
-}
+  private findEndOfLabels(): number {
+    const { args, labelsAt } = this;
+    // Redis appends the current time to its record of an increment, even after the labels.
+    if (this.isRecord)
+      return this.first === 3 && this.find('timestamp') === args.count - 2 ? args.count - 2 : args.count;
+    for (let at = labelsAt + 1; at < args.count; at += 2) {
+      if (args.count - at > MAX_TRAILING_WORDS) continue;
+      const words = Array.from({ length: args.count - at }, (_, i) => args.textPrefix(at + i, 64));
+      const isOption = at > labelsAt + 1 || words.length % 2 === 1;
+      if (isOption && TRAILING_OPTIONS.test(`${words.join('\0')}\0`)) return at;
+    }
+    return args.count;
+  }
 
-/** Returns the pairs between LABELS and argument `end`, or null if there is no LABELS from argument `first` on. */
-export function parseLabels(args: Args, first: number, end = args.count): Labels | null {
-  const at = findKeyword(args, first, 'labels');
-  if (at < 0 || at >= end) return null;
-  const length = (end - at - 1) & ~1;
-  const fits = length <= 2 * MAX_LABELS && args.ends[at + length] - args.ends[at] <= 2 * MAX_LABEL_BYTES;
-  const labels = fits ? Array.from({ length }, (_, i) => args.text(at + 1 + i)) : null;
-  if (labels !== null && areWithinLimits(labels)) return labels;
-  throw seriesError(`a series can have at most ${MAX_LABELS} labels, with ${MAX_LABEL_BYTES} bytes in total`);
+  /**
+   * Returns the index of an option's lower-case keyword, or -1. In a record a keyword counts wherever it first occurs,
+   * also among the labels, because Redis and earlier versions have read their commands that way.
+   */
+  find(keyword: string): number {
+    const at = findKeyword(this.args, this.first, keyword);
+    const isLabel = !this.isRecord && at > this.labelsAt && at < this.labelsEnd;
+    return isLabel ? findKeyword(this.args, this.labelsEnd, keyword) : at;
+  }
+
+  /** True if the command would have another meaning as a record. */
+  get needsOwnRecord(): boolean {
+    const { args, labelsAt } = this;
+    return !this.isRecord && labelsAt >= 0 && KEYWORDS.some((keyword) => findKeyword(args, labelsAt, keyword) >= 0);
+  }
+
+  /** Parses the policy after `keyword`. Returns undefined if the keyword is absent. */
+  policy(keyword: string): DuplicatePolicy | undefined {
+    const { args } = this;
+    const at = this.find(keyword);
+    if (at < 0) return undefined;
+    if (at + 1 === args.count) throw seriesError("Couldn't parse DUPLICATE_POLICY");
+    const policy = POLICIES.find((name) => args.equalsIgnoreCase(at + 1, name));
+    if (policy === undefined) throw seriesError('Unknown DUPLICATE_POLICY');
+    return policy;
+  }
+
+  private isUncompressed(): boolean | undefined {
+    const { args } = this;
+    const at = this.find('encoding');
+    if (at < 0) return this.find('uncompressed') < 0 ? undefined : true;
+    if (at + 1 === args.count) throw arityErrorOf(args);
+    if (args.equalsIgnoreCase(at + 1, 'uncompressed')) return true;
+    if (args.equalsIgnoreCase(at + 1, 'compressed')) return false;
+    throw seriesError('unknown ENCODING parameter');
+  }
+
+  /** Returns `defaults`, overridden by the options. */
+  options(defaults: SeriesOptions): SeriesOptions {
+    const after = (keyword: string, fallback: number, parse = longAt, offset = 1): number => {
+      const at = this.find(keyword);
+      const number = at < 0 ? fallback : parse(this.args, at + offset);
+      if (Number.isNaN(number)) throw seriesError(`Couldn't parse ${keyword.toUpperCase()}`);
+      return parse === longAt ? Math.min(number, MAX_TIMESTAMP) : number;
+    };
+    const retention = after('retention', defaults.retention);
+    if (retention < 0) throw new CommandError("TSDB: Couldn't parse RETENTION");
+    const chunkSize = after('chunk_size', defaults.chunkSize);
+    if (!isChunkSize(chunkSize))
+      throw seriesError(
+        `CHUNK_SIZE value must be a multiple of 8 in the range [${MIN_CHUNK_SIZE} .. ${MAX_CHUNK_SIZE}]`,
+      );
+    const isUncompressed = this.isUncompressed() ?? defaults.isUncompressed;
+    const policy = this.policy('duplicate_policy') ?? defaults.policy;
+    const ignoredTime = after('ignore', defaults.ignoredTime);
+    const ignoredValue = after('ignore', defaults.ignoredValue, floatAt, 2);
+    if (ignoredTime < 0 || ignoredValue < 0) throw seriesError('IGNORE arguments cannot be negative');
+    return { retention, isUncompressed, chunkSize, policy, ignoredTime, ignoredValue };
+  }
+
+  /** Returns the pairs after LABELS, or null if there is no LABELS. */
+  labels(): Labels | null {
+    const { args, labelsAt: at, labelsEnd: end } = this;
+    if (at < 0 || at >= end) return null;
+    const length = (end - at - 1) & ~1;
+    const fits = length <= 2 * MAX_LABELS && args.ends[at + length] - args.ends[at] <= 2 * MAX_LABEL_BYTES;
+    const labels = fits ? Array.from({ length }, (_, i) => args.text(at + 1 + i)) : null;
+    if (labels !== null && areWithinLimits(labels)) return labels;
+    throw seriesError(`a series can have at most ${MAX_LABELS} labels, with ${MAX_LABEL_BYTES} bytes in total`);
+  }
 }

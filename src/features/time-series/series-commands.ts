@@ -169,7 +169,7 @@ export const TIME_SERIES_COMMANDS: CommandSpec[] = [
     [several(block('sample', KEY, TIMESTAMP, double('value')))],
     {
       summary: 'Adds samples to existing time series.',
-      complexity: 'O(N) for N samples that are the newest of their series',
+      complexity: 'O(N log N) for N samples, and O(M) for the M samples in the chunks and buckets that they change',
       run: tsMadd,
       usesLinkedKeys: anyHasRules,
     },
@@ -179,7 +179,7 @@ export const TIME_SERIES_COMMANDS: CommandSpec[] = [
   increment('ts.decrby', 'Adds a sample with the newest value minus a number, or changes the newest sample.'),
   write('ts.del', 4, [KEY, ...RANGE], {
     summary: 'Deletes the samples in a range of timestamps.',
-    complexity: 'O(N) for N chunks in the range',
+    complexity: 'O(N) for N chunks in the range; with rules, for N samples',
     flags: ['write', 'module'],
     run: tsDel,
     usesLinkedKeys: anyHasRules,

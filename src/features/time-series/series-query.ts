@@ -95,7 +95,7 @@ function openBucketOf(ctx: CommandContext, sourceKey: string, key: string): Samp
   const source = findSource(ctx, sourceKey, key);
   if (source === null || source.rule.openStart === NO_BUCKET) return null;
   const { rule } = source;
-  return { timestamp: rule.openStart, value: source.store.links.openBucketOf(rule).result(rule.aggregator) };
+  return { timestamp: rule.openStart, value: source.store.links.stateOf(rule).open.result(rule.aggregator) };
 }
 
 /**

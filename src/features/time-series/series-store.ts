@@ -44,7 +44,7 @@ import {
   writeOptions,
 } from './series-root.ts';
 
-/** An upper bound on the bytes that `create` without labels, `put` or `deleteRange` allocates. */
+/** An upper bound on the bytes that `create` without labels, or `put`, allocates. */
 export const MAX_CHANGE_BYTES = 64 * 1024;
 /** The `lastTimestamp` of an empty series. */
 export const NO_SAMPLE = -1;
@@ -52,6 +52,12 @@ const MAX_CHUNK_BYTES = CHUNK_HEADER_BYTES + MAX_STREAM_BYTES;
 const FIRST_CHUNK_BYTES = 128;
 /** The number of chunks beyond the retention period that one new sample frees at most. */
 const CHUNKS_PER_TRIM = 4;
+/** Upper bounds on the memory that a new sample takes, and that a new chunk takes in the tree. */
+const BYTES_PER_SAMPLE = 128;
+const TREE_BYTES_PER_CHUNK = 512;
+
+/** The timestamps and values, in turn, of samples in ascending order. */
+export type SamplePairs = ArrayLike<number>;
 
 /** Receives samples in ascending order. */
 export type SampleVisitor = (timestamp: number, value: number) => void;
@@ -61,9 +67,9 @@ const encoded = Buffer.alloc(MAX_CHUNK_BYTES);
 const encodedView = new DataView(encoded.buffer, encoded.byteOffset);
 let decoded: Float64Array | null = null;
 
-/** Returns this thread's buffer for the timestamps and values, in turn, of one chunk and one more sample. */
+/** Returns this thread's buffer for the timestamps and values, in turn, of two chunks. */
 export function sampleBuffer(): Float64Array {
-  return (decoded ??= newArray(Float64Array, 2 * MAX_CHUNK_SAMPLES + 2));
+  return (decoded ??= newArray(Float64Array, 4 * MAX_CHUNK_SAMPLES));
 }
 
 /** Returns the `SeriesStore` of this keyspace's shard. */
@@ -85,7 +91,7 @@ export class SeriesStore implements ValueKind {
   constructor(arena: Arena, hasher: HalfSipHash, shared: Int32Array) {
     this.arena = arena;
     this.index = new LabelIndex(arena, hasher, shared);
-    this.links = new SeriesLinks(arena);
+    this.links = new SeriesLinks(arena, this.index);
     this.tree = new OrderedTree(arena, { compare: () => 0 });
   }
 
@@ -136,6 +142,11 @@ export class SeriesStore implements ValueKind {
 
   // ---- reading samples
 
+  /** Returns the timestamp of the oldest stored sample, or NO_SAMPLE. */
+  firstTimestamp(root: Handle): number {
+    return this.tree.first(this.arena.word(root, ROOT.chunks)) ? this.tree.key() : NO_SAMPLE;
+  }
+
   lastTimestamp(root: Handle): number {
     const chunk = this.arena.word(root, ROOT.lastChunk);
     return chunk === 0 ? NO_SAMPLE : this.number(chunk, CHUNK.lastTimestamp);
@@ -185,23 +196,22 @@ export class SeriesStore implements ValueKind {
     }
   }
 
-  /** Returns the number of samples in the chunks of a range, which is the number that reading the range decodes. */
-  samplesNear(root: Handle, from: number, to: number): number {
-    let samples = 0;
-    this.forEachChunk(root, from, to, false, (chunk) => (samples += this.samplesIn(chunk)) > 0);
-    return samples;
-  }
-
-  private decode(chunk: Handle, from: number, to: number, visit: SampleVisitor): true {
-    const { reader } = this;
+  private decode(chunk: Handle, from: number, to: number, visit: SampleVisitor, reader = this.reader): true {
     reader.open(this.viewOf(chunk), byteIndex(chunk));
     while (reader.next() && reader.timestamp <= to) if (reader.timestamp >= from) visit(reader.timestamp, reader.value);
     return true;
   }
 
-  /** Visits the stored samples in a range. */
+  private chunksOf(root: Handle, from: number, to: number): Handle[] {
+    const chunks: Handle[] = [];
+    this.forEachChunk(root, from, to, false, (chunk) => chunks.push(chunk) > 0);
+    return chunks;
+  }
+
+  /** Visits the stored samples in a range. `visit` may read other series. */
   forEachSample(root: Handle, from: number, to: number, visit: SampleVisitor): void {
-    this.forEachChunk(root, from, to, false, (chunk) => this.decode(chunk, from, to, visit));
+    const reader = new ChunkReader();
+    for (const chunk of this.chunksOf(root, from, to)) this.decode(chunk, from, to, visit, reader);
   }
 
   /** Returns the number of stored samples in a range. It decodes only the chunks at the ends of the range. */
@@ -243,11 +253,39 @@ export class SeriesStore implements ValueKind {
   put(root: Handle, timestamp: number, value: number): void {
     const last = this.lastTimestamp(root);
     if (timestamp > last) this.append(root, timestamp, value);
-    else if (timestamp < last) this.upsert(root, timestamp, value);
+    else if (timestamp < last) this.upsert(root, [timestamp, value], 0, 2);
     else {
       const chunk = this.writableLastChunk(root);
       replaceLastValue(this.viewOf(chunk), byteIndex(chunk), value);
     }
+  }
+
+  /** Works like `put` for each sample, but encodes each chunk once. Reserve `costOf` before. */
+  putAll(root: Handle, samples: SamplePairs): void {
+    const last = this.lastTimestamp(root);
+    let [at, end] = [0, 0];
+    while (end < samples.length && samples[end] < last) end += 2;
+    while (at < end) at = this.upsert(root, samples, at, end);
+    for (; at < samples.length; at += 2) this.put(root, samples[at], samples[at + 1]);
+  }
+
+  /**
+   * Returns upper bounds on the bytes that a change allocates, and on the samples that it encodes again. The change
+   * concerns every `step`th of `timestamps`, which ascend.
+   */
+  costOf(root: Handle, timestamps: ArrayLike<number>, step: number): { bytes: number; samples: number } {
+    const last = this.lastTimestamp(root);
+    let [bytes, samples] = [(BYTES_PER_SAMPLE * timestamps.length) / step, 0];
+    for (let at = 0, previous: Handle = 0; at < timestamps.length && last !== NO_SAMPLE; at += step) {
+      const isLate = timestamps[at] < last;
+      if (isLate) this.seekChunk(root, timestamps[at]);
+      const chunk = isLate ? this.tree.entry() : this.arena.word(root, ROOT.lastChunk);
+      if (chunk === previous) continue;
+      bytes += 2 * this.arena.blockBytes(chunk) + TREE_BYTES_PER_CHUNK;
+      if (isLate) samples += this.samplesIn(chunk);
+      previous = chunk;
+    }
+    return { bytes, samples };
   }
 
   private append(root: Handle, timestamp: number, value: number): void {
@@ -316,38 +354,43 @@ export class SeriesStore implements ValueKind {
     for (let left = CHUNKS_PER_TRIM; left > 0; left--) {
       this.tree.first(this.arena.word(root, ROOT.chunks));
       if (this.number(this.tree.entry(), CHUNK.lastTimestamp) >= oldest) return;
-      this.removeChunk(root, this.tree.entry());
+      const chunk = this.tree.entry();
+      for (const rule of this.links.rulesOf(root)) {
+        this.reader.open(this.viewOf(chunk), byteIndex(chunk));
+        this.links.rememberFreed(rule, this.reader);
+      }
+      this.removeChunk(root, chunk);
     }
   }
 
-  /** Removes a chunk, and leaves its samples outside a range in `sampleBuffer`. Returns their number. */
-  private takeOut(root: Handle, chunk: Handle, from: number, to: number): number {
-    const { reader } = this;
-    const samples = sampleBuffer();
-    let at = 0;
-    for (reader.open(this.viewOf(chunk), byteIndex(chunk)); reader.next(); ) {
-      if (reader.timestamp >= from && reader.timestamp <= to) continue;
-      samples[at++] = reader.timestamp;
-      samples[at++] = reader.value;
+  /**
+   * Merges samples from index `at` on into the chunk to which the first belongs, and returns the index after the last
+   * that it has taken. Those before `end` must precede the newest sample. A full chunk that grows is split in the middle.
+   */
+  private upsert(root: Handle, samples: SamplePairs, at: number, end: number): number {
+    const { tree, reader } = this;
+    this.seekChunk(root, samples[at]);
+    const chunk = tree.entry();
+    const nextChunkAt = tree.next() ? tree.key() : Number.POSITIVE_INFINITY;
+    const [wasFull, before] = [this.isFull(root, chunk), this.samplesIn(chunk)];
+    const merged = sampleBuffer();
+    let count = 0;
+    end = Math.min(end, at + 2 * MAX_CHUNK_SAMPLES);
+    reader.open(this.viewOf(chunk), byteIndex(chunk));
+    for (let hasStored = reader.next(); ; count++) {
+      const timestamp = at < end && samples[at] < nextChunkAt ? samples[at] : Number.POSITIVE_INFINITY;
+      if (!hasStored && timestamp === Number.POSITIVE_INFINITY) break;
+      const isStored = hasStored && reader.timestamp < timestamp;
+      merged[2 * count] = isStored ? reader.timestamp : timestamp;
+      merged[2 * count + 1] = isStored ? reader.value : samples[at + 1];
+      if (!isStored) at += 2;
+      if (hasStored && reader.timestamp <= timestamp) hasStored = reader.next();
     }
     this.removeChunk(root, chunk);
-    return at / 2;
-  }
-
-  /** Works like `put` for a timestamp before the last. A full chunk is split in the middle. */
-  private upsert(root: Handle, timestamp: number, value: number): void {
-    this.seekChunk(root, timestamp);
-    const chunk = this.tree.entry();
-    const [wasFull, before] = [this.isFull(root, chunk), this.samplesIn(chunk)];
-    const others = this.takeOut(root, chunk, timestamp, timestamp);
-    const samples = sampleBuffer();
-    let index = others;
-    while (index > 0 && samples[2 * index - 2] > timestamp) index--;
-    samples.copyWithin(2 * index + 2, 2 * index, 2 * others);
-    samples.set([timestamp, value], 2 * index);
-    const middle = wasFull && others === before ? (others + 1) >> 1 : 0;
+    const middle = wasFull && count > before ? count >> 1 : 0;
     this.insertChunks(root, 0, middle);
-    this.insertChunks(root, middle, others + 1);
+    this.insertChunks(root, middle, count);
+    return at;
   }
 
   /**
@@ -367,13 +410,29 @@ export class SeriesStore implements ValueKind {
     }
   }
 
-  /** Deletes the stored samples in a range. */
-  deleteRange(root: Handle, from: number, to: number): void {
-    const chunks: Handle[] = [];
-    this.forEachChunk(root, from, to, false, (chunk) => chunks.push(chunk) > 0);
-    for (const chunk of chunks) {
-      if (this.isWithin(chunk, from, to)) this.removeChunk(root, chunk);
-      else this.insertChunks(root, 0, this.takeOut(root, chunk, from, to));
+  /**
+   * Deletes the stored samples in ranges, and encodes each chunk once. `ranges` has their first and last timestamps in
+   * ascending order. Reserve `costOf` before.
+   */
+  deleteRanges(root: Handle, ranges: ArrayLike<number>): void {
+    const kept = sampleBuffer();
+    let at = 0;
+    const skipRangesBefore = (timestamp: number): void => {
+      while (at < ranges.length && ranges[at + 1] < timestamp) at += 2;
+    };
+    for (const chunk of this.chunksOf(root, ranges[0], ranges[ranges.length - 1])) {
+      skipRangesBefore(this.number(chunk, CHUNK.firstTimestamp));
+      if (ranges[at] > this.number(chunk, CHUNK.lastTimestamp)) continue;
+      let count = 0;
+      if (!this.isWithin(chunk, ranges[at], ranges[at + 1]))
+        this.decode(chunk, 0, Number.POSITIVE_INFINITY, (timestamp, value) => {
+          skipRangesBefore(timestamp);
+          if (at < ranges.length && timestamp >= ranges[at]) return;
+          kept[2 * count] = timestamp;
+          kept[2 * count++ + 1] = value;
+        });
+      this.removeChunk(root, chunk);
+      this.insertChunks(root, 0, count);
     }
   }
 

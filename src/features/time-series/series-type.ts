@@ -37,7 +37,7 @@ import { moduleId } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import { mixInto } from '../../storage/keyspace/value-digest.ts';
 import { DamagedRdbError, type RdbReader } from '../../storage/types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
-import { AGGREGATORS } from './aggregate.ts';
+import { AGGREGATORS, Aggregate } from './aggregate.ts';
 import {
   bitsOf,
   CHUNK,
@@ -49,8 +49,17 @@ import {
   type Sample,
 } from './gorilla.ts';
 import { areWithinLimits, decodeLabels, MAX_LABEL_BYTES, MAX_LABELS } from './label-index.ts';
-import { readOpenBucket, writeOpenBucket } from './saved-buckets.ts';
-import { LinkReader, MAX_LINK_BYTES, MAX_LINKED_KEY_BYTES, MAX_RULES } from './series-links.ts';
+import type { RuleState } from './rule-state.ts';
+import {
+  inferState,
+  isStateRuleName,
+  readOpenBucket,
+  stateOfName,
+  stateRuleName,
+  writeOpenBucket,
+} from './saved-buckets.ts';
+import { findSeparatedRule } from './separated-rules.ts';
+import { LinkReader, MAX_LINKED_KEY_BYTES, MAX_RULES, type RuleDefinition } from './series-links.ts';
 import {
   isChunkSize,
   MAX_CHUNK_SIZE,
@@ -85,6 +94,7 @@ export const TIME_SERIES_TYPE: DataType = {
   copy: () => 'whole',
   payloadBytes: (ks, root) => payloadBytes(seriesStoreOf(ks), root),
   digest: (digest, ks, h) => digestSeries(digest, ks, ks.structure(h)),
+  findSeparatedLink: findSeparatedRule,
   defragment: (ks, root, _encoding, mover) => seriesStoreOf(ks).defragment(root, mover),
 };
 
@@ -93,7 +103,8 @@ export const TIME_SERIES_TYPE: DataType = {
 /** Implements DataType.payloadBytes. Each chunk is padded, and an uncompressed series is compressed in memory. */
 function payloadBytes(store: SeriesStore, root: Handle): number {
   const samplesBytes = store.optionsOf(root).isUncompressed ? store.count(root) * UNCOMPRESSED_SAMPLE_BYTES : 0;
-  return store.memoryBytes(root) + (store.chunkCount(root) + 1) * MAX_PADDED_BYTES + samplesBytes;
+  const stateRuleBytes = store.links.rulesOf(root).length * MAX_LINKED_KEY_BYTES;
+  return store.memoryBytes(root) + stateRuleBytes + (store.chunkCount(root) + 1) * MAX_PADDED_BYTES + samplesBytes;
 }
 
 class SeriesWriter implements StructureWriter {
@@ -165,12 +176,17 @@ class SeriesWriter implements StructureWriter {
   }
 
   private writeRules(root: Handle): void {
-    const rules = this.links.rulesOf(root);
+    const rules = this.links.rulesOf(root).flatMap((rule) => {
+      const state = this.links.stateOf(rule);
+      const own = { name: this.links.destinationOf(rule), rule, open: state.open };
+      const name = stateRuleName(rule, state, this.options.retention);
+      return name === null ? [own] : [own, { name, rule, open: new Aggregate() }];
+    });
     this.writeNumbers(rules.length);
-    for (const rule of rules) {
-      this.writeText(this.links.destinationOf(rule));
+    for (const { name, rule, open } of rules) {
+      this.writeText(name);
       this.writeNumbers(rule.duration, rule.alignment, AGGREGATORS.indexOf(rule.aggregator) + 1);
-      writeOpenBucket(this.out, rule, this.links.openBucketOf(rule));
+      writeOpenBucket(this.out, rule, open);
     }
   }
 
@@ -287,25 +303,39 @@ function* readSeries(from: RdbReader, sink: ValueSink): Generator<void, void> {
   const root = store.create({ retention, isUncompressed, chunkSize, policy, ignoredTime, ignoredValue }, labels);
   sink.keep({ root, encoding: 0 });
   store.links.setSource(root, source);
-  readRules(from, sink);
+  const rules = readRules(from);
   for (let left = readNumberPart(from); left > 0; left--)
     yield* storeSamples(yield* isUncompressed ? readUncompressed(from) : readCompressed(from), sink);
   expectPart(from, 'end');
+  for (const { destination, definition, open, state: saved } of rules) {
+    const state = saved ?? (yield* inferState(store, root, definition, open));
+    sink.reserve(MAX_CHANGE_BYTES);
+    store.links.putRule(root, destination, definition, state, store.links.findRule(root, destination));
+  }
 }
 
-function readRules(from: RdbReader, { ks, root, reserve }: ValueSink): void {
-  const { links } = seriesStoreOf(ks);
-  const count = readNumberPart(from);
-  requireSupport(count <= MAX_RULES, `more than ${MAX_RULES} compaction rules`);
-  for (let i = 0; i < count; i++) {
+interface SavedRule {
+  readonly destination: string;
+  readonly definition: RuleDefinition;
+  readonly open: Aggregate;
+  /** Null without a state rule. */
+  state: RuleState | null;
+}
+
+function readRules(from: RdbReader): SavedRule[] {
+  const rules: SavedRule[] = [];
+  for (let left = readNumberPart(from); left > 0; left--) {
     const destination = readText(from, MAX_LINKED_KEY_BYTES, "a destination's key");
     const [duration, alignment] = [readDuration(from), readDuration(from)];
     const definition = { duration, alignment, aggregator: AGGREGATORS[readNumberPart(from) - 1] };
     check(duration > 0 && definition.aggregator !== undefined, 'an invalid rule');
     const open = readOpenBucket(from, definition);
-    reserve(MAX_LINK_BYTES);
-    links.putRule(root, destination, definition, open, links.findRule(root, destination));
+    const owner = rules.at(-1);
+    if (!isStateRuleName(destination)) rules.push({ destination, definition, open, state: null });
+    else if (owner !== undefined) owner.state = stateOfName(destination, owner.definition, owner.open);
+    requireSupport(rules.length <= MAX_RULES, `more than ${MAX_RULES} compaction rules`);
   }
+  return rules;
 }
 
 /** The samples of one saved chunk: `next` moves to the next sample, and returns false after the last. */

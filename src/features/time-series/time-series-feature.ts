@@ -1,6 +1,6 @@
 /** The time series feature, which provides the commands of RedisTimeSeries. */
 import type { Feature } from '../../server/main/feature.ts';
-import { withRenamedLinks } from './rule-handlers.ts';
+import { withGuardedLinks, withRenamedLinks } from './rule-handlers.ts';
 import { TIME_SERIES_COMMANDS } from './series-commands.ts';
 import { TIME_SERIES_SETTINGS } from './series-settings.ts';
 import { TIME_SERIES_TYPE } from './series-type.ts';
@@ -13,6 +13,6 @@ export const TIME_SERIES: Feature = {
   types: [TIME_SERIES_TYPE],
   aclCategories: ['timeseries'],
   commands: TIME_SERIES_COMMANDS,
-  extendedCommands: { rename: withRenamedLinks, renamenx: withRenamedLinks },
+  extendedCommands: { rename: withRenamedLinks, renamenx: withRenamedLinks, move: withGuardedLinks },
   missingCommands: [[/^timeseries\.\w+$/, 'queries by label do not span the nodes of a cluster']],
 };

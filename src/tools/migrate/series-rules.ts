@@ -6,8 +6,10 @@
 import { isDeepStrictEqual } from 'node:util';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { quoteWord } from '../../config/settings-words.ts';
+import { runToEnd } from '../../env/pauses.ts';
 import { Aggregate, aggregatorOf, bucketStart } from '../../features/time-series/aggregate.ts';
 import type { Sample } from '../../features/time-series/gorilla.ts';
+import { inferState } from '../../features/time-series/saved-buckets.ts';
 import { MAX_LINKED_KEY_BYTES, MAX_RULES, type RuleDefinition } from '../../features/time-series/series-links.ts';
 import { type SeriesStore, seriesStoreOf } from '../../features/time-series/series-store.ts';
 import { TIME_SERIES_TYPE } from '../../features/time-series/series-type.ts';
@@ -94,7 +96,10 @@ export function linker(
     const store = seriesStoreOf(ks);
     store.links.clear(root);
     store.links.setSource(root, source);
-    for (const rule of rules) store.links.putRule(root, rule.destination, rule, openBucketOf(store, root, rule));
+    for (const rule of rules) {
+      const state = runToEnd(inferState(store, root, rule, openBucketOf(store, root, rule)));
+      store.links.putRule(root, rule.destination, rule, state);
+    }
   };
 }
 

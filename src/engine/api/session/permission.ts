@@ -95,12 +95,18 @@ export function mayUsePrefixes(
 }
 
 /**
- * Returns a function that tells whether a single selector both allows the command and grants read access to a key that
- * is not among its arguments.
+ * Returns a function that tells whether a single selector both allows the command and grants the KEY_USE mask `use` on
+ * a key that is not among its arguments.
  */
-export function keyReadCheck(user: User, command: CommandInfo, args: Args, db: number): (key: Buffer) => boolean {
+export function unnamedKeyCheck(
+  user: User,
+  command: CommandInfo,
+  args: Args,
+  db: number,
+  use: number,
+): (key: Buffer) => boolean {
   const selectors = user.selectors.filter((one) => selectorDenial(user, one, command, args, db) === ALLOWED);
-  return (key) => selectors.some((one) => user.derivedKeys.allows(one, key, 0, key.length, KEY_USE.read));
+  return (key) => selectors.some((one) => user.derivedKeys.allows(one, key, 0, key.length, use));
 }
 
 /**

@@ -176,6 +176,11 @@ export abstract class Placement {
     return false;
   }
 
+  /** Returns true while the slot is moved key by key, so that a missing key may be on another node. */
+  isSlotOpen(_slot: number): boolean {
+    return false;
+  }
+
   /** Returns true if commands on the whole keyspace must not show this entry. */
   hides(_ks: Keyspace, _entry: Handle): boolean {
     return false;

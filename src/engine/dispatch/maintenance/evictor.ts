@@ -256,6 +256,10 @@ export class Evictor implements ShardLimits {
     return general === 'none' || own === 'now' ? general : own;
   }
 
+  refusalOf(rule: number): string | null {
+    return this.budget.rules.refusalOf(rule);
+  }
+
   /** True if this node follows another node in all shards, and so stores whatever that node has. */
   private get leavesEvictionToSource(): boolean {
     const { ctx } = this;

@@ -190,8 +190,13 @@ export class RuleLimits {
    * while deleted values are still being freed.
    */
   refusal(command: Command, args: Args, db: number): string | null {
-    const limit = this.fullLimit(command, args, db);
-    if (limit === null || this.spaces.some((ks) => ks.hasDropped)) return null;
+    return this.refusalOf(this.fullLimit(command, args, db)?.rule ?? -1);
+  }
+
+  /** Works like `refusal` for a key of this rule, which is negative for a key that matches no rule. */
+  refusalOf(rule: number): string | null {
+    const limit = rule < 0 ? undefined : this.limits[rule];
+    if (limit === undefined || !isFull(limit) || this.spaces.some((ks) => ks.hasDropped)) return null;
     return `OOM command not allowed when used memory > 'memory-rule ${limit.name} ${limit.maxBytes}'.`;
   }
 

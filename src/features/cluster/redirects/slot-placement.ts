@@ -83,6 +83,10 @@ export class SlotPlacement extends Placement {
     return true;
   }
 
+  override isSlotOpen(slot: number): boolean {
+    return this.view.owners.targets.has(slot) || this.view.owners.imports.has(slot);
+  }
+
   override hides(ks: Keyspace, entry: Handle): boolean {
     return this.view.table.hidden.hasEntry(ks, entry);
   }

@@ -52,7 +52,7 @@ describe('a budget', () => {
   });
 
   test('applies only the heap limit to a replayed record', () => {
-    const budget = new Budget('record', { maxBytesOf: () => 1, roomFor: () => 'none' }, 0, 1);
+    const budget = new Budget('record', { maxBytesOf: () => 1, roomFor: () => 'none', refusalOf: () => 'OOM' }, 0, 1);
     budget.spend(2 ** 50);
     budget.hold(2 * HEAP_SHARE.request);
     budget.checkReply(2 ** 50);

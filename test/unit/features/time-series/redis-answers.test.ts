@@ -28,6 +28,8 @@ const DIFFERENT = [
   /^TS.(INCR|DECR)BY .* TIMESTAMP -1$/,
   // After a late sample or a deletion, Redis counts all samples of the bucket instead of those that are NaN.
   /^TS.\w+ by:countnan/,
+  // After a late sample, Redis keeps the old `twa` of the neighbouring buckets.
+  /^TS.RANGE by:twa - \+$/,
   / DEBUG$/,
   // Redis omits the empty buckets next to a bucket that would begin before the timestamp 0.
   /^TS.RANGE b 200 875 COUNT 2 ALIGN \S+ AGGREGATION avg 1000 EMPTY$/,

@@ -72,7 +72,8 @@ test('each destination equals the aggregation of its source, also after renames 
       for (const name of aggregators) {
         const key = keys[1 + AGGREGATORS.indexOf(name)];
         const expected = server.samples(keys[0], `ALIGN ${alignment} AGGREGATION ${name} 10`);
-        expect(server.samples(key), name).toEqual(expected.filter(([start]) => start < openStart));
+        const isClosed = ([start]: number[]): boolean => start < openStart;
+        expect(server.samples(key).filter(isClosed), name).toEqual(expected.filter(isClosed));
         if (expected.at(-1)?.[0] === openStart) expect(server.samples(key, 'LATEST'), name).toEqual(expected);
       }
       replayed.replay(server);
@@ -200,32 +201,6 @@ test('a transaction and a script run the rules, and a watcher of the destination
   expect(server.runAs(watcher, 'EXEC')).toBe('*-1\r\n');
 });
 
-/** Adds `count` samples with one TS.MADD, and returns for each whether it was stored. */
-function addMany(server: SeriesServer, key: string, count: number, sampleAt: (i: number) => string[]): boolean[] {
-  const replies = server.call('TS.MADD', ...Array.from({ length: count }, (_, i) => [key, ...sampleAt(i)]).flat());
-  return (replies as unknown[]).map((reply) => typeof reply === 'number');
-}
-
-test('TS.MADD stores nothing more once it has reached its work limit', () => {
-  const server = new SeriesServer({ journalled: false });
-  server.must('TS.CREATE k DUPLICATE_POLICY LAST');
-  addMany(server, 'k', 9000, (i) => [`${i}`, '1']);
-  const stored = addMany(server, 'k', 2000, () => ['5', '1']);
-  expect(stored.indexOf(false)).toBe(stored.lastIndexOf(true) + 1);
-});
-
-test('the work limit covers insertions into a destination, and the search of `twa` for a number', () => {
-  const server = new SeriesServer({ journalled: false });
-  server.must('TS.CREATE a', 'TS.CREATE sum', 'TS.CREATERULE a sum AGGREGATION sum 1');
-  addMany(server, 'sum', 9000, (i) => [`${i}`, '1']);
-  expect(addMany(server, 'a', 2000, (i) => [`${i}`, '1'])).toContain(false);
-
-  server.must('TS.CREATE b CHUNK_SIZE 48 DUPLICATE_POLICY LAST', 'TS.CREATE twa');
-  addMany(server, 'b', 9000, (i) => [`${i}`, 'nan']);
-  server.must('TS.CREATERULE b twa AGGREGATION twa 1');
-  expect(addMany(server, 'b', 2000, () => ['4000', 'nan'])).toContain(false);
-});
-
 test('a compaction counts as a use of its destination, so that eviction does not prefer it', () => {
   const server = new SeriesServer();
   server.must('TS.ADD k 1 1', 'TS.CREATE sum', 'TS.CREATERULE k sum AGGREGATION sum 1', 'TS.ADD k 2 1');
@@ -241,7 +216,7 @@ test('a rule that is not active does not restrict TS.DEL', () => {
   expect(server.must('DEL sum', 'TS.DEL k - +')).toBe(1);
 });
 
-test('a source accepts samples after a split has put its destination into another region', () => {
+test('a source accepts samples if its destination is in another region', () => {
   const server = new SeriesServer();
   server.must('TS.CREATE a', 'TS.CREATE b', 'TS.CREATERULE a b AGGREGATION sum 10');
   const { ctx } = server.parts().executor;
