@@ -99,7 +99,7 @@ export const RAFT_SETTINGS = [
     1,
     64,
     'Number of regions, each with its own log and leader. Regions split up to this number and never merge. Setting it on one voter is enough.',
-    { ...ANY_TIME, isOnlyChecked: true },
+    ANY_TIME,
   ),
   choice(
     'raft-redirect',

@@ -3,16 +3,19 @@
  * committed log entries.
  */
 
+import { underAllLatches } from '../../server/threads/all-latches.ts';
 import type { MessageHandlers } from '../../server/threads/message-handlers.ts';
 import type { WorkerPart } from '../../server/worker/worker-part.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { EntryQueue } from './data/entry-queue.ts';
 import { QuorumWaits } from './data/quorum-waits.ts';
 import { RaftPlacement } from './data/raft-placement.ts';
+import { findSplitObstacle } from './data/split-obstacles.ts';
 import { REGION_STEPS } from './data/worker-regions.ts';
 import { CommandRelay } from './proxy/command-relay.ts';
 import { raftClient } from './raft-client.ts';
 import { READ_MODE, SharedRaftState } from './raft-memory.ts';
+import { firstShardOf, maxRegions } from './region-layout.ts';
 import type { RegionToWorker } from './region-messages.ts';
 import { linesOf } from './users/user-lines.ts';
 
@@ -56,8 +59,15 @@ export function raftWorkerPart(worker: WorkerThread): WorkerPart {
     messages,
     tasks: [{ name: 'connect subscribers to members that are back', everyMs: 250, run: () => relay.sweep() }],
     onSetting: {
-      'raft-regions': () =>
-        settings.number('raft-regions') > shards ? `there cannot be more regions than the ${shards} shards` : null,
+      'raft-regions': () => {
+        const regions = settings.number('raft-regions');
+        if (regions > shards) return `there cannot be more regions than the ${shards} shards`;
+        const length = Math.min(regions, maxRegions(shards));
+        const firstShards = Array.from({ length }, (_, region) => firstShardOf(region, shards));
+        let obstacle: string | null = null;
+        underAllLatches(worker.access, () => (obstacle = findSplitObstacle(worker.access, raft, firstShards)));
+        return obstacle;
+      },
     },
     // CONFIG REWRITE always writes this setting: without it, a restart would use the timeout with which the group was
     // created instead of the default.

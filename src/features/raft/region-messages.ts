@@ -19,6 +19,8 @@ export type RegionTask =
   | { kind: 'load'; path: string | null }
   /** A log entry has failed to apply: empties the shards and leaves them in the mode `loading`. */
   | { kind: 'discard' }
+  /** Fails if a new region must not begin at the shard `first`. */
+  | { kind: 'check-split'; first: number }
   /** Starts the snapshot thread ahead of an expected `save`. */
   | { kind: 'prepare' }
   | { kind: 'save'; path: string; isUrgent: boolean }

@@ -154,6 +154,8 @@ export interface RegionData {
    * that is throttled by a client is aborted to make way for that retry.
    */
   save(path: string, begun: () => void, done: Done, isUrgent: boolean): void;
+  /** Passes an error to `done` if the data does not allow a new region that begins at the shard `first`. */
+  checkSplit?(first: number, done: Done): void;
   /**
    * Restricts the region to these shards after a split; the other shards keep their keys. Called only while the state
    * machine is not leading and no other operation is running.

@@ -202,6 +202,11 @@ export class Region implements DriverContext {
     this.tasks.handOver(to, done);
   }
 
+  checkSplit(done: Done): void {
+    if (this.data.checkSplit === undefined) done(null);
+    else this.data.checkSplit(firstShardOf(this.nextChild, this.host.shardCount), done);
+  }
+
   split(done: Done): void {
     if (this.nextChild === Infinity) done(new Error('the region has too few shards'));
     else this.tasks.split(done);

@@ -85,11 +85,13 @@ export class Regions implements RegionFamily {
   private arrange(region: Region, nowMs: number): void {
     const followsFirst = region.number > 0 && this.all[0].isFresh(nowMs);
     if (region.core.role === 'leader') {
-      if (region.wantsSplit && region.isReadyForTask) region.split(this.delayOnFailure(region, 'split'));
+      if (region.wantsSplit && region.isReadyForTask) this.split(region, followsFirst);
       else if (followsFirst && region.isReadyForTask) this.copyMembers(region);
     } else if (region.core.leader !== NOBODY && region.isFresh(nowMs)) {
-      if (!this.isSplitOverdue(region, nowMs) && !(followsFirst && this.shouldLead(region))) return;
-      region.core.askForTransfer();
+      const isOverdue = this.isSplitOverdue(region, nowMs);
+      if (followsFirst && this.shouldLead(region)) region.core.askForTransfer();
+      else if (isOverdue) region.checkSplit((error) => this.takeOverSplit(region, error));
+      else return;
       this.delay(region);
     }
   }
@@ -102,6 +104,21 @@ export class Regions implements RegionFamily {
     if (!region.wantsSplit) return false;
     const sinceMs = (this.wantedSinceMs[region.nextChild] ??= nowMs);
     return nowMs - sinceMs > RETRY_ELECTIONS * this.host.timing.electionMs;
+  }
+
+  /** A split can be refused for a long time, during which the region must still follow the membership of region 0. */
+  private split(region: Region, followsFirst: boolean): void {
+    region.split((error) => {
+      this.delayOnFailure(region, 'split')(error);
+      if (error !== null && followsFirst && region.isReadyForTask) this.copyMembers(region);
+    });
+  }
+
+  /** A split that the data does not allow is no reason to change the leader. */
+  private takeOverSplit(region: Region, obstacle: Error | null): void {
+    if (obstacle !== null) region.reportFailure('split')(obstacle);
+    else if (!this.isRetiring && region.core.role !== 'leader' && region.core.leader !== NOBODY)
+      region.core.askForTransfer();
   }
 
   private shouldLead(region: Region): boolean {

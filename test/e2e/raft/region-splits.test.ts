@@ -1,5 +1,6 @@
 /** Real processes split their regions while a client writes. */
 import { afterEach, expect, test } from 'vitest';
+import { errorLike } from './client-group.ts';
 import { NotedWrites } from './noted-writes.ts';
 import { ask, RaftGroup, raftInfo } from './raft-group.ts';
 
@@ -35,4 +36,33 @@ test('a node that was down learns of splits from a snapshot, and splits survive 
   await untilFourRegions();
   await writes.write(group.nodes[2], 20);
   await writes.untilAt();
+});
+
+test('a split waits until it separates the series of no rule', async () => {
+  const [first] = await group.start(1, { shards: 4 });
+  for (const line of ['TS.CREATE a', 'TS.CREATE b', 'TS.CREATERULE a b AGGREGATION sum 10'])
+    expect(await ask(first, ...line.split(' '))).toBe('OK');
+  expect(await ask(first, 'CONFIG', 'SET', 'raft-regions', 4)).toEqual(errorLike(/separate .* rule from "a" to "b"/));
+  await first.kill();
+  const node = await group.restart(first, { options: { 'raft-regions': 4 } });
+  await group.until('the refusal', async () => node.log().includes('a split would separate'));
+  expect(await ask(node, 'TS.MADD', 'a', 1, 1, 'a', 11, 1)).toEqual([1, 11]);
+  expect(await ask(node, 'TS.RANGE', 'b', '-', '+')).toEqual([[0, '1']]);
+  expect(await ask(node, 'TS.DELETERULE', 'a', 'b')).toBe('OK');
+  await untilFourRegions();
+});
+
+test('each member applies the rights of its client to the destination of a rule', async () => {
+  const nodes = await group.start(2);
+  for (const line of ['TS.CREATE raw', 'TS.CREATE sum', 'TS.CREATERULE raw sum AGGREGATION sum 10'])
+    expect(await ask(nodes[0], ...line.split(' '))).toBe('OK');
+  await ask(nodes[0], 'ACL', 'SETUSER', 'app', 'on', 'nopass', '~raw', '+@all');
+  for (const node of nodes) {
+    const client = await node.connect();
+    await client.must('AUTH', 'app', 'any');
+    expect(await client.call('TS.ADD', 'raw', 1, 1)).toEqual(errorLike(/^NOPERM/));
+    const replies = await client.pipeline([['MULTI'], ['TS.ADD', 'raw', 1, 1], ['EXEC']]);
+    expect(replies[2]).toEqual([errorLike(/^NOPERM/)]);
+    client.close();
+  }
 });

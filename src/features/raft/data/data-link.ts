@@ -250,6 +250,10 @@ class LinkedRegion implements RegionData {
     });
   }
 
+  checkSplit(first: number, done: Done): void {
+    this.ask({ kind: 'check-split', first }, (outcome) => done(errorOf(outcome)));
+  }
+
   narrow(shards: ShardRange): void {
     this.shards = shards;
   }

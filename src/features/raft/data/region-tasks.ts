@@ -25,6 +25,7 @@ import { OPEN_PARTS, SHARD, STATE } from '../../../storage/shard/shared-memory.t
 import { MODE, SharedRaftState, type SharedRegionState } from '../raft-memory.ts';
 import type { DataPorts, RegionOutcome, RegionRequest, RegionStep, RegionTask } from '../region-messages.ts';
 import { SAVE_LATER } from '../region-ports.ts';
+import { findSplitObstacle } from './split-obstacles.ts';
 
 /** Returns a function that runs tasks one after the other. */
 function taskQueue(): <T>(task: () => Promise<T>) => Promise<T> {
@@ -88,6 +89,7 @@ export class RegionTasks {
       if (order.kind === 'save' && order.isUrgent) this.demandSnapshot();
       if (order.kind === 'save') return await this.save(order.shards, order.path, begun);
       if (order.kind === 'depose') return await this.changes(() => this.depose(order));
+      if (order.kind === 'check-split') return await this.checkSplit(order.first);
       if (order.kind === 'load') await this.load(order, order.path);
       else if (order.kind === 'discard') await this.empty(order);
       else if (order.kind === 'space') await this.changes(() => this.setGroupFull(order.region, order.isGroupFull));
@@ -99,6 +101,18 @@ export class RegionTasks {
       if (error instanceof DamageError || isSystemError(error)) return { errorText: error.message };
       throw error;
     }
+  }
+
+  private async checkSplit(first: number): Promise<RegionOutcome> {
+    const { access } = this.acceptor;
+    const outcome: RegionOutcome = {};
+    await this.changes(() =>
+      underAllLatchesSoon(access, () => {
+        const obstacle = findSplitObstacle(access, this.raft, [first]);
+        if (obstacle !== null) outcome.errorText = obstacle;
+      }),
+    );
+    return outcome;
   }
 
   /** Assigns the shards to a region. After a split, the shards already contain their keys. */

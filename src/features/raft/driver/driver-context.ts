@@ -1,7 +1,7 @@
 import type { ShardRange } from '../../../storage/shard/shard-range.ts';
 import type { RaftCore } from '../core/raft-core.ts';
 import type { Members } from '../core/raft-types.ts';
-import type { RegionHost, RegionPorts, RegionStatus } from '../region-ports.ts';
+import type { Done, RegionHost, RegionPorts, RegionStatus } from '../region-ports.ts';
 
 /** The view of a Region that the components of its driver use. */
 export interface DriverContext extends RegionPorts {
@@ -28,6 +28,8 @@ export interface DriverContext extends RegionPorts {
   report(text: string): void;
   warn(text: string): void;
   fail(error: Error): void;
+  /** Passes an error to `done` if this node's data does not allow the next split. */
+  checkSplit(done: Done): void;
   /**
    * Moves shards to the new region `nextChild`. `forkIndex` is the index of the split entry that the new region's
    * directory and memory reflect, or 0 if its data must be loaded.

@@ -179,14 +179,29 @@ export class LeaderTasks {
     yield () => !this.leads(leadership);
   }
 
+  private *findSplitObstacle(leadership: Leadership): Steps {
+    let outcome: Error | null | undefined;
+    this.region.checkSplit((error) => {
+      outcome = error;
+      this.region.wake();
+    });
+    yield () => this.leads(leadership) && outcome !== undefined;
+    return outcome?.message;
+  }
+
   /**
    * Proposes a split. The state machine stops leading first, because once the log entry is sent, the new region can
    * elect a different leader for its shards.
    */
   private *proposeSplit(leadership: Leadership): Steps {
+    // The first check spares clients the pause. The second sees the writes that were made meanwhile.
+    let obstacle = yield* this.findSplitObstacle(leadership);
+    if (obstacle !== undefined) return obstacle;
     yield this.mayReconfigure(leadership);
     yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);
     yield this.drain(leadership);
+    obstacle = yield* this.findSplitObstacle(leadership);
+    if (obstacle !== undefined) return obstacle;
     this.driver.wanted = 'following';
     yield () => this.leads(leadership) && this.driver.isIdleFollower;
     leadership.propose('split', encodeSplit(this.region.nextChild));

@@ -181,7 +181,8 @@ export class RequestWriter {
     const { tracking } = session;
     if (this.owesUnwatch) queue.writeStrings([STEP, 'unwatch']);
     this.owesUnwatch = false;
-    if (command.runsTransaction ? session.multi!.runsScripts : command.isScript) this.writeRights();
+    if (command.runsTransaction || command.isScript || (command.isWrite && 'usesLinkedKeys' in command.spec))
+      this.writeRights();
     if (session.onceNumber !== 0 && command.fullName !== 'watch') {
       queue.writeStrings([STEP, 'once', session.onceName, String(session.onceNumber)]);
       session.onceNumber = 0;
@@ -197,7 +198,7 @@ export class RequestWriter {
 
   /**
    * Writes the client's ACL rights on this node. The leader must enforce them, because only the leader sees which
-   * commands a script calls.
+   * commands a script calls, and which keys are linked to those of a command.
    */
   private writeRights(): void {
     const { user } = this.session;

@@ -89,7 +89,7 @@ export class Twin {
     const expected = this.run(request, execution);
     const keys = [...execution.accesses.keys()];
     const fail = (text: string): void => {
-      if (this.hasFoundEmptyHash(execution) || (!seesAllKeys && this.mayHaveSplitRule(request, execution))) return;
+      if (this.hasFoundEmptyHash(execution)) return;
       history.fail('twin', `request #${request.id}: ${text}`, keys);
     };
     if (expected !== null && !isSameReply(real, Buffer.from(expected, 'latin1'), unit.lines))
@@ -109,13 +109,6 @@ export class Twin {
       ({ before }) =>
         before !== ABSENT && before.expiresAt > serverMs && this.visibleAt(before, serverMs) === 'nothing',
     );
-  }
-
-  /** A region split makes a compaction rule inactive if it separates the two series. The twin has no regions. */
-  private mayHaveSplitRule({ unit }: Request, { accesses, serverMs }: Execution): boolean {
-    if (!unit.lines.some(([name]) => /^ts\./i.test(name))) return false;
-    const series = [...accesses].filter(([, { before }]) => this.visibleAt(before, serverMs).startsWith('TSDB-TYPE'));
-    return new Set(series.map(([id]) => /\{.*\}/.exec(id)?.[0])).size > 1;
   }
 
   /** If no handler has run, the reply must be an error that the twin sends too, whatever the data is. */
