@@ -197,12 +197,10 @@ const OF_BUS: CommandSpec[] = [
   ),
   change('delslots', -3, 'Marks slots as unassigned.', slotListParser('delslots', 1), OF_SLOTS),
   change('delslotsrange', -4, 'Marks ranges of slots as unassigned.', slotListParser('delslots', 2), OF_RANGES),
-  ignoredFromMaster(
-    change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', parseFailover, {
-      arguments: [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))],
-      ofRaft: takeOver,
-    }),
-  ),
+  change('failover', -2, 'Promotes this replica to master or, with Raft, to leader.', parseFailover, {
+    arguments: [optional(oneOf('options', token('FORCE'), token('TAKEOVER')))],
+    ofRaft: takeOver,
+  }),
   change('flushslots', 2, 'Marks all slots of this node as unassigned.', noArgumentParser('flushslots')),
   change('forget', 3, 'Removes a node from the cluster or Raft group.', nodeIdParser('forget'), {
     arguments: [NODE_ID],
@@ -225,16 +223,14 @@ const OF_BUS: CommandSpec[] = [
   change('set-config-epoch', 3, 'Sets the config epoch of a new node.', parseConfigEpoch, {
     arguments: [integer('config-epoch')],
   }),
-  ignoredFromMaster(
-    change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', parseSetSlot, {
-      arguments: [
-        SLOT,
-        oneOf('subcommand', ...SLOT_STATES, token('STABLE')),
-        option('TIMEOUT', integer('timeout'), '8.0.0'),
-      ],
-      history: [['8.0.0', 'Added `TIMEOUT`.']],
-    }),
-  ),
+  change('setslot', -4, 'Starts, completes or cancels the migration of a slot.', parseSetSlot, {
+    arguments: [
+      SLOT,
+      oneOf('subcommand', ...SLOT_STATES, token('STABLE')),
+      option('TIMEOUT', integer('timeout'), '8.0.0'),
+    ],
+    history: [['8.0.0', 'Added `TIMEOUT`.']],
+  }),
 ];
 
 const OF_RAFT: CommandSpec[] = [
@@ -283,10 +279,10 @@ export const CLUSTER_COMMANDS: CommandSpec[] = [
   container('cluster', 'cluster', '3.0.0', 'Container of commands about the cluster.', [
     ...REPORTS,
     ...OF_RAFT,
-    ...OF_BUS,
+    ...OF_BUS.map(ignoredFromMaster),
     ...MIGRATION_COMMANDS,
     FLUSHSLOT,
-    SYNCSLOTS,
+    ignoredFromMaster(SYNCSLOTS),
     { ...HELP, session: inCluster(HELP.session!) },
   ]),
   CLUSTERSCAN,

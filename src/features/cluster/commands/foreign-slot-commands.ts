@@ -10,6 +10,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { CommandSpec } from '../../../engine/api/command-spec.ts';
 import { ERR } from '../../../engine/api/errors.ts';
 import { longAt } from '../../../engine/api/integer-arguments.ts';
+import { IDLE_RECORDS } from '../../../engine/api/records/idle-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import {
   block,
@@ -66,25 +67,14 @@ function isFromMaster({ server, user }: Session): boolean {
   return server.replication.follows && user === server.users.server;
 }
 
-/**
- * Makes a replica ignore the command if its master sends it, because an error would stop replication. Valkey propagates
- * CLUSTER SETSLOT, and for SHUTDOWN FAILOVER a CLUSTER FAILOVER that names one of its own replicas.
- */
+/** Makes a replica ignore a subcommand of CLUSTER that its master sends, if it is one of IDLE_RECORDS. */
 export function ignoredFromMaster(spec: CommandSpec): CommandSpec {
+  if (!IDLE_RECORDS.has(`cluster|${spec.name}`)) return spec;
   const handler = spec.session!;
   return {
     ...spec,
     session: (session, args, reply) => (isFromMaster(session) ? reply.ok() : handler(session, args, reply)),
   };
-}
-
-/**
- * Accepts and ignores CLUSTER SYNCSLOTS, which reports the progress of an atomic slot migration. The migrated keys and
- * the deletions arrive as separate commands.
- */
-function syncSlots(session: Session, _args: Args, reply: ReplyWriter): void {
-  if (isFromMaster(session)) reply.ok();
-  else reply.error(ONLY_FROM_MASTERS);
 }
 
 /**
@@ -189,6 +179,6 @@ export const SYNCSLOTS = commandFamily('cluster')(
     complexity: 'O(1)',
     docFlags: ['syscmd'],
     arguments: [several(text('argument'))],
-    session: syncSlots,
+    session: (_session, _args, reply) => reply.error(ONLY_FROM_MASTERS),
   },
 );

@@ -4,18 +4,13 @@
  */
 
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
+import { IDLE_RECORDS } from '../../../engine/api/records/idle-records.ts';
 import { unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { CommandDirectory } from '../../../engine/api/spec/command-info.ts';
 import { keyPositions } from '../../../engine/api/spec/command-keys.ts';
 import { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { GlobPattern } from '../../../storage/keyspace/patterns/glob-pattern.ts';
-
-/**
- * The commands that change no data. Every other record counts as a change, even an unknown command, because the feed
- * must never skip a change silently.
- */
-const NO_CHANGES: ReadonlySet<string> = new Set(['ping', 'replconf', 'publish', 'spublish']);
 
 /**
  * Accepts a record if any of its keys matches `pattern`. Scripts and changes without keys are accepted regardless of
@@ -36,7 +31,7 @@ export class FeedChanges {
   write(db: number, record: Args, out: ReplyWriter): boolean {
     const args = unwrapRecord(record, this.unwrapped) ? this.unwrapped : record;
     const command = this.commands.lookupOwn(args);
-    if (command !== null && NO_CHANGES.has(command.fullName)) return false;
+    if (command !== null && IDLE_RECORDS.has(command.fullName)) return false;
     if (args.count > this.keys.length) this.keys = newArray(Int32Array, args.count);
     const { keys } = this;
     // Ignore the declared keys of a script (sent by masters before Redis 7), because a script may change keys that it

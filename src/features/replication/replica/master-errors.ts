@@ -3,15 +3,11 @@
  * (rule "a replica that differs says so").
  */
 
+import { IDLE_RECORDS } from '../../../engine/api/records/idle-records.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-
-/**
- * The replicated commands that change no data. Any other command, including an unknown one, is assumed to change data.
- */
-const HARMLESS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish', 'replconf', 'psync', 'sync']);
 
 export interface MasterError {
   /** The name of the command. */
@@ -68,6 +64,6 @@ export class MasterErrors {
   }
 
   private stopsAt(name: string): boolean {
-    return !this.areIgnored && !HARMLESS.has(name);
+    return !this.areIgnored && !IDLE_RECORDS.has(name);
   }
 }

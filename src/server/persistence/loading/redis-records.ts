@@ -12,6 +12,7 @@
 import { RECORD_EXCEEDS_HEAP } from '../../../engine/api/budget.ts';
 import type { Command, CommandTable } from '../../../engine/api/command.ts';
 import { FROM_FILE, type Writer } from '../../../engine/api/origin.ts';
+import { IDLE_RECORDS } from '../../../engine/api/records/idle-records.ts';
 import { DONE } from '../../../engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT } from '../../../engine/dispatch/acquire/attempt.ts';
 import type { Executor } from '../../../engine/dispatch/run/executor.ts';
@@ -35,8 +36,6 @@ import type { RecordedScripts } from './recorded-scripts.ts';
 import { type ReplayError, replayErrorAt } from './replay-errors.ts';
 import type { UnknownTypes } from './unknown-types.ts';
 
-/** Commands that change no data, and are skipped without a warning. */
-const IDLE_RECORDS: ReadonlySet<string> = new Set(['ping', 'publish', 'spublish', 'cluster|syncslots']);
 /** Commands that change the script cache, and must run because a later EVALSHA depends on it. */
 const SCRIPT_RECORDS: ReadonlySet<string> = new Set(['script|load', 'script|flush']);
 /** The maximum number of failed records that are logged individually. */

@@ -44,7 +44,7 @@ export class UnknownTypes {
 
   /** Returns true if the record must be skipped, and logs its key. `command` is null for an unknown command. */
   skipsRecord(command: Command | null, args: Args, db: number): boolean {
-    if (!isForeign(command, args) || !this.areSkipped) return false;
+    if (!isForeignRecord(command, args) || !this.areSkipped) return false;
     const key = args.textPrefix(1, MAX_BYTES_SHOWN);
     if (this.logged.has(`${db} ${key}`)) return true;
     if (this.logged.size === REMEMBERED_KEYS) this.logged.clear();
@@ -60,7 +60,8 @@ export class UnknownTypes {
   }
 }
 
-function isForeign(command: Command | null, args: Args): boolean {
+/** Returns true if the record writes a value of a type that Skein does not support. */
+export function isForeignRecord(command: Command | null, args: Args): boolean {
   if (command === null) return args.count > 1 && writesForeignValues(args.textPrefix(0, MAX_BYTES_SHOWN));
   if (!command.fullName.startsWith('restore') || !command.arityFits(args.count)) return false;
   const [start, end] = [args.starts[3], args.ends[3]];
