@@ -17,7 +17,7 @@ import { DamageError } from '../../storage/files/damage.ts';
 import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { type CheckedFile, type FileTask, planCheck } from '../../storage/files/file-check.ts';
 import { readRedisManifestLines } from '../../storage/files/redis-files.ts';
-import { checkCommitLog, replayDataSet } from './data-set-replay.ts';
+import { applyCuts, checkCommitLog, plannedCuts, replayDataSet } from './data-set-replay.ts';
 import { type Finding, runFileTask } from './file-tasks.ts';
 import { replayMember } from './member-replay.ts';
 import { countedItems, OTHER_STATE } from './other-state.ts';
@@ -39,9 +39,9 @@ Given a directory, it verifies the manifests in it or, if there are none, its RD
 subdirectory. The exit status is 0 if all files are valid.
   --replay      Also replay the records of a Skein data set or Raft member, and list those that cannot be applied.
                 This needs as much memory as the server
-  --fix         After confirmation, truncate an incomplete write at the end of the last file, and skip the records
-                that cannot be applied. If records are skipped, the original files are kept, and a Raft member
-                becomes a new single-member group.
+  --fix         After confirmation, truncate an incomplete write in all files that have a part of it, as the server's
+                startup does, and skip the records that cannot be applied. If records are skipped, the original files are
+                kept, and a Raft member becomes a new single-member group.
                 First, without confirmation, it restores missing writes from the commit log (skein.commits)
   --yes         Do not ask for confirmation
   --databases   The server's "databases" setting, if it is not 16. Not needed for a Raft member
@@ -116,12 +116,18 @@ async function checkPath(
     const errorText = claims.takePath(directory, directory, `${directory} is in use by a server. Stop it first.`);
     if (errorText !== null) return reportFailure(errorText);
   }
-  for (const directory of directories) if (!settleCommitLog(directory, options)) return false;
+  // One file of a data set cannot be truncated by itself, because a write can have parts in every shard.
+  const dataSet = (options.fix ? files.flatMap(enclosingData) : directories).find((one) => !isNodeDirectory(one));
+  if (dataSet !== undefined && !settleCommitLog(dataSet, options)) return false;
+  const findings = await (begun ?? verify(path, pool, false));
+  const checked = findings.filter((finding) => typeof finding !== 'string');
+  const failure = findings.find((finding) => typeof finding === 'string');
+  const isTorn = ({ path, cutTo }: CheckedFile): boolean =>
+    cutTo >= 0 && dataSet !== undefined && enclosingData(path)[0] === dataSet;
   let isValid = true;
-  for (const finding of await (begun ?? verify(path, pool, false))) {
-    if (typeof finding === 'string') return reportFailure(`${path}: ${finding}`);
-    isValid = report(finding, options) && isValid;
-  }
+  for (const finding of checked) if (!isTorn(finding)) isValid = report(finding, options) && isValid;
+  if (failure !== undefined) return reportFailure(`${path}: ${failure}`);
+  if (dataSet !== undefined) isValid = checkCut(dataSet, checked.filter(isTorn), isValid, options) && isValid;
   if (begun === undefined) await pool.endThreads();
   if (options.replay && directories.length === 0 && !files.every((file) => file.endsWith('.rdb')))
     return reportFailure(`${path}: --replay needs the whole directory of a Skein data set or Raft member`);
@@ -180,6 +186,31 @@ function settleCommitLog(directory: string, { fix }: Options): boolean {
     if (![DamageError, DataSetError, ReplayRefusedError].some((kind) => error instanceof kind)) throw error;
     return reportFailure(`${path}\n  NOT VALID: ${(error as Error).message}`);
   }
+}
+
+/**
+ * Reports the files of a data set that startup would truncate, among which are the `torn` ones, and with --fix
+ * truncates them. Returns true if none remains. `isIntact` is false if other damage has been reported.
+ */
+function checkCut(directory: string, torn: readonly CheckedFile[], isIntact: boolean, options: Options): boolean {
+  let cuts: Map<string, number>;
+  try {
+    cuts = plannedCuts(directory);
+  } catch (error) {
+    if (!isReplayError(error) && (isIntact || !isSystemError(error))) throw error;
+    for (const file of torn) report({ ...file, cutTo: -1 }, options);
+    return isIntact && reportFailure(`${directory}\n  NOT VALID: ${error.message}`);
+  }
+  if (cuts.size === 0) return true;
+  for (const [path, cutTo] of cuts) {
+    const errorText = `byte ${cutTo}: the writes from here on are incomplete, or follow one that is`;
+    const file = torn.find((one) => one.path === path) ?? { path, lines: [], errorText, advice: '' };
+    report({ ...file, cutTo }, { ...options, fix: false });
+  }
+  if (!options.fix || (!options.yes && !isConfirmed(`  Truncate these files of ${directory}? [y/N]: `))) return false;
+  applyCuts(directory);
+  for (const [path, cutTo] of cuts) process.stdout.write(`${path}\n  Successfully truncated to ${cutTo} bytes\n`);
+  return true;
 }
 
 function reportFailure(line: string): false {

@@ -20,7 +20,8 @@ import {
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
-import { filesToReplay } from '../../storage/files/recovery.ts';
+import { sizeOf } from '../../storage/files/record-survey.ts';
+import { filesToReplay, recoverShards } from '../../storage/files/recovery.ts';
 import { areRedisFilesUnchanged } from '../../storage/files/redis-files.ts';
 import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
 import { OfflineData } from './offline-data.ts';
@@ -63,6 +64,22 @@ export function replayDataSet(
 export function checkCommitLog(directory: string, applies: boolean): number {
   const [location, dataSet] = [locationOfDirectory(directory), readTopManifest(directory)];
   return applies ? applyCommitLog(location, dataSet) : readCommitLog(location, dataSet).missingBytes;
+}
+
+/**
+ * Returns the files that startup would truncate in the data set in `directory`, each with its new size. Throws the
+ * errors of `filesToReplay`.
+ */
+export function plannedCuts(directory: string): Map<string, number> {
+  const files = filesToReplay(locationOfDirectory(directory), readTopManifest(directory)).flat();
+  return new Map(files.flatMap(({ path, end }) => (end < sizeOf(systemFiles, path) ? [[path, end]] : [])));
+}
+
+/** Truncates the files of the data set in `directory`, as the server does at startup. */
+export function applyCuts(directory: string): void {
+  const options = { loadTruncated: true, warn() {} };
+  for (const { fd } of recoverShards(locationOfDirectory(directory), readTopManifest(directory), options))
+    systemFiles.close(fd);
 }
 
 /**
