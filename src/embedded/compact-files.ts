@@ -1,11 +1,20 @@
 /**
  * Rewrites the AOF when a server opens or closes its directory. The periodic tasks cannot keep the files of a
  * command-line program small, because the program ends before they start, or before their rewrite has finished.
+ *
+ * A flush makes the files far larger than the data, but they are then its only undo (`skein restore --before-flush`).
+ * So files with a flush wait for the rewrite that a running server would start, and `close()` never rewrites them.
  */
 import { settingByName } from '../config/settings-table.ts';
 import { SAVE } from '../engine/stats/save-state.ts';
 import { pause } from '../env/pauses.ts';
+import { isSystemError } from '../env/thrown.ts';
 import type { Acceptor } from '../server/main/acceptor.ts';
+import { dataSetLocation } from '../server/persistence/data-directory.ts';
+import { DamageError } from '../storage/files/damage.ts';
+import { readShardManifest, shardFiles } from '../storage/files/data-set.ts';
+import { recordedFlushes } from '../storage/files/recorded-flushes.ts';
+import { Journal } from '../storage/journal/journal.ts';
 import { JournalControl } from '../storage/journal/journal-control.ts';
 import { LOADING_BITS } from '../storage/shard/shared-memory.ts';
 import type { ClockEffects } from './clock-effects.ts';
@@ -18,15 +27,22 @@ const MIN_BYTES = 2 ** 20;
 const MAX_SIZE_RATIO = 2;
 const POLL_MS = 2;
 
+type Moment = 'open' | 'close';
+
 /**
  * Waits for a running rewrite, and then runs another if the files are too large. A failed rewrite is logged and loses
  * nothing. Never rejects, and also resolves if the server stops.
  */
-export async function compactFiles(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEffects): Promise<void> {
-  await Promise.race([compact(host, acceptor, effects).catch(host.fail), host.closed.catch(() => {})]);
+export async function compactFiles(
+  host: EmbeddedHost,
+  acceptor: Acceptor,
+  effects: ClockEffects,
+  moment: Moment,
+): Promise<void> {
+  await Promise.race([compact(host, acceptor, effects, moment).catch(host.fail), host.closed.catch(() => {})]);
 }
 
-async function compact(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEffects): Promise<void> {
+async function compact(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEffects, moment: Moment): Promise<void> {
   const { settings, saving, saves, access, shutdown, memory } = acceptor;
   const minSize = settings.number(MIN_SIZE);
   const minBytes = minSize === settingByName(MIN_SIZE)!.defaultValue ? MIN_BYTES : minSize;
@@ -40,6 +56,24 @@ async function compact(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEff
   if (mayRewrite()) await effects.removeExpired();
   while (!host.hasEnded && saves[SAVE.rewriteBegunMs] !== 0) await pause(POLL_MS);
   if (!mayRewrite()) return;
-  if (saving.isRewriteDue() || saving.rewritableBytes() > MAX_SIZE_RATIO * access.liveBytes())
-    await saving.rewrite(null);
+  const isDue = saving.isRewriteDue();
+  if (!isDue && saving.rewritableBytes() <= MAX_SIZE_RATIO * access.liveBytes()) return;
+  if ((isDue && moment === 'open') || !mayHaveFlush(host, acceptor)) await saving.rewrite(null);
+}
+
+/** Reads the increments of one shard, because a flush is recorded in all. */
+function mayHaveFlush(host: EmbeddedHost, { settings, memory, log }: Acceptor): boolean {
+  const location = dataSetLocation(settings, host);
+  const journal = new Journal(memory.journal, 0, host.files);
+  try {
+    journal.drain();
+    const increments = shardFiles(location, 0, readShardManifest(location, 0)).filter(({ isBase }) => !isBase);
+    const ranges = increments.map(({ path }) => ({ path, end: Number.POSITIVE_INFINITY }));
+    ranges.at(-1)!.end = journal.fileBytes();
+    return recordedFlushes(host.files, ranges).length > 0;
+  } catch (error) {
+    if (!(error instanceof DamageError) && !isSystemError(error)) throw error;
+    log.line('warning', `The AOF is not rewritten, because it cannot be read: ${error.message}`);
+    return true;
+  }
 }

@@ -153,7 +153,7 @@ export async function startInThisThread(options: ServerOptions, own: OwnOptions 
     const server = new EmbeddedServer(host, acceptor, worker.thread!, plan);
     if (follows) server.clock.followFakeTimers(host.closed);
     // A takeover does not wait for a rewrite, because the calls of the joined processes are waiting.
-    if (own.inherited === undefined) await compactFiles(host, acceptor, server.clockEffects);
+    if (own.inherited === undefined) await compactFiles(host, acceptor, server.clockEffects, 'open');
     if (host.hasEnded) throw serverClosed();
     ipcServer?.serve({
       server,
@@ -355,7 +355,7 @@ export class EmbeddedServer implements SkeinServer {
       );
     // If the server had already stopped, its failure is reported by `closed`, not by `close()`.
     const wasRunning = !embeddedHost.hasEnded;
-    if (wasRunning) await compactFiles(embeddedHost, this.acceptor!, this.clockEffects);
+    if (wasRunning) await compactFiles(embeddedHost, this.acceptor!, this.clockEffects, 'close');
     if (!embeddedHost.hasEnded) stop(false);
     await this.closed.catch(({ message }: Error) => {
       if (wasRunning) errorText ||= message;

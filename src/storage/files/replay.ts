@@ -24,6 +24,8 @@ export interface ReplayHandler {
   apply(db: number, args: Args, offset: number): boolean;
   /** Called for MULTI (`opens`) and EXEC. */
   bracket?(opens: boolean, offset: number): void;
+  /** Called for each annotation line, with its text. */
+  annotation?(line: string, offset: number): void;
   /** Called with the number of bytes processed since the last call. */
   progress(bytes: number): void;
   /** Returns true if each step must end after one record, to slow down loading. */
@@ -136,7 +138,9 @@ class FileReplay {
 
   private skipLine(at: number): number {
     const end = this.buf.indexOf(LF, at);
-    return end < 0 || end >= this.filled ? NEED_MORE : end + 1;
+    if (end < 0 || end >= this.filled) return NEED_MORE;
+    this.handler.annotation?.(this.buf.toString('latin1', at, end + 1), this.base + at);
+    return end + 1;
   }
 
   private record(at: number): number {

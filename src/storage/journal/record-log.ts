@@ -13,6 +13,8 @@ import { writeInteger } from '../../resp/numbers.ts';
 const CRLF = CR | (LF << 8);
 /** The length of the longest `*<n>\r\n` or `$<n>\r\n`. */
 const MARKER_BYTES = 24;
+/** The first word of the annotation of `markBeginning`. */
+export const BEGAN_WORD = '#SKEIN-BEGAN ';
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 const LINE_END = Buffer.from('\r\n');
@@ -99,6 +101,12 @@ export abstract class RecordLog extends ChainAppender {
     if (this.open) throw new Error('a transaction is open already');
     this.append(MULTI, 0, MULTI.length);
     this.open = true;
+  }
+
+  /** Writes an annotation which says that the running operation began `bytes` before it. */
+  markBeginning(bytes: number): void {
+    const line = Buffer.from(`${BEGAN_WORD}${bytes}\r\n`, 'latin1');
+    this.append(line, 0, line.length);
   }
 
   private transactionClose(): void {

@@ -81,8 +81,17 @@ export class JournalSink extends RecordSink {
   override startForAll(ctx: Operation, db: number, argc: number): RecordWriter {
     this.fanOut.clear();
     for (const ks of ctx.spaces)
-      if (this.wants(ks.shard) && ctx.mayUse(ks.shard)) this.fanOut.add(this.append(ctx, ks, db, argc));
+      if (this.wants(ks.shard) && ctx.mayUse(ks.shard)) {
+        this.markBeginning(this.journals[ks.shard]);
+        this.fanOut.add(this.append(ctx, ks, db, argc));
+      }
     return this.fanOut.writer;
+  }
+
+  /** Lets `skein restore --before-flush` leave out the whole transaction of a flush, where no MULTI encloses it. */
+  private markBeginning(journal: Journal): void {
+    const bytes = this.stagedBytes(journal);
+    if (bytes > 0 && this.journals.length > 1 && !journal.hasDurabilityProvider) journal.markBeginning(bytes);
   }
 
   override takeCommand(ctx: Operation, command: CommandInfo): void {
