@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { systemFiles } from '../env/files.ts';
 import { checkRdbFile } from '../storage/files/rdb/rdb-check.ts';
+import { keepLargerBackup } from '../tools/transfer/snapshot-weight.ts';
 import { SyncLink } from '../tools/transfer/sync-link.ts';
 import { replaceWith, runInSlices } from '../tools/transfer/verified-file.ts';
 import { skeinError } from './errors.ts';
@@ -18,6 +19,7 @@ export async function backUp(server: Pick<SkeinServer, 'connect' | 'db'>, path: 
       await link.requestSnapshot();
       await link.receiveSnapshot(temporary, () => {});
       await runInSlices(checkRdbFile(systemFiles, temporary));
+      await keepLargerBackup(resolve(path), temporary, 'delete the earlier backup');
     });
   } catch (cause) {
     throw skeinError('SKEIN_SAVE_FAILED', `The backup has failed: ${(cause as Error).message}`, { cause });

@@ -27,8 +27,10 @@ export interface TimelineStart {
   readonly source: string;
   /** The source's setting `databases`, or null if the source does not tell. */
   readonly databases: number | null;
-  /** Where the previous timeline ends, or null if that is unknown. */
-  readonly previous: { readonly offset: number; readonly ms: number } | null;
+  /** The number of keys in the first snapshot, if it is known. */
+  readonly keys?: number;
+  /** Where the previous timeline ends, or null if that is unknown. `maxKeys` is an upper bound of its keys there. */
+  readonly previous: { readonly offset: number; readonly ms: number; readonly maxKeys?: number } | null;
   /** The offset from which a failover has discarded the writes of the previous timeline, or null. */
   readonly discardedFrom: number | null;
 }

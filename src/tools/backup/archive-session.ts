@@ -9,19 +9,35 @@
  *            snapshot's offset. Otherwise a failover could continue the timeline with other writes before that offset.
  */
 import { renameSync } from 'node:fs';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { removeQuietly, systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
+import { COMMANDS } from '../../features/list.ts';
+import type { Args } from '../../resp/args.ts';
 import { redisVersionOf } from '../../storage/keyspace/rdb/dialects.ts';
+import { counted } from '../migrate/migrate-screen.ts';
 import type { Peer } from '../migrate/peer.ts';
 import { BackupError, type SyncLink, type SyncStart } from '../transfer/sync-link.ts';
 import { TEMPORARY_PREFIX } from '../transfer/verified-file.ts';
+import { type InfoFields, infoFields } from '../tune/server-questions.ts';
 import { snapshotPath } from './archive-files.ts';
+import { MAX_OBSTACLES } from './archive-survey.ts';
 import type { ArchiveWriter } from './archive-writer.ts';
-import type { FollowOptions } from './backup-options.ts';
-import { isMaster, isOlderThan, openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
+import { type FollowOptions, shellWord } from './backup-options.ts';
+import type { Records } from './segment-file.ts';
+import {
+  addressOf,
+  contentText,
+  isMaster,
+  isOlderThan,
+  openSyncLink,
+  receiveSnapshot,
+  verifySnapshot,
+} from './source-snapshot.ts';
 import { StreamBatches } from './stream-batches.ts';
+import { commandOf, obstacleIn } from './stream-records.ts';
+import { isFarFewer } from './timeline-breaks.ts';
 
 /** Records are collected for this long, or up to this size, so that the headers of the batches take little space. */
 const BATCH_MS = 10;
@@ -35,8 +51,19 @@ const PROBES_PER_SEARCH = 6;
 const KEEP_ALIVE_MS = 1000;
 /** How often the session checks whether a snapshot or a deletion is due, at most. */
 const UPKEEP_MS = 60_000;
+/** No record creates a key with fewer bytes of the stream than this, which is an empty bulk string. */
+const MIN_BYTES_PER_KEY = 6;
+
+/** What the source had at a Unix time in ms. */
+export interface Probe {
+  readonly ms: number;
+  readonly offset: number;
+  readonly keys: number;
+}
 
 export interface SessionDeps {
+  /** The last probe that the current timeline has reached. It outlives the session. */
+  readonly reached: { probe: Probe | null };
   readonly archive: ArchiveWriter;
   readonly source: Peer;
   readonly link: SyncLink;
@@ -57,13 +84,19 @@ export class ArchiveSession {
   private readonly deps: SessionDeps;
   private readonly ending = new AbortController();
   /** The probes whose offset the archive has yet to reach, the oldest first. */
-  private readonly probes: { ms: number; offset: number }[] = [];
+  private readonly probes: Probe[] = [];
+  /** Why records that this session has warned of cannot be restored. */
+  private readonly obstacles = new Set<string>();
+  private readonly address: string;
   private receivedMs = 0;
   private timer: NodeJS.Timeout | null = null;
 
   constructor(deps: SessionDeps) {
     this.deps = deps;
+    this.address = addressOf(deps.source.endpoint);
   }
+
+  private readonly warn = (text: string): void => this.deps.log(`WARNING: ${this.address}: ${text}`);
 
   /** Runs until the connection fails or is closed, and throws the cause. */
   async run(): Promise<never> {
@@ -71,10 +104,11 @@ export class ArchiveSession {
     await this.synchronize();
     this.isStreaming = true;
     this.receivedMs = archive.now();
-    const batches = new StreamBatches(archive.end!.db, (records) => {
+    const append = (records: Records): void => {
       this.passProbes();
       archive.append(records, this.receivedMs);
-    });
+    };
+    const batches = new StreamBatches(archive.end!.db, append, (record) => this.inspect(record));
     this.commit(batches);
     const tasks = [this.receive(batches), this.probe(batches), this.keepUp()];
     try {
@@ -103,14 +137,10 @@ export class ArchiveSession {
     log(`Continuing timeline ${archive.timeline!.number} from ${this.address}, at offset ${start.offset}.`);
   }
 
-  private get address(): string {
-    const { socket, host, port } = this.deps.source.endpoint;
-    return socket || `${host}:${port}`;
-  }
-
   private async beginTimeline({ id, offset }: SyncStart, redisVersion: number): Promise<void> {
-    const { archive, link, source, log } = this.deps;
-    const [ms, { end, completeMs }] = [archive.now(), archive];
+    const { archive, link, source, log, reached } = this.deps;
+    const [ms, { end, completeMs, timeline: earlier }, { probe }] = [archive.now(), archive, reached];
+    const maxKeys = end && probe && probe.keys + Math.ceil((end.offset - probe.offset) / MIN_BYTES_PER_KEY);
     const forkOffset = Number(source.facts.get('second_repl_offset')) - 1;
     const hasForked = end !== null && source.facts.get('master_replid2') === end.id && forkOffset < end.offset;
     const start = {
@@ -118,20 +148,29 @@ export class ArchiveSession {
       offset,
       source: this.address,
       databases: Number(await source.setting('databases')) || null,
-      previous: end === null ? null : { offset: end.offset, ms: completeMs },
+      keys: undefined as number | undefined,
+      previous: end === null ? null : { offset: end.offset, ms: completeMs, maxKeys: maxKeys ?? undefined },
       discardedFrom: hasForked ? forkOffset : null,
     };
-    if (archive.timeline !== null) log('WARNING: The source cannot continue the archive, so the archive has a gap.');
-    if (hasForked) log(`WARNING: A failover has discarded the last ${end.offset - forkOffset} bytes of the stream.`);
-    let content = '';
+    if (earlier !== null) this.warn('The source cannot continue the archive, so the archive has a gap.');
+    if (hasForked) this.warn(`A failover has discarded the last ${end.offset - forkOffset} bytes of the stream.`);
     await archive.beginTimeline(start, { id, offset, redisVersion }, async (path) => {
       await receiveSnapshot(link, path);
       const timer = setInterval(() => link.keepAlive(), KEEP_ALIVE_MS);
-      content = await verifySnapshot(path).finally(() => clearInterval(timer));
+      start.keys = (await verifySnapshot(path, this.warn).finally(() => clearInterval(timer))) ?? undefined;
     });
+    reached.probe = null;
     if (isMaster(source.facts) && !isOlderThan(source.facts, { id, offset })) archive.completeMs = ms;
     this.syncedMs = performance.now();
-    log(`Began timeline ${archive.timeline!.number} with ${content} from ${this.address}.`);
+    log(`Began timeline ${archive.timeline!.number} with ${contentText(start.keys ?? null)} from ${this.address}.`);
+    if (earlier === null) return;
+    const command = `skein restore ${shellWord(dirname(earlier.path))} --timeline ${earlier.number} --dir DIRECTORY`;
+    if (probe === null || !isFarFewer(start.keys ?? probe.keys, probe.keys))
+      return log(`To restore the state before the gap: ${command}`);
+    this.warn(
+      `The new timeline does not continue timeline ${earlier.number}: the source had ${counted(probe.keys, 'keys')}, ` +
+        `and has ${contentText(start.keys!)}. To restore the earlier state: ${command}`,
+    );
   }
 
   // ---- the stream
@@ -161,6 +200,14 @@ export class ArchiveSession {
     return Promise.race([read(), failure]);
   }
 
+  private inspect(record: Args): void {
+    const { obstacles } = this;
+    const obstacle = obstacleIn(commandOf(COMMANDS, record), record);
+    if (obstacle === null || obstacles.has(obstacle) || obstacles.size === MAX_OBSTACLES) return;
+    obstacles.add(obstacle);
+    this.warn(`A record cannot be restored, nor can the times from it to the next snapshot: ${obstacle}.`);
+  }
+
   private take(batches: StreamBatches): void {
     clearTimeout(this.timer ?? undefined);
     this.timer = null;
@@ -183,11 +230,12 @@ export class ArchiveSession {
     for (let count = 0, replicaProbes = 0; ; count++) {
       const ms = Date.now();
       const timer = setTimeout(() => link.close('the source does not answer'), PROBE_TIMEOUT_MS);
-      const info = await source.info('replication').finally(() => clearTimeout(timer));
+      const { text } = await source.ask('INFO', 'replication', 'keyspace').finally(() => clearTimeout(timer));
+      const info = infoFields(text);
       this.ending.signal.throwIfAborted();
       if (archive.isAheadOfClock) throw new BackupError('The clock has gone back');
       if (isMaster(info) && info.get('master_replid') === archive.end!.id)
-        this.probes.push({ ms, offset: Number(info.get('master_repl_offset')) });
+        this.probes.push({ ms, offset: Number(info.get('master_repl_offset')), keys: keysIn(info) });
       if (count % 2 === 0) this.commit(batches);
       if (!isMaster(info) && replicaProbes++ % PROBES_PER_SEARCH === 0) await this.leaveReplica(replicaProbes === 1);
       await pause(PROBE_MS, null, this.ending);
@@ -196,30 +244,31 @@ export class ArchiveSession {
 
   /** Ends the session if a master can be followed instead. */
   private async leaveReplica(warns: boolean): Promise<void> {
-    const { hasMaster, log } = this.deps;
-    if (await hasMaster()) throw new BackupError(`${this.address} is not the master`);
+    if (await this.deps.hasMaster()) throw new BackupError('The source is not the master');
     if (warns)
-      log(
-        'WARNING: The source is a replica, so it cannot show that the archive is complete. Name the master with --also.',
+      this.warn(
+        'The source is a replica, so it cannot show that the archive is complete. Name the master with --also.',
       );
   }
 
   private passProbes(): void {
-    const { archive } = this.deps;
-    while (this.probes.length > 0 && this.probes[0].offset <= archive.end!.offset)
-      archive.completeMs = Math.max(archive.completeMs, this.probes.shift()!.ms);
+    const { archive, reached } = this.deps;
+    while (this.probes.length > 0 && this.probes[0].offset <= archive.end!.offset) {
+      reached.probe = this.probes.shift()!;
+      archive.completeMs = Math.max(archive.completeMs, reached.probe.ms);
+    }
   }
 
   // ---- snapshots and retention
 
   private async keepUp(): Promise<never> {
-    const { archive, options, log, isTransient } = this.deps;
+    const { archive, options, isTransient } = this.deps;
     for (;;) {
       try {
         if (archive.now() - archive.snapshotMs >= options.snapshotMs) await this.addSnapshot();
       } catch (error) {
         if (!(isTransient(error) || isSystemError(error)) || this.ending.signal.aborted) throw error;
-        log(`WARNING: A new snapshot has failed, and will be tried again: ${error.message}`);
+        this.warn(`A new snapshot has failed, and will be tried again: ${error.message}`);
       }
       await archive.prune(options.keepMs);
       await pause(Math.min(UPKEEP_MS, options.snapshotMs / 4), null, this.ending);
@@ -252,12 +301,13 @@ export class ArchiveSession {
       if (id !== archive.end!.id) throw new BackupError('it belongs to another replication history');
       await receiveSnapshot(link, temporary);
       link.close();
-      const content = await verifySnapshot(temporary);
+      const content = contentText(await verifySnapshot(temporary, this.warn));
       while (archive.end!.offset < offset) await pause(PROBE_MS, null, this.ending);
       this.finishSegment();
       renameSync(temporary, snapshotPath(timeline, offset, ms));
       systemFiles.syncDirectory(timeline);
       archive.snapshotMs = ms;
+      this.obstacles.clear();
       log(`Added a snapshot with ${content}.`);
     } finally {
       this.ending.signal.removeEventListener('abort', close);
@@ -265,4 +315,10 @@ export class ArchiveSession {
       removeQuietly(systemFiles, temporary);
     }
   }
+}
+
+function keysIn(info: InfoFields): number {
+  let keys = 0;
+  for (const [name, value] of info) if (/^db\d+$/.test(name)) keys += Number(/keys=(\d+)/.exec(value)?.[1]);
+  return keys;
 }

@@ -10,12 +10,15 @@ import {
   readTimelineStart,
   type Timeline,
   type TimelineStart,
-  timelinesOf,
   timeText,
 } from './archive-files.ts';
+import type { Archive } from './archive-replay.ts';
+import { flushText, forEachRecord, obstacleIn, type StreamRecord } from './stream-records.ts';
 
 /** A restore that reaches a time this much before the requested one has met a gap. */
 export const MAX_LAG_MS = 1000;
+/** The most kinds of records that cannot be restored which are listed for the time after one snapshot. */
+export const MAX_OBSTACLES = 20;
 
 export interface Flush {
   readonly timeline: Timeline;
@@ -30,7 +33,9 @@ export interface Flush {
 export interface ArchiveEvent {
   readonly ms: number;
   readonly text: string;
-  readonly isDamage?: boolean;
+  /** True for damage, and for a record that cannot be restored. */
+  readonly stopsRestore?: boolean;
+  readonly mayHideFlush?: boolean;
   readonly flush?: Flush;
 }
 
@@ -76,21 +81,26 @@ export function damageAtEnd(
 }
 
 /** Verifies the files of a timeline, and returns its events in the order of their times. */
-export function surveyTimeline(all: readonly Timeline[], timeline: Timeline): ArchiveEvent[] {
+export function surveyTimeline(archive: Archive, timeline: Timeline): ArchiveEvent[] {
   const start = orDamage(() => readTimelineStart(timeline));
   const snapshots = filesOf(timeline, 'snapshot');
-  const damaged = (ms: number, error: DamageError) => ({ ms, text: `DAMAGED: ${damageText(error)}`, isDamage: true });
+  const damaged = (ms: number, error: DamageError) => ({
+    ms,
+    text: `DAMAGED: ${damageText(error)}`,
+    stopsRestore: true,
+    mayHideFlush: true,
+  });
   if (start instanceof DamageError) return [damaged(snapshots[0]?.ms ?? 0, start)];
   const events: ArchiveEvent[] = [];
   // Only retention removes a first snapshot, and only from the oldest timeline.
-  if (snapshots.length === 0 || (timeline !== all[0] && snapshots[0].ms !== start.ms))
+  if (snapshots.length === 0 || (timeline !== archive.timelines[0] && snapshots[0].ms !== start.ms))
     events.push(damaged(start.ms, new DamageError(timeline.path, 0, 'its first snapshot is missing')));
   let surveyedTo = -1;
   for (const snapshot of snapshots) {
     const damage = orDamage(() => runToEnd(checkRdbFile(systemFiles, snapshot.path)));
     events.push(damage instanceof DamageError ? damaged(snapshot.ms, damage) : { ms: snapshot.ms, text: 'snapshot' });
     if (damage instanceof DamageError || snapshot.offset <= surveyedTo) continue;
-    const stream = surveyStream(timeline, snapshot, successorOf(all, timeline), events);
+    const stream = surveyStream(archive, timeline, snapshot, events);
     if (stream.damage !== null) events.push(damaged(stream.ms, stream.damage));
     else events.push({ ms: stream.ms, text: 'end' });
     surveyedTo = stream.isAtEnd ? Number.POSITIVE_INFINITY : stream.offset;
@@ -99,13 +109,16 @@ export function surveyTimeline(all: readonly Timeline[], timeline: Timeline): Ar
 }
 
 /** Adds the events of the stream after a snapshot. Returns how far the stream can be read. */
-function surveyStream(timeline: Timeline, from: ArchiveFile, next: ReturnType<typeof successorOf>, to: ArchiveEvent[]) {
+function surveyStream(archive: Archive, timeline: Timeline, from: ArchiveFile, to: ArchiveEvent[]) {
   const snapshots = filesOf(timeline, 'snapshot');
+  const next = successorOf(archive.timelines, timeline);
+  const surveyRecord = recordSurveyor(timeline, snapshots, to);
   let { offset, ms } = from;
   let discardedFrom = next instanceof DamageError ? null : (next?.discardedFrom ?? null);
   const gaps: [fromMs: number, toMs: number][] = [];
   const damage = orDamage(() => {
-    for (const { start, bytes, flush, receivedMs, completeMs } of batchesOf(timeline, from.offset)) {
+    for (const batch of batchesOf(timeline, from.offset)) {
+      const { start, bytes, receivedMs, completeMs } = batch;
       if (start.offset < from.offset && start.offset + bytes.length <= from.offset) continue;
       offset = start.offset + bytes.length;
       ms = Math.max(ms, receivedMs);
@@ -116,9 +129,7 @@ function surveyStream(timeline: Timeline, from: ArchiveFile, next: ReturnType<ty
         to.push({ ms: receivedMs, text: 'a failover has discarded the writes from here to the end of the timeline' });
         discardedFrom = null;
       }
-      if (flush === null) continue;
-      const text = flush.replace(':', ' of database ');
-      to.push({ ms: receivedMs, text, flush: { timeline, offset: start.offset, ms: receivedMs, text } });
+      forEachRecord(batch, archive.commands, from.offset, (record) => surveyRecord(record, receivedMs));
     }
   });
   for (const [fromMs, toMs] of gaps) to.push({ ms: fromMs, text: `gap until ${timeText(toMs)}` });
@@ -126,19 +137,30 @@ function surveyStream(timeline: Timeline, from: ArchiveFile, next: ReturnType<ty
   return { offset, ms, damage: damageAtEnd(timeline, snapshots, offset, next), isAtEnd: true };
 }
 
-/** Returns the lines of `skein restore --list`, and whether all files are intact. */
-export function listArchive(archive: string): { lines: string[]; isIntact: boolean } {
-  const all = timelinesOf(archive);
-  const lines: string[] = [];
-  let isIntact = true;
-  for (const timeline of all) {
-    const events = surveyTimeline(all, timeline);
-    const range = `${timeText(events[0].ms)} to ${timeText(events.at(-1)!.ms)}`;
-    lines.push(
-      `${timeline === all[0] ? '' : 'Gap, until the next full synchronization\n'}Timeline ${timeline.number}: ${range}`,
-    );
-    for (const { ms, text } of events) lines.push(`  ${timeText(ms)}  ${text}`);
-    isIntact &&= !events.some(({ isDamage }) => isDamage);
-  }
-  return { lines, isIntact };
+/**
+ * Returns a function that adds an event for each transaction with a flush, and for the first record of each kind after
+ * a snapshot that cannot be restored. It reads the records, because a batch's header does not show a renamed flush.
+ */
+function recordSurveyor(timeline: Timeline, snapshots: readonly ArchiveFile[], to: ArchiveEvent[]) {
+  let flushOffset = -1;
+  let next: ArchiveFile | undefined = snapshots[0];
+  const reported = new Set<string>();
+  return (record: Readonly<StreamRecord>, ms: number): void => {
+    const { command, args, offset } = record;
+    const text = flushText(record);
+    if (text !== null && offset !== flushOffset) to.push({ ms, text, flush: { timeline, offset, ms, text } });
+    if (text !== null) flushOffset = offset;
+    const obstacle = obstacleIn(command, args);
+    if (obstacle === null) return;
+    if (next !== undefined && next.offset <= offset) {
+      next = snapshots.find((snapshot) => snapshot.offset > offset);
+      reported.clear();
+    }
+    if (reported.has(obstacle) || reported.size === MAX_OBSTACLES) return;
+    reported.add(obstacle);
+    // A flush has at most one argument, and the commands of modules have a dot in their names.
+    const mayHideFlush = command === null && args.count <= 2 && !args.text(0).includes('.');
+    const range = `from here to ${next === undefined ? 'the end of the timeline' : 'the next snapshot'}`;
+    to.push({ ms, text: `CANNOT BE RESTORED ${range}: ${obstacle}.`, stopsRestore: true, mayHideFlush });
+  };
 }

@@ -11,10 +11,10 @@ import { say } from '../migrate/migrate-screen.ts';
 import { MigrateError, Peer } from '../migrate/peer.ts';
 import { BackupError, type SyncLink } from '../transfer/sync-link.ts';
 import { timeText } from './archive-files.ts';
-import { ArchiveSession } from './archive-session.ts';
+import { ArchiveSession, type Probe } from './archive-session.ts';
 import { ArchiveWriter } from './archive-writer.ts';
 import type { FollowOptions } from './backup-options.ts';
-import { isMaster, openSyncLink } from './source-snapshot.ts';
+import { addressOf, isMaster, openSyncLink } from './source-snapshot.ts';
 
 const RETRY_MS = 500;
 /** Each timeline costs a snapshot. So the pause doubles, up to this, while timelines last less than this. */
@@ -60,6 +60,9 @@ class Archiver {
   private readonly stop: AbortSignal;
   private session: ArchiveSession | null = null;
   private link: SyncLink | null = null;
+  private readonly reached: { probe: Probe | null } = { probe: null };
+  /** The server that the current attempt uses, for its warnings. */
+  private address = '';
   private hasStreamed = false;
   /** The number of consecutive timelines that have ended early. */
   private shortTimelines = 0;
@@ -90,12 +93,16 @@ class Archiver {
   private async followOnce(): Promise<void> {
     const { archive, options } = this;
     if (archive.isAheadOfClock) archive.followClock();
+    // If no server can be used, the error is that of the first.
+    this.address = addressOf(this.sources[0]);
     const source = await chooseSource(this.sources, archive.end?.id);
+    this.address = addressOf(source.endpoint);
     try {
-      for (const warning of await warningsAbout(source)) this.warnOnce(warning);
+      for (const warning of await warningsAbout(source)) this.warnOnce(`${this.address}: ${warning}`);
       const link = (this.link = await openSyncLink(source.endpoint));
       if (this.stop.aborted) return;
       this.session = new ArchiveSession({
+        reached: this.reached,
         archive,
         source,
         link,
@@ -130,7 +137,7 @@ class Archiver {
     this.session = null;
     if (this.stop.aborted) return;
     if (!this.hasStreamed && MISCONFIGURED.test(error.message)) throw error;
-    this.warnOnce(`${error.message.replace(/\.$/, '')}. Trying again.`);
+    this.warnOnce(`${this.address}: ${error.message.replace(/\.$/, '')}. Trying again.`);
     const retryMs = syncedMs === null ? RETRY_MS : RETRY_MS * 2 ** Math.max(this.shortTimelines - 1, 0);
     // Aborting only ends the pause.
     await pause(Math.min(retryMs, MAX_RETRY_MS), null, { signal: this.stop }).catch(() => {});
@@ -188,7 +195,7 @@ function openInTime(source: Endpoint): Promise<Peer> {
   const opened = Peer.open('source', source, [source.password]);
   return new Promise((resolve, reject) => {
     const timer = setTimeout(() => {
-      reject(new BackupError(`The source at ${source.socket || `${source.host}:${source.port}`} does not answer`));
+      reject(new BackupError(`The source at ${addressOf(source)} does not answer`));
       opened.then((peer) => peer.close(), reject);
     }, CONNECT_TIMEOUT_MS);
     opened.then(resolve, reject).finally(() => clearTimeout(timer));

@@ -1,29 +1,22 @@
 /**
  * Loads a stopped server's AOF up to a FLUSHALL or FLUSHDB. Such a command holds all latches and is recorded in every
- * shard, so the records before it in each shard are one state of the server.
+ * shard, so the records before its transaction in each shard are one state of the server.
  */
 import { findForeignLink, systemFiles } from '../../env/files.ts';
-import { runToEnd } from '../../env/pauses.ts';
-import type { Args } from '../../resp/args.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
-import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
-import { type FileRange, replaySteps } from '../../storage/files/replay.ts';
+import { recordedFlushes } from '../../storage/files/recorded-flushes.ts';
 import { checkCommitLog, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
 import { BackupError } from '../transfer/sync-link.ts';
-import type { Recovered } from './archive-replay.ts';
-
-interface RecordedFlush {
-  /** The index of the file, and the offset of the record or of its MULTI. */
-  readonly file: number;
-  readonly offset: number;
-  readonly text: string;
-}
+import type { Recovered } from './archive-choice.ts';
+import { countKeys } from './archive-replay.ts';
+import type { RestoreOptions } from './restore-options.ts';
 
 /**
- * Loads the data set in `directory` without its last `count` flushes and the writes after them. The caller must hold
+ * Loads the data set in `directory` without its last flushes and the writes after them. The caller must hold
  * the lock. Throws BackupError, and the errors of `replayDataSet`.
  */
-export function replayBeforeFlush(directory: string, count: number, databases: number | null): Recovered {
+export function replayBeforeFlush(directory: string, options: RestoreOptions): Recovered {
+  const { flushes: count, databases } = options;
   if (!systemFiles.exists(`${directory}/${TOP_MANIFEST}`))
     throw new BackupError(`${directory} has no AOF of a single Skein server. Restore a backup or an archive.`);
   const link = findForeignLink(directory, 2);
@@ -33,7 +26,7 @@ export function replayBeforeFlush(directory: string, count: number, databases: n
   let text = '';
   let total = 0;
   const { data, skipped } = replayDataSet(directory, databases, (files) => {
-    const flushes = flushesIn(files);
+    const flushes = recordedFlushes(systemFiles, files);
     const flush = flushes.at(-count);
     total = flushes.length;
     if (flush === undefined)
@@ -45,30 +38,15 @@ export function replayBeforeFlush(directory: string, count: number, databases: n
   });
   if (skipped.length > 0)
     throw new BackupError(`${skipped.length} records cannot be applied. See: skein check --replay ${directory}`);
+  if (countKeys(data) === 0)
+    throw new BackupError(
+      `There were no keys before that flush. To go back one more:\n  ${options.commandFor({ flushes: count + 1 })}`,
+    );
   return {
     data,
     notes: [
       `This is the state before ${text}, flush ${total - count + 1} of ${total} in the AOF. All later writes are left out.`,
-      'The AOF lacks keys with the durability rule none. If the flush was in a transaction or a script, its earlier writes may be included.',
+      'The AOF lacks keys with the durability rule none.',
     ],
   };
-}
-
-function flushesIn(files: readonly FileRange[]): RecordedFlush[] {
-  const flushes: RecordedFlush[] = [];
-  for (const [file, range] of files.entries()) {
-    if (isRdbFile(systemFiles, range.path)) continue;
-    let multiAt = -1;
-    const bracket = (opens: boolean, offset: number): void => {
-      multiAt = opens ? offset : -1;
-    };
-    const apply = (db: number, args: Args, at: number): boolean => {
-      const offset = multiAt < 0 ? at : multiAt;
-      if (args.equalsIgnoreCase(0, 'flushall')) flushes.push({ file, offset, text: 'FLUSHALL' });
-      if (args.equalsIgnoreCase(0, 'flushdb')) flushes.push({ file, offset, text: `FLUSHDB of database ${db}` });
-      return true;
-    };
-    runToEnd(replaySteps(systemFiles, [range], { apply, bracket, progress() {} }));
-  }
-  return flushes;
 }

@@ -13,7 +13,8 @@ import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { BackupError } from '../transfer/sync-link.ts';
-import type { DataFiles } from './backup-options.ts';
+import type { DataFiles } from './restore-options.ts';
+import { findRunningRedis } from './running-redis.ts';
 
 const NEW_FILE = 'temp-restore.rdb';
 const SET_GROUP_ID = 0o2000;
@@ -41,14 +42,19 @@ export class RestoreTarget {
       NEW_FILE,
     ].map((name) => join(this.directory, name));
     this.checkOwner();
+    this.refuseRedis();
     if (!hasNames) this.checkNames(source);
     for (const path of [this.journals, this.snapshot, raftDirectory(this.directory)]) this.lock(path);
     this.removeNewFile();
   }
 
   /** Keeps servers away from a file or a directory. If one uses it, releases all locks and throws. */
-  lock(path: string): void {
-    const errorText = this.claims.takePath(path, path, `${path} is in use by a server. Stop it first.`);
+  private lock(path: string): void {
+    const errorText = this.claims.takePath(
+      path,
+      path,
+      `${path} is in use by a server. Stop it first, or restore keys into it with --match and --into.`,
+    );
     if (errorText === null) return;
     this.claims.releaseAll();
     throw new BackupError(errorText);
@@ -66,6 +72,8 @@ export class RestoreTarget {
   /** Replaces the data by `newFile`. Returns the directory with the old files, or null if there were none. */
   install(): string | null {
     const { directory, journals, snapshot, newFile } = this;
+    // A supervisor may have restarted Redis during the replay.
+    this.refuseRedis();
     this.giveToOwner(newFile);
     withFile(systemFiles, newFile, OPEN.update, systemFiles.syncData);
     const caches = [`${snapshot}.hnsw`, `${snapshot}.apply-error`];
@@ -85,6 +93,14 @@ export class RestoreTarget {
     // Until now, the owner could not place a link in that directory.
     if (aside !== null) this.giveToOwner(aside);
     return aside;
+  }
+
+  private refuseRedis(): void {
+    const server = findRunningRedis(this.directory);
+    if (server === null) return;
+    throw new BackupError(
+      `${this.directory} is in use by ${server}. Stop it first, or restore keys into it with --match and --into.`,
+    );
   }
 
   /** Throws if the server seems to have other names for its files, so that it would ignore the restored data. */

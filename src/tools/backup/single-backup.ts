@@ -7,12 +7,21 @@ import { type NodeLine, parseNodeLines, SLOTS, slotCount, slotOwners } from '../
 import type { Endpoint } from '../migrate/migrate-options.ts';
 import { counted, say } from '../migrate/migrate-screen.ts';
 import { Peer } from '../migrate/peer.ts';
+import { describeShrinking, keepLargerBackup, keptError, SMALLER_SUFFIX } from '../transfer/snapshot-weight.ts';
 import { BackupError } from '../transfer/sync-link.ts';
 import { replaceWith } from '../transfer/verified-file.ts';
-import { isMaster, isOlderThan, openSyncLink, receiveSnapshot, verifySnapshot } from './source-snapshot.ts';
+import {
+  contentText,
+  isMaster,
+  isOlderThan,
+  openSyncLink,
+  receiveSnapshot,
+  verifySnapshot,
+} from './source-snapshot.ts';
 
 /** The file that lists the snapshots of a cluster's backup. Replacing it replaces the backup. */
 export const CLUSTER_FILE = 'cluster.json';
+const ADVICE_TO_REPLACE = 'run the command again with --replace';
 const RETRY_MS = 1000;
 const MASTER_FILE = /^slot-\d+-[0-9a-f]{8}\.rdb$/;
 
@@ -26,13 +35,17 @@ export interface MasterBackup {
 /** Returns the path of the file with the users of a Raft group whose backup is `path`. */
 export const usersFileOf = (path: string): string => `${path}.acl`;
 
-/** Writes a backup to the absolute `path`. Throws BackupError, MigrateError, DamageError and system errors. */
-export async function backUp(source: Peer, path: string): Promise<void> {
+/**
+ * Writes a backup to the absolute `path`. Only with `replaces` does it replace a far larger one. Throws BackupError,
+ * MigrateError, DamageError and system errors.
+ */
+export async function backUp(source: Peer, path: string, replaces: boolean): Promise<void> {
   if (realDirectory(dirname(path)) === null) throw new BackupError(`${dirname(path)} is not a directory.`);
   if (!source.isRaft && source.facts.get('cluster_enabled') === '1' && (await isSharded(source)))
-    return backUpCluster(source, path);
+    return backUpCluster(source, path, replaces);
   const content = await replaceWith(path, async (temporary) => {
     const keys = await download(source.endpoint, temporary);
+    if (!replaces) await keepLargerBackup(path, temporary, ADVICE_TO_REPLACE);
     if (source.isRaft) await saveUsers(source, usersFileOf(path));
     return keys;
   });
@@ -55,7 +68,7 @@ async function download(source: Endpoint, path: string): Promise<string> {
     } finally {
       link.close();
     }
-    return verifySnapshot(path);
+    return contentText(await verifySnapshot(path, (text) => say(`WARNING: ${text}`)));
   }
 }
 
@@ -73,7 +86,7 @@ async function withPeer<Result>(endpoint: Endpoint, use: (peer: Peer) => Promise
 
 // ---- a cluster
 
-async function backUpCluster(source: Peer, directory: string): Promise<void> {
+async function backUpCluster(source: Peer, directory: string, replaces: boolean): Promise<void> {
   if (systemFiles.exists(directory) && realDirectory(directory) === null)
     throw new BackupError(`The backup of a cluster is a directory, but ${directory} is a file.`);
   const masters = (await nodesOf(source)).filter(({ ranges }) => ranges.length > 0);
@@ -100,10 +113,42 @@ async function backUpCluster(source: Peer, directory: string): Promise<void> {
     for (const { file } of backups) removeQuietly(systemFiles, join(directory, file));
     throw error;
   }
+  const shrinking = replaces ? null : await describeClusterShrinking(directory, backups);
+  if (shrinking !== null) {
+    // A subdirectory is on the same file system, even if `directory` is a mount point.
+    const smaller = join(directory, SMALLER_SUFFIX.slice(1));
+    systemFiles.makeDirectory(smaller);
+    for (const { file } of backups) systemFiles.rename(join(directory, file), join(smaller, file));
+    listMasters(smaller, backups);
+    throw keptError(shrinking, smaller, ADVICE_TO_REPLACE);
+  }
+  listMasters(directory, backups);
+  say(`Wrote the slots to ${join(directory, CLUSTER_FILE)}. Each master's snapshot is from a different time.`);
+}
+
+/** Makes these files the backup in `directory`, and removes those of earlier runs. */
+function listMasters(directory: string, backups: readonly MasterBackup[]): void {
   replaceFile(systemFiles, directory, CLUSTER_FILE, Buffer.from(`${JSON.stringify({ masters: backups }, null, 2)}\n`));
   for (const name of systemFiles.list(directory))
     if (MASTER_FILE.test(name) && !backups.some(({ file }) => file === name)) systemFiles.remove(join(directory, name));
-  say(`Wrote the slots to ${join(directory, CLUSTER_FILE)}. Each master's snapshot is from a different time.`);
+}
+
+/** Compares each master whose slots have not changed by itself, because it may be the only one that has lost its data. */
+async function describeClusterShrinking(directory: string, fresh: readonly MasterBackup[]): Promise<string | null> {
+  if (!systemFiles.exists(join(directory, CLUSTER_FILE))) return null;
+  const old = readClusterBackup(directory);
+  const kept = old
+    .map(({ slots }) => String(slots))
+    .filter((text) => fresh.some(({ slots }) => String(slots) === text));
+  const groupOf = ({ slots }: MasterBackup): number => kept.indexOf(String(slots));
+  for (let group = -1; group < kept.length; group++) {
+    const [before, after] = [old, fresh].map((masters) =>
+      masters.filter((master) => groupOf(master) === group).map(({ file }) => join(directory, file)),
+    );
+    const shrinking = await describeShrinking(before, after);
+    if (shrinking !== null) return shrinking;
+  }
+  return null;
 }
 
 async function nodesOf(peer: Peer): Promise<NodeLine[]> {

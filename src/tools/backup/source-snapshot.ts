@@ -7,7 +7,7 @@ import { sizeOf } from '../../storage/files/record-survey.ts';
 import { valueValidator } from '../check/file-tasks.ts';
 import { openSocket } from '../cli/server-link.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
-import { counted, say, showBar } from '../migrate/migrate-screen.ts';
+import { counted, showBar } from '../migrate/migrate-screen.ts';
 import { BackupError, type StreamPoint, SyncLink } from '../transfer/sync-link.ts';
 import { runInSlices } from '../transfer/verified-file.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
@@ -27,6 +27,9 @@ export function isMaster(info: InfoFields): boolean {
 export function isOlderThan(info: InfoFields, { id, offset }: StreamPoint): boolean {
   return info.get('master_replid') === id && offset < Number(info.get('master_repl_offset'));
 }
+
+/** Returns the socket or `host:port` of a server. */
+export const addressOf = ({ socket, host, port }: Endpoint): string => socket || `${host}:${port}`;
 
 /** Connects and authenticates. Throws BackupError. */
 export async function openSyncLink(source: Endpoint): Promise<SyncLink> {
@@ -62,16 +65,20 @@ export function surveySnapshot(path: string, nowMs = 0): Promise<RdbSurveyed> {
 }
 
 /**
- * Verifies a snapshot, and returns a text such as "1,200 keys". If the source has data that Skein cannot load, it
- * verifies only the checksum, and says so. Throws DamageError and system errors.
+ * Verifies a snapshot, and returns its number of keys. If the source has data that Skein cannot load, it verifies only
+ * the checksum, passes that to `warn`, and returns null. Throws DamageError and system errors.
  */
-export async function verifySnapshot(path: string): Promise<string> {
+export async function verifySnapshot(path: string, warn: (text: string) => void): Promise<number | null> {
   try {
-    return counted((await surveySnapshot(path)).keys, 'keys');
+    return (await surveySnapshot(path)).keys;
   } catch (error) {
     if (!(error instanceof UnknownDataError)) throw error;
     await runInSlices(checkRdbFile(systemFiles, path));
-    say(`WARNING: Only the checksum of the snapshot is verified, and Skein cannot restore it: ${error.errorText}.`);
-    return 'keys that only the source can load';
+    warn(`Only the checksum of the snapshot is verified, and Skein cannot restore it: ${error.errorText}.`);
+    return null;
   }
 }
+
+/** Returns a text such as "1,200 keys" for a result of `verifySnapshot`. */
+export const contentText = (keys: number | null): string =>
+  keys === null ? 'keys that only the source can load' : counted(keys, 'keys');

@@ -1,19 +1,14 @@
-/** Divides the replication stream into whole transactions, and reads their records again. */
+/** Divides the replication stream into whole transactions. */
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { unwrapRecord } from '../../engine/api/records/wrapped-records.ts';
 import { Args } from '../../resp/args.ts';
-import { HASH_SIGN, LF, STAR } from '../../resp/ascii.ts';
-import { NEED_MORE, RequestReader } from '../../resp/request-reader.ts';
+import { STAR } from '../../resp/ascii.ts';
+import { NEED_MORE } from '../../resp/request-reader.ts';
 import { BackupError } from '../transfer/sync-link.ts';
-import type { Batch, Records } from './segment-file.ts';
+import type { Records } from './segment-file.ts';
+import { isNamed, newReader } from './stream-records.ts';
 
 const KEPT_BYTES = 4 << 20;
-
-function newReader(): RequestReader {
-  return Object.assign(new RequestReader(), { maxBulkBytes: Number.MAX_SAFE_INTEGER });
-}
-
-const isNamed = (args: Args, name: string): boolean => args.length(0) === name.length && args.equalsIgnoreCase(0, name);
 
 /**
  * Buffers the stream, and passes on whole transactions. A transaction with a flush is passed on alone, so that a
@@ -26,6 +21,7 @@ export class StreamBatches {
   /** Set when the master has sent REPLCONF GETACK. The caller clears it. */
   wantsAck = false;
   private readonly onRecords: (records: Records) => void;
+  private readonly inspect: (record: Args) => void;
   private readonly reader = newReader();
   private readonly args = new Args();
   private readonly record = new Args();
@@ -40,8 +36,9 @@ export class StreamBatches {
   private isInTransaction = false;
   private flush: string | null = null;
 
-  /** `onRecords` must not keep the bytes. */
-  constructor(db: number, onRecords: (records: Records) => void) {
+  /** `onRecords` must not keep the bytes. `inspect` sees each record as it arrives, except SELECT, MULTI and EXEC. */
+  constructor(db: number, onRecords: (records: Records) => void, inspect: (record: Args) => void) {
+    this.inspect = inspect;
     this.wholeDb = this.db = db;
     this.onRecords = onRecords;
   }
@@ -93,6 +90,7 @@ export class StreamBatches {
     else if (isNamed(args, 'flushdb')) this.flush ??= `FLUSHDB:${this.db}`;
     else if (isNamed(args, 'replconf')) this.wantsAck = true;
     else if (unwrapRecord(args, this.record)) this.unwrap(end);
+    else this.inspect(args);
     this.parsed = end;
     if (this.isInTransaction) return;
     const { flush } = this;
@@ -106,26 +104,8 @@ export class StreamBatches {
   /** Replaces a wrapped record by the record, and by an annotation that is as long as the wrapper. */
   private unwrap(end: number): void {
     const { buf, parsed, record } = this;
+    this.inspect(record);
     const recordEnd = parsed + buf.copy(buf, parsed, record.frameStart, record.frameEnd);
     buf.write(`${'#UNWRAPPED'.padEnd(end - recordEnd - 2)}\r\n`, recordEnd, 'latin1');
   }
 }
-
-/**
- * Calls `apply` for the records of a verified batch from the replication offset `from` on, except SELECT, MULTI and
- * EXEC. `at` is the offset of the record in the file.
- */
-export function forEachRecord(batch: Batch, from: number, apply: (db: number, args: Args, at: number) => void): void {
-  const { bytes, start, fileOffset } = batch;
-  let { db } = start;
-  for (let at = 0, end: number; at < bytes.length; at = end) {
-    end = bytes[at] === HASH_SIGN ? bytes.indexOf(LF, at) + 1 : batchReader.read(bytes, at, bytes.length, batchArgs);
-    if (end <= at) throw new BackupError(`${batch.path} has an invalid record at byte ${fileOffset + at}.`);
-    if (bytes[at] === HASH_SIGN || isNamed(batchArgs, 'multi') || isNamed(batchArgs, 'exec')) continue;
-    if (isNamed(batchArgs, 'select')) db = Number(batchArgs.text(1));
-    else if (start.offset + at >= from) apply(db, batchArgs, fileOffset + at);
-  }
-}
-
-const batchReader = newReader();
-const batchArgs = new Args();

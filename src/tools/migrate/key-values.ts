@@ -219,7 +219,7 @@ export class KeyValues {
     const commands = (await this.atSource(batch)).flatMap((value, i): Words[] => {
       if (!isWanted(value)) return [];
       if (value === null) return [['DEL', keys[i]]];
-      return [['RESTORE', keys[i], value.expiry, this.payloadForTarget(db, keys[i], value), 'REPLACE', 'ABSTTL']];
+      return [restoreCommand(target, db, keys[i], value, true)];
     });
     await target.select(db);
     for (const [i, reply] of (await target.tryWrites(commands)).entries()) {
@@ -232,16 +232,20 @@ export class KeyValues {
     }
   }
 
-  /** Returns the payload that the target can restore. */
-  private payloadForTarget(db: number, key: string, { payload }: Value): string {
-    return this.target.isSkein
-      ? payload
-      : withKeyInError(db, key, () => this.inspector.convert(payload, this.target.dialect));
-  }
-
   private isLossy({ payload }: Value): boolean {
     return !this.target.isSkein && this.inspector.isLossy(payload, this.target.dialect);
   }
+}
+
+/**
+ * Returns the command that creates a key at the target, with a payload that the target can read. Unless it `replaces`
+ * an existing key, the target then replies with BUSYKEY. Throws MigrateError.
+ */
+export function restoreCommand(target: Peer, db: number, key: string, value: Value, replaces: boolean): Words {
+  const payload = target.isSkein
+    ? value.payload
+    : withKeyInError(db, key, () => ownInspector().convert(value.payload, target.dialect));
+  return ['RESTORE', key, value.expiry, payload, ...(replaces ? ['REPLACE'] : []), 'ABSTTL'];
 }
 
 function expiryOf({ expiry }: Value): number {

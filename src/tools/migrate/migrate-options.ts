@@ -131,11 +131,12 @@ function parseWords(args: readonly string[]) {
   }
 }
 
-function endpointOf(option: string, url = 'redis://', password = '', tls: Address['tls']): Endpoint {
+/** Parses the URL of an option. `password` applies unless the URL has one. Throws UsageError. */
+export function endpointOf(option: string, url = 'redis://', password = '', tls: Address['tls']): Endpoint {
   // Validate strictly, because otherwise part of a password could be parsed as the host name and then be printed.
   if (!/^rediss?:\/\/([^@/]*@)?(\[[\da-f:.]+\]|[\w.-]*)(:\d{1,5})?(\/0?)?$/i.test(url))
     throw new UsageError(
-      `--${option} takes redis://[[user:]password@]host[:port]. Do not specify a database: all are migrated. ` +
+      `--${option} takes redis://[[user:]password@]host[:port]. Do not specify a database: all are copied. ` +
         'In a password, write %40 for @ and %2F for /.',
     );
   const { isTls, db: _, ...named } = parseServerUri(url);

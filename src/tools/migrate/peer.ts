@@ -83,9 +83,9 @@ export class Peer {
     this.dialect = DIALECTS[dialectOfInfo(text)];
   }
 
-  /** Opens a second connection to the same server. */
-  openSecondConnection(): Promise<Peer> {
-    return Peer.connect(this.role, this.endpoint, this.secrets);
+  /** Opens a second connection to the same server, or to another node of its cluster or group. */
+  openSecondConnection(endpoint = this.endpoint): Promise<Peer> {
+    return Peer.connect(this.role, endpoint, this.secrets);
   }
 
   close(): void {

@@ -169,7 +169,7 @@ function isFormShared(peer: Peer, { name, moduleId }: DataType): boolean {
  * Returns the names of the feature data types that the target cannot read. A module is detected by one of its commands,
  * because module names vary.
  */
-async function typesLackingAt(target: Peer): Promise<Set<string>> {
+export async function typesLackingAt(target: Peer): Promise<Set<string>> {
   const lacking = new Set<string>();
   for (const { types = [], commands = [] } of FEATURES.features) {
     if (types.length === 0) continue;

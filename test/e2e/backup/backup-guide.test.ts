@@ -32,6 +32,8 @@ test('every command block is covered by these tests', () => {
     'Back up a server',
     'Keep an archive',
     'See what an archive has',
+    'Find when a key changed',
+    'Bring back chosen keys',
     'Restore a backup',
     'Restore to a point in time',
     'Undo a flush',

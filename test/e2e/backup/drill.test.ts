@@ -1,188 +1,202 @@
 /**
- * The drill: an archiver follows a load of transfers through its own kills and through failovers. Then random points in
- * time are restored with the commands of the guide, and compared with the states that the source really had.
+ * The drill: an archiver follows a load of transfers through its own kills, and through failovers, flushes and lost
+ * volumes. After each loss, the operator's command must give the state before it, and chosen keys are copied back under
+ * the load. Then random points in time are restored with the commands of the guide, and compared with the states that
+ * the source really had.
  */
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, expect, test } from 'vitest';
+import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { seedOf } from '../../support/property-seed.ts';
-import type { RespClient } from '../../support/resp-client.ts';
-import { referenceServer, type ServerCommand, SKEIN } from '../../support/server-command.ts';
-import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
-import { pauseFor, waitUntil } from '../../support/wait-until.ts';
+import { referenceServer, SKEIN } from '../../support/server-command.ts';
+import { ServerGroup } from '../../support/server-process.ts';
+import { pauseFor } from '../../support/wait-until.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { ask } from '../raft/raft-group.ts';
-import { Guide, linkedDirectory, OWNER, scratchDirectory } from './guide.ts';
+import { Bank, CARTS, contentOf, RaftSource, ReplicatedSource, valuesOf } from './bank.ts';
+import {
+  type Archiver,
+  adviceIn,
+  Guide,
+  linkedDirectory,
+  OWNER,
+  refusalOf,
+  scratchDirectory,
+  shell,
+  skein,
+  untilComplete,
+} from './guide.ts';
 
-const [KILLS, FAILOVERS, POINTS] = process.env['DRILL'] === '1' ? [50, 10, 100] : [4, 2, 8];
+const [KILLS, FAILOVERS, LOSSES, POINTS] = process.env['DRILL'] === '1' ? [50, 10, 9, 100] : [4, 2, 3, 8];
 const SEED = seedOf('DRILL_SEED');
-const ACCOUNTS = ['a', 'b', 'c', 'd', 'e', 'f'];
-const OPTIONS = '--snapshot-every 4s --segment-every 2s';
 
 const guide = new Guide('backup.md');
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-/** A state of the source, which it entered at some time between `sentMs` and `ackedMs`. */
-interface State {
-  readonly values: string;
-  readonly sentMs: number;
-  readonly ackedMs: number;
-}
+class Drill {
+  readonly ARCHIVE = join(scratchDirectory(), 'archive');
+  readonly DIR = linkedDirectory();
+  private readonly metrics = join(scratchDirectory(), 'archive.prom');
+  private readonly roll = dice(SEED + 1);
+  private readonly bank: Bank;
+  private archiver!: Archiver;
 
-const valuesOf = async (client: RespClient): Promise<string> => String(await client.must('MGET', 'last', ...ACCOUNTS));
-
-/** A master and its replica, and every state that the master has had. */
-class Bank {
-  readonly states: State[] = [{ values: String(new Array(ACCOUNTS.length + 1)), sentMs: 0, ackedMs: 0 }];
-  master!: ServerProcess;
-  replica!: ServerProcess;
-  private readonly roll = dice(SEED);
-
-  async start(command: ServerCommand): Promise<void> {
-    const start = () =>
-      servers.start({
-        command,
-        options: { 'repl-backlog-size': '16mb', 'shutdown-timeout': 0 },
-        skeinOptions: { workers: 2, shards: 4 },
-      });
-    [this.master, this.replica] = [await start(), await start()];
-    await this.attachReplica();
+  constructor(bank: Bank) {
+    this.bank = bank;
   }
 
-  /** Transfers money until `done` has settled. */
-  async transferDuring(done: Promise<unknown>): Promise<void> {
-    let isDone = false;
-    const client = await this.master.connect();
-    const settled = done.finally(() => (isDone = true));
-    do {
-      const [from, to] = [0, 1].map(() => ACCOUNTS[this.roll(ACCOUNTS.length)]);
-      const [amount, sentMs] = [1 + this.roll(100), Date.now()];
-      const replies = await client.pipeline([
-        ['MULTI'],
-        ['DECRBY', from, amount],
-        ['SET', 'last', this.states.length],
-        ['INCRBY', to, amount],
-        ['MGET', 'last', ...ACCOUNTS],
-        ['EXEC'],
-      ]);
-      this.states.push({ values: String((replies.at(-1) as unknown[]).at(-1)), sentMs, ackedMs: Date.now() });
-      await pauseFor(this.roll(4));
-    } while (!isDone);
-    client.close();
-    await settled;
-  }
-
-  /** The master hands over, and becomes the replica. */
-  async handOver(): Promise<void> {
-    await ask(this.master, 'FAILOVER', 'TO', '127.0.0.1', this.replica.port);
-    [this.master, this.replica] = [this.replica, this.master];
-    await this.untilLinked();
-  }
-
-  /** The replica is promoted while the master still takes writes. Then the master dies with its last writes. */
-  async loseMaster(): Promise<void> {
-    const sentMs = Date.now();
-    await ask(this.replica, 'REPLICAOF', 'NO', 'ONE');
-    await this.transferDuring(pauseFor(300));
-    await this.master.kill();
-    this.states.push({ values: await valuesOf(await this.replica.connect()), sentMs, ackedMs: Date.now() });
-    [this.master, this.replica] = [this.replica, servers.add(await this.restartAsReplica())];
-    await this.untilLinked();
-  }
-
-  private restartAsReplica(): Promise<ServerProcess> {
-    return this.master.restart({
-      options: { replicaof: ['127.0.0.1', this.replica.port], 'repl-backlog-size': '16mb' },
-    });
-  }
-
-  private async attachReplica(): Promise<void> {
-    await ask(this.replica, 'REPLICAOF', '127.0.0.1', this.master.port);
-    await this.untilLinked();
-  }
-
-  private untilLinked(): Promise<void> {
-    const has = async (server: ServerProcess, text: string) =>
-      String(await ask(server, 'INFO', 'replication')).includes(text);
-    const isLinked = async () =>
-      (await has(this.replica, 'master_link_status:up')) &&
-      (await has(this.replica, 'no-failover')) &&
-      has(this.master, `port=${this.replica.port},state=online`);
-    return waitUntil('the replica is linked', isLinked);
-  }
-
-  /** Returns true if the source had these values at some time from `fromMs` to `toMs`. */
-  had(values: string, fromMs: number, toMs: number): boolean {
-    const { states } = this;
-    return states.some(
-      (state, i) => state.values === values && state.sentMs <= toMs && (states[i + 1]?.ackedMs ?? Infinity) >= fromMs,
-    );
-  }
-}
-
-/** Returns the times between which the archive was kept. */
-async function keepArchive(bank: Bank, ARCHIVE: string): Promise<[number, number]> {
-  const roll = dice(SEED + 1);
-  const variables = { ARCHIVE, PORT: bank.master.port, REPLICA: `127.0.0.1:${bank.replica.port}` };
-  let archiver = guide.startArchiver(variables, OPTIONS);
-  await bank.transferDuring(archiver.untilStreaming());
-  const firstMs = Date.now();
-  for (let kills = 1, failovers = 0; kills <= KILLS; kills++) {
-    // Some kills hit the archiver while it starts or synchronizes.
-    if (roll(4) > 0) await bank.transferDuring(archiver.untilStreaming());
-    await bank.transferDuring(pauseFor(roll(2500)));
-    if (failovers < (kills * FAILOVERS) / KILLS) {
-      await bank.transferDuring(archiver.untilStreaming());
-      await (failovers++ % 2 === 0 ? bank.loseMaster() : bank.handOver());
+  /** Returns the times between which the archive was kept. */
+  async keepArchive(): Promise<[number, number]> {
+    const { bank, roll } = this;
+    const losses = [this.undoDeletion, this.undoFlush, this.undoLostVolume];
+    this.startArchiver();
+    await bank.transferDuring(this.archiver.untilStreaming());
+    const firstMs = Date.now();
+    await bank.fill();
+    for (let kills = 1, failovers = 0, lost = 0; kills <= KILLS; kills++) {
+      // Some kills hit the archiver while it starts or synchronizes.
+      if (roll(4) > 0) await bank.transferDuring(this.archiver.untilStreaming());
       await bank.transferDuring(pauseFor(roll(2500)));
+      if (failovers < (kills * FAILOVERS) / KILLS) {
+        await bank.transferDuring(this.archiver.untilStreaming());
+        await bank.failOver(failovers++ % 2 === 0);
+        await bank.transferDuring(pauseFor(roll(2500)));
+      }
+      if (lost < (kills * LOSSES) / KILLS) {
+        await bank.transferDuring(this.archiver.untilStreaming().then(() => untilComplete(this.metrics)));
+        await losses[(SEED + lost++) % losses.length].call(this);
+      }
+      expect(await this.archiver.end('SIGKILL'), this.archiver.log).toBeNull();
+      await bank.transferDuring(pauseFor(roll(4) === 0 ? 1500 : 0));
+      this.startArchiver();
     }
-    expect(await archiver.end('SIGKILL'), archiver.log).toBeNull();
-    await bank.transferDuring(pauseFor(roll(4) === 0 ? 1500 : 0));
-    archiver = guide.startArchiver(variables, OPTIONS);
+    await bank.transferDuring(this.archiver.untilStreaming().then(() => pauseFor(2000)));
+    const lastMs = Date.now();
+    expect(await this.archiver.end(), this.archiver.log).toBe(0);
+    return [firstMs, lastMs];
   }
-  await bank.transferDuring(archiver.untilStreaming().then(() => pauseFor(2000)));
-  const lastMs = Date.now();
-  expect(await archiver.end(), archiver.log).toBe(0);
-  return [firstMs, lastMs];
+
+  private startArchiver(): void {
+    const [PORT, second, ...others] = this.bank.source.ports;
+    const also = others.map((port) => `--also 127.0.0.1:${port}`).join(' ');
+    const options = `--snapshot-every 4s --segment-every 2s --metrics-file ${this.metrics} ${also}`;
+    this.archiver = guide.startArchiver({ ARCHIVE: this.ARCHIVE, PORT, REPLICA: `127.0.0.1:${second}` }, options);
+  }
+
+  /** Returns the values that a server finds in DIR. */
+  async restoredValues(): Promise<string> {
+    expect(statSync(join(this.DIR, 'dump.rdb')).uid).toBe(OWNER);
+    const options = { appendonly: 'yes', workers: 1 };
+    const server = await servers.start({ command: SKEIN, directory: this.DIR, options });
+    return valuesOf(await server.connect()).finally(() => server.kill());
+  }
+
+  private async undoDeletion(): Promise<void> {
+    const { bank, ARCHIVE } = this;
+    const carts = await contentOf(bank.source.master, 'cart:*');
+    await bank.change(['DEL', ...CARTS]);
+    await bank.transferDuring(untilComplete(this.metrics));
+    const history = await guide.follow('Find when a key changed', { ARCHIVE, KEY: CARTS[1] });
+    expect(history).toMatch(/deleted by DEL\nTo bring back/);
+    await this.bringBackCarts(carts, '--until', /--until (\S+)/.exec(adviceIn(history)[0])![1]);
+  }
+
+  private async undoFlush(): Promise<void> {
+    const { bank, ARCHIVE, DIR } = this;
+    const [carts, before] = [await contentOf(bank.source.master, 'cart:*'), bank.states.at(-1)!.values];
+    await bank.change(['INCRBY', 'a', 5], [this.roll(2) === 0 ? 'FLUSHALL' : 'FLUSHDB'], ['DECRBY', 'b', 5]);
+    await untilComplete(this.metrics);
+    await bank.failOver(true);
+    await bank.transferDuring(untilComplete(this.metrics));
+    const output = await skein('restore', ARCHIVE, '--before-flush', '--dir', DIR);
+    expect(await this.restoredValues(), output).toBe(before);
+    await this.bringBackCarts(carts, '--before-flush');
+  }
+
+  private async undoLostVolume(): Promise<void> {
+    const { bank, ARCHIVE, DIR } = this;
+    const [carts, before] = [await contentOf(bank.source.master, 'cart:*'), bank.states.at(-1)!.values];
+    await untilComplete(this.metrics);
+    const warnings = this.archiver.log.match(/does not continue/g)?.length ?? 0;
+    await bank.loseVolumes();
+    await bank.transferDuring(this.archiver.until(/does not continue/g, warnings + 1));
+    const refusal = await refusalOf('restore', ARCHIVE, '--dir', DIR);
+    const earlier = adviceIn(refusal)[0];
+    await shell(earlier);
+    expect(await this.restoredValues(), refusal).toBe(before);
+    await this.bringBackCarts(carts, ...earlier.match(/--timeline \d+/)![0].split(' '));
+  }
+
+  /** Copies the carts back under the load, and checks that only they change, except one that has been written since. */
+  private async bringBackCarts(carts: Record<string, unknown>, ...state: string[]): Promise<void> {
+    const { bank } = this;
+    const { master } = bank.source;
+    await bank.change(['SET', CARTS[0], 'newer'], ['SET', 'other:0', Date.now()], ['DEL', 'other:1']);
+    const others = await contentOf(master, 'other:*');
+    const restore = skein(
+      'restore',
+      this.ARCHIVE,
+      ...state,
+      '--match',
+      'cart:*',
+      '--into',
+      `redis://127.0.0.1:${master.port}`,
+    );
+    // Each transfer checks that its accounts are as the one before has left them.
+    await bank.transferDuring(restore);
+    expect(await restore).toContain(`${CARTS.length - 1} created, 0 replaced, 1 kept`);
+    expect(await contentOf(master, 'cart:*')).toEqual({ ...carts, [CARTS[0]]: ['newer', -1] });
+    expect(await contentOf(master, 'other:*')).toEqual(others);
+    expect(await ask(master, 'DBSIZE')).toBeLessThanOrEqual(CARTS.length + Object.keys(others).length + 8);
+    await bank.fill();
+    await bank.transferDuring(untilComplete(this.metrics));
+  }
 }
 
 test.for([
   ['Skein', SKEIN],
   ['Redis 8.8', referenceServer('redis-8.8')],
+  ['a Raft group', SKEIN],
 ] as const)(
-  `from %s, with ${KILLS} kills and ${FAILOVERS} failovers, ${POINTS} times restore to true states (seed ${SEED})`,
-  { timeout: 60_000 + 6000 * (KILLS + POINTS) },
-  async ([, command], { skip }) => {
+  `from %s, with ${KILLS} kills, ${FAILOVERS} failovers and ${LOSSES} losses, ${POINTS} times restore to true states (seed ${SEED})`,
+  { timeout: 60_000 + 6000 * (KILLS + POINTS) + 30_000 * LOSSES },
+  async ([name, command], { skip }) => {
     if (command === null) return skip('the reference server is not installed');
-    const [ARCHIVE, DIR] = [join(scratchDirectory(), 'archive'), linkedDirectory()];
-    const bank = new Bank();
-    await bank.start(command);
-    const [firstMs, lastMs] = await keepArchive(bank, ARCHIVE);
-    await servers.removeAll();
+    const isRaft = name === 'a Raft group';
+    const bank = new Bank(isRaft ? new RaftSource() : new ReplicatedSource(command), SEED);
+    onTestFinished(() => bank.source.remove());
+    await bank.source.start();
+    const drill = new Drill(bank);
+    const { ARCHIVE, DIR } = drill;
+    const [firstMs, lastMs] = await drill.keepArchive();
+    await bank.source.remove();
     const list = await guide.follow('See what an archive has', { ARCHIVE });
-    expect(list).toContain('a failover has discarded the writes');
+    expect(list.match(/does not continue/g)!.length).toBeGreaterThanOrEqual(LOSSES / 3);
+    if (!isRaft) expect(list).toContain('a failover has discarded the writes');
     const roll = dice(SEED + 2);
-    let gaps = 0;
+    let [gaps, refusals] = [0, 0];
     for (let point = 0; point < POINTS; point++) {
       const untilMs = firstMs + roll(lastMs - firstMs);
       const TIME = new Date(untilMs).toISOString();
-      const output = await guide.follow('Restore to a point in time', { ARCHIVE, DIR, TIME });
+      let isRefused = false;
+      const output = await guide.follow('Restore to a point in time', { ARCHIVE, DIR, TIME }).catch(({ message }) => {
+        isRefused = true;
+        expect(message).toContain('To restore the later state');
+        return shell(adviceIn(message).at(-1)!);
+      });
       const reachedMs = Date.parse(/all writes until (\S+)\./.exec(output)?.[1] ?? '1970-01-01');
       expect(output.includes('has a gap'), output).toBe(untilMs - reachedMs > 1000);
       gaps += Number(output.includes('has a gap'));
-      expect(statSync(join(DIR, 'dump.rdb')).uid).toBe(OWNER);
-      const server = await servers.start({
-        command: SKEIN,
-        directory: DIR,
-        options: { appendonly: 'yes', workers: 1 },
-      });
-      const values = await valuesOf(await server.connect());
-      await server.kill();
+      refusals += Number(isRefused);
+      const values = await drill.restoredValues();
       expect(bank.had(values, reachedMs, untilMs), `${TIME}: ${values}\n${output}\n${list}`).toBe(true);
+      // Only a state that lacks most keys may be refused.
+      if (isRefused) expect(Number(/^Restored (\d+)/.exec(output)![1])).toBeLessThan(CARTS.length);
     }
+    const timelines = list.match(/^Timeline/gm)!.length;
     console.log(
-      `${bank.states.length} transfers, ${list.match(/^Timeline/gm)!.length} timelines, ${gaps} points in gaps`,
+      `${bank.states.length} transfers, ${timelines} timelines, ${gaps} points in gaps, ${refusals} refusals`,
     );
     expect(gaps).toBeLessThan(POINTS);
   },

@@ -42,6 +42,34 @@ export async function skein(...args: (string | number)[]): Promise<string> {
   return stdout;
 }
 
+/** Runs a subcommand that must fail, and returns its output. */
+export function refusalOf(...args: (string | number)[]): Promise<string> {
+  return skein(...args).then(
+    (output) => Promise.reject(new Error(`The command has succeeded:\n${output}`)),
+    (error) => error.message,
+  );
+}
+
+const withProgram = (script: string): string => script.replace(/^skein /gm, `"${SKEIN.program}" "${SKEIN.args[0]}" `);
+
+/** Runs shell commands and returns their output. Throws the output if a command fails. */
+export async function shell(script: string, variables: Variables = {}): Promise<string> {
+  const { code, stdout, stderr } = await run('sh', ['-euc', withProgram(script)], '', environment(variables));
+  if (code !== 0) throw new Error(stdout + stderr);
+  return stdout;
+}
+
+/** Returns the commands that the output of a tool advises. */
+export const adviceIn = (output: string): string[] => output.match(/(?<=^ {2})skein restore .*/gm) ?? [];
+
+/** Waits until the archiver's metrics show that it has everything up to now. */
+export async function untilComplete(metrics: string): Promise<void> {
+  const nowMs = Date.now();
+  const completeMs = () =>
+    1000 * Number(/^\w+complete_timestamp_seconds (.*)/m.exec(readFileSync(metrics, 'utf8'))![1]);
+  await waitUntil('the archive is complete', () => completeMs() > nowMs);
+}
+
 export class Guide {
   /** The block of commands under each heading. */
   readonly blocks: ReadonlyMap<string, string>;
@@ -54,21 +82,14 @@ export class Guide {
   }
 
   /** Runs the commands of a section and returns their output. Throws the output if a command fails. */
-  readonly follow = async (section: string, variables: Variables): Promise<string> => {
-    const { code, stdout, stderr } = await run('sh', ['-euc', this.script(section)], '', environment(variables));
-    if (code !== 0) throw new Error(stdout + stderr);
-    return stdout;
-  };
+  readonly follow = (section: string, variables: Variables): Promise<string> =>
+    shell(this.blocks.get(section)!, variables);
 
   /** Starts the archiver, with `options` after those of the guide. */
   startArchiver(variables: Variables, options = ''): Archiver {
     const env = { ...process.env, ...environment({ REPLICA: '127.0.0.1:1', ...variables }) };
-    const script = `exec ${this.script('Keep an archive')} ${options}`;
+    const script = `exec ${withProgram(this.blocks.get('Keep an archive')!)} ${options}`;
     return new Archiver(spawn('sh', ['-euc', script], { env }), String(variables['ARCHIVE']));
-  }
-
-  private script(section: string): string {
-    return this.blocks.get(section)!.replace(/^skein /gm, `"${SKEIN.program}" "${SKEIN.args[0]}" `);
   }
 }
 

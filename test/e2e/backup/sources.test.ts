@@ -10,7 +10,7 @@ import { FILES, tlsOptions } from '../../support/tls-server.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { TestCluster } from '../cluster/test-cluster.ts';
 import { ask, RaftGroup } from '../raft/raft-group.ts';
-import { Guide, scratchDirectory, skein } from './guide.ts';
+import { Guide, scratchDirectory, skein, untilComplete } from './guide.ts';
 
 const guide = new Guide('backup.md');
 const servers = new ServerGroup();
@@ -25,14 +25,6 @@ async function restored(source: string, options = {}): Promise<ServerProcess> {
     directory,
     options: { workers: 1, 'enable-debug-command': 'yes', ...options },
   });
-}
-
-/** Waits until the archiver's metrics show that it has everything up to now. */
-async function untilComplete(metrics: string): Promise<void> {
-  const nowMs = Date.now();
-  const completeMs = () =>
-    1000 * Number(/^\w+complete_timestamp_seconds (.*)/m.exec(readFileSync(metrics, 'utf8'))![1]);
-  await waitUntil('the archive is complete', () => completeMs() > nowMs);
 }
 
 test('a user with only the listed permissions backs up over TLS, and a wrong password ends the archiver', async () => {
