@@ -133,7 +133,7 @@ function listMasters(directory: string, backups: readonly MasterBackup[]): void 
     if (MASTER_FILE.test(name) && !backups.some(({ file }) => file === name)) systemFiles.remove(join(directory, name));
 }
 
-/** Compares each master whose slots have not changed by itself, because it may be the only one that has lost its data. */
+/** Compares each master whose slots have not changed by itself, because it alone may have lost its data. */
 async function describeClusterShrinking(directory: string, fresh: readonly MasterBackup[]): Promise<string | null> {
   if (!systemFiles.exists(join(directory, CLUSTER_FILE))) return null;
   const old = readClusterBackup(directory);

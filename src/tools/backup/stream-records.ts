@@ -25,6 +25,7 @@ export interface StreamRecord {
   offset: number;
 }
 
+/** Returns a reader without a limit on the length of an argument. */
 export function newReader(): RequestReader {
   return Object.assign(new RequestReader(), { maxBulkBytes: Number.MAX_SAFE_INTEGER });
 }

@@ -1,6 +1,6 @@
 /**
- * A *break* is a timeline that begins with far fewer keys than the one before it ended with, as after a lost volume or a
- * flush in the gap. Replication ids cannot show that, because a crash or an election also changes them.
+ * A *break* is a timeline that begins with far fewer keys than the one before it ended with, as after a lost volume or
+ * a flush in the gap. Replication ids cannot show that, because a crash or an election also changes them.
  */
 import { DamageError } from '../../storage/files/damage.ts';
 import { counted } from '../migrate/migrate-screen.ts';

@@ -1,4 +1,4 @@
-/** The source of the drill: servers that fail in several ways, a load of transfers, and every state that they have had. */
+/** The source of the drill: servers that fail in several ways, a load of transfers, and every state that they had. */
 import { expect } from 'vitest';
 import type { Command, RespClient } from '../../support/resp-client.ts';
 import type { ServerCommand } from '../../support/server-command.ts';
