@@ -5,7 +5,7 @@
  *   macOS, BSD, Windows   the file `.skein-<name>.lock`, opened with the OS's exclusive-lock flag. The file is not
  *                         removed on release
  *   Linux                 Node.js offers no file locking there, so the holder listens on a Unix socket, its *claim*:
- *                         `.skein-<hash>-<random>.claim`
+ *                         `.skein-<hash>-<random>.claim`. If the file system has no sockets, see socketless-lock.ts
  *
  * A contender first publishes its own claim and then checks for other claims. So of two contenders, the later one sees
  * the earlier one and withdraws. The claim of a dead process is stale: it has no listener. Any contender that finds a
@@ -14,13 +14,14 @@
  * A claim from another kernel, as on NFS, appears stale and is removed. Its holder then detects that through `isLost`.
  */
 import fs from 'node:fs';
-import net from 'node:net';
+import type net from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { changeRights, hasCode, isMount, removeQuietly, systemFiles } from './files.ts';
+import { changeRights, hasCode, isMount, realDirectory, removeQuietly, systemFiles } from './files.ts';
 import { newThread } from './new-thread.ts';
 import { sleep } from './pauses.ts';
 import { random32, randomHex } from './random.ts';
+import { listenAsProof, lockWithoutSocketFile } from './socketless-lock.ts';
 
 export interface FileLock {
   /**
@@ -52,6 +53,8 @@ const EXCLUSIVE = IS_WINDOWS ? 0x10000000 : 0x20 | fs.constants.O_NONBLOCK;
 const CLAIM = /^\.skein-[0-9a-f]+-[0-9a-f]+\.(claim|new)$/;
 /** Conservative limit on the length of a Unix socket path: sun_path has 104 bytes on some systems and 108 on Linux. */
 const MAX_ADDRESS_BYTES = 100;
+/** The name under which a directory is locked inside itself. */
+const ITSELF = 'directory';
 const MAX_ATTEMPTS = 20;
 const MAX_BACKOFF_MS = 50;
 const PROBE_TIMEOUT_MS = 30_000;
@@ -61,20 +64,71 @@ const PROBE_TIMEOUT_MS = 30_000;
  * held. Throws LockError or a system error.
  */
 export function lockFile(parent: string, givenName: string): FileLock | null {
-  const [directory, name] = lockLocation(parent, givenName);
-  const lock = process.platform === 'linux' ? 'no effect' : lockByFlag(join(directory, `.skein-${name}.lock`));
-  return lock === 'no effect' ? lockByClaim(directory, name) : lock;
+  const path = join(parent, givenName);
+  const real = realDirectory(path);
+  if (real === null) return lockName(parent, givenName);
+  // A directory that is a symbolic link or a mount point is reachable through several parents, so its lock is placed
+  // next to the real directory, or inside it for a mount point.
+  if (isMount(real)) return lockName(real, ITSELF);
+  const [home, name] = [dirname(real), basename(real)];
+  try {
+    return unless(lockName(home, name), () => hasLiveClaim(real, ITSELF));
+  } catch (error) {
+    // The parent of a link's target often belongs to root. The lock then goes inside, where the others look for it too.
+    if (process.platform !== 'linux' || !hasCode(error, 'EACCES') || !fs.lstatSync(path).isSymbolicLink()) throw error;
+    return unless(lockName(real, ITSELF), () => hasLiveClaim(home, name));
+  }
 }
 
-/**
- * Returns the directory and the name to lock. A directory that is a symbolic link or a mount point is reachable through
- * several parents, so its lock is placed next to the real directory, or inside it for a mount point.
- */
-function lockLocation(parent: string, name: string): [directory: string, name: string] {
-  const path = join(parent, name);
-  if (fs.statSync(path, { throwIfNoEntry: false })?.isDirectory() !== true) return [parent, name];
-  const real = fs.realpathSync(path);
-  return isMount(real) ? [real, 'directory'] : [dirname(real), basename(real)];
+function lockName(directory: string, name: string): FileLock | null {
+  const path = join(directory, `.skein-${name}.lock`);
+  const flagged = process.platform === 'linux' ? 'no effect' : lockByFlag(path);
+  if (flagged !== 'no effect') return flagged;
+  const claimed = lockByClaim(directory, name);
+  if (claimed === 'no sockets') return unless(lockByFile(path), () => hasLiveClaim(directory, name));
+  // Another contender may have been unable to create a socket.
+  return unless(claimed, () => systemFiles.exists(path) && isFileLocked(path));
+}
+
+/** Returns `lock`, or releases it and returns null if another contender holds the same name in another way. */
+function unless(lock: FileLock | null, hasRival: () => boolean): FileLock | null {
+  let isWon = false;
+  try {
+    isWon = lock !== null && !hasRival();
+    return isWon ? lock : null;
+  } finally {
+    if (!isWon) lock?.release();
+  }
+}
+
+function hasLiveClaim(directory: string, name: string): boolean {
+  if (IS_WINDOWS) return false;
+  const claims = new Claims(directory, name);
+  try {
+    return claims.hasRival();
+  } finally {
+    claims.release();
+  }
+}
+
+function lockByFile(path: string): FileLock | null {
+  const release = lockWithoutSocketFile(path);
+  if (release === 'held') return null;
+  if (release === 'unsupported')
+    throw new LockError(`${dirname(path)} cannot be locked, because neither Unix sockets nor flock work there`);
+  const identity = fileIdentity(path);
+  return { isLost: () => fileIdentity(path) !== identity, release };
+}
+
+function isFileLocked(path: string): boolean {
+  const release = lockWithoutSocketFile(path);
+  if (typeof release === 'function') release();
+  return release === 'held';
+}
+
+/** Returns true if the error says that the file system can bind a socket, but cannot change its mode or rename it. */
+export function lacksSockets(error: unknown): boolean {
+  return hasCode(error, 'EINVAL', 'ENOTSUP', 'EPERM', 'ENXIO');
 }
 
 /**
@@ -114,14 +168,16 @@ function lockByFlag(path: string): FileLock | null | 'no effect' {
   return { isLost: () => fileIdentity(path) !== identity, release: () => fs.closeSync(fd) };
 }
 
-function lockByClaim(directory: string, name: string): FileLock | null {
+function lockByClaim(directory: string, name: string): FileLock | null | 'no sockets' {
   const claims = new Claims(directory, name);
   let lock: FileLock | null = null;
   try {
     // A contender gives up only while it has no published claim. So if several withdraw at the same time, the last of
     // them tries again.
     for (let attempt = 0; attempt < MAX_ATTEMPTS && !claims.hasRival(); attempt++) {
-      if (claims.publish() && !claims.hasRival()) return (lock = claims);
+      const isPublished = claims.publish();
+      if (isPublished === 'no sockets') return isPublished;
+      if (isPublished && !claims.hasRival()) return (lock = claims);
       claims.withdraw();
       sleep(random32() % MAX_BACKOFF_MS);
     }
@@ -167,16 +223,17 @@ class Claims implements FileLock {
   /**
    * Publishes a new claim. Returns false if another contender has removed the socket as stale before it was listening.
    */
-  publish(): boolean {
+  publish(): boolean | 'no sockets' {
     const stem = this.prefix + randomHex(8);
     // Between bind and listen a socket appears stale, so it is created under a temporary name and renamed afterwards.
     const [draft, path] = [join(this.directory, `${stem}.new`), join(this.directory, `${stem}.claim`)];
-    if (!this.listen(this.addressOf(`${stem}.new`))) {
+    this.server = listenAsProof(this.addressOf(`${stem}.new`));
+    if (this.server === null) {
       // The listen error is delivered only asynchronously. Create a regular file to throw the same error synchronously;
       // if that succeeds, the problem is specific to sockets.
       fs.writeFileSync(draft, '');
       fs.rmSync(draft, { force: true });
-      throw new LockError(`${this.directory} cannot be locked, because a Unix socket cannot be created in it`);
+      return 'no sockets';
     }
     try {
       // Let all users connect: the next owner may be another user, who must be able to detect that this claim is stale.
@@ -185,6 +242,7 @@ class Claims implements FileLock {
       fs.renameSync(draft, path);
     } catch (error) {
       if (hasCode(error, 'ENOENT')) return false;
+      if (lacksSockets(error)) return 'no sockets';
       throw error;
     }
     this.own = `${stem}.claim`;
@@ -205,17 +263,6 @@ class Claims implements FileLock {
   release(): void {
     this.withdraw();
     fs.closeSync(this.fd);
-  }
-
-  private listen(path: string): boolean {
-    const server = net.createServer((socket) => socket.destroy()).unref();
-    // Ignore errors: `listening` shows synchronously whether listen failed, and any later error is a failed accept,
-    // which does not invalidate the claim.
-    server.on('error', () => {});
-    // Without `exclusive`, a worker of node:cluster would ask its primary to listen.
-    server.listen({ path, exclusive: true });
-    if (server.listening) this.server = server;
-    return server.listening;
   }
 
   private addressOf(file: string): string {

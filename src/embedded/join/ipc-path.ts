@@ -1,8 +1,9 @@
 /**
  * The files through which the processes that open a directory find each other: the ownership lock, and the owner's IPC
  * file (`.skein-….ipc`). The IPC file is normally a Unix socket in the directory. Where that is impossible (on
- * Windows, or with a long path and no /proc), it is a regular file that contains the socket's address and a secret. The
- * secret is needed because any user can listen at that address once the owner has exited.
+ * Windows, on a file system without sockets, or with a long path and no /proc), it is a regular file that contains the
+ * socket's address and a secret. The secret is needed because any user can listen at that address once the owner has
+ * exited.
  *
  * Invariant 1: only the holder of the ownership lock creates the IPC file, so it may replace an existing file.
  */
@@ -12,7 +13,7 @@ import type net from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { type FileLock, fileIdentity, lockFile, socketAddress } from '../../env/file-lock.ts';
+import { type FileLock, fileIdentity, lacksSockets, lockFile, socketAddress } from '../../env/file-lock.ts';
 import { changeRights, hasCode, removeQuietly, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
 import { isSystemError } from '../../env/thrown.ts';
@@ -79,6 +80,11 @@ function ipcFileName(name: string): string {
   return `.skein-${crc32(name).toString(16)}.ipc`;
 }
 
+async function listenAt(listener: net.Server, path: string): Promise<void> {
+  // Without `exclusive`, a worker of node:cluster would ask its primary to listen.
+  await once(listener.listen({ path, exclusive: true }), 'listening');
+}
+
 export interface IpcAddress {
   readonly address: string;
   readonly secret: string | null;
@@ -129,22 +135,35 @@ export class IpcPath {
 
   /** Starts `listener`, and publishes its address as the IPC file. */
   async listen(listener: net.Server): Promise<void> {
-    // Bind a temporary name and rename it. Closing a listener unlinks the path that it bound, and by then the final
-    // path may belong to the next owner.
-    const draft = `${this.file}.new`;
-    fs.rmSync(join(this.dir, draft), { force: true });
-    const inside = this.addressOf(draft);
-    const address = inside ?? this.addressElsewhere();
-    // Without `exclusive`, a worker of node:cluster would ask its primary to listen.
-    await once(listener.listen({ path: address, exclusive: true }), 'listening');
-    if (inside === null) {
+    if (!(await this.listenInside(listener))) {
+      const address = this.addressElsewhere();
+      await listenAt(listener, address);
       if (!IS_WINDOWS) fs.rmSync(this.path, { force: true });
       fs.writeFileSync(this.path, `${address}\n${this.secret}\n`, { flag: IS_WINDOWS ? 'w' : 'wx' });
-    } else {
-      changeRights(inside, (socket) => this.setPermissions(socket));
-      fs.renameSync(join(this.dir, draft), this.path);
     }
     this.identity = fileIdentity(this.path);
+  }
+
+  /** Makes the IPC file a socket. Returns false if the directory cannot have one. */
+  private async listenInside(listener: net.Server): Promise<boolean> {
+    // Bind a temporary name and rename it. Closing a listener unlinks the path that it bound, and by then the final
+    // path may belong to the next owner.
+    const draft = join(this.dir, `${this.file}.new`);
+    fs.rmSync(draft, { force: true });
+    const address = this.addressOf(`${this.file}.new`);
+    if (address === null) return false;
+    try {
+      await listenAt(listener, address);
+      changeRights(address, (socket) => this.setPermissions(socket));
+      fs.renameSync(draft, this.path);
+      return true;
+    } catch (error) {
+      // File systems refuse to bind with all kinds of codes. Any other cause makes the regular IPC file fail too.
+      if (listener.listening && !lacksSockets(error)) throw error;
+      if (listener.listening) listener.close();
+      fs.rmSync(draft, { force: true });
+      return false;
+    }
   }
 
   /** True if the IPC file is still the file that `listen` created. */
