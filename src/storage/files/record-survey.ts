@@ -2,9 +2,10 @@
  * Parses an AOF file from any Redis version without executing its records, and finds the end of the last complete
  * record.
  */
-import { type Files, OPEN, withFile } from '../../env/files.ts';
+import { type Files, OPEN, readFully, withFile } from '../../env/files.ts';
 import type { Args } from '../../resp/args.ts';
 import { DamageError, UnknownDataError } from './damage.ts';
+import { beginsLikeAof, FORMAT_BYTES, foreignFormatError } from './foreign-formats.ts';
 import { replaySteps, TornRecordError } from './replay.ts';
 
 export interface RecordsSurveyed {
@@ -24,7 +25,8 @@ export type RecordValidator = (path: string, offset: number, args: Args) => void
 
 /** Creates the error for corruption in an AOF file written by Redis. */
 export function damagedRecords(path: string, offset: number, errorText: string): DamageError {
-  const advice = `Restore a backup, or discard everything from this byte on with: truncate -s ${offset} ${path}`;
+  const cut = `, or discard everything from this byte on with: truncate -s ${offset} ${path}`;
+  const advice = `Restore a backup${offset === 0 ? '.' : cut}`;
   return new DamageError(path, offset, `Bad file format reading the append only file: ${errorText}`, advice);
 }
 
@@ -67,7 +69,22 @@ export function* surveyRecords(
     else if (!(error instanceof TornRecordError)) surveyed.damage = damagedRecords(path, error.offset, error.errorText);
   }
   if (openedAt >= 0) surveyed.wholeTo = openedAt;
+  if (from === 0 && surveyed.records === 0 && surveyed.wholeTo < surveyed.size)
+    surveyed.damage = otherFormat(files, path) ?? surveyed.damage;
   return surveyed;
+}
+
+/** Returns the error for a file that is no AOF at all, or null. Such a file has no torn tail, and must never be cut. */
+function otherFormat(files: Files, path: string): DamageError | null {
+  const buf = Buffer.alloc(FORMAT_BYTES);
+  const head = buf.subarray(
+    0,
+    withFile(files, path, OPEN.read, (fd) => readFully(files, fd, buf, buf.length, 0)),
+  );
+  if (beginsLikeAof(head)) return null;
+  const errorText = 'Bad file format reading the append only file: it begins neither like an AOF nor like an RDB file';
+  const advice = 'Check that it is the right file, or restore a backup.';
+  return foreignFormatError(path, head) ?? new UnknownDataError(path, 0, errorText, advice);
 }
 
 /** Returns the size of a file in bytes. Throws system errors, also if it is missing. */

@@ -12,11 +12,13 @@ import { ADVICE_FOR_NEWER_FILES, UnknownRdbError } from '../../keyspace/rdb/rdb-
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { type DamagedRdbError, RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { DamageError, UnknownDataError } from '../damage.ts';
+import { beginsLikeAof, foreignFormatError } from '../foreign-formats.ts';
 
 const SUM_BLOCK_BYTES = 1024 * 1024;
 export const SIGNATURE_BYTES = 9;
 export const CHECKSUM_BYTES = 8;
 const ADVICE_FOR_DAMAGE = 'Take another copy of the file, or a backup.';
+const ADVICE_FOR_AOF = 'To load it, name it as the setting appendfilename does, and set appendonly yes.';
 const ADVICE_FOR_SUMS = `${ADVICE_FOR_DAMAGE} To load the file without verifying its checksum, set rdbchecksum no.`;
 /** The first RDB version that has a checksum. */
 export const CHECKSUM_SINCE = 5;
@@ -91,12 +93,18 @@ export abstract class RdbInput extends RdbReader {
     this.need(SIGNATURE_BYTES);
     const signature = rdbSignature(this.buf);
     this.pos = SIGNATURE_BYTES;
-    if (signature === null) throw this.damage('wrong signature, it is not an RDB file');
+    if (signature === null) throw this.otherFormat(this.buf.subarray(0, this.end));
     this.version = signature.version;
     this.isValkey = signature.isValkey;
     if (isValidRdbVersion(this.version, this.isValkey)) return;
     const name = rdbVersionName(this.version, this.isValkey);
     throw new UnknownDataError(this.path, this.offset, `${name} is not known`, ADVICE_FOR_NEWER_FILES);
+  }
+
+  private otherFormat(head: Buffer): DamageError {
+    if (beginsLikeAof(head))
+      return new UnknownDataError(this.path, 0, 'it is an append-only file, not an RDB file', ADVICE_FOR_AOF);
+    return foreignFormatError(this.path, head) ?? this.damage('wrong signature, it is not an RDB file');
   }
 
   /** Fetches more bytes between entries. Returns false if reading cannot continue until more bytes arrive. */

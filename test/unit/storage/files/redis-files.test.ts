@@ -1,6 +1,7 @@
 /**
  * Tests the files of a Redis server: which ones are used, where they end, and that importing them never changes them.
  */
+import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
 import {
@@ -9,6 +10,7 @@ import {
   replaceDataSet,
   type StateSource,
 } from '../../../../src/storage/files/data-set.ts';
+import { RdbFileReader } from '../../../../src/storage/files/rdb/rdb-file-reader.ts';
 import { surveyRecords } from '../../../../src/storage/files/record-survey.ts';
 import { areRedisFilesUnchanged, findRedisJournal } from '../../../../src/storage/files/redis-files.ts';
 import { withoutGuardLine, writeRedisGuard } from '../../../../src/storage/files/redis-guard.ts';
@@ -215,4 +217,40 @@ describe('a data set next to Redis files', () => {
     const after = files.afterPowerLoss(() => 0);
     expect(() => new JournalWorld(after, 2).replayed).toThrow(/missing/);
   });
+});
+
+describe('a file of another format is named, and nothing advises cutting it', () => {
+  const PATH = '/data/dump.rdb';
+  const holding = (content: string): MemoryFiles => {
+    const files = new MemoryFiles();
+    files.setContent(PATH, Buffer.from(content, 'latin1'));
+    return files;
+  };
+
+  test.each([
+    ['gzip', gzipSync('REDIS0011').toString('latin1')],
+    ['Zstandard', '\x28\xb5\x2f\xfd\x24\x58\xc1\x02\0REDIS'],
+    ['xz', '\xfd7zXZ\0\0\x04\xe6\xd6'],
+    ['bzip2', 'BZh91AY&SY'],
+    ['LZ4', '\x04\x22\x4d\x18\x64\x40\xa7\x58\0\0'],
+    ['ZIP', 'PK\x03\x04\x14\0\0\0\x08\0'],
+    ["Valkey's compressed envelope", 'VCS\x01\x01\0\0\x04\x22\x4d\x18'],
+    ['tar', `${'dump.rdb'.padEnd(257, '\0')}ustar\0`],
+  ])('%s', (name, content) => {
+    const files = holding(content);
+    const named = new RegExp(`cannot be loaded at byte 0: it is [^.]*${name}(?!.*truncate)`);
+    expect(survey(files, PATH).damage?.message).toMatch(named);
+    expect(() => new RdbFileReader(files, PATH)).toThrow(named);
+  });
+
+  test('an AOF where an RDB file is expected', () => {
+    expect(() => new RdbFileReader(holding(UNITS.join('')), PATH)).toThrow('it is an append-only file');
+  });
+
+  test.each(['hello', '<html>\n</html>\n', '# A comment\r\nport 6379\r\n', '# no line end', '* a list\n', '\0\0\0\0'])(
+    'unknown: %j',
+    (content) => {
+      expect(survey(holding(content), PATH).damage?.message).toMatch(/neither like an AOF(?!.*truncate)/);
+    },
+  );
 });
