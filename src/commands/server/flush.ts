@@ -71,6 +71,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     const ks = ctx.spaceOf(shard);
     for (let db = 0; db < ks.databases; db++) flushDatabase(ctx, ks, db);
   }
+  ctx.signalFlushAll();
   ctx.countChanges();
   freeSome(ctx, args);
   reply.ok();

@@ -4,7 +4,8 @@ import type { RecordingOperation } from './records/records.ts';
 
 type Lookups = 'findRead' | 'findPeek' | 'findWrite' | 'findWriteIn' | 'space' | 'spaceOf' | 'hashOf' | 'readView';
 type Shards = 'shards' | 'shardOfSlot' | 'shardOfKey' | 'isCrossShard' | 'placement' | 'splitsBySlot' | 'hasRegions';
-type Changes = 'signalModified' | 'countChanges' | 'dirty' | 'flush' | 'signalSwap' | 'signalKeyLocks' | 'versions';
+type Changes = 'countChanges' | 'dirty' | 'flush' | 'versions' | Signals;
+type Signals = 'signalModified' | 'signalFlushAll' | 'signalSwap' | 'signalKeyLocks';
 type Effects = 'isRecorded' | 'effect' | 'effectIn' | 'effectInAll' | 'effectDelete' | 'effectValue';
 type OwnRecord = 'hasExplicitEffects' | 'replaceRecord';
 type Limits = 'budget' | 'reserve' | 'large' | 'maxBulkBytes' | 'memoryRules';

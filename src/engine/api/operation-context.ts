@@ -191,6 +191,9 @@ export class OperationContext implements RecordingOperation {
   readonly headerTimes: readonly Float64Array[];
   /** The listeners that are notified of changes, or null if no client can wait, watch or subscribe (replay, tests). */
   listeners: ChangeListeners | null;
+  /** Called under all latches when an operation with FLUSHALL has been published. Null during a replay. */
+  afterFlushAll: (() => void) | null = null;
+  private hasFlushedAll = false;
   /**
    * INTEREST and NOTIFY bits, read when the operation began. If 0, no client needs to be notified of changes, so
    * modified keys are not collected.
@@ -448,6 +451,10 @@ export class OperationContext implements RecordingOperation {
     const isRecorded = this.records.publish(this);
     this.changes?.clear();
     this.notifyListeners();
+    if (this.hasFlushedAll) {
+      this.hasFlushedAll = false;
+      this.afterFlushAll?.();
+    }
     return isRecorded;
   }
 
@@ -463,7 +470,7 @@ export class OperationContext implements RecordingOperation {
     this.records.discard();
     this.changes?.clear();
     this.dirty = 0;
-    this.hasExplicitEffects = false;
+    this.hasExplicitEffects = this.hasFlushedAll = false;
     this.modified.clear();
   }
 
@@ -675,6 +682,11 @@ export class OperationContext implements RecordingOperation {
     if (this.listening !== 0) this.listeners!.flushing(this, ks, db);
     this.versions?.shards[ks.shard].gaps.markReplaced(db, this.usedMs);
     return ks.flush(db);
+  }
+
+  /** Reports that all databases of the command's shards have been flushed. */
+  signalFlushAll(): void {
+    this.hasFlushedAll ||= this.commandShards.count === this.shards;
   }
 
   /**

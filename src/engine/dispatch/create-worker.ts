@@ -205,6 +205,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     propagate: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
+  ctx.afterFlushAll = () => server.control.afterFlushAll();
   const timing = new CommandTiming(
     deps.commands.byId,
     server,
@@ -233,6 +234,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     newExecutor: () => {
       const other = newContext();
       other.listeners = ctx.listeners;
+      other.afterFlushAll = ctx.afterFlushAll;
       other.shardLimits = evictor;
       other.placement = ctx.placement;
       return new Executor({ ...shared, ctx: other });

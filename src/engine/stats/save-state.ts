@@ -1,6 +1,6 @@
 /**
- * State of snapshots and journal rewrites: numbers in shared memory. The acceptor writes them, all threads read them
- * (INFO, LASTSAVE, the check before a write).
+ * State of snapshots and journal rewrites: numbers in shared memory. The acceptor and FLUSHALL write them, all threads
+ * read them (INFO, LASTSAVE, the check before a write).
  */
 export const SAVE = {
   /** The unix ms of the last successful snapshot, or of the server's start before the first one. */
@@ -44,9 +44,17 @@ export const SAVE = {
   overflows: 19,
   /** The total size of the increments before the current ones. They exist until a rewrite has finished. */
   closedIncrementBytes: 20,
+  /** The SAVER of the running save of the RDB file, from its snapshot point on. */
+  saver: 21,
+  /** 1 if FLUSHALL has ended that save. Set and cleared under all latches. */
+  superseded: 22,
+  /** A checksum of the path of the RDB file that the acceptor has locked (`isSnapshotClaimed`). */
+  claimedPath: 23,
   /** The first of MAX_WRITERS counters, one per writer thread, of the keys written so far in the current snapshot. */
-  keysDone: 21,
+  keysDone: 24,
 } as const;
+/** Who waits for a save: a client (SAVE, SHUTDOWN), or nobody. */
+export const SAVER = { none: 0, client: 1, background: 2 } as const;
 /** The maximum number of threads that write one snapshot. More threads would only wait for the disk. */
 export const MAX_WRITERS = 4;
 const SAVE_WORDS = SAVE.keysDone + MAX_WRITERS;

@@ -100,7 +100,12 @@ export class BackgroundPace implements SnapshotPace {
    */
   whileWaiting(): void {
     this.access.heartbeats.beat(this.thread, this.host.clock.monotonicMs());
-    if (this.saves[SAVE.stop] !== 0) throw new SnapshotStopped();
+    if (this.mustStop) throw new SnapshotStopped();
+  }
+
+  /** True if the snapshot has been cancelled, or FLUSHALL has superseded it. */
+  get mustStop(): boolean {
+    return this.saves[SAVE.stop] !== 0 || this.saves[SAVE.superseded] !== 0;
   }
 
   /** See SAVE.overflows. */
@@ -126,7 +131,7 @@ export class BackgroundPace implements SnapshotPace {
       this.pauseEndMs = this.uptimeMs();
     }
     for (;;) {
-      if (saves[SAVE.stop] !== 0) throw new SnapshotStopped();
+      if (this.mustStop) throw new SnapshotStopped();
       const leftMs = saves[SAVE.keyDelayMicros] / MICROS_PER_MS - (this.uptimeMs() - begunMs);
       if (leftMs <= 0) return;
       this.sleep(Math.min(leftMs, DELAY_STEP_MS));

@@ -134,6 +134,7 @@ class SaveRun {
   }
 
   private finishFile(file: RdbFileWriter, { directory, finalName }: SaveFile): void {
+    if (this.pace.mustStop) throw new SnapshotStopped();
     file.finish(directory, `${directory}/${finalName}`);
     this.open = null;
     this.result.fileBytes = file.bytes;

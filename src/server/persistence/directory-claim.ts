@@ -34,6 +34,8 @@ type Directory = { readonly files: FileSystem; readonly directory: string };
 
 /** The locks of one server or tool. */
 export class Claims {
+  /** Called after a claim has been taken or released. */
+  onChange = (): void => {};
   private readonly held = new Map<Purpose, { path: string; lock: FileLock }>();
   private readonly files: FileSystem;
 
@@ -61,6 +63,7 @@ export class Claims {
         );
       this.release(purpose);
       this.held.set(purpose, { path, lock });
+      this.onChange();
       return null;
     } catch (error) {
       if (error instanceof LockError) return error.message;
@@ -99,6 +102,7 @@ export class Claims {
   release(purpose: Purpose): void {
     this.held.get(purpose)?.lock.release();
     this.held.delete(purpose);
+    this.onChange();
   }
 
   releaseAll(): void {

@@ -7,15 +7,17 @@
  *              begun.
  */
 
+import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { PoolMaintainer } from '../../../native-free-shm/memory/pool-maintainer.ts';
 import { MAX_THREAD } from '../../../native-free-shm/sync/latch.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
+import { REDIS_VERSION } from '../../config/version.ts';
 import { needsUsage, readKeyUsage } from '../../engine/api/key-usage-setting.ts';
 import type { Log } from '../../engine/stats/log.ts';
-import { MAX_WRITERS, SAVE } from '../../engine/stats/save-state.ts';
+import { MAX_WRITERS, SAVE, SAVER } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { positionFields, type StreamPosition } from '../../storage/backlog/stream-position.ts';
@@ -60,6 +62,22 @@ const STOP_POLL_MS = 2;
 export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem: string | number): string {
   const name = settings.path('dbfilename');
   return `temp-${stem}${name === 'dump.rdb' ? '' : `-${crc32(name).toString(16)}`}.rdb`;
+}
+
+/** Returns true if the acceptor has locked the RDB file that the settings name. Any thread may call it. */
+export function isSnapshotClaimed(saves: Float64Array, settings: SettingsStore): boolean {
+  return saves[SAVE.claimedPath] === crc32(join(settings.path('dir'), settings.path('dbfilename')));
+}
+
+/** Returns the auxiliary fields with which every RDB file begins. */
+export function auxFields({ clock }: Host, access: ShardAccess): [string, string][] {
+  return [
+    ['redis-ver', REDIS_VERSION],
+    ['redis-bits', '64'],
+    ['ctime', String(Math.floor(clock.wallMs() / 1000))],
+    ['used-mem', String(access.liveBytes())],
+    ['aof-base', '0'],
+  ];
 }
 
 export interface SnapshotDeps {
@@ -148,6 +166,9 @@ export class Snapshots {
     this.background = new BackgroundThread(deps.host, deps.log);
     this.nowMs = deps.host.clock.monotonicMs;
     this.lastSaveMs = this.nowMs();
+    const claims = claimsOf(deps.host);
+    claims.onChange = () => (deps.saves[SAVE.claimedPath] = crc32(claims.pathOf('snapshot')));
+    claims.onChange();
   }
 
   /** The temporary name of a base file while it is being written. */
@@ -188,7 +209,11 @@ export class Snapshots {
     saves[SAVE.begunMs] = begunMs;
     let cut: Cut | null;
     try {
-      cut = await this.cut(() => !this.deps.isBehind());
+      cut = await this.cut(() => {
+        if (this.deps.isBehind()) return false;
+        saves[SAVE.saver] = inBackground ? SAVER.background : SAVER.client;
+        return true;
+      });
     } catch (error) {
       if (!isSystemError(error)) throw error;
       saves[SAVE.begunMs] = 0;
@@ -209,8 +234,12 @@ export class Snapshots {
     };
     const result = await this.write(cut, [inBackground ? file : { ...file, waitsMemory: this.deps.journal }], true);
     saves[SAVE.begunMs] = 0;
+    saves[SAVE.saver] = SAVER.none;
     saves[SAVE.lastSeconds] = Math.round((this.nowMs() - begunMs) / 1000);
-    if (result.errorText === STOPPED) {
+    const isSuperseded = saves[SAVE.superseded] !== 0 && result.errorText !== '';
+    // A client that waits is owed a complete file, so its save starts again with the data after the flush.
+    if (isSuperseded && !inBackground) return this.save(started, false);
+    if (isSuperseded || result.errorText === STOPPED) {
       log.line('notice', 'The snapshot was stopped before it was complete');
       return STOPPED;
     }
@@ -218,7 +247,7 @@ export class Snapshots {
     await this.recordOutcome(false);
     saves[SAVE.lastSaveMs] = begunUnixMs;
     this.lastSaveMs = begunMs;
-    saves[SAVE.changesThen] = cut.changes;
+    if (saves[SAVE.superseded] === 0) saves[SAVE.changesThen] = cut.changes;
     saves[SAVE.saves]++;
     saves[SAVE.lastKeptBytes] = result.keptBytes;
     log.line(
@@ -271,6 +300,7 @@ export class Snapshots {
     access.snapshotMemory.setBound(this.memoryBound());
     let agreed = false;
     await underAllLatchesSoon(access, () => {
+      this.deps.saves[SAVE.superseded] = 0;
       agreed = also();
       if (!agreed) return;
       access.spaces.forEach((space, shard) => {

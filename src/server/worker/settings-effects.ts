@@ -22,6 +22,7 @@ import { recordClaim } from '../persistence/directory-claim.ts';
 import { followPolicies, turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
+import { isSnapshotClaimed } from '../persistence/snapshots.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
 import { maxClients } from '../threads/open-files.ts';
 import { JOURNAL_THREAD_LIMITS } from '../threads/supervisor.ts';
@@ -55,6 +56,8 @@ export interface SettingsTargets {
    * message.
    */
   claimJournal: (parent: string, name: string) => string | null;
+  /** The same for the RDB file. */
+  claimSnapshot: (parent: string, name: string) => string | null;
 }
 
 /**
@@ -77,6 +80,9 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
     return null;
   },
   appendonly: switchJournal,
+  save: lockRdbFile,
+  dir: lockRdbFile,
+  dbfilename: lockRdbFile,
   requirepass: ({ users, settings }) => {
     setDefaultPassword(users, settings.text('requirepass'));
     return null;
@@ -94,6 +100,14 @@ export function applySettings(names: readonly string[], targets: SettingsTargets
       if (error !== null) return error;
     }
   }
+  return null;
+}
+
+/** Locks the RDB file, because FLUSHALL cannot wait for that. A failure is reported by the next save. */
+function lockRdbFile({ settings, saves, claimSnapshot }: SettingsTargets): null {
+  const isNeeded = settings.text('save') !== '' && !hasNoDirectory(settings) && !isSnapshotClaimed(saves, settings);
+  // A running save needs the lock that it has. `DirectoryWatch` moves the lock afterwards.
+  if (isNeeded && saves[SAVE.begunMs] === 0) claimSnapshot(settings.path('dir'), settings.path('dbfilename'));
   return null;
 }
 

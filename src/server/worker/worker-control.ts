@@ -4,22 +4,25 @@
  */
 
 import { resolve } from 'node:path';
+import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Users } from '../../engine/acl/users.ts';
-import type { AcceptorRequest } from '../../engine/api/session/acceptor-requests.ts';
+import { type AcceptorRequest, NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
 import type { ServerControl } from '../../engine/api/session/server-control.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ClientRecords } from '../../engine/stats/client-records.ts';
 import { Log, type LogLevel } from '../../engine/stats/log.ts';
+import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { shownText } from '../../engine/stats/user-data.ts';
 import type { Host } from '../../env/host.ts';
 import { stackOf } from '../../env/thrown.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { PROCESS } from '../../storage/shard/shared-memory.ts';
+import { PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
 import { TlsStore } from '../net/tls/tls-store.ts';
 import { askForClaim, type Purpose } from '../persistence/directory-claim.ts';
+import { saveAfterFlush } from '../persistence/flush-save.ts';
 import { crashReport } from '../threads/crash-report.ts';
 import { logSink } from '../threads/log-sink.ts';
 import { RunningScripts } from '../threads/running-scripts.ts';
@@ -128,6 +131,24 @@ export class WorkerControl implements ServerControl {
     return this.host.files.realDirectory(resolve(base, path));
   }
 
+  afterFlushAll(): void {
+    const { host, start, settings, access } = this;
+    // With a durability provider a restart does not read the RDB file, and the flush is not committed yet.
+    if (start.journal.hasDurabilityProvider || (access.stateBits() & STATE.loading) !== 0) return;
+    const errorText = saveAfterFlush({
+      host,
+      settings,
+      access,
+      saves: new Float64Array(start.saves),
+      changes: () => new Counters(start.counters, COUNTER_NAMES, start.shared.maxWorkers + 1).sum('changes'),
+      libraries: () => new RunningScripts(start.scripts).libraryCodes(),
+    });
+    if (errorText === null) return;
+    // If that save fails too, it stops writes as any failed background save does.
+    this.logAt('warning', `FLUSHALL cannot replace the RDB file at once, starting a background save: ${errorText}`);
+    this.send({ kind: 'save', how: 'schedule', worker: start.worker, session: NO_SESSION });
+  }
+
   rewriteConfig(): string | null {
     const user = usersAsSetting(this.settings, this.users);
     const values = { ...this.settings.all(), user };
@@ -165,6 +186,7 @@ export class WorkerControl implements ServerControl {
       tls: new TlsStore(start.tls),
       log: (text) => this.logAt('warning', text),
       claimJournal: (parent, name) => this.claim('journal', parent, name),
+      claimSnapshot: (parent, name) => this.claim('snapshot', parent, name),
     });
   }
 

@@ -232,6 +232,7 @@ const NO_CONTROL: ServerControl = {
   saveUsers: () => null,
   askAfterExec: (_sessionId, _request, onReply) => onReply('+OK\r\n'),
   settingsChanged: () => null,
+  afterFlushAll() {},
   crash() {},
 };
 

@@ -32,6 +32,8 @@ export interface ServerControl {
   log(text: string): void;
   /** Logs a line at the given level; `log` uses the level notice. */
   logAt(level: LogLevel, text: string): void;
+  /** Removes the flushed keys from the RDB file, if there are save points. The caller must hold all latches. */
+  afterFlushAll(): void;
   /** Runs CONFIG REWRITE. Returns the error, or null. */
   rewriteConfig(): string | null;
   /** `loadUsers` runs ACL LOAD, and `saveUsers` runs ACL SAVE. Both return an error message, or null. */
