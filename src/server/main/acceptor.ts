@@ -8,7 +8,6 @@ import { listenersOf, mainPort } from '../../config/listeners.ts';
 import { settingsConflict } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
-import { REDIS_VERSION } from '../../config/version.ts';
 import type { Users } from '../../engine/acl/users.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import { usageConflict } from '../../engine/api/key-usage-setting.ts';
@@ -42,7 +41,7 @@ import { recordFileSizes } from '../persistence/journal-rewrite.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
 import { Saving } from '../persistence/saving.ts';
-import { Snapshots } from '../persistence/snapshots.ts';
+import { publishSnapshotClaim, Snapshots } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { FreePages } from '../threads/free-pages.ts';
@@ -213,14 +212,8 @@ export class Acceptor {
       hasDurabilityProvider: () => this.durabilityProvider !== undefined,
       libraries: () => runningScripts.libraryCodes(),
       streamPosition: () => this.stream.position(),
-      aux: () => [
-        ['redis-ver', REDIS_VERSION],
-        ['redis-bits', '64'],
-        ['ctime', String(Math.floor(host.clock.wallMs() / 1000))],
-        ['used-mem', String(access.liveBytes())],
-        ['aof-base', '0'],
-      ],
     }));
+    publishSnapshotClaim(host, saves);
     this.saving = new Saving({
       host,
       settings,

@@ -64,6 +64,13 @@ export function temporaryName(settings: Pick<SettingsStore, 'path'>, stem: strin
   return `temp-${stem}${name === 'dump.rdb' ? '' : `-${crc32(name).toString(16)}`}.rdb`;
 }
 
+/** Keeps `isSnapshotClaimed` up to date. Call it once, on the acceptor. */
+export function publishSnapshotClaim(host: Host, saves: Float64Array): void {
+  const claims = claimsOf(host);
+  claims.onChange = () => (saves[SAVE.claimedPath] = crc32(claims.pathOf('snapshot')));
+  claims.onChange();
+}
+
 /** Returns true if the acceptor has locked the RDB file that the settings name. Any thread may call it. */
 export function isSnapshotClaimed(saves: Float64Array, settings: SettingsStore): boolean {
   return saves[SAVE.claimedPath] === crc32(join(settings.path('dir'), settings.path('dbfilename')));
@@ -116,7 +123,6 @@ export interface SnapshotDeps {
   hasDurabilityProvider: () => boolean;
   /** Returns the code of all function libraries. Called under all latches. */
   libraries: () => string[];
-  aux: () => [string, string][];
   /**
    * Returns the current replication id and offset, or null if there is no replication history. Called under all
    * latches.
@@ -166,9 +172,6 @@ export class Snapshots {
     this.background = new BackgroundThread(deps.host, deps.log);
     this.nowMs = deps.host.clock.monotonicMs;
     this.lastSaveMs = this.nowMs();
-    const claims = claimsOf(deps.host);
-    claims.onChange = () => (deps.saves[SAVE.claimedPath] = crc32(claims.pathOf('snapshot')));
-    claims.onChange();
   }
 
   /** The temporary name of a base file while it is being written. */
@@ -366,7 +369,7 @@ export class Snapshots {
     isWhole: boolean,
     dialect: DialectName = 'skein',
   ): Promise<SaveResult> {
-    const { settings, shared, access, thread, aux, saves } = this.deps;
+    const { settings, shared, access, thread, host, saves } = this.deps;
     this.readDelay();
     const common = {
       shared,
@@ -380,7 +383,10 @@ export class Snapshots {
       packs: settings.flag('rdbcompression'),
       withChecksum: settings.flag('rdbchecksum'),
       syncsIncrementally: settings.flag(isWhole ? 'rdb-save-incremental-fsync' : 'aof-rewrite-incremental-fsync'),
-      aux: [...aux(), ...(isWhole && cut.streamPosition !== null ? positionFields(cut.streamPosition) : [])],
+      aux: [
+        ...auxFields(host, access),
+        ...(isWhole && cut.streamPosition !== null ? positionFields(cut.streamPosition) : []),
+      ],
       dialect,
     };
     try {
