@@ -33,7 +33,7 @@ export async function loadRedisData(data: RedisData, rules: TakeoverRules, loade
   let redisVersion = 0;
   for (const { path, inJournal, mayBeTorn } of data.files) {
     let from = 0;
-    if (isRdbFile(files, path)) {
+    if (!inJournal || isRdbFile(files, path)) {
       const loaded = await loadRdbFile(path, { ...rdbRules, keepsExpired: inJournal }, loaders);
       total.keys += loaded.keys;
       total.expired += loaded.expired;
