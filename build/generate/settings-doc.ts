@@ -42,6 +42,7 @@ export function marksOf(setting: Setting): string[] {
   if (setting.fileOnly) marks.push('not in CONFIG GET');
   if (setting.missingFeature !== undefined) marks.push('refused: not built yet');
   else if (!setting.implemented) marks.push('no effect yet');
+  if (setting.missingExtra !== undefined) marks.push('CONFIG SET refuses a change');
   return marks;
 }
 

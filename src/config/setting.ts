@@ -61,6 +61,11 @@ export interface SettingOptions {
    * on for safety: any value other than the default then aborts startup, and CONFIG SET rejects it.
    */
   readonly missingFeature?: string;
+  /**
+   * Like `missingFeature`, for a feature without which clients and data are safe. CONFIG SET rejects a change, but a
+   * configuration file still starts the server, with a warning.
+   */
+  readonly missingExtra?: string;
 }
 
 export interface Setting<N extends string = string> extends Omit<SettingOptions, 'defaultWithoutFile'> {

@@ -39,6 +39,8 @@ export interface SettingsRules {
   readonly fixedSettings?: { readonly names: readonly string[]; readonly reason: string };
   /** Returns why the feature cannot work with these settings, or null. Called at startup and by CONFIG SET. */
   settingsConflict?(settings: SettingsStore): string | null;
+  /** Returns `host:port` of the master that the settings make this server follow, or null. */
+  masterAddress?(settings: SettingsStore): string | null;
 }
 
 /** Why a setting cannot be changed together with a setting for which `asksAcceptor` is true. */
@@ -51,17 +53,19 @@ export function addSettingsRules(added: SettingsRules): void {
   rules.push(added);
 }
 
-/** Returns the first error that `check` finds in the rules that apply to the store, or null. */
-function firstRuleViolation(
-  store: SettingsStore,
-  check: (rules: SettingsRules) => string | null | undefined,
-): string | null {
+/** Returns the first text that `check` finds in the rules that apply to the store, or null. */
+function firstOfRules(store: SettingsStore, check: (rules: SettingsRules) => string | null | undefined): string | null {
   return rules.map((one) => (one.isOn(store) ? check(one) : null)).find((error) => typeof error === 'string') ?? null;
+}
+
+/** Returns `host:port` of the configured master, or null. The core cannot read that setting, which a feature defines. */
+export function masterAddress(store: SettingsStore): string | null {
+  return firstOfRules(store, (one) => one.masterAddress?.(store));
 }
 
 /** Returns why a feature that is on cannot work with these settings, or null. */
 export function settingsConflict(store: SettingsStore): string | null {
-  return firstRuleViolation(store, (one) => one.settingsConflict?.(store));
+  return firstOfRules(store, (one) => one.settingsConflict?.(store));
 }
 
 type KnownSetting = Setting<SettingName>;
@@ -174,10 +178,10 @@ export function configSet(
  */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
-  const reason = firstRuleViolation(store, ({ fixedSettings: fixed }) =>
-    fixed?.names.includes(name) ? fixed.reason : null,
-  );
+  const reason = firstOfRules(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
   if (reason !== null && value !== store.value(name)) return reason;
+  if (setting.missingExtra !== undefined && value !== setting.defaultValue && value !== store.value(name))
+    return `this version has no ${setting.missingExtra}`;
   return missingFeatureOf(setting, value);
 }
 

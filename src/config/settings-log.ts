@@ -27,13 +27,16 @@ export const LOG_SETTINGS = [
   yesNo('hide-user-data-from-log', 'no', 'Omit keys, command arguments, client names and user names from the log.', {
     implemented: true,
   }),
-  yesNo('syslog-enabled', 'no', 'Also log to syslog.', { atStart: true }),
-  text('syslog-ident', 'redis', 'Syslog identity.', { atStart: true, mayBeEmpty: true }),
+  yesNo('syslog-enabled', 'no', 'Also log to syslog. Requires Linux and Node.js 26.9.', {
+    atStart: true,
+    implemented: true,
+  }),
+  text('syslog-ident', 'redis', 'Syslog identity.', { atStart: true, mayBeEmpty: true, implemented: true }),
   choice(
     'syslog-facility',
     ['user', 'local0', 'local1', 'local2', 'local3', 'local4', 'local5', 'local6', 'local7'],
     'local0',
     'Syslog facility.',
-    { atStart: true },
+    { atStart: true, implemented: true },
   ),
 ] as const;

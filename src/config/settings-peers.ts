@@ -27,7 +27,9 @@ const IGNORED = [
     'no',
     'Search vector sets in one thread. In Skein each search runs on the thread of its client.',
   ),
-  yesNo('key-memory-histograms', 'no', 'Add histograms of the memory of keys to INFO.'),
+  yesNo('key-memory-histograms', 'no', 'Add histograms of the memory of keys to INFO.', {
+    missingExtra: 'histograms of the memory of keys',
+  }),
   integer('active-defrag-cycle-us', 500, 0, 100_000, 'Microseconds that one step of activedefrag takes.'),
   integer('lookahead', 16, 1, INT_MAX, `Commands of a pipeline that are parsed ahead. ${PREFETCHED}`),
   integer('prefetch-batch-max-size', 16, 0, 128, `Commands whose keys are prefetched together. ${PREFETCHED}`),
@@ -45,17 +47,28 @@ const IGNORED = [
     0,
     LONG_MAX,
     'Maximum number of corrupt bytes to truncate from the end of an AOF at startup. With Skein, use `skein check`.',
+    { missingExtra: 'truncation of corrupt bytes at startup (see skein check --fix)' },
   ),
   yesNo('dual-channel-replication-enabled', 'no', 'Send the snapshot to a replica on a second connection.'),
   size('replica-full-sync-buffer-limit', '0', 0, LONG_MAX, 'Changes that a replica buffers during a full sync.'),
-  integer('cluster-manual-failover-timeout', 5000, 1, INT_MAX, 'Timeout of CLUSTER FAILOVER in ms. Skein uses 5000.'),
+  integer('cluster-manual-failover-timeout', 5000, 1, INT_MAX, 'Timeout of CLUSTER FAILOVER in ms. Skein uses 5000.', {
+    missingExtra: 'other timeout for CLUSTER FAILOVER',
+  }),
   choice(
     'cluster-config-save-behavior',
     ['sync', 'best-effort'],
     'sync',
     'Whether a node may continue if it could not save nodes.conf.',
+    { missingExtra: 'choice of how nodes.conf is saved' },
   ),
-  integer('cluster-compatibility-sample-ratio', 0, 0, 100, 'Percentage of commands checked for keys of several slots.'),
+  integer(
+    'cluster-compatibility-sample-ratio',
+    0,
+    0,
+    100,
+    'Percentage of commands checked for keys of several slots.',
+    { missingExtra: 'sampling of commands for cluster compatibility' },
+  ),
   size(
     'cluster-slot-migration-handoff-max-lag-bytes',
     '1mb',
@@ -80,7 +93,10 @@ const IGNORED = [
   // Redis and Valkey also hide the following settings, but CONFIG REWRITE writes them if they were changed.
   integer('cluster-ping-interval', 0, 0, LONG_MAX, 'Milliseconds between pings on the bus.', HIDDEN),
   integer('cluster-message-gossip-perc', 10, 1, 100, 'Percentage of nodes gossiped about in each ping.', HIDDEN),
-  integer('cluster-slot-migration-max-archived-tasks', 32, 1, INT_MAX, 'Finished migrations to list.', HIDDEN),
+  integer('cluster-slot-migration-max-archived-tasks', 32, 1, INT_MAX, 'Finished migrations to list.', {
+    isHidden: true,
+    missingExtra: 'configurable history of migrations',
+  }),
   integer(
     'cluster-slot-migration-sync-buffer-drain-timeout',
     60_000,
@@ -102,7 +118,10 @@ const IGNORED = [
     'Minimum string size for zero-copy replies with I/O threads.',
     HIDDEN,
   ),
-  text('debug-context', '', 'Text to include in crash reports.', HIDDEN),
+  text('debug-context', '', 'Text to include in crash reports.', {
+    isHidden: true,
+    missingExtra: 'context in crash reports',
+  }),
 ] as const;
 
 /** Settings that accept only their default, because ignoring another value would harm clients or data. */

@@ -64,20 +64,23 @@ export const PROCESS_SETTINGS = [
   text('proc-title-template', '{title} {listen-addr} {server-mode}', 'Template for the process title.', {
     mayBeEmpty: true,
     check: checkTitle,
+    missingExtra: 'templates for the process title',
   }),
   yesNo('disable-thp', 'yes', 'Turn transparent huge pages off for the process.', { atStart: true }),
   choice(
     'oom-score-adj',
     ['no', 'yes', 'relative', 'absolute'],
     'no',
-    "Adjust the score for the kernel's out-of-memory killer.",
-    { synonyms: { relative: 'yes' } },
+    "Set the score for Linux's out-of-memory killer. yes or relative = add oom-score-adj-values to the inherited score.",
+    // `opensSockets` is set because the acceptor writes the score.
+    { synonyms: { relative: 'yes' }, implemented: true, opensSockets: true },
   ),
   custom(
     'oom-score-adj-values',
     new OomScoresCodec(),
     '0 200 800',
-    'Scores for masters, replicas and child processes.',
+    'Scores for a master, a replica and a child process. Skein has no child processes.',
+    { implemented: true, opensSockets: true },
   ),
   text('server-cpulist', '', 'CPUs for the server.', { alias: 'server_cpulist', atStart: true }),
   text('bio-cpulist', '', 'CPUs for background threads.', { alias: 'bio_cpulist', atStart: true }),
@@ -97,6 +100,7 @@ export const PROCESS_SETTINGS = [
   }),
   yesNo('dynamic-hz', 'yes', 'Raise hz when there are many clients.'),
   integer('watchdog-period', 0, 0, INT_MAX, 'Milliseconds after which a slow command is logged (for debugging).', {
+    missingExtra: 'watchdog (see SLOWLOG and LATENCY)',
     isHidden: true,
   }),
   custom('shutdown-on-sigterm', shutdownFlags(), 'default', 'SHUTDOWN options for SIGTERM.', { implemented: true }),

@@ -116,6 +116,10 @@ export interface ServerSettings {
   'availability-zone'?: string;
   /** Log a report when the server crashes. Default: yes. */
   'crash-log-enabled'?: boolean | 'yes' | 'no';
+  /** Set the score for Linux's out-of-memory killer. yes or relative = add oom-score-adj-values to the inherited score. Default: no. */
+  'oom-score-adj'?: boolean | 'no' | 'yes' | 'relative' | 'absolute';
+  /** Scores for a master, a replica and a child process. Skein has no child processes. Default: 0 200 800. */
+  'oom-score-adj-values'?: string | readonly string[];
   /** How many times per second background tasks such as expiry run (1..500). Default: 10. */
   hz?: number;
   /** Password of the default user. false or '' = none. With `dir`, omitting it generates one: see `server.password`. Default: none. */
@@ -172,6 +176,12 @@ export interface ServerSettings {
   'log-timestamp-format'?: 'legacy' | 'iso8601' | 'milliseconds';
   /** Omit keys, command arguments, client names and user names from the log. Default: no. */
   'hide-user-data-from-log'?: boolean | 'yes' | 'no';
+  /** Also log to syslog. Requires Linux and Node.js 26.9. Default: no. */
+  'syslog-enabled'?: boolean | 'yes' | 'no';
+  /** Syslog identity. Default: redis. */
+  'syslog-ident'?: string;
+  /** Syslog facility. Default: local0. */
+  'syslog-facility'?: 'user' | 'local0' | 'local1' | 'local2' | 'local3' | 'local4' | 'local5' | 'local6' | 'local7';
   /** Memory limit for data. 0 = no limit. See maxmemory-policy. Default: 0. */
   maxmemory?: number | string;
   /** Which keys are evicted at maxmemory: least recently used (lru) or modified (lrm), least frequently used (lfu), random, or nearest expiry (ttl). allkeys = any key; volatile = only keys with an expiry. noeviction = reject writes that need memory. Default: noeviction. */

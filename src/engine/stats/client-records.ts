@@ -450,6 +450,10 @@ export class ClientRecords {
     this.i32[at] = on ? this.i32[at] | flag : this.i32[at] & ~flag;
   }
 
+  hasFlag(record: number, flag: number): boolean {
+    return (this.i32[record * RECORD_WORDS + FLAGS] & flag) !== 0;
+  }
+
   subscribed(record: number, channels: number, patterns: number, shardChannels: number): void {
     const at = record * RECORD_WORDS + SUBSCRIPTIONS;
     this.i32[at] = channels;

@@ -1,5 +1,6 @@
 /** The server log: pid, role, time, level and text, in the format of Redis or in one of Valkey's. */
 import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Syslog } from '../../env/descriptors/syslog.ts';
 import { RealDate } from '../../env/real-time.ts';
 import { isError } from '../../env/thrown.ts';
 import { hidesUserData, REDACTED, shownText } from './user-data.ts';
@@ -34,6 +35,8 @@ function isoTime(unixMs: number): string {
 export class Log {
   /** Returns true while the server follows a master. It is set once the shared memory exists. */
   isReplica: () => boolean = () => false;
+  /** Also gets each message, if `syslog-enabled` is set. */
+  syslog: Syslog | null = null;
   private readonly pid: number;
   private readonly nowMs: () => number;
   private readonly write: (line: string) => void;
@@ -52,8 +55,10 @@ export class Log {
 
   line(level: LogLevel, text: string): void {
     if (ORDER.indexOf(level) < this.settings.number('loglevel')) return;
+    const message = this.shown(text);
+    this.syslog?.(level, message);
     this.reportLoss();
-    if (this.lostLines > 0 || !this.tryWrite(level, this.shown(text))) this.lostLines++;
+    if (this.lostLines > 0 || !this.tryWrite(level, message)) this.lostLines++;
   }
 
   /** Logs how many lines were lost, if there are any and the log can be written again. */

@@ -49,6 +49,7 @@ export const REPLICATION: Feature = {
   isOn: () => true,
   settings: REPLICATION_SETTINGS,
   settingsTitle: 'Replication',
+  masterAddress: (settings) => settings.text('replicaof').replace(' ', ':') || null,
   commands: [...REPLICATION_COMMANDS, ...FEED_COMMANDS],
   info: [
     {

@@ -81,8 +81,10 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
   });
 }
 
-/** Opens and closes listening sockets to match the current settings. Returns the RESP reply for CONFIG SET. */
-async function listen({ listeners, featureParts }: Acceptor): Promise<string> {
+/** Makes the listening sockets and the OOM score match the current settings. Returns the RESP reply for CONFIG SET. */
+async function listen({ listeners, featureParts, startup }: Acceptor): Promise<string> {
+  const errorText = startup.oomScore.applySettings();
+  if (errorText !== null) return `-${configSetError('oom-score-adj', errorText)}\r\n`;
   const failure = await listeners.applySettings();
   if (failure === null) for (const part of featureParts) await part.afterListen?.();
   return failure === null ? '+OK\r\n' : `-${configSetError(failure.setting, failure.reason)}\r\n`;

@@ -79,6 +79,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     { name: 'log long latch holds', everyMs: 100, run: () => latchHolds.tick() },
     { name: 'report waits for the disk', everyMs: 100, run: (nowMs) => slowDisk.tick(nowMs) },
     { name: 'reload TLS certificates that have changed', everyMs: 100, run: (nowMs) => tlsReload.tick(nowMs) },
+    { name: 'follow the role with the OOM score', everyMs: 100, run: () => acceptor.startup.oomScore.update() },
     { name: 'report lost log lines', everyMs: 1000, run: () => log.reportLoss() },
     dialectWarnings(counters, log),
   ];

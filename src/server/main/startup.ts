@@ -6,6 +6,7 @@ import { resolve } from 'node:path';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
 import { Log } from '../../engine/stats/log.ts';
+import { openSyslog } from '../../env/descriptors/syslog.ts';
 import type { Host } from '../../env/host.ts';
 import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
 import { DamageError } from '../../storage/files/damage.ts';
@@ -17,6 +18,7 @@ import { openSslError } from '../net/tls/ssl-server.ts';
 import { claimsOf } from '../persistence/directory-claim.ts';
 import { logSink } from '../threads/log-sink.ts';
 import { isDaemon } from './daemon.ts';
+import { OomScore } from './oom-score.ts';
 
 export const CANNOT_LOAD = 'The data cannot be loaded';
 
@@ -25,6 +27,7 @@ export const CANNOT_LOAD = 'The data cannot be loaded';
  */
 export class Startup {
   readonly log: Log;
+  readonly oomScore: OomScore;
   /**
    * True once other threads may write files. Before that, a failed startup removes its locks from the data directory.
    */
@@ -40,7 +43,16 @@ export class Startup {
     // Change the directory first, because a relative log file path is resolved against it.
     const errorText = this.enterDirectory(createsDirectory);
     this.log = new Log(host.machine.pid, host.clock.wallMs, this.openLog(), settings);
+    this.oomScore = new OomScore(settings, host.files, this.log);
+    if (settings.flag('syslog-enabled')) this.connectSyslog();
     if (errorText !== null) this.fatal(errorText);
+    this.oomScore.update();
+  }
+
+  private connectSyslog(): void {
+    const { settings, log } = this;
+    log.syslog = openSyslog(settings.path('syslog-ident'), settings.text('syslog-facility'));
+    if (log.syslog === null) log.line('warning', 'syslog-enabled has no effect: it requires Linux and Node.js 26.9');
   }
 
   private openLog(): (line: string) => void {

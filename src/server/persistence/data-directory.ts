@@ -4,6 +4,7 @@
  */
 
 import { basename, resolve } from 'node:path';
+import { masterAddress } from '../../config/settings-config.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { enumWord } from '../../config/settings-table.ts';
 import type { Log } from '../../engine/stats/log.ts';
@@ -320,7 +321,7 @@ export class DataDirectory {
   async load(supervisor: Supervisor, access: ShardAccess): Promise<LoadTotals | null> {
     const { host, settings, log } = this;
     // The file of a replica is only a copy, so the master still has what it skips.
-    const refusesModuleData = !settings.flag('skip-unknown-types') && settings.text('replicaof') === '';
+    const refusesModuleData = !settings.flag('skip-unknown-types') && masterAddress(settings) === null;
     const rules = { checksSums: settings.flag('rdbchecksum'), refusesModuleData };
     const loaders = { host, supervisor, access, log };
     if (this.redis !== null) {

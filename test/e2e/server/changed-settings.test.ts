@@ -94,3 +94,37 @@ test('the log reports a setting that has no effect', async () => {
   await client.must('CONFIG', 'SET', 'activerehashing', 'no');
   await waitUntil('the line', () => server.log().includes('CONFIG SET activerehashing is accepted, but has no effect'));
 });
+
+test.each(['key-memory-histograms yes', 'watchdog-period 200', 'cluster-manual-failover-timeout 60000'])(
+  'CONFIG SET refuses %s, but a configuration file with it starts',
+  async (line) => {
+    const words = line.split(' ');
+    await expect(client.must('CONFIG', 'SET', ...words)).rejects.toThrow('this version has no');
+    const other = await servers.start({ command: SKEIN, config: line, skeinOptions: { workers: 1 } });
+    expect(other.log()).toContain(`Settings without effect in this version: ${words[0]}`);
+    expect(await (await other.connect()).call('CONFIG', 'SET', ...words)).toBe('OK');
+  },
+);
+
+test.runIf(process.platform === 'linux')('oom-score-adj follows its values and the role', async () => {
+  const scoreOf = (pid: number) => Number(readFileSync(`/proc/${pid}/oom_score_adj`, 'utf8'));
+  const inherited = scoreOf(process.pid);
+  const options = { 'oom-score-adj': 'yes', 'oom-score-adj-values': [1, 2, 3] };
+  const own = await servers.start({ command: SKEIN, options, skeinOptions: { workers: 1 } });
+  const admin = await own.connect();
+  expect(scoreOf(own.pid)).toBe(Math.min(inherited + 1, 1000));
+  await admin.must('REPLICAOF', '127.0.0.1', server.port);
+  await waitUntil("a replica's score", () => scoreOf(own.pid) === Math.min(inherited + 2, 1000));
+  await admin.must('CONFIG', 'SET', 'oom-score-adj', 'absolute', 'oom-score-adj-values', '0 2000 0');
+  expect(scoreOf(own.pid)).toBe(1000);
+  await admin.must('CONFIG', 'SET', 'oom-score-adj', 'no');
+  expect(scoreOf(own.pid)).toBe(inherited);
+});
+
+test('a replica redirects the writes of a client that has sent CLIENT CAPA REDIRECT', async () => {
+  const options = { replicaof: ['127.0.0.1', server.port] };
+  const replica = await (await servers.start({ command: SKEIN, options, skeinOptions: { workers: 1 } })).connect();
+  await expect(replica.must('SET', 'k', 'v')).rejects.toThrow('READONLY');
+  await replica.must('CLIENT', 'CAPA', 'redirect');
+  await expect(replica.must('SET', 'k', 'v')).rejects.toThrow(`REDIRECT 127.0.0.1:${server.port}`);
+});

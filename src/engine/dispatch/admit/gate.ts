@@ -8,6 +8,7 @@
  */
 
 import { HEAP_SHARE } from '../../../../native-free-shm/heap-budget.ts';
+import { masterAddress } from '../../../config/settings-config.ts';
 import type { Args } from '../../../resp/args.ts';
 import { BUSY_BITS, PAUSE_BITS, READ_GATE_BITS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import type { Command } from '../../api/command.ts';
@@ -25,6 +26,7 @@ import { scriptHeader } from '../../scripting/script-header.ts';
 import type { ScriptRuntime } from '../../scripting/script-runtime.ts';
 import { shaOfArgument } from '../../scripting/script-sha.ts';
 import { RUNS } from '../../scripting/script-store.ts';
+import { CLIENT_FLAG } from '../../stats/client-records.ts';
 import { refuseByRights } from './rights.ts';
 
 const NOAUTH = 'NOAUTH Authentication required.';
@@ -171,8 +173,15 @@ export function checkState(
     queues || (command.runsTransaction && session.multi !== null)
       ? refuseByFlags(gateFlags(session, command, args), facts, bits)
       : refuseByState(command, facts, bits, ignoredFlags);
-  if (refusal !== null) return refusal;
+  if (refusal !== null) return refusal === READ_ONLY && !command.runsTransaction ? refuseWrite(session) : refusal;
   return (bits & WAIT_BITS) !== 0 && isPaused(gateFlags(session, command, args), bits) ? BUSY : RUN;
+}
+
+/** Returns a replica's error for a write. A client that has sent CLIENT CAPA REDIRECT gets the master's address. */
+function refuseWrite({ server, record }: Session): string {
+  const master = masterAddress(server.settings);
+  const redirects = master !== null && server.clients.hasFlag(record, CLIENT_FLAG.takesRedirects);
+  return redirects ? `REDIRECT ${master}` : READ_ONLY;
 }
 
 /** Returns the error if the state of the server rejects a command that runs now, or null. */
