@@ -112,8 +112,9 @@ export function committableBytes(): number {
 }
 
 /**
- * Returns the part of CommitLimit that strict overcommit accounting withholds from this process: a reserve for root, and
- * a reserve for other processes of up to 1/32 of this one's size (the kernel's Documentation/admin-guide/sysctl/vm.rst).
+ * Returns the part of CommitLimit that strict overcommit accounting withholds from this process: a reserve for root,
+ * and a reserve for other processes of up to 1/32 of this one's size (the kernel's
+ * Documentation/admin-guide/sysctl/vm.rst).
  */
 function reservedBytes(): number {
   const reserve = (name: string): number => Number(procText(`sys/vm/${name}_reserve_kbytes`)) * 1024;

@@ -58,7 +58,9 @@ function firstOfRules(store: SettingsStore, check: (rules: SettingsRules) => str
   return rules.map((one) => (one.isOn(store) ? check(one) : null)).find((error) => typeof error === 'string') ?? null;
 }
 
-/** Returns `host:port` of the configured master, or null. The core cannot read that setting, which a feature defines. */
+/**
+ * Returns `host:port` of the configured master, or null. The core cannot read that setting, which a feature defines.
+ */
 export function masterAddress(store: SettingsStore): string | null {
   return firstOfRules(store, (one) => one.masterAddress?.(store));
 }

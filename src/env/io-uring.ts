@@ -48,8 +48,8 @@ const COMPLETIONS = 2048;
 const SUBMISSION_WORDS = 16;
 const TWO_32 = 4294967296;
 /**
- * The kernel rejects submissions (EAGAIN) only while it is out of memory. They are retried after a pause, in which it can
- * reclaim some, for 30 s in all.
+ * The kernel rejects submissions (EAGAIN) only while it is out of memory. They are retried after a pause, in which it
+ * can reclaim some, for 30 s in all.
  */
 const RETRY_MS = 1;
 const MAX_FAILED_ENTERS = 30_000;

@@ -8,8 +8,8 @@ const INSTALLED = join(PROJECT_DIRECTORY, 'node_modules/.cache/node-versions');
 
 /**
  * The oldest release that `engines` allows of each line with long-term support, and a recent release of the older
- * lines. 26.9.0 is the first with `node:ffi`, and so with io_uring and direct calls of OpenSSL. The versions are pinned,
- * so that a new Node.js release cannot break CI.
+ * lines. 26.9.0 is the first with `node:ffi`, and so with io_uring and direct calls of OpenSSL. The versions are
+ * pinned, so that a new Node.js release cannot break CI.
  */
 export const OTHER_VERSIONS = ['22.12.0', '22.24.0', '24.0.0', '24.24.0', '26.0.0', '26.9.0'];
 

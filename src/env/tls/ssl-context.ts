@@ -204,7 +204,8 @@ export class SslContext {
       free(object);
       library.check(result === 1, what);
     }
-    // The end of the input queues "no start line", and a successful read may queue the errors of decoders that it tried.
+    // The end of the input queues "no start line", and a successful read may queue the errors of decoders that it
+    // tried.
     library.call.ERR_clear_error();
     return object !== 0n;
   }

@@ -1,8 +1,8 @@
 /**
  * Encodes replies as server-sent events, so that no line break in a user's text can start an event of its own.
  *
- * The format continues an event on a further `data:` line. But `@upstash/redis` takes each line that starts with `data: `
- * for a whole event, so it gets each event on one line.
+ * The format continues an event on a further `data:` line. But `@upstash/redis` takes each line that starts with `data:
+ * ` for a whole event, so it gets each event on one line.
  */
 import { CR, LF, SPACE } from '../../resp/ascii.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
@@ -11,7 +11,10 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 const FIRST_LINE = Buffer.from('data: ');
 const NEXT_LINE = Buffer.from('\ndata: ');
 const EVENT_END = Buffer.from('\n\n');
-/** `@upstash/redis` fails on a longer line. The limit also bounds the heap that rewriting a name or parsing a message can take. */
+/**
+ * `@upstash/redis` fails on a longer line. The limit also bounds the heap that rewriting a name or parsing a message
+ * can take.
+ */
 const MAX_UPSTASH_LINE = 2 ** 20;
 
 /** Encodes a reply for a client that follows the standard, such as EventSource. */
@@ -36,8 +39,8 @@ export function standardEvent(reply: Reply): Buffer {
 }
 
 /**
- * Encodes a reply for `@upstash/redis`, which splits the line at the first commas, and parses the message if it is JSON.
- * It has no escapes for the name of a channel, so commas and line feeds in a name are percent-encoded.
+ * Encodes a reply for `@upstash/redis`, which splits the line at the first commas, and parses the message if it is
+ * JSON. It has no escapes for the name of a channel, so commas and line feeds in a name are percent-encoded.
  */
 export function upstashEvent(reply: Reply): Buffer {
   const names = fieldsOf(reply);

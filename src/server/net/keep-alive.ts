@@ -9,8 +9,8 @@ const MAX_IDLE_SECONDS = 32_767;
 export const LINK_IDLE_SECONDS = 15;
 
 /**
- * Probes the peer after `seconds` without traffic and, as Redis does, closes the connection if it answers no probe for as
- * long again. 0 leaves keepalive off. Node.js before 24.19 ignores the last two arguments, and probes for 10 s.
+ * Probes the peer after `seconds` without traffic and, as Redis does, closes the connection if it answers no probe for
+ * as long again. 0 leaves keepalive off. Node.js before 24.19 ignores the last two arguments, and probes for 10 s.
  */
 export function keepAlive(socket: Socket, seconds: number): void {
   if (seconds === 0) return;

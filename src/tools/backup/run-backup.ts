@@ -29,8 +29,6 @@ export function runBackup(args: readonly string[]): Promise<number> {
 
 /** Runs a tool, prints its usage or its error, and returns the exit status. */
 export async function runTool(name: string, usage: string, args: readonly string[], work: () => Promise<void>) {
-  // A reader that closes the pipe early, such as `head`, must not interrupt the work.
-  process.stdout.on('error', () => {});
   try {
     if (args.includes('--help')) process.stdout.write(usage);
     else await work();
@@ -44,7 +42,5 @@ export async function runTool(name: string, usage: string, args: readonly string
     showProgress('');
     process.stderr.write(`${text}\n${error instanceof UsageError ? `See skein ${name} --help.\n` : ''}`);
     return 1;
-  } finally {
-    await flushed();
   }
 }
