@@ -147,7 +147,8 @@ export interface SkeinServer extends AsyncDisposable {
    * that was acknowledged before the call. An existing file is replaced only after the checksum has been verified.
    * `skein restore` turns the file into a data directory. The default user must be allowed to run PSYNC.
    *
-   * @throws `SKEIN_SAVE_FAILED` if the file could not be written.
+   * @throws `SKEIN_SAVE_FAILED` if the file could not be written, or if the existing file has over four times as much
+   * data. That file is then kept, and the new backup is `path` with the suffix `.smaller`.
    * @example
    * await server.backup('backup.rdb');
    */
