@@ -1,10 +1,10 @@
 /**
  * Stands in for the kubelets, the storage driver and the DNS of a cluster with three nodes. Each container is a plain
- * process with the pod's command, variables and mounts. Each pod has its own address on a bridge inside the control
- * plane's network namespace. The image is this machine's /usr with the current build of Skein.
+ * process with the pod's command, user, variables and mounts. Each pod has its own address on a bridge inside the
+ * control plane's network namespace. The image is this machine's /usr with the current build of Skein.
  */
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { closeSync, globSync, mkdirSync, openSync, readFileSync, writeFileSync } from 'node:fs';
+import { closeSync, globSync, mkdirSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { run } from '../support/run-program.ts';
 import { PROJECT_DIRECTORY, SKEIN } from '../support/server-command.ts';
@@ -183,11 +183,16 @@ export class ProcessNodes {
         nsenter ${inNetwork(network)} ip -batch -`);
     const volumes = new Map<string, string>();
     for (const volume of pod.spec.volumes) volumes.set(volume.name, await this.directoryOf(pod, volume));
+    // As the kubelet does with `OnRootMismatch`, open all of a new volume to the pod's group. It still belongs to root.
+    const { fsGroup } = pod.spec.securityContext;
+    for (const path of volumes.values())
+      if (statSync(path).gid !== fsGroup)
+        await this.plane.shell(`chgrp -R ${fsGroup} ${path}; chmod -R g+rwXs ${path}`);
     const directory = this.path('pods', targetOf(pod));
     mkdirSync(directory, { recursive: true });
     const log = openSync(join(directory, 'log'), 'w');
     const containers = pod.spec.containers.map((container: Resource) => {
-      const enter = inNetwork(network, ...this.sandboxOf(container, volumes));
+      const enter = inNetwork(network, ...this.sandboxOf(pod, container, volumes));
       const args = [...enter, ...container.command, ...(container.args ?? [])];
       return { enter, child: spawn('nsenter', args, { stdio: ['ignore', log, log] }) };
     });
@@ -197,14 +202,18 @@ export class ProcessNodes {
     await this.report(pod, 'Running', false);
   }
 
-  /** Returns the `bwrap` command that gives a process the container's variables and files, with a read-only root. */
-  private sandboxOf({ env = [], volumeMounts }: Resource, volumes: Map<string, string>): string[] {
-    const readOnly = (path: string, to = path) => ['--ro-bind-try', path, to];
+  /** Returns the `bwrap` command that gives a process the container's user, variables and files. */
+  private sandboxOf(pod: Resource, { env = [], volumeMounts }: Resource, volumes: Map<string, string>): string[] {
+    const { runAsUser, runAsGroup } = pod.spec.securityContext;
+    // Without `--dir`, the parents of a mount would be closed to the user.
+    const readOnly = (path: string, to = path) => ['--dir', dirname(to), '--ro-bind-try', path, to];
     return [
       'bwrap --unshare-pid --as-pid-1 --die-with-parent --dev /dev --proc /proc --chdir / --clearenv'.split(' '),
       ['--setenv', 'PATH', '/opt/bin:/usr/bin:/bin'],
       ...env.map(({ name, value }: Resource) => ['--setenv', name, value]),
       ...volumeMounts.map(({ name, mountPath, readOnly }: Resource) => [
+        '--dir',
+        mountPath,
         readOnly ? '--ro-bind' : '--bind',
         volumes.get(name),
         mountPath,
@@ -214,6 +223,7 @@ export class ProcessNodes {
       ...['hosts', 'nsswitch.conf'].map((name) => readOnly(this.path(name), `/etc/${name}`)),
       readOnly(this.path('skein'), '/opt/bin/skein'),
       ['--remount-ro', '/'],
+      `setpriv --reuid ${runAsUser} --regid ${runAsGroup} --clear-groups --pdeathsig keep`.split(' '),
     ].flat();
   }
 
