@@ -15,7 +15,8 @@ export async function backUp(server: Pick<SkeinServer, 'connect' | 'db'>, path: 
   const link = new SyncLink(server.connect());
   try {
     await replaceWith(resolve(path), async (temporary) => {
-      await link.logIn('', Buffer.from(password).toString('latin1'));
+      // Name the user, because AUTH without one fails if ACL SETUSER has removed the password.
+      await link.logIn(password.length > 0 ? 'default' : '', Buffer.from(password).toString('latin1'));
       await link.requestSnapshot();
       await link.receiveSnapshot(temporary, () => {});
       await runInSlices(checkRdbFile(systemFiles, temporary));

@@ -108,10 +108,11 @@ test('requirepass: false opens the port, also from a process that joins', async 
   expect([server.password, await ask(server.port)]).toEqual(['', '+PONG']);
 });
 
-test('the URL has no password after ACL SETUSER has removed the generated one', async () => {
+test('the URL and backups work after ACL SETUSER has removed the generated password', async () => {
   const server = await open({ dir: newDirectory(), 'repl-diskless-sync-delay': 0 });
   await server.db.async.call('ACL', 'SETUSER', 'default', 'nopass');
   expect(server.url).toBe(`redis://127.0.0.1:${server.port}`);
+  await server.backup(join(newDirectory(), 'backup.rdb'));
 });
 
 test('RedisMemoryServer generates no password for --dir', async () => {

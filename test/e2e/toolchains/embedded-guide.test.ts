@@ -61,6 +61,7 @@ const OUTPUT: Record<string, string> = {
   'error-code.mjs': 'SKEIN_START_FAILED\n',
   'options.mjs': 'redis://:secret@127.0.0.1:17001\n',
   'memory-server.mjs': 'string number\n',
+  'private.mjs': 'PONG PONG\n',
   'no-socket.mjs': 'hello hello\n+PONG',
   'cache.mjs': "{ name: 'Ada' } 1\n",
   'memory-server.cjs': 'true\n',

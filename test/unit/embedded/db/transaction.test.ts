@@ -43,7 +43,7 @@ test('random commands leave no trace after a rollback, and reach replica and jou
   const dir = mkdtempSync(join(tmpdir(), 'skein-transactions-'));
   onTestFinished(() => rmSync(dir, { recursive: true, force: true }));
   const options = { shards: 4, 'enable-debug-command': 'yes', 'repl-diskless-sync-delay': 0 } as const;
-  const master = await startInThisThread({ ...options, dir });
+  const master = await startInThisThread({ ...options, dir, requirepass: false });
   onTestFinished(() => master.close());
   await using replica = await createServer({ ...options, replicaof: master.url, port: false });
   const { db } = master;
