@@ -3076,7 +3076,8 @@ export interface Commands<S, F extends Form> {
    */
   tsAdd(key: Value, timestamp: Value, value: Double, options?: TsAddOptions): Result<S, F, number>;
   /**
-   * TS.MADD: Adds samples to existing time series. Complexity: O(N) for N samples that are the newest of their series.
+   * TS.MADD: Adds samples to existing time series. Complexity: O(N log N) for N samples, and O(M) for the M samples in
+   * the chunks and buckets that they change.
    */
   tsMadd(
     sample:
@@ -3086,7 +3087,8 @@ export interface Commands<S, F extends Form> {
       | { key: Value; timestamp: Value; value: Double },
   ): Result<S, F, (number | Error)[]>;
   /**
-   * TS.MADD: Adds samples to existing time series. Complexity: O(N) for N samples that are the newest of their series.
+   * TS.MADD: Adds samples to existing time series. Complexity: O(N log N) for N samples, and O(M) for the M samples in
+   * the chunks and buckets that they change.
    */
   tsMadd(key: Value, timestamp: Value, value: Double): Result<S, F, (number | Error)[]>;
   /**
@@ -3099,7 +3101,10 @@ export interface Commands<S, F extends Form> {
    * rules; O(N) for the N samples of its chunk and buckets if the sample is not the newest.
    */
   tsDecrby(key: Value, value: Double, options?: TsDecrbyOptions): Result<S, F, number>;
-  /** TS.DEL: Deletes the samples in a range of timestamps. Complexity: O(N) for N chunks in the range. */
+  /**
+   * TS.DEL: Deletes the samples in a range of timestamps. Complexity: O(N) for N chunks in the range; with rules, for N
+   * samples.
+   */
   tsDel(key: Value, fromTimestamp: Value, toTimestamp: Value): Result<S, F, number>;
   /**
    * TS.CREATERULE: Creates a compaction rule, which writes aggregates of a time series to another. Complexity: O(1).

@@ -4,8 +4,8 @@
  * destination. Any other change computes its buckets again, from the stored samples and the aggregate of those that
  * retention has freed (rule-state.ts).
  *
- * Invariant 1: the changes to a source depend only on the source, and not on whether its rules are active. So the replay
- *              of a journal, which sees no destination, reproduces them.
+ * Invariant 1: the changes to a source depend only on the source, and not on whether its rules are active. So the
+ *              replay of a journal, which sees no destination, reproduces them.
  * Invariant 2: a destination changes only at the start of a bucket whose result the change of the source affects.
  */
 import type { CommandContext } from '../../engine/api/command-context.ts';
@@ -275,8 +275,8 @@ export class Compaction {
   }
 
   /**
-   * Plans to remove the results of the buckets that have a stored sample from `from` to `to`, and begin at `maxStart` at
-   * the latest. The other samples of the destination did not come from these buckets, and stay.
+   * Plans to remove the results of the buckets that have a stored sample from `from` to `to`, and begin at `maxStart`
+   * at the latest. The other samples of the destination did not come from these buckets, and stay.
    */
   private removeBuckets(from: number, to: number, maxStart: number): void {
     const { ctx, rule, destination, removed } = this;

@@ -24,8 +24,8 @@ export function noPermissionError(): CommandError {
 }
 
 /**
- * Throws a CommandError if the memory rule of a linked key is full. This also applies in EXEC and scripts, because their
- * admission knows only the keys in the arguments.
+ * Throws a CommandError if the memory rule of a linked key is full. This also applies in EXEC and scripts, because
+ * their admission knows only the keys in the arguments.
  */
 export function checkMemoryRule({ memoryRules, budget, db }: CommandContext, key: string): void {
   if (memoryRules !== null) budget.checkRule(memoryRules.ruleOf(db, Buffer.from(key, 'latin1'), 0, key.length));

@@ -39,6 +39,7 @@ export function destinationsOf(ctx: CommandContext, { store, root }: Series, key
   return names.map((name) => [name, findDestination(ctx, key, name)]);
 }
 
+/** Returns true if the series with this key is the source of an active rule. */
 export function hasActiveRule(ctx: CommandContext, series: Series, key: string): boolean {
   return destinationsOf(ctx, series, key).some(([, active]) => active !== null);
 }

@@ -13,6 +13,7 @@ export const STATE_NUMBERS = STATE_AT.isReopened + 1;
 /** The `freedUntil` of a rule whose source has all its samples. */
 export const NOTHING_FREED = -1;
 
+/** A copy of the state in a rule's block (series-links.ts). A new object is that of a rule that has seen nothing. */
 export class RuleState {
   /** The open bucket, which is that of the newest sample. */
   readonly open = new Aggregate();

@@ -3,7 +3,8 @@
  * rule's aggregator needs. The other fields of an Aggregate are not saved.
  *
  * That format has no room for the rest of a RuleState. So a rule that needs it is followed by a *state rule*, whose
- * destination is STATE_PREFIX and the numbers in base64. No such key exists, so other readers take the rule as inactive.
+ * destination is STATE_PREFIX and the numbers in base64. No such key exists, so other readers take the rule as
+ * inactive.
  */
 
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
@@ -119,6 +120,7 @@ function copyShift(to: Aggregate, { first, shiftedSum, shiftedSquares }: Aggrega
   Object.assign(to, { first, shiftedSum, shiftedSquares });
 }
 
+/** Returns true if a saved rule with this destination is a state rule. */
 export function isStateRuleName(name: string): boolean {
   return name.length === STATE_NAME_BYTES && name.startsWith(STATE_PREFIX);
 }

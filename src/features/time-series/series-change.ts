@@ -60,7 +60,9 @@ export class SampleFilter {
   }
 }
 
-/** Call `add` for each sample and then `planSamples`, or else `planDeletion`. Then take the reservation, and `apply`. */
+/**
+ * Call `add` for each sample and then `planSamples`, or else `planDeletion`. Then take the reservation, and `apply`.
+ */
 export class SeriesChange {
   private readonly series: Series;
   readonly filter: SampleFilter;

@@ -365,7 +365,8 @@ export class SeriesStore implements ValueKind {
 
   /**
    * Merges samples from index `at` on into the chunk to which the first belongs, and returns the index after the last
-   * that it has taken. Those before `end` must precede the newest sample. A full chunk that grows is split in the middle.
+   * that it has taken. Those before `end` must precede the newest sample. A full chunk that grows is split in the
+   * middle.
    */
   private upsert(root: Handle, samples: SamplePairs, at: number, end: number): number {
     const { tree, reader } = this;

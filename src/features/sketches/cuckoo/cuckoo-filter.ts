@@ -73,7 +73,9 @@ export function cuckooShape(header: CuckooHeader): SketchShape {
   return { fields, bytes: filterSizes(header).reduce((sum, size) => sum + size) };
 }
 
-/** Returns an upper bound on the work of inserting `items` items. A new sub-filter takes at least one bucket of them. */
+/**
+ * Returns an upper bound on the work of inserting `items` items. A new sub-filter takes at least one bucket of them.
+ */
 export function maxInsertionWork({ filters, bucketSize, iterations, expansion }: CuckooHeader, items: number): number {
   const maxFilters = filters + (expansion === 0 ? 0 : Math.ceil(items / bucketSize));
   return items * (4 * maxFilters + 2 * iterations + 2) * (WORK_PER_BUCKET + bucketSize);

@@ -131,7 +131,10 @@ function insertItem(ctx: CommandContext, filter: CuckooFilter<SketchCells>, only
   return OUTCOME.added;
 }
 
-/** Throws BudgetError, and changes nothing, if inserting the items needs too much work. `found` is null for a new filter. */
+/**
+ * Throws BudgetError, and changes nothing, if inserting the items needs too much work. `found` is null for a new
+ * filter.
+ */
 function checkWork(
   ctx: CommandContext,
   found: Sketch | null,

@@ -34,11 +34,19 @@ function resultOf(name: Aggregator, all: Point[], start: number, end: number): n
   if (name === 'twa') return timeWeightedAverage(all, start, end);
   const [min, max, avg] = [Math.min(...numbers), Math.max(...numbers), sum(numbers) / count];
   const squares = sum(numbers.map((value) => (value - avg) ** 2));
-  const [population, sample] = [squares / count, squares / Math.max(count - 1, 1)];
-  return {
-    ...{ min, max, avg, count, sum: sum(numbers), first: numbers[0], last: numbers.at(-1), range: max - min },
-    ...{ 'var.p': population, 'var.s': sample, 'std.p': Math.sqrt(population), 'std.s': Math.sqrt(sample) },
-  }[name];
+  const variance = squares / (name.endsWith('.p') ? count : Math.max(count - 1, 1));
+  if (name.includes('.')) return name.startsWith('std') ? Math.sqrt(variance) : variance;
+  const results = {
+    min,
+    max,
+    avg,
+    count,
+    sum: sum(numbers),
+    first: numbers[0],
+    last: numbers.at(-1),
+    range: max - min,
+  };
+  return results[name as keyof typeof results];
 }
 
 const IMPORTED = -12345;
