@@ -127,7 +127,12 @@ export const PERSISTENCE_SETTINGS = [
   yesNo('aof-timestamp-enabled', 'no', 'Write timestamps to the append-only file, for point-in-time recovery.', {
     missingFeature: 'timestamps in append-only files',
   }),
-  yesNo('aof-disable-auto-gc', 'no', 'Keep append-only files that are no longer needed (for tests).'),
+  yesNo(
+    'aof-disable-auto-gc',
+    'no',
+    'Keep the append-only files that a rewrite has replaced, for example while a backup copies them.',
+    { implemented: true },
+  ),
   choice(
     'propagation-error-behavior',
     ['ignore', 'panic', 'panic-on-replicas'],

@@ -16,18 +16,21 @@
  */
 
 import { writeSync } from 'node:fs';
+import { resolve } from 'node:path';
 import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShutdownRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import type { Host } from '../../env/host.ts';
-import { stackOf } from '../../env/thrown.ts';
+import { isSystemError, stackOf } from '../../env/thrown.ts';
+import { recordFinalSnapshot } from '../../storage/files/final-snapshot.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
+import { dataSetLocation } from '../persistence/data-directory.ts';
 import { dataSetLockHolder, WORK } from '../persistence/data-set-lock.ts';
-import { claimsOf } from '../persistence/directory-claim.ts';
+import { claimsOf, isClaimed } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { temporaryName } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -110,6 +113,7 @@ export class Shutdown {
   /** The uptime at the last signal. It is reset if that signal's shutdown fails. */
   private signalledMs = Number.NEGATIVE_INFINITY;
   private begun = false;
+  private hasFinalSnapshot = false;
   /** The callbacks of all clients that requested the shutdown in progress, or that wait for its outcome. */
   private readonly refusals: ((reply: string) => void)[] = [];
   /** True after SHUTDOWN FORCE, which ignores errors. */
@@ -156,7 +160,7 @@ export class Shutdown {
 
   /** Resolves if the shutdown in progress fails or is aborted. Otherwise the server exits first. */
   untilCancelled(): Promise<unknown> {
-    return new Promise((resolve) => this.refusals.push(resolve));
+    return new Promise((refuse) => this.refusals.push(refuse));
   }
 
   private get isLoading(): boolean {
@@ -294,17 +298,17 @@ export class Shutdown {
   }
 
   /**
-   * Saves the final snapshot if one was requested, or by default if save points are configured and the AOF is off, or
-   * was off at startup. Returns false if the save failed and the shutdown must be cancelled.
+   * Saves the final snapshot if one was requested, or by default if there are save points and no durability provider.
+   * Returns false if the save failed and the shutdown must be cancelled.
    */
   private async saveFinalSnapshot(request: ShutdownRequest): Promise<boolean> {
     const { settings, access, log, save } = this.deps;
-    const isJournalled = this.startsFromJournal && this.control.policy(0) !== POLICY.none;
-    const wanted = request.save ?? (settings.text('save') !== '' && !isJournalled);
+    const wanted = request.save ?? (settings.text('save') !== '' && !this.deps.journal.hasDurabilityProvider);
     if (!wanted) return true;
     log.line('notice', 'Saving the final RDB snapshot before exiting.');
     this.deps.manager.send('STATUS=Saving the final RDB snapshot\n');
     const errorText = await save();
+    this.hasFinalSnapshot = errorText === null;
     if (errorText === null || this.forced) return true;
     // Accept writes again before logging that the shutdown has failed.
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, false));
@@ -321,6 +325,7 @@ export class Shutdown {
     while (outcome() === 'pending') await this.deps.host.pause(1);
     const clean = outcome() === 'synced';
     if (clean) this.deps.removeCommitLog();
+    if (clean && this.hasFinalSnapshot) this.recordSameData();
     if (clean) for (const hook of this.deps.hooks) hook.afterStop?.();
     this.deps.log.line('warning', clean ? 'Skein is now ready to exit, bye bye...' : INCOMPLETE);
     this.removeFiles();
@@ -329,6 +334,20 @@ export class Shutdown {
     if (clean) claimsOf(this.deps.host).releaseAll();
     if (clean || this.forced) this.deps.host.exit(0, '');
     this.deps.host.exit(1, INCOMPLETE);
+  }
+
+  /** Records that the final snapshot has the data of the AOF, so that a start or a tool may take either. */
+  private recordSameData(): void {
+    const { settings, host, access, journal, log } = this.deps;
+    if (journal.hasDurabilityProvider || this.control.policy(0) === POLICY.none) return;
+    const location = dataSetLocation(settings, host);
+    try {
+      if (isClaimed(access.process, location))
+        recordFinalSnapshot(host.files, location.directory, resolve(location.parent, settings.path('dbfilename')));
+    } catch (error) {
+      if (!isSystemError(error)) throw error;
+      log.line('warning', `Cannot record that the RDB file and the AOF have the same data: ${error.message}`);
+    }
   }
 
   /**

@@ -22,10 +22,10 @@ import {
   makingDirectories,
   peekDataSet,
   readDataSet,
-  sweepReplaced,
-  sweepShard,
+  sweepHistory,
   sweepUnmoved,
 } from '../../storage/files/data-set.ts';
+import { isFinalSnapshot } from '../../storage/files/final-snapshot.ts';
 import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
 import { completeShards, cutShards, type RecoveredShard, scanRequests, startOf } from '../../storage/files/recovery.ts';
 import {
@@ -90,7 +90,8 @@ export function dataSetLocation(
 ): ServerLocation {
   const parent = resolve(settings.path('dir'));
   const directory = resolve(parent, settings.path('appenddirname'));
-  return { files, random, parent, directory, prefix: settings.path('appendfilename') };
+  const keepsHistory = settings.flag('aof-disable-auto-gc');
+  return { files, random, parent, directory, prefix: settings.path('appendfilename'), keepsHistory };
 }
 
 /**
@@ -210,12 +211,12 @@ export class DataDirectory {
       );
   }
 
-  /** Unlike in Redis, a shutdown with the AOF saves no snapshot, so the snapshot may be much older than the AOF. */
+  /** After a crash or without save points, the snapshot may be much older than the AOF. */
   private warnOfIgnoredDataSet(): void {
     if (hasNoDirectory(this.settings)) return;
     try {
       const dataSet = peekDataSet(this.location);
-      if (dataSet === null || this.hasNewerSnapshot(dataSet)) return;
+      if (dataSet === null || this.hasFinalSnapshot() || this.hasNewerSnapshot(dataSet)) return;
     } catch (error) {
       // A data set that cannot be read must not prevent a start that does not use it.
       if (!(error instanceof DataSetError || error instanceof DamageError || isSystemError(error))) throw error;
@@ -233,6 +234,7 @@ export class DataDirectory {
   private refuseTwoSources(): void {
     const { location, snapshotPath } = this;
     if (!location.files.exists(snapshotPath) || (this.dataSet === null && findRedisJournal(location) === null)) return;
+    if (this.hasFinalSnapshot()) return;
     throw new DataSetError(
       `Both an AOF and the RDB file ${snapshotPath} exist, and only one can be imported. To import the AOF, set appendonly yes. ` +
         'To import the RDB file, move the AOF out of the directory.',
@@ -283,9 +285,9 @@ export class DataDirectory {
     if (this.isNew) this.dataSet = createDataSet(this.location, memory.shards, this.isStriped);
     if (this.dataSet === null) return;
     const warn = (text: string): void => this.log.line('warning', text);
-    if (this.hasNewerSnapshot(this.dataSet))
+    if (this.hasNewerSnapshot(this.dataSet) && !this.hasFinalSnapshot())
       warn(
-        `${this.snapshotPath} is newer than the AOF, but is ignored. If it is a backup that you want to load, stop the server and use skein restore.`,
+        `${this.snapshotPath} is newer than the AOF, but is ignored. If it is a backup that you want to load, move it away before a save or the shutdown replaces it, stop the server and use skein restore.`,
       );
     completeShards(this.location, this.dataSet, warn);
     const scans = await scanShards(scanRequests(this.location, this.dataSet), supervisor, access);
@@ -296,13 +298,17 @@ export class DataDirectory {
       warn,
     });
     if (memory.hasDurabilityProvider) return;
-    for (let shard = 0; shard < memory.shards; shard++) sweepShard(this.location, shard);
-    sweepReplaced(this.location);
+    sweepHistory(this.location, memory.shards);
     sweepUnmoved(this.location);
     const policies = wantedPolicies(this.settings, memory.shards);
     for (const shard of this.recovered) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
     this.control = new JournalControl(memory);
     this.streamPosition = takeSavedPosition(this.location, memory, this.settings.number('databases'));
+  }
+
+  /** Returns true if the RDB file has the same data as the data set. */
+  private hasFinalSnapshot(): boolean {
+    return isFinalSnapshot(this.location.files, this.location.directory, this.snapshotPath);
   }
 
   /** Compares the times of the last status change, because a copy or a move can keep the modification time. */

@@ -8,7 +8,10 @@ import type { SaveMode } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { MAX_FILE_LINE_BYTES } from '../../storage/files/aof-lines.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import { isHalfMoved, sweepHistory } from '../../storage/files/data-set.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -16,6 +19,7 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
 import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import { isClaimed } from './directory-claim.ts';
 import { recordFileSizes, rewriteJournals, rewriteWhileDisabled, trackRewrite } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
 
@@ -47,11 +51,14 @@ export class Saving {
   private readonly deps: SavingDeps;
   /** True if BGSAVE SCHEDULE has requested a snapshot to start after the running one. */
   private scheduled = false;
+  /** True if aof-disable-auto-gc has been on since the obsolete files were last removed. */
+  private hasHistory: boolean;
   private rewriteDelayMs = 0;
   private noRewriteBeforeMs = 0;
 
   constructor(deps: SavingDeps) {
     this.deps = deps;
+    this.hasHistory = deps.settings.flag('aof-disable-auto-gc');
   }
 
   /**
@@ -165,7 +172,9 @@ export class Saving {
   tick(): void {
     const { host, access, snapshots, saves } = this.deps;
     snapshots.readDelay();
+    this.hasHistory ||= this.deps.settings.flag('aof-disable-auto-gc');
     if ((access.stateBits() & (LOADING_BITS | STATE.shuttingDown)) !== 0 || snapshots.running) return;
+    this.collectHistory();
     if (this.scheduled) {
       this.scheduled = false;
       host.watch(snapshots.save(() => {}));
@@ -173,6 +182,23 @@ export class Saving {
       host.watch(this.rewrite(null));
     } else {
       this.checkSavePoints();
+    }
+  }
+
+  /** Removes the files that aof-disable-auto-gc has kept, once it is turned off. */
+  private collectHistory(): void {
+    const { host, settings, access, journal, log } = this.deps;
+    if (!this.hasHistory || settings.flag('aof-disable-auto-gc') || !this.isJournalOn()) return;
+    if (journal.hasDurabilityProvider || lockDataSet(access.process, WORK.rewrite) !== 0) return;
+    this.hasHistory = false;
+    try {
+      const location = dataSetLocation(settings, host);
+      if (isClaimed(access.process, location) && !isHalfMoved(location)) sweepHistory(location, journal.shards);
+    } catch (error) {
+      if (!(error instanceof DamageError || isSystemError(error))) throw error;
+      log.line('warning', `Failed to remove the obsolete AOF files: ${error.message}`);
+    } finally {
+      unlockDataSet(access.process);
     }
   }
 

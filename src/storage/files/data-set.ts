@@ -45,6 +45,8 @@ export interface DataSetLocation {
   directory: string;
   /** The prefix of the file names (setting `appendfilename`). */
   prefix: string;
+  /** The setting aof-disable-auto-gc. If true, journal files that have been replaced are not removed. */
+  keepsHistory?: boolean;
 }
 
 /** How keys are divided among the journals. */
@@ -197,7 +199,8 @@ export function isHalfMoved(location: DataSetLocation): boolean {
 }
 
 /** Removes the leftovers of replaced data sets. Call it only when a complete data set is in place. */
-export function sweepReplaced({ files, directory }: DataSetLocation): void {
+function sweepReplaced({ files, directory, keepsHistory }: DataSetLocation): void {
+  if (keepsHistory) return;
   for (const name of files.list(directory))
     if (name.startsWith(DISCARDED_PREFIX)) removeDirectoryQuietly(files, `${directory}/${name}`);
 }
@@ -381,20 +384,26 @@ function refuseShards({ files, directory }: DataSetLocation): void {
 
 /** Returns the paths of a shard's temporary files, and of its journal files that the manifest does not list. */
 export function obsoleteFiles(location: DataSetLocation, shard: number): string[] {
-  const { files, prefix } = location;
+  const { files, prefix, keepsHistory } = location;
   const directory = shardDirectory(location, shard);
   const { base, increments } = readShardManifest(location, shard);
   const named = new Set([base, ...increments].map((file) => file?.name));
   const isObsolete = (name: string): boolean =>
-    !named.has(name) && (isJournalFile(prefix, name) || name.startsWith('temp-'));
+    !named.has(name) && ((!keepsHistory && isJournalFile(prefix, name)) || name.startsWith('temp-'));
   return files.list(directory).flatMap((name) => (isObsolete(name) ? `${directory}/${name}` : []));
 }
 
 /** Removes a shard's obsolete files. Syncs the directory first, so that a power loss cannot restore an old manifest. */
-export function sweepShard(location: DataSetLocation, shard: number): void {
+function sweepShard(location: DataSetLocation, shard: number): void {
   const paths = obsoleteFiles(location, shard);
   if (paths.length > 0) location.files.syncDirectory(shardDirectory(location, shard));
   for (const path of paths) removeQuietly(location.files, path);
+}
+
+/** Removes the obsolete files of all shards, and replaced data sets. A complete data set must be in place. */
+export function sweepHistory(location: DataSetLocation, shards: number): void {
+  for (let shard = 0; shard < shards; shard++) sweepShard(location, shard);
+  sweepReplaced(location);
 }
 
 /** Reads the manifest of a shard. Throws DamageError and system errors. */

@@ -11,6 +11,7 @@ import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
 import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
+import { isFinalSnapshot } from '../../storage/files/final-snapshot.ts';
 import { checkCommitLog, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
 import { replayMember } from '../check/member-replay.ts';
 import { OfflineData } from '../check/offline-data.ts';
@@ -89,12 +90,12 @@ function loadClaimed(settings: DataSettings): StoppedData {
 }
 
 /**
- * Returns true to load the AOF, and false to load the RDB file. If both exist, either may be stale, so `appendonly`
- * must be specified.
+ * Returns true to load the AOF, and false to load the RDB file. If both exist and may differ, `appendonly` must be
+ * specified.
  */
 function choosesJournals(journals: string, snapshot: string, appendonly: boolean | null): boolean {
   const [hasJournals, hasSnapshot] = [`${journals}/${TOP_MANIFEST}`, snapshot].map(systemFiles.exists);
-  if (appendonly === null && hasJournals && hasSnapshot)
+  if (appendonly === null && hasJournals && hasSnapshot && !isFinalSnapshot(systemFiles, journals, snapshot))
     throw new ReplayRefusedError(
       `Both ${journals} and ${snapshot} exist. Specify the server's setting: --appendonly yes or no.`,
     );

@@ -1,5 +1,5 @@
 /** Checks that no acknowledged write is lost when the way in which the data is persisted changes. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
@@ -7,6 +7,7 @@ import { planted } from '../../support/planted-server.ts';
 import { frame } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { errorLike } from '../raft/client-group.ts';
 import { untilShown } from '../replication/info-waits.ts';
 
@@ -37,8 +38,35 @@ test('a start without the AOF warns if the AOF has newer data than the snapshot'
     options: { ...SNAPSHOTS, appendonly: 'yes' },
   });
   await (await server.connect()).must('SET', 'key', 'value');
-  await server.stop();
+  await server.kill();
   expect(servers.add(await server.restart({ options: SNAPSHOTS })).log()).toMatch(/may have newer data.*is ignored/);
+});
+
+test('a shutdown with the AOF saves a snapshot, and a start from either of them does not warn', async () => {
+  const options = { ...SNAPSHOTS, appendonly: 'yes' };
+  const server = await servers.start({ command: SKEIN, directory: newDirectory(), options });
+  await (await server.connect()).pipeline([['SET', 'key', 'old'], ['SAVE'], ['SET', 'key', 'new']]);
+  await server.stop();
+  for (const appendonly of ['no', 'yes', 'no']) {
+    const again = servers.add(await server.restart({ options: { appendonly } }));
+    expect(await (await again.connect()).must('GET', 'key')).toBe('new');
+    expect(again.log()).not.toContain('is ignored');
+    await again.kill();
+  }
+});
+
+test('aof-disable-auto-gc keeps the files that a rewrite has replaced, until it is turned off', async () => {
+  const options = { appendonly: 'yes', 'aof-disable-auto-gc': 'yes' };
+  const server = await servers.start({ command: SKEIN, directory: newDirectory(), options });
+  const hasFirstFile = () => existsSync(join(server.directory, 'appendonlydir/shard-0/appendonly.aof.1.incr.aof'));
+  const client = await server.connect();
+  await client.pipeline([['INCR', 'n'], ['BGREWRITEAOF']]);
+  await untilShown(client, /aof_rewrite_in_progress:0/);
+  await server.stop();
+  const again = await servers.add(await server.restart()).connect();
+  expect([await again.must('GET', 'n'), hasFirstFile()]).toEqual(['1', true]);
+  await again.must('CONFIG', 'SET', 'aof-disable-auto-gc', 'no');
+  await waitUntil('the old files are removed', () => !hasFirstFile());
 });
 
 test('a shutdown waits for DEBUG RELOAD if the data is only in its temporary files', async () => {
