@@ -5,23 +5,30 @@
  *   macOS, BSD, Windows   the file `.skein-<name>.lock`, opened with the OS's exclusive-lock flag. The file is not
  *                         removed on release
  *   Linux                 Node.js offers no file locking there, so the holder listens on a Unix socket, its *claim*:
- *                         `.skein-<hash>-<random>.claim`. If the file system has no sockets, see socketless-lock.ts
+ *                         `.skein-<hash>-<random>.claim`
  *
  * A contender first publishes its own claim and then checks for other claims. So of two contenders, the later one sees
  * the earlier one and withdraws. The claim of a dead process is stale: it has no listener. Any contender that finds a
  * stale claim removes it, which is safe because claim names are never reused.
  *
  * A claim from another kernel, as on NFS, appears stale and is removed. Its holder then detects that through `isLost`.
+ *
+ * Some file systems have no sockets, such as SMB and the shared folders of virtual machines. There Linux uses the lock
+ * file too, and locks it in two ways:
+ *
+ *   an abstract socket    is named after the file's identity, and excludes the processes of one network namespace
+ *   flock(2)              also excludes other containers, and other machines if the file system passes it on. The
+ *                         program flock, where it is installed, calls it on an inherited descriptor
  */
+import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
-import type net from 'node:net';
+import net from 'node:net';
 import { basename, dirname, join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { changeRights, hasCode, isMount, realDirectory, removeQuietly, systemFiles } from './files.ts';
 import { newThread } from './new-thread.ts';
 import { sleep } from './pauses.ts';
 import { random32, randomHex } from './random.ts';
-import { listenAsProof, lockWithoutSocketFile } from './socketless-lock.ts';
 
 export interface FileLock {
   /**
@@ -55,6 +62,8 @@ const CLAIM = /^\.skein-[0-9a-f]+-[0-9a-f]+\.(claim|new)$/;
 const MAX_ADDRESS_BYTES = 100;
 /** The name under which a directory is locked inside itself. */
 const ITSELF = 'directory';
+/** The path in util-linux and in BusyBox. */
+const FLOCK = '/usr/bin/flock';
 const MAX_ATTEMPTS = 20;
 const MAX_BACKOFF_MS = 50;
 const PROBE_TIMEOUT_MS = 30_000;
@@ -270,6 +279,48 @@ class Claims implements FileLock {
     if (address !== null) return address;
     throw new LockError(`${this.directory} cannot be locked, because its path is too long for a system without /proc`);
   }
+}
+
+/** Listens on a Unix socket that only shows that this thread is alive. Returns null if that fails. */
+function listenAsProof(path: string): net.Server | null {
+  const server = net.createServer((socket) => socket.destroy()).unref();
+  // Ignore errors: `listening` shows synchronously whether listen failed, and any later error is a failed accept, which
+  // does not invalidate the proof.
+  server.on('error', () => {});
+  // Without `exclusive`, a worker of node:cluster would ask its primary to listen.
+  server.listen({ path, exclusive: true });
+  return server.listening ? server : null;
+}
+
+/**
+ * Locks the file at `path`, and creates it if necessary. Returns the function that releases the lock. Throws system
+ * errors.
+ */
+function lockWithoutSocketFile(path: string): (() => void) | 'held' | 'unsupported' {
+  const fd = fs.openSync(path, fs.constants.O_RDONLY | fs.constants.O_CREAT | fs.constants.O_NOFOLLOW);
+  const { dev, ino } = fs.fstatSync(fd, { bigint: true });
+  const server = listenAsProof(`\0skein-lock-${dev}-${ino}`);
+  const release = (): void => {
+    server?.close();
+    fs.closeSync(fd);
+  };
+  const outcome = server === null && hasAbstractSockets() ? 'held' : flock(fd);
+  if (outcome === 'locked' || (outcome === 'unsupported' && server !== null)) return release;
+  release();
+  return outcome;
+}
+
+/** The error of `listen` arrives only asynchronously, so a name that cannot be in use shows why another one failed. */
+function hasAbstractSockets(): boolean {
+  return listenAsProof(`\0skein-${randomHex(16)}`)?.close() !== undefined;
+}
+
+function flock(fd: number): 'locked' | 'held' | 'unsupported' {
+  if (process.permission?.has('child') === false) return 'unsupported';
+  // The lock belongs to the open file, so it outlives the program.
+  const { status, stderr } = spawnSync(FLOCK, ['-n', '3'], { stdio: ['ignore', 'ignore', 'pipe', fd], env: {} });
+  if (status === 0) return 'locked';
+  return status === 1 && stderr.length === 0 ? 'held' : 'unsupported';
 }
 
 /**

@@ -1,4 +1,4 @@
-/** Recognizes the formats that get mistaken for a data file, so that an error names them instead of reporting damage. */
+/** Recognizes formats that get mistaken for a data file, so that an error names them instead of reporting damage. */
 import { UnknownDataError } from './damage.ts';
 
 /** The signature of a tar archive is the last one, at byte 257. */
