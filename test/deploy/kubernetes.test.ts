@@ -98,6 +98,10 @@ function withRunningPods(): void {
     const day = await backUp();
     await cli('set cart:1 second');
     const time = await archivedTime();
+    await cli('del cart:1');
+    await archivedTime();
+    expect(await sh(`KEY=cart:1 TIME=${time}\n${block('--history')}`)).toContain('deleted by DEL');
+    expect(await cli('get cart:1')).toBe('second');
     await cli('set cart:1 third');
     await cli('flushall');
     await archivedTime();
