@@ -4,86 +4,39 @@
  * Sizes accept a unit, as in '64mb'. A setting that can be repeated in a configuration file accepts an array.
  */
 export interface ServerSettings {
-  /**
-   * Number of shards into which the keyspace is partitioned. Fixed when the dataset is created. 0 = one per CPU, at
-   * most 16. Default: 1.
-   */
+  /** Number of shards into which the keyspace is partitioned. Fixed when the dataset is created. 0 = one per CPU, at most 16. Default: 1. */
   shards?: number;
-  /**
-   * The version that INFO, HELLO and scripts report, for clients that enable features based on the version. It has no
-   * other effect. Default: 7.4.0.
-   */
+  /** The version that INFO, HELLO and scripts report, for clients that enable features based on the version. It has no other effect. Default: 7.4.0. */
   'redis-version'?: string;
-  /**
-   * Estimate the time and traffic of each hash slot for CLUSTER SLOT-STATS, which then also works without
-   * cluster-ports. Default: no.
-   */
+  /** Estimate the time and traffic of each hash slot for CLUSTER SLOT-STATS, which then also works without cluster-ports. Default: no. */
   'cluster-slot-stats-enabled'?: boolean | 'yes' | 'no';
-  /**
-   * Where pipelined commands run if another worker owns their key. auto = on the client's worker, ring = on the owner
-   * if it is free in time. Default: auto.
-   */
+  /** Where pipelined commands run if another worker owns their key. auto = on the client's worker, ring = on the owner if it is free in time. Default: auto. */
   'cross-shard'?: 'auto' | 'ring';
-  /**
-   * Which worker serves a connection. slot = use only as many workers as the load requires, and move open connections
-   * to idle workers and to the worker that owns their keys. even = assign each new connection permanently to the worker
-   * with the fewest connections. Default: slot.
-   */
+  /** Which worker serves a connection. slot = use only as many workers as the load requires, and move open connections to idle workers and to the worker that owns their keys. even = assign each new connection permanently to the worker with the fewest connections. Default: slot. */
   'connection-routing'?: 'slot' | 'even';
   /** Overrides the appendfsync policy for individual shards. Default: none. */
   'shard-appendfsync'?: string | readonly string[];
-  /**
-   * Target server for the output of DUMP and redis-cli --rdb. Data that the target does not support is omitted, also by
-   * MIGRATE to that server. skein = omit nothing. Default: skein.
-   */
+  /** Target server for the output of DUMP and redis-cli --rdb. Data that the target does not support is omitted, also by MIGRATE to that server. skein = omit nothing. Default: skein. */
   'dump-dialect'?: 'skein' | 'redis-7' | 'redis-7.4' | 'redis-8' | 'valkey-9';
-  /**
-   * What everysec does when fsync is slow. yes = writes wait, so a power failure loses at most two seconds of writes.
-   * no = keep serving and warn, as Redis does. Default: no.
-   */
+  /** What everysec does when fsync is slow. yes = writes wait, so a power failure loses at most two seconds of writes. no = keep serving and warn, as Redis does. Default: no. */
   'aof-strict-everysec'?: boolean | 'yes' | 'no';
-  /**
-   * Durability of matching keys: a pattern (as in KEYS) or db:<number>, then none (not written to the AOF), everysec or
-   * always. The first matching rule applies. Can be given several times. Default: none.
-   */
+  /** Durability of matching keys: a pattern (as in KEYS) or db:<number>, then none (not written to the AOF), everysec or always. The first matching rule applies. Can be given several times. Default: none. */
   'durability-rule'?: string | readonly string[];
-  /**
-   * Memory limit for matching keys: a pattern (as in KEYS) or db:<number>, the limit (0 = none), and an optional
-   * eviction policy (default: maxmemory-policy). A key belongs to the first rule that matches. Keys of a rule with
-   * noeviction are not evicted for maxmemory either. Can be given several times. Default: none.
-   */
+  /** Memory limit for matching keys: a pattern (as in KEYS) or db:<number>, the limit (0 = none), and an optional eviction policy (default: maxmemory-policy). A key belongs to the first rule that matches. Keys of a rule with noeviction are not evicted for maxmemory either. Can be given several times. Default: none. */
   'memory-rule'?: string | readonly string[];
-  /**
-   * Retains previous values of matching keys for CLIENT SNAPSHOT AT: a pattern (as in KEYS) or db:<number>, then the
-   * retention time, such as 90s, 10m, 1h or 7d. If several rules match, the longest retention time applies. Can be
-   * given several times. Default: none.
-   */
+  /** Retains previous values of matching keys for CLIENT SNAPSHOT AT: a pattern (as in KEYS) or db:<number>, then the retention time, such as 90s, 10m, 1h or 7d. If several rules match, the longest retention time applies. Can be given several times. Default: none. */
   'history-rule'?: string | readonly string[];
-  /**
-   * The database that stores CLIENT ONCE sessions. If it does not exist, the highest-numbered database is used. It must
-   * be the same on all nodes. Default: 15.
-   */
+  /** The database that stores CLIENT ONCE sessions. If it does not exist, the highest-numbered database is used. It must be the same on all nodes. Default: 15. */
   'session-db'?: number;
   /** Seconds for which a session of CLIENT ONCE is kept after its last new request. Default: 3600. */
   'session-timeout'?: number;
-  /**
-   * What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them
-   * again and move Skein's data aside. Default: refuse.
-   */
+  /** What to do if Redis files next to Skein's data have changed since Skein loaded them: refuse to start, or load them again and move Skein's data aside. Default: refuse. */
   'changed-redis-files'?: 'refuse' | 'load';
   /** File that contains the value of requirepass on a single line. It is read at startup. Default: none. */
   'requirepass-file'?: string;
-  /**
-   * Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a
-   * master. Otherwise the first such key aborts startup or replication, and so do Redis's search indexes at startup.
-   * Default: no.
-   */
+  /** Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication, and so do Redis's search indexes at startup. Default: no. */
   'skip-unknown-types'?: boolean | 'yes' | 'no';
-  /**
-   * Memory limit for old versions of data that is modified while a snapshot is written. Writes wait while the limit is
-   * reached. CLIENT SNAPSHOT may use the same amount again; above that, the oldest snapshot is closed. 0 = 30% of the
-   * data, but at least the smaller of 64mb and 30% of maxmemory, and never less than 16mb. Default: 0.
-   */
+  /** Memory limit for old versions of data that is modified while a snapshot is written. Writes wait while the limit is reached. CLIENT SNAPSHOT may use the same amount again; above that, the oldest snapshot is closed. 0 = 30% of the data, but at least the smaller of 64mb and 30% of maxmemory, and never less than 16mb. Default: 0. */
   'snapshot-memory'?: number | string;
   /** Addresses to listen on. A leading - makes an address optional. Default: 127.0.0.1. */
   bind?: string | readonly string[];
@@ -91,10 +44,7 @@ export interface ServerSettings {
   'bind-source-addr'?: string;
   /** TCP port. 0 = pick a free port, false = do not listen on TCP. Default: 0. */
   port?: number | false;
-  /**
-   * Size of the listen backlog (connections waiting to be accepted). The kernel applies its own limit
-   * (net.core.somaxconn). Default: 511.
-   */
+  /** Size of the listen backlog (connections waiting to be accepted). The kernel applies its own limit (net.core.somaxconn). Default: 511. */
   'tcp-backlog'?: number;
   /** Idle time in seconds before a TCP keepalive probe. 0 = never. Default: 300. */
   'tcp-keepalive'?: number;
@@ -110,22 +60,13 @@ export interface ServerSettings {
   'protected-mode'?: boolean | 'yes' | 'no';
   /** Maximum number of client connections. Default: 10000. */
   maxclients?: number;
-  /**
-   * Limits for unsent replies, for each class of clients. A client is disconnected above the hard limit, or after
-   * soft-seconds above the soft limit. 0 = no soft limit, and a hard limit of 1 GiB or twice proto-max-bulk-len.
-   * Default: normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60.
-   */
+  /** Limits for unsent replies, for each class of clients. A client is disconnected above the hard limit, or after soft-seconds above the soft limit. 0 = no soft limit, and a hard limit of 1 GiB or twice proto-max-bulk-len. Default: normal 0 0 0 slave 268435456 67108864 60 pubsub 33554432 8388608 60. */
   'client-output-buffer-limit'?: string | readonly string[];
-  /**
-   * Maximum size of the unprocessed input of a client. Clients that exceed it are disconnected. Default: 1073741824.
-   */
+  /** Maximum size of the unprocessed input of a client. Clients that exceed it are disconnected. Default: 1073741824. */
   'client-query-buffer-limit'?: number | string;
   /** Maximum size of a command argument and of a string value. Default: 536870912. */
   'proto-max-bulk-len'?: number | string;
-  /**
-   * Maximum memory for all client connections, in bytes or in percent of maxmemory. Above the limit, the clients that
-   * use the most memory are disconnected. 0 = no limit. Default: 0.
-   */
+  /** Maximum memory for all client connections, in bytes or in percent of maxmemory. Above the limit, the clients that use the most memory are disconnected. 0 = no limit. Default: 0. */
   'maxmemory-clients'?: number | string;
   /** TCP port for TLS, in addition to `port` or instead of it. 0 = none. Default: 0. */
   'tls-port'?: number;
@@ -145,25 +86,13 @@ export interface ServerSettings {
   'tls-dh-params-file'?: string;
   /** File with the certificates of the trusted certificate authorities (CAs). Default: none. */
   'tls-ca-cert-file'?: string;
-  /**
-   * Directory with the certificates of the trusted CAs, with the file names that `openssl rehash` creates. Default:
-   * none.
-   */
+  /** Directory with the certificates of the trusted CAs, with the file names that `openssl rehash` creates. Default: none. */
   'tls-ca-cert-dir'?: string;
-  /**
-   * Whether TLS clients need a certificate. optional = a certificate is verified if the client presents one. Default:
-   * yes.
-   */
+  /** Whether TLS clients need a certificate. optional = a certificate is verified if the client presents one. Default: yes. */
   'tls-auth-clients'?: boolean | 'no' | 'yes' | 'optional';
-  /**
-   * Authenticate a client as the ACL user named by its certificate: CN = the common name, URI = a URI among the subject
-   * alternative names. If no such user exists, the client starts as the default user. Default: off.
-   */
+  /** Authenticate a client as the ACL user named by its certificate: CN = the common name, URI = a URI among the subject alternative names. If no such user exists, the client starts as the default user. Default: off. */
   'tls-auth-clients-user'?: 'CN' | 'URI' | 'off';
-  /**
-   * Seconds between checks whether the certificate and key files have changed. New connections then use the updated
-   * files. 0 = never. Default: 0.
-   */
+  /** Seconds between checks whether the certificate and key files have changed. New connections then use the updated files. 0 = never. Default: 0. */
   'tls-auto-reload-interval'?: number;
   /** Use TLS for all links to other nodes, and for MIGRATE. Default: no. */
   'tls-cluster'?: boolean | 'yes' | 'no';
@@ -181,34 +110,21 @@ export interface ServerSettings {
   'tls-session-cache-timeout'?: number;
   /** Number of databases. Default: 16. */
   databases?: number;
-  /**
-   * File for the process id, removed at shutdown. Not set = none, or /var/run/redis.pid with daemonize. Default: none.
-   */
+  /** File for the process id, removed at shutdown. Not set = none, or /var/run/redis.pid with daemonize. Default: none. */
   pidfile?: string;
-  /**
-   * Availability zone of this server. INFO, HELLO, and CLUSTER SLOTS and SHARDS report it, so that clients can read
-   * from a nearby replica. Default: none.
-   */
+  /** Availability zone of this server. INFO, HELLO, and CLUSTER SLOTS and SHARDS report it, so that clients can read from a nearby replica. Default: none. */
   'availability-zone'?: string;
   /** Log a report when the server crashes. Default: yes. */
   'crash-log-enabled'?: boolean | 'yes' | 'no';
-  /**
-   * Set the score for Linux's out-of-memory killer. yes or relative = add oom-score-adj-values to the inherited score.
-   * Default: no.
-   */
+  /** Set the score for Linux's out-of-memory killer. yes or relative = add oom-score-adj-values to the inherited score. Default: no. */
   'oom-score-adj'?: boolean | 'no' | 'yes' | 'relative' | 'absolute';
   /** Scores for a master, a replica and a child process. Skein has no child processes. Default: 0 200 800. */
   'oom-score-adj-values'?: string | readonly string[];
   /** How many times per second background tasks such as expiry run (1..500). Default: 10. */
   hz?: number;
-  /**
-   * Password of the default user. false or '' = none. With `dir`, omitting it generates one: see `server.password`.
-   * Default: none.
-   */
+  /** Password of the default user. false or '' = none. With `dir`, omitting it generates one: see `server.password`. Default: none. */
   requirepass?: string | false;
-  /**
-   * Renames a command for clients and scripts. "" disables it. The AOF always uses the original names. Default: none.
-   */
+  /** Renames a command for clients and scripts. "" disables it. The AOF always uses the original names. Default: none. */
   'rename-command'?: string | readonly string[];
   /** An ACL user and its rules. For a password of the default user, requirepass is enough. Default: none. */
   user?: string | readonly string[];
@@ -230,10 +146,7 @@ export interface ServerSettings {
   'slowlog-max-len'?: number;
   /** Maximum arguments in a SLOWLOG or COMMANDLOG entry. Default: 32. */
   'slowlog-entry-max-argc'?: number;
-  /**
-   * Maximum number of bytes per argument in a SLOWLOG or COMMANDLOG entry. A whole entry is limited to 6 KiB. Default:
-   * 128.
-   */
+  /** Maximum number of bytes per argument in a SLOWLOG or COMMANDLOG entry. A whole entry is limited to 6 KiB. Default: 128. */
   'slowlog-entry-max-string-len'?: number;
   /** Size in bytes at which a request is recorded in COMMANDLOG. -1 = never. Default: 1048576. */
   'commandlog-request-larger-than'?: number;
@@ -257,10 +170,7 @@ export interface ServerSettings {
   loglevel?: 'debug' | 'verbose' | 'notice' | 'warning' | 'nothing';
   /** Log file. See also `log`. Default: none. */
   logfile?: string;
-  /**
-   * Format of log lines. legacy = as in Redis; logfmt and json contain the fields pid, role, timestamp, level and
-   * message. Default: legacy.
-   */
+  /** Format of log lines. legacy = as in Redis; logfmt and json contain the fields pid, role, timestamp, level and message. Default: legacy. */
   'log-format'?: 'legacy' | 'logfmt' | 'json';
   /** Format of log timestamps. milliseconds = Unix time in milliseconds. Default: legacy. */
   'log-timestamp-format'?: 'legacy' | 'iso8601' | 'milliseconds';
@@ -274,11 +184,7 @@ export interface ServerSettings {
   'syslog-facility'?: 'user' | 'local0' | 'local1' | 'local2' | 'local3' | 'local4' | 'local5' | 'local6' | 'local7';
   /** Memory limit for data. 0 = no limit. See maxmemory-policy. Default: 0. */
   maxmemory?: number | string;
-  /**
-   * Which keys are evicted at maxmemory: least recently used (lru) or modified (lrm), least frequently used (lfu),
-   * random, or nearest expiry (ttl). allkeys = any key; volatile = only keys with an expiry. noeviction = reject writes
-   * that need memory. Default: noeviction.
-   */
+  /** Which keys are evicted at maxmemory: least recently used (lru) or modified (lrm), least frequently used (lfu), random, or nearest expiry (ttl). allkeys = any key; volatile = only keys with an expiry. noeviction = reject writes that need memory. Default: noeviction. */
   'maxmemory-policy'?:
     | 'volatile-lru'
     | 'volatile-lrm'
@@ -292,10 +198,7 @@ export interface ServerSettings {
     | 'noeviction';
   /** Number of keys sampled per eviction. Higher = more accurate, but slower. Default: 5. */
   'maxmemory-samples'?: number;
-  /**
-   * How long a command may be delayed by eviction. 0 = as little as possible, 100 = until there is enough memory.
-   * Default: 10.
-   */
+  /** How long a command may be delayed by eviction. 0 = as little as possible, 100 = until there is enough memory. Default: 10. */
   'maxmemory-eviction-tenacity'?: number;
   /** How slowly the LFU access counter grows. Higher = slower. Default: 10. */
   'lfu-log-factor'?: number;
@@ -311,15 +214,9 @@ export interface ServerSettings {
   'active-defrag-threshold-upper'?: number;
   /** Share of a worker's time for activedefrag at the lower threshold, in percent. Default: 1. */
   'active-defrag-cycle-min'?: number;
-  /**
-   * Share of a worker's time for activedefrag at the upper threshold, in percent. Effectively capped at about 50.
-   * Default: 25.
-   */
+  /** Share of a worker's time for activedefrag at the upper threshold, in percent. Effectively capped at about 50. Default: 25. */
   'active-defrag-cycle-max'?: number;
-  /**
-   * Maximum number of keys or elements that activedefrag scans while it holds the latch of a shard. Effectively capped
-   * at about 128. Default: 1000.
-   */
+  /** Maximum number of keys or elements that activedefrag scans while it holds the latch of a shard. Effectively capped at about 128. Default: 1000. */
   'active-defrag-max-scan-fields'?: number;
   /** Maximum number of fields in a hash with the listpack encoding. Default: 512. */
   'hash-max-listpack-entries'?: number;
@@ -343,26 +240,15 @@ export interface ServerSettings {
   'stream-node-max-bytes'?: number | string;
   /** Maximum number of entries in a stream node. 0 = no limit. Default: 100. */
   'stream-node-max-entries'?: number;
-  /**
-   * Seconds for which XADD remembers a message ID of an idempotent producer. XCFGSET overrides it per stream. Default:
-   * 100.
-   */
+  /** Seconds for which XADD remembers a message ID of an idempotent producer. XCFGSET overrides it per stream. Default: 100. */
   'stream-idmp-duration'?: number;
-  /**
-   * Maximum number of message IDs remembered per idempotent producer. XCFGSET overrides it per stream. Default: 100.
-   */
+  /** Maximum number of message IDs remembered per idempotent producer. XCFGSET overrides it per stream. Default: 100. */
   'stream-idmp-maxsize'?: number;
   /** Maximum number of keys to track for client-side caching. 0 = no limit. Default: 1000000. */
   'tracking-table-max-keys'?: number;
-  /**
-   * Directory for data files. Created if it does not exist. Enables `appendonly`, unless `appendonly` or `replicaof` is
-   * given. Default: none.
-   */
+  /** Directory for data files. Created if it does not exist. Enables `appendonly`, unless `appendonly` or `replicaof` is given. Default: none. */
   dir?: string;
-  /**
-   * When to take a snapshot: after this many seconds, if there were at least this many changes. "" = never. Default:
-   * none.
-   */
+  /** When to take a snapshot: after this many seconds, if there were at least this many changes. "" = never. Default: none. */
   save?: string | readonly string[];
   /** Name of the snapshot file in dir. Default: dump.rdb. */
   dbfilename?: string;
@@ -370,46 +256,31 @@ export interface ServerSettings {
   rdbcompression?: boolean | 'yes' | 'no';
   /** Write a checksum to snapshots, and check it when snapshots or Redis files are loaded. Default: yes. */
   rdbchecksum?: boolean | 'yes' | 'no';
-  /**
-   * How to handle snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types
-   * are known; strict rejects them. Default: relaxed.
-   */
+  /** How to handle snapshots and DUMP payloads of a newer RDB version. relaxed loads them if all their opcodes and types are known; strict rejects them. Default: relaxed. */
   'rdb-version-check'?: 'strict' | 'relaxed';
   /** Call fsync after every 4 MB of a snapshot. Default: yes. */
   'rdb-save-incremental-fsync'?: boolean | 'yes' | 'no';
   /** Reject writes after a failed snapshot. Default: yes. */
   'stop-writes-on-bgsave-error'?: boolean | 'yes' | 'no';
-  /**
-   * Log all writes to an append-only file (AOF). Requires `dir`, and is enabled by default when `dir` is set. Default:
-   * no.
-   */
+  /** Log all writes to an append-only file (AOF). Requires `dir`, and is enabled by default when `dir` is set. Default: no. */
   appendonly?: boolean | 'yes' | 'no';
   /** Prefix for the names of append-only files. Default: appendonly.aof. */
   appendfilename?: string;
   /** Directory for append-only files, inside dir. Default: appendonlydir. */
   appenddirname?: string;
-  /**
-   * When to fsync the append-only file. everysec = once a second, always = before the reply to a write, no = when the
-   * kernel decides. Default: everysec.
-   */
+  /** When to fsync the append-only file. everysec = once a second, always = before the reply to a write, no = when the kernel decides. Default: everysec. */
   appendfsync?: 'everysec' | 'always' | 'no';
-  /**
-   * Growth since the last rewrite, in percent, after which the append-only file is rewritten. 0 = never. Default: 100.
-   */
+  /** Growth since the last rewrite, in percent, after which the append-only file is rewritten. 0 = never. Default: 100. */
   'auto-aof-rewrite-percentage'?: number;
   /** Smallest append-only file that is rewritten automatically. Default: 67108864. */
   'auto-aof-rewrite-min-size'?: number | string;
   /** Call fsync after every 4 MB of a rewritten append-only file. Default: yes. */
   'aof-rewrite-incremental-fsync'?: boolean | 'yes' | 'no';
-  /**
-   * If an append-only file ends in the middle of a record, load it without that record. no = refuse to start. Default:
-   * yes.
-   */
+  /** If an append-only file ends in the middle of a record, load it without that record. no = refuse to start. Default: yes. */
   'aof-load-truncated'?: boolean | 'yes' | 'no';
-  /**
-   * What to do if a command from the master or from a Redis AOF fails. panic = terminate the server. ignore = log the
-   * error; see replica-ignore-apply-errors. Default: ignore.
-   */
+  /** Keep the append-only files that a rewrite has replaced, for example while a backup copies them. Default: no. */
+  'aof-disable-auto-gc'?: boolean | 'yes' | 'no';
+  /** What to do if a command from the master or from a Redis AOF fails. panic = terminate the server. ignore = log the error; see replica-ignore-apply-errors. Default: ignore. */
   'propagation-error-behavior'?: 'ignore' | 'panic' | 'panic-on-replicas';
   /** The master: 'host port', or a URL such as rediss://user:password@host:6379. See also `replica`. Default: none. */
   replicaof?: string | readonly string[];
@@ -427,10 +298,7 @@ export interface ServerSettings {
   'replica-lazy-flush'?: boolean | 'yes' | 'no';
   /** Let Sentinel report this replica to clients. Default: yes. */
   'replica-announced'?: boolean | 'yes' | 'no';
-  /**
-   * Keep replicating when the AOF cannot be written, until its buffer in memory is full. no = wait for the disk.
-   * Default: no.
-   */
+  /** Keep replicating when the AOF cannot be written, until its buffer in memory is full. no = wait for the disk. Default: no. */
   'replica-ignore-disk-write-errors'?: boolean | 'yes' | 'no';
   /** Sentinel promotes the replica with the lowest number. 0 = never. Default: 100. */
   'replica-priority'?: number;
@@ -456,11 +324,7 @@ export interface ServerSettings {
   'repl-diskless-sync-delay'?: number;
   /** Start a diskless transfer without delay when this many replicas wait. 0 = always wait. Default: 0. */
   'repl-diskless-sync-max-replicas'?: number;
-  /**
-   * Load snapshots from the master without writing them to disk: never (disabled), only if there is no data
-   * (on-empty-db), while keeping the old data (swapdb), or after flushing it (flushdb, which Valkey calls
-   * flush-before-load). Default: disabled.
-   */
+  /** Load snapshots from the master without writing them to disk: never (disabled), only if there is no data (on-empty-db), while keeping the old data (swapdb), or after flushing it (flushdb, which Valkey calls flush-before-load). Default: disabled. */
   'repl-diskless-load'?: 'disabled' | 'on-empty-db' | 'swapdb' | 'flushdb' | 'flush-before-load';
   /** Use TLS for the connection to the master. Default: no. */
   'tls-replication'?: boolean | 'yes' | 'no';
@@ -470,25 +334,13 @@ export interface ServerSettings {
   'shutdown-timeout'?: number;
   /** File whose only line is the value of masterauth. It is read at the start. Default: none. */
   'masterauth-file'?: string;
-  /**
-   * Skip writes from the master that fail on this replica, letting its data diverge. no = stop replicating, and become
-   * ineligible for failover. Default: no.
-   */
+  /** Skip writes from the master that fail on this replica, letting its data diverge. no = stop replicating, and become ineligible for failover. Default: no. */
   'replica-ignore-apply-errors'?: boolean | 'yes' | 'no';
-  /**
-   * Maximum retry delay in seconds after consecutive failed full synchronizations; the delay doubles with each failure.
-   * 0 = no backoff. Default: 60.
-   */
+  /** Maximum retry delay in seconds after consecutive failed full synchronizations; the delay doubles with each failure. 0 = no backoff. Default: 60. */
   'repl-sync-max-backoff'?: number;
-  /**
-   * Writes wait while a replica lags by more than this many bytes. Keep it below client-output-buffer-limit for
-   * replicas. 0 = writes never wait. Default: 0.
-   */
+  /** Writes wait while a replica lags by more than this many bytes. Keep it below client-output-buffer-limit for replicas. 0 = writes never wait. Default: 0. */
   'repl-lag-limit'?: number | string;
-  /**
-   * Data format sent to replicas other than Skein. auto = the format that the first such replica supports. After a
-   * change they need a full synchronization. Default: auto.
-   */
+  /** Data format sent to replicas other than Skein. auto = the format that the first such replica supports. After a change they need a full synchronization. Default: auto. */
   'repl-dialect'?: 'auto' | 'redis-7' | 'redis-7.4' | 'redis-8' | 'valkey-9';
   /** Bytes of changes that are kept for FEED READ. 0 = no change feed. Default: 0. */
   'feed-backlog-size'?: number | string;
@@ -496,19 +348,13 @@ export interface ServerSettings {
   'cluster-announce-ip'?: string;
   /** Host name reported for the nodes in CLUSTER replies. Default: none. */
   'cluster-announce-hostname'?: string;
-  /**
-   * Port announced to clients in place of `port`. With cluster-ports, the following ports are announced as well. 0 =
-   * the real port. Default: 0.
-   */
+  /** Port announced to clients in place of `port`. With cluster-ports, the following ports are announced as well. 0 = the real port. Default: 0. */
   'cluster-announce-port'?: number;
   /** As cluster-announce-port, for tls-port. Default: 0. */
   'cluster-announce-tls-port'?: number;
   /** Type of node address used in redirections, CLUSTER SLOTS and CLUSTER SHARDS. Default: ip. */
   'cluster-preferred-endpoint-type'?: 'ip' | 'hostname' | 'unknown-endpoint';
-  /**
-   * Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each
-   * key to its own worker. Default: no.
-   */
+  /** Worker n also listens on port + 1 + n and tls-port + 1 + n. Cluster clients see the workers as nodes, and send each key to its own worker. Default: no. */
   'cluster-ports'?: boolean | 'yes' | 'no';
   /** Default false positive rate of a new Bloom filter. More than 0.25 counts as 0.25. Default: 0.01. */
   'bf-error-rate'?: number;
@@ -526,10 +372,7 @@ export interface ServerSettings {
   'cf-expansion-factor'?: number;
   /** A cuckoo filter with this many sub-filters accepts no items. Default: 32. */
   'cf-max-expansions'?: number;
-  /**
-   * Saves the HNSW graphs of vector sets and search indexes in the directory <dbfilename>.hnsw, so that a restart need
-   * not build them again. Default: yes.
-   */
+  /** Saves the HNSW graphs of vector sets and search indexes in the directory <dbfilename>.hnsw, so that a restart need not build them again. Default: yes. */
   'save-vector-graphs'?: boolean | 'yes' | 'no';
   /** Milliseconds of execution time after which a query without TIMEOUT fails. 0 = no limit. Default: 30000. */
   'search-timeout'?: number;
@@ -546,9 +389,7 @@ export interface ServerSettings {
     | 'DISMAX'
     | 'DOCSCORE'
     | 'HAMMING';
-  /**
-   * Maximum of offset plus count in the LIMIT of FT.SEARCH. More than a million counts as a million. Default: 1000000.
-   */
+  /** Maximum of offset plus count in the LIMIT of FT.SEARCH. More than a million counts as a million. Default: 1000000. */
   'search-max-search-results'?: number;
   /** Maximum count in a LIMIT of FT.AGGREGATE and FT.HYBRID. The default means no limit. Default: 2147483648. */
   'search-max-aggregate-results'?: number;
