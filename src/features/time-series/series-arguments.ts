@@ -39,13 +39,10 @@ export const RECORD_DEFAULTS: SeriesOptions = {
   ignoredValue: 0,
 };
 
-/**
- * Returns the options for a new series. The result is RECORD_DEFAULTS itself unless the settings differ from it. The
- * records of a Redis server rely on the settings, as they do on a Redis replica.
- */
+/** Returns the options for a new series. Skein's records ignore the settings (Writer.isForeign). */
 export function defaultsOf({ settings, isRecord, origin }: CommandContext): SeriesOptions {
-  if (isRecord && origin.redisVersion === 0) return RECORD_DEFAULTS;
-  const options: SeriesOptions = {
+  if (isRecord && !origin.isForeign) return RECORD_DEFAULTS;
+  return {
     retention: settings.number('ts-retention-policy'),
     isUncompressed: settings.text('ts-encoding') === 'uncompressed',
     chunkSize: settings.number('ts-chunk-size-bytes') & ~7,
@@ -53,8 +50,6 @@ export function defaultsOf({ settings, isRecord, origin }: CommandContext): Seri
     ignoredTime: settings.number('ts-ignore-max-time-diff'),
     ignoredValue: settings.number('ts-ignore-max-val-diff'),
   };
-  const isUnchanged = Object.entries(RECORD_DEFAULTS).every(([name, value]) => options[name as 'policy'] === value);
-  return isUnchanged ? RECORD_DEFAULTS : options;
 }
 
 /** Returns the arguments of TS.CREATE that specify all options and the labels. */

@@ -64,13 +64,12 @@ function reserveLabels(ctx: CommandContext, labels: Labels): void {
 }
 
 /**
- * Creates the series of key argument 1, with the options in `given`. Journals a TS.CREATE with all
- * options if the settings matter, or if `isRecorded` is true because the command will not be its own record.
+ * Creates the series of key argument 1, with the options in `given`. Journals a TS.CREATE with all options, because
+ * the settings may differ in a replay.
  */
-function createSeries(ctx: CommandContext, given: SeriesArguments, isRecorded: boolean): Series {
+function createSeries(ctx: CommandContext, given: SeriesArguments): Series {
   const { ks, args } = ctx;
-  const defaults = defaultsOf(ctx);
-  const options = given.options(defaults);
+  const options = given.options(defaultsOf(ctx));
   const labels = given.labels() ?? [];
   reserveLabels(ctx, labels);
   const root = seriesStoreOf(ks).create(options, labels);
@@ -87,7 +86,7 @@ function createSeries(ctx: CommandContext, given: SeriesArguments, isRecorded: b
     NO_EXPIRY,
     0,
   );
-  if (isRecorded || defaults !== RECORD_DEFAULTS) record(ctx, 'TS.CREATE', 1, wordsOf(options, labels));
+  record(ctx, 'TS.CREATE', 1, wordsOf(options, labels));
   return seriesAt(ks, entry)!;
 }
 
@@ -95,7 +94,7 @@ export function tsCreate(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   const given = new SeriesArguments(ctx, args, 2);
   given.options(RECORD_DEFAULTS);
   if (ctx.findWrite(1) !== 0) throw seriesError('key already exists');
-  createSeries(ctx, given, given.needsOwnRecord);
+  createSeries(ctx, given);
   ctx.signalModified(1, EVENT['ts.create']);
   reply.ok();
 }
@@ -187,7 +186,7 @@ export function tsAdd(ctx: CommandContext, args: Args, reply: ReplyWriter): void
   const policy = given.policy('on_duplicate');
   const isRewritten = ctx.isCrossShard || isSign(args, 2, STAR) || given.needsOwnRecord;
   const entry = ctx.findWrite(1);
-  const series = entry === 0 ? createSeries(ctx, given, isRewritten) : seriesAt(ctx.ks, entry);
+  const series = entry === 0 ? createSeries(ctx, given) : seriesAt(ctx.ks, entry);
   if (series === null) throw seriesError(NOT_A_SERIES);
   if (!addSample(ctx, series, timestamp, value, policy)) return reply.integer(series.store.lastTimestamp(series.root));
   ctx.signalModified(1, EVENT['ts.add']);
@@ -223,7 +222,7 @@ export function incrementHandler(name: 'ts.incrby' | 'ts.decrby') {
     const at = given.find('timestamp');
     const timestamp = checkTimestamp(timestampOfIncrement(ctx, args, at));
     const isRewritten = ctx.isCrossShard || at < 0 || isSign(args, at + 1, STAR) || given.needsOwnRecord;
-    const series = found ?? createSeries(ctx, given, isRewritten);
+    const series = found ?? createSeries(ctx, given);
     const { store, root } = series;
     const last = store.lastTimestamp(root);
     if (timestamp < last)

@@ -11,6 +11,7 @@ const BROKEN = DATABASES;
 const OWED = 2 * DATABASES;
 export const HISTORY_GAP_WORDS = OWED + 1;
 
+/** One thread's view of the times, which are HISTORY_GAP_WORDS shared words. */
 export class HistoryGaps {
   private readonly words: Float64Array;
 

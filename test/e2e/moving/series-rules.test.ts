@@ -99,7 +99,7 @@ test('an open bucket that has not seen all its samples keeps its sum, and its av
   });
   expect(await handOver(port, target.port, '--accept-losses')).toEqual({
     code: 0,
-    text: expect.stringMatching(/open bucket of their compaction rule "avg"/),
+    text: expect.stringMatching(/With another result for the open bucket .* "avg"/),
   });
   await expectEqualRules('sum');
 });

@@ -162,18 +162,20 @@ test('records that a promoted replica got from Redis have the same effect after 
   expect(await behind.client.must('FT._LIST', 'WITHCODE')).toEqual([commandsOf('FT.CREATE i SCHEMA new TAG')]);
 });
 
-const SETTINGS = { 'cf-initial-size': 1_000_000, 'bf-initial-size': 5000 };
+const SETTINGS = { 'cf-initial-size': 1_000_000, 'bf-initial-size': 5000, 'ts-retention-policy': 7000 };
 const creations = (name: string) =>
-  commandsOf(`CF.ADD cf:${name} a`, `BF.ADD bf:${name} a`, `BF.INSERT in:${name} ITEMS a`);
+  commandsOf(`CF.ADD cf:${name} a`, `BF.ADD bf:${name} a`, `BF.INSERT in:${name} ITEMS a`, `TS.ADD ts:${name} 1 1`);
 const [CONFIGURED, STANDARD] = [
-  [2 ** 19, 5000, 5000],
-  [512, 100, 100],
+  [2 ** 19, 5000, 5000, 7000],
+  [512, 100, 100, 0],
 ];
 
 /** Returns the parameters of the values that `creations` has made. */
 async function parametersOf(client: RespClient, name: string): Promise<unknown[]> {
-  const infos = await client.pipeline(commandsOf(`CF.INFO cf:${name}`, `BF.INFO bf:${name}`, `BF.INFO in:${name}`));
-  return ['Number of buckets', 'Capacity', 'Capacity'].map((field, i) => {
+  const infos = await client.pipeline(
+    commandsOf(`CF.INFO cf:${name}`, `BF.INFO bf:${name}`, `BF.INFO in:${name}`, `TS.INFO ts:${name}`),
+  );
+  return ['Number of buckets', 'Capacity', 'Capacity', 'retentionTime'].map((field, i) => {
     const info = infos[i] as unknown[];
     return info[info.indexOf(field) + 1];
   });
@@ -184,7 +186,7 @@ test("a plain append-only file of Redis uses the settings, and Skein's own files
   writeFileSync(join(directory, 'appendonly.aof'), Buffer.concat(creations('redis').map(frame)));
   const options = { appendonly: 'yes', 'enable-debug-command': 'yes', ...SETTINGS };
   const client = await (await servers.start({ command: SKEIN, directory, options })).connect();
-  await client.must('CONFIG', 'SET', 'cf-initial-size', 1024, 'bf-initial-size', 100);
+  await client.must('CONFIG', 'SET', 'cf-initial-size', 1024, 'bf-initial-size', 100, 'ts-retention-policy', 0);
   await client.pipeline([...creations('own'), ['CONFIG', 'SET', ...Object.entries(SETTINGS).flat()]]);
   await client.must('DEBUG', 'LOADAOF');
   expect([await parametersOf(client, 'redis'), await parametersOf(client, 'own')]).toEqual([CONFIGURED, STANDARD]);

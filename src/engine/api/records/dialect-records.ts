@@ -155,7 +155,8 @@ function wrapIfEntryIsGone({ staged, db, ks }: Rewrite): void {
 
 /**
  * Re-encodes the payload of RESTORE key ms payload REPLACE … in the dialect. If that encoding loses data, the original
- * record is appended in wrapped form, and replaces the other at a Skein replica. If the dialect has no encoding for the type, its servers only delete the key.
+ * record is appended in wrapped form (see `replacesPrevious`). If the dialect has no encoding for the type, its servers
+ * only delete the key.
  */
 function splitRestore({ staged, db, ks, dialect }: Rewrite): void {
   const rdbType = args.buf[args.starts[PAYLOAD]];
