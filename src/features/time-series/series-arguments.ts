@@ -1,4 +1,7 @@
-/** Parses samples and the options of a series. The parsers throw a CommandError. As in Redis, unknown arguments are ignored. */
+/**
+ * Parses samples and the options of a series. The parsers throw a CommandError. As in Redis, unknown arguments are
+ * ignored.
+ */
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { arityErrorOf, CommandError } from '../../engine/api/command-error.ts';
 import { floatAt, longAt } from '../../engine/api/integer-arguments.ts';

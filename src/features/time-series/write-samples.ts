@@ -330,7 +330,9 @@ function planGroup(
   change.planSamples(reservation);
 }
 
-/** An invalid sample gets an error as its reply. Any other error comes before the first change, and is the whole reply. */
+/**
+ * An invalid sample gets an error as its reply. Any other error comes before the first change, and is the whole reply.
+ */
 export function tsMadd(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (args.count % 3 !== 1) throw arityErrorOf(args);
   const outcomes = new Outcomes(ctx, (args.count - 1) / 3);
