@@ -4,7 +4,6 @@ import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import { isReplayError } from '../check/trial-replay.ts';
 import { CommandFailed } from '../cli/client-session.ts';
 import { UsageError } from '../cli/option-values.ts';
-import { flushed } from '../migrate/migrate-screen.ts';
 import { MigrateError } from '../migrate/peer.ts';
 import { BackupError } from '../transfer/sync-link.ts';
 import { showProgress } from '../tune/tune-screen.ts';

@@ -12,11 +12,6 @@ export function say(text: string): void {
   process.stdout.write(`${text}\n`);
 }
 
-/** Resolves when standard output is flushed and the process may exit. A pipe accepts long output only gradually. */
-export function flushed(): Promise<unknown> {
-  return new Promise((resolve) => process.stdout.write('', resolve));
-}
-
 /** Returns a text such as "1,200 keys". `unit` is the plural, which loses its last `s` for 1. */
 export function counted(count: number, unit: string): string {
   return `${count.toLocaleString('en-US')} ${count === 1 ? unit.replace(/s$/, '') : unit}`;

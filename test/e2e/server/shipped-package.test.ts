@@ -179,7 +179,10 @@ describeSkein('the package', () => {
       run('npm', ['install', '--prefer-offline', '--no-audit', `git+${pathToFileURL(repository)}`], application);
       const fromGit = join(application, 'node_modules/skein-server');
       // The names of chunks contain a hash, which depends on the path of the build.
-      const filesOf = (cwd: string) => globSync('**', { cwd, exclude: ['dist/src/server/*'] }).sort();
+      const filesOf = (cwd: string) =>
+        globSync('**', { cwd })
+          .map((path) => path.replace(/-[\w-]{8}(?=\.c?js$)/, ''))
+          .sort();
       expect(filesOf(fromGit)).toEqual(filesOf(installed));
       run(process.execPath, [join(application, 'node_modules/.bin/skein'), '--version'], application);
       const program = "await (await (await import('skein-server')).createServer()).close()";
