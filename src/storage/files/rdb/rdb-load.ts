@@ -9,9 +9,10 @@ import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-fre
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Files } from '../../../env/files.ts';
 import { skipRdbValue } from '../../keyspace/data-type-table.ts';
-import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STRING } from '../../keyspace/entry.ts';
+import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STREAM, TYPE_STRING } from '../../keyspace/entry.ts';
 import { setUsage } from '../../keyspace/key-usage.ts';
 import type { Keyspace } from '../../keyspace/keyspace.ts';
+import { readActiveTimes } from '../../keyspace/rdb/active-times.ts';
 import { skipModuleParts } from '../../keyspace/rdb/rdb-foreign-values.ts';
 import { isNewerRdbVersion, RDB_OPCODE, RDB_TYPE, rdbVersionName } from '../../keyspace/rdb/rdb-types.ts';
 import { ADVICE_FOR_STRICT_CHECK, ForeignValueError, UnknownRdbError } from '../../keyspace/rdb/rdb-unknown.ts';
@@ -202,7 +203,9 @@ class RdbLoad extends RdbWalk {
   /** Bytes reported to `progress`, and entries not reported yet. */
   private reportedBytes = 0;
   private entries = 0;
+  /** The key of the last entry that `entry` has read. */
   private key = Buffer.alloc(256);
+  private keyBytes = 0;
 
   constructor(reader: RdbInput, deps: RdbLoadDeps) {
     super(reader, deps.spaces[0].databases);
@@ -367,9 +370,18 @@ class RdbLoad extends RdbWalk {
     if (this.deps.owns(0)) this.deps.library(code);
   }
 
+  protected override activeTimes(field: Buffer): void {
+    const { deps, key, keyBytes } = this;
+    const shard = this.shardOfSlot[slotOf(key, 0, keyBytes)];
+    const ks = deps.spaces[shard];
+    // The stream may belong to another thread, or have expired.
+    const h = deps.owns(shard) ? ks.find(this.batchDb, deps.hasher.hash(key, 0, keyBytes), key, 0, keyBytes) : 0;
+    if (h !== 0 && ks.typeOf(h) === TYPE_STREAM) readActiveTimes(ks, ks.structure(h), field);
+  }
+
   protected override entry(rdbType: number): void {
     const { reader, deps } = this;
-    const length = reader.sEnd - reader.sStart;
+    const length = (this.keyBytes = reader.sEnd - reader.sStart);
     if (this.key.length < length) this.key = newBuffer(length * 2);
     reader.sBuf.copy(this.key, 0, reader.sStart, reader.sEnd);
     const shard = this.shardOfSlot[slotOf(this.key, 0, length)];

@@ -44,6 +44,7 @@ export class RdbOutput {
     this.withChecksum = withChecksum;
     this.out.packs = packs;
     this.out.backoff = new CompressionBackoff();
+    this.out.takesAuxFields = dialect === OWN_DIALECT;
     this.out.text(dialect.signature);
   }
 

@@ -3,6 +3,7 @@
 import { isKnownRdbType } from '../../keyspace/data-type-table.ts';
 import { DEFINITION_AUX } from '../../keyspace/definitions.ts';
 import { MAX_KEY_BYTES, NO_EXPIRY } from '../../keyspace/entry.ts';
+import { ACTIVE_TIMES_AUX } from '../../keyspace/rdb/active-times.ts';
 import { isForeignRdbType, skipForeignValue, skipModuleParts } from '../../keyspace/rdb/rdb-foreign-values.ts';
 import { readHashTemplate } from '../../keyspace/rdb/rdb-hash-templates.ts';
 import { readRdbLibrary } from '../../keyspace/rdb/rdb-library.ts';
@@ -72,12 +73,16 @@ export abstract class RdbWalk {
   /** Called with the source of a function library or a feature definition, as a latin1 string. */
   protected library(_code: string): void {}
 
+  /** Called with the active times of the stream in the last entry (active-times.ts). */
+  protected activeTimes(_field: Buffer): void {}
+
   private aux(): void {
     const { reader } = this;
     reader.string();
     const name = reader.sBuf.toString('latin1', reader.sStart, reader.sEnd);
     reader.string();
     if (name === DEFINITION_AUX) this.library(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd));
+    if (name === ACTIVE_TIMES_AUX) this.activeTimes(reader.sBuf.subarray(reader.sStart, reader.sEnd));
     if (name === 'repl-stream-db')
       this.streamDb = Math.max(Number(reader.sBuf.toString('latin1', reader.sStart, reader.sEnd)) | 0, 0);
   }

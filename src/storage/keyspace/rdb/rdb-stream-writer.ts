@@ -49,6 +49,7 @@ import {
   STREAM_NODES,
   STREAM_PRODUCERS,
 } from '../../types/streams/stream-value.ts';
+import { ActiveTimes } from './active-times.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
 const NAME_BYTES_MASK = 0xffffff;
@@ -59,6 +60,8 @@ const ELEMENTS_PER_NODE = 32;
 
 /** Writes one stream at a time: `begin`, then `step` until it returns false. */
 export class RdbStreamWriter {
+  /** The active times that the form of the stream has omitted so far, or null. */
+  private activeTimes: ActiveTimes | null = null;
   private readonly blocks: BlockView;
   private readonly out: RdbWriter;
   private readonly tree: TreeWalk;
@@ -97,7 +100,7 @@ export class RdbStreamWriter {
   begin(root: Handle, form: number): void {
     this.root = root;
     this.form = form;
-    this.rest = null;
+    this.rest = this.activeTimes = null;
     this.blocks.open(root);
     this.tree.start(this.word(STREAM_NODES));
     this.out.length(this.tree.count);
@@ -157,12 +160,18 @@ export class RdbStreamWriter {
     out.length(groups.count);
     for (let group = groups.next(); group !== 0; group = groups.next()) yield* this.group(group);
     if (this.form === RDB_TYPE.streamListpacks5) yield* this.producers();
+    this.activeTimes?.writeTo(out);
+  }
+
+  /** Returns the name at a byte of the open block. */
+  private nameAt(at: number): [buf: Buffer, start: number, end: number] {
+    const { blocks } = this;
+    const start = blocks.byte + at;
+    return [blocks.buf, start, start + (this.word(1) & NAME_BYTES_MASK)];
   }
 
   private name(at: number): void {
-    const { blocks } = this;
-    const start = blocks.byte + at;
-    this.out.string(blocks.buf, start, start + (this.word(1) & NAME_BYTES_MASK));
+    this.out.string(...this.nameAt(at));
   }
 
   private *group(group: Handle): Generator<void> {
@@ -187,12 +196,22 @@ export class RdbStreamWriter {
       if (this.form !== RDB_TYPE.streamListpacks2) out.millis(0);
       yield* this.nacked(byTime, nacked);
     }
+    let hasActiveTimes = false;
     for (let consumer = consumers.next(); consumer !== 0; consumer = consumers.next()) {
       blocks.open(consumer);
       this.name(CONSUMER_NAME_AT);
-      out.millis(blocks.view.getFloat64(blocks.byte + CONSUMER_SEEN_F64 * 8, true));
-      if (this.form !== RDB_TYPE.streamListpacks2)
-        out.millis(blocks.view.getFloat64(blocks.byte + CONSUMER_ACTIVE_F64 * 8, true));
+      const seenMs = blocks.view.getFloat64(blocks.byte + CONSUMER_SEEN_F64 * 8, true);
+      const activeMs = blocks.view.getFloat64(blocks.byte + CONSUMER_ACTIVE_F64 * 8, true);
+      out.millis(seenMs);
+      if (this.form !== RDB_TYPE.streamListpacks2) out.millis(activeMs);
+      else if (activeMs !== seenMs && out.takesAuxFields) {
+        this.activeTimes ??= new ActiveTimes();
+        blocks.open(group);
+        if (!hasActiveTimes) this.activeTimes.addGroup(...this.nameAt(GROUP_NAME_AT));
+        hasActiveTimes = true;
+        blocks.open(consumer);
+        this.activeTimes.addConsumer(...this.nameAt(CONSUMER_NAME_AT), activeMs);
+      }
       yield* this.pending(this.word(CONSUMER_OWN), false);
       yield;
     }
@@ -206,8 +225,8 @@ export class RdbStreamWriter {
     consumers.start(table);
     for (let consumer = consumers.next(); consumer !== 0; consumer = consumers.next()) {
       blocks.open(consumer);
-      const start = blocks.byte + CONSUMER_NAME_AT;
-      names.add(blocks.buf.toString('latin1', start, start + (this.word(1) & NAME_BYTES_MASK)));
+      const [buf, start, end] = this.nameAt(CONSUMER_NAME_AT);
+      names.add(buf.toString('latin1', start, end));
     }
     let name = 'nacked';
     for (let n = 2; names.has(name); n++) name = `nacked-${n}`;

@@ -31,6 +31,8 @@ export class RdbWriter {
   packs = true;
   /** Set for snapshots. Without it, as for DUMP, the encoding of a string does not depend on earlier strings. */
   backoff: CompressionBackoff | null = null;
+  /** True for an RDB file in Skein's own dialect, where an AUX field may follow a value. */
+  takesAuxFields = false;
   private packed: Buffer = Buffer.alloc(0);
   private readonly crc = new Crc64();
   private readonly allocate: (bytes: number) => Buffer;

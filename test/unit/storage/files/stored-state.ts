@@ -17,11 +17,10 @@ const DIRECTORY = 'directory';
 const FILE = 'dump.rdb';
 /** Where `save` leaves its file. */
 export const SAVED = `${DIRECTORY}/${FILE}`;
-/**
- * The node layout of a stream is not part of its state, and the 7.0 file format does not store a consumer's active
- * time.
- */
-export const LEFT_OUT: ReadonlySet<Reply> = new Set(['radix-tree-keys', 'radix-tree-nodes', 'active-time']);
+/** The node layout of a stream is not part of its state. */
+export const LEFT_OUT_OF_SNAPSHOTS: ReadonlySet<Reply> = new Set(['radix-tree-keys', 'radix-tree-nodes']);
+/** The format of Redis 7.0 does not store a consumer's active time. */
+export const LEFT_OUT: ReadonlySet<Reply> = new Set([...LEFT_OUT_OF_SNAPSHOTS, 'active-time']);
 /** Journals, like those of Redis, do not store a consumer's seen time either. */
 export const LEFT_OUT_OF_JOURNALS: ReadonlySet<Reply> = new Set([...LEFT_OUT, 'seen-time']);
 const WHOLE_KEYSPACE: ReadonlySet<string> = new Set(['swapdb', 'flushdb', 'flushall']);

@@ -14,6 +14,7 @@ import { keyInShard, shardOf } from '../../commands/seed-keys.ts';
 import {
   call,
   LEFT_OUT_OF_JOURNALS,
+  LEFT_OUT_OF_SNAPSHOTS,
   load,
   must,
   recordsOf,
@@ -89,11 +90,11 @@ test('every state that commands can reach survives saving, journalling and copyi
   const property = fc.property(run, ([commands, before, after]) => {
     const server = empty('first', SHARDS, before);
     play(server, commands);
-    const state = stateOf(server);
+    const state = stateOf(server, LEFT_OUT_OF_SNAPSHOTS);
 
     const loaded = empty('loaded', OTHER_SHARDS, after);
     load(loaded, save(server));
-    expect(stateOf(loaded), 'a snapshot').toEqual(state);
+    expect(stateOf(loaded, LEFT_OUT_OF_SNAPSHOTS), 'a snapshot').toEqual(state);
 
     const journalled = stateOf(server, LEFT_OUT_OF_JOURNALS);
     for (const [name, records] of [
@@ -114,6 +115,21 @@ test('every state that commands can reach survives saving, journalling and copyi
     for (const one of [server, loaded]) expect(one.run('DEBUG', 'CHECK')).toBe('+OK\r\n');
   });
   fc.assert(property, { numRuns: RUNS, examples: LIMITS.map((some) => [[EMPTIED_NODE, some, some]]) });
+});
+
+test('a snapshot keeps the active times of consumers that have polled in vain, or never received an entry', () => {
+  const server = empty('first', SHARDS, LIMITS[0]);
+  must(server, 'XADD', 's', '1-1', 'f', 'v');
+  for (const group of ['g', 'h']) must(server, 'XGROUP', 'CREATE', 's', group, 0);
+  for (const [group, consumer] of ['ga', 'ga', 'gb', 'ha', 'hb']) {
+    must(server, 'XREADGROUP', 'GROUP', group, consumer, 'STREAMS', 's', '>');
+    server.nowMs += 1000;
+  }
+  const loaded = empty('loaded', OTHER_SHARDS, LIMITS[0]);
+  load(loaded, save(server));
+  const inactive = (group: string) =>
+    (must(loaded, 'XINFO', 'CONSUMERS', 's', group) as unknown[][]).map((fields) => fields.at(-1));
+  expect([...inactive('g'), ...inactive('h')]).toEqual([5000, -1, 2000, -1]);
 });
 
 test('idle times of replayed keys and consumers count from the time of loading', () => {
