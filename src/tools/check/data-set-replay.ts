@@ -45,7 +45,10 @@ export function replayDataSet(
   const shardFiles = filesToReplay(location, dataSet).map((files) => shorten(files));
   return replayByTrial((trial) => {
     const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES);
-    for (const [shard, files] of shardFiles.entries()) for (const file of files) replayFile(data, shard, file, trial);
+    for (const [shard, files] of shardFiles.entries()) {
+      const records = new JournalRecords(data.executor, data.access, shard);
+      for (const file of files) replayFile(data, shard, records, file, trial);
+    }
     const beyond = databases === null && trial.skipped.find(({ message }) => message.includes(NO_SUCH_DATABASE));
     if (beyond) throw new ReplayRefusedError(`${beyond.message}. Specify the server's setting with --databases`);
     return {
@@ -114,10 +117,9 @@ function locationOfDirectory(directory: string): DataSetLocation {
   };
 }
 
-function replayFile(data: OfflineData, shard: number, file: FileRange, trial: Trial): void {
+function replayFile(data: OfflineData, shard: number, records: JournalRecords, file: FileRange, trial: Trial): void {
   const { path } = file;
   if (isRdbFile(systemFiles, path)) return void data.loadRdb(path, { first: shard, end: shard + 1 });
-  const records = new JournalRecords(data.executor, data.access, shard);
   const apply = (db: number, args: Args, offset: number): boolean => {
     try {
       return trial.skipIfHalfApplied(path, offset) || records.apply(db, args, path, offset);
