@@ -108,7 +108,8 @@ const WORLD_EXPRESSIONS = [
 ];
 /** The modules that reach the outside world, each with the values that may still be imported from it. */
 const WORLD_MODULES: readonly (readonly [module: RegExp, harmless: RegExp])[] = [
-  [/^node:(fs|os|v8|tls|dns|dgram|https?|timers|perf_hooks|child_process|worker_threads)\b/, /^constants$/],
+  [/^node:v8$/, /^(de)?serialize$/],
+  [/^node:(fs|os|tls|dns|dgram|https?|timers|perf_hooks|child_process|worker_threads)\b/, /^constants$/],
   [/^node:net$/, /^(isIP\w*|SocketAddress|BlockList)$/],
   [/^node:crypto$/, /^(?!random|crypto$)/],
   [/\/(scheduler|real-timers|env\/(process-host|machine|clock|random|new-thread|thread-memory|cgroups))\.ts$/, /^$/],

@@ -14,8 +14,8 @@ const BGSAVE_OPTIONS = ['schedule', 'cancel'] as const;
 /**
  * Returns the time of the running EXEC or script in Unix microseconds. As in Redis, it is frozen at the start, but
  * follows the clock once a script has run for `busy-reply-threshold`, so that a script that waits for it ends. Expiry
- * does not use this time. The start is derived from the elapsed time, so that the many scripts that never call TIME need
- * not read the wall clock.
+ * does not use this time. The start is derived from the elapsed time, so that the many scripts that never call TIME
+ * need not read the wall clock.
  */
 function executionMicros(session: Session): number {
   const { server } = session;

@@ -359,7 +359,9 @@ export class CompiledEngine implements ScriptEngine {
     return this.variables?.isCurrent === false;
   }
 
-  /** See LibraryVariablesDeps. A change to a variable cannot be undone, so the function must not be restarted after it. */
+  /**
+   * See LibraryVariablesDeps. A change to a variable cannot be undone, so the function must not be restarted after it.
+   */
   private readonly prepareChange = (): void => {
     if (!hasStack()) throw new LuaError('stack overflow', 1);
     run.isInServer = true;

@@ -1,7 +1,7 @@
 /**
  * Makes the variables of a function library behave as one set per server, although each thread has its own copy
- * (rule "one set of variables"). The variables are all tables, upvalues and coroutines that the registered functions can
- * reach.
+ * (rule "one set of variables"). The variables are all tables, upvalues and coroutines that the registered functions
+ * can reach.
  *
  *   catchUp ──► the function runs ──► first change: `prepareChange` acquires all latches ──► … ──► publish
  *

@@ -5,8 +5,8 @@ import { compiled } from '../../lua/compiler/compile.ts';
 import { BYTES_PER_MEASUREMENT, heapBytes, run } from '../../lua/runtime/limits.ts';
 
 /**
- * The fraction of the scripts' heap limit that libraries may retain between calls. Their variables have a lower limit of
- * their own, but it covers neither the stacks of coroutines nor what a library creates while it is loaded.
+ * The fraction of the scripts' heap limit that libraries may retain between calls. Their variables have a lower limit
+ * of their own, but it covers neither the stacks of coroutines nor what a library creates while it is loaded.
  */
 const RETAINED_SHARE = 0.75;
 /**

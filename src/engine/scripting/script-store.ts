@@ -16,6 +16,7 @@
  *              because a thread calls `sync` before it reports that a function does not exist.
  */
 
+import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { bufferOf, sparseBytes } from '../../../native-free-shm/shared-bytes.ts';
@@ -105,7 +106,7 @@ function bytesOfLibrary(name: string, code: Buffer | undefined): number {
 }
 
 function libraryRecord(name: string, code: Buffer, instance: number): LogRecord {
-  const body = Buffer.concat([Buffer.alloc(INSTANCE_BYTES), code]);
+  const body = joinBuffers([Buffer.alloc(INSTANCE_BYTES), code]);
   body.writeInt32LE(instance);
   return { kind: RECORD.library, name, body };
 }
@@ -191,7 +192,7 @@ export class ScriptStore {
     if (kind === RECORD.jsonSettings) return void this.settings.set(Number(name), body.toString());
     this.libraryChanges++;
     if (kind === RECORD.library) {
-      this.libraries.set(name, Buffer.from(body.subarray(INSTANCE_BYTES)));
+      this.libraries.set(name, Buffer.from(body).subarray(INSTANCE_BYTES));
       this.instances.set(name, body.readInt32LE());
       return;
     }
@@ -260,7 +261,9 @@ export class ScriptStore {
     for (const library of saved) this.change(libraryRecord(...library), Number.POSITIVE_INFINITY);
   }
 
-  /** Returns the settings of cjson as text. As in Redis, scripts and functions have their own; `kind` is one of RUNS. */
+  /**
+   * Returns the settings of cjson as text. As in Redis, scripts and functions have their own; `kind` is one of RUNS.
+   */
   jsonSettings(kind: number): string {
     this.sync();
     return this.settings.get(kind) ?? DEFAULT_SETTINGS;

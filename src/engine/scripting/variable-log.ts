@@ -8,6 +8,8 @@
  * Invariant 1: only a thread that holds the latches of all shards appends.
  * Invariant 2: each record of a library has the version after that of its predecessor. The first has version 1.
  */
+import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
@@ -26,11 +28,14 @@ export interface VariableLogMemory {
   log: SharedArrayBuffer;
 }
 
+/** Reserves address space for `capacityBytes` of records. Memory is committed as the log grows. */
 export function createVariableLog(capacityBytes: number): VariableLogMemory {
   return { words: sparseBytes(RECORD_LOG_WORDS * 4), log: createGrowingMemory(capacityBytes) };
 }
 
-/** A snapshot or the changes of one call. `heapBytes` estimates what it adds to the heap of a thread that applies it. */
+/**
+ * A snapshot or the changes of one call. `heapBytes` estimates what it adds to the heap of a thread that applies it.
+ */
 export interface EncodedVariables {
   readonly isSnapshot: boolean;
   readonly payload: Buffer;
@@ -111,7 +116,7 @@ export class VariableLog {
   }
 
   private copy(start: number, end: number): Buffer {
-    return Buffer.from(this.log.memory.bytes.subarray(start, end));
+    return copyOf(this.log.memory.bytes, start, end);
   }
 
   private current(): [string, History][] {
@@ -147,7 +152,7 @@ export class VariableLog {
     const head = Buffer.allocUnsafe(HEAD_BYTES);
     for (const [i, value] of [instance, version + 1, encoded.heapBytes].entries()) head.writeDoubleLE(value, i * 8);
     const kind = encoded.isSnapshot ? RECORD.snapshot : RECORD.changes;
-    if (!log.change(() => [{ kind, name, body: Buffer.concat([head, encoded.payload]) }])) return false;
+    if (!log.change(() => [{ kind, name, body: joinBuffers([head, encoded.payload]) }])) return false;
     const liveBytes = this.current().reduce((sum, [, { logBytes }]) => sum + logBytes, 0);
     if (log.bytes > 2 * liveBytes + MIN_DEAD_BYTES) log.compact();
     return true;

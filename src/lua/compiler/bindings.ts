@@ -21,7 +21,9 @@ export interface Library {
   results: ReadonlyMap<string, StaticType>;
   /** Maps a function to a variant that is called instead when the results are discarded. */
   withoutResults?: ReadonlyMap<LuaFunction, LuaFunction>;
-  /** True if closures must describe themselves, and keep the variables that they assign in Cells (observed-values.ts). */
+  /**
+   * True if closures must describe themselves, and keep the variables that they assign in Cells (observed-values.ts).
+   */
   describesClosures?: boolean;
 }
 

@@ -69,7 +69,9 @@ export function generate(source: string, name: string, library: Library, closure
   return { code, constants: ctx.constants, texts: ctx.texts, functions: ctx.functions };
 }
 
-/** Returns the function that `generated.code` evaluates to, in a scope with the runtime, the globals and the constants. */
+/**
+ * Returns the function that `generated.code` evaluates to, in a scope with the runtime, the globals and the constants.
+ */
 function evaluate(generated: Generated, name: string, library: Library): LuaFunction {
   const { constants, texts } = generated;
   const names = [...SCOPE_NAMES, 'G', 'M', 'S', ...constants.map((_, i) => `L${i}`)];

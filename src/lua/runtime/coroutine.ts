@@ -96,8 +96,8 @@ export class Coroutine {
   private depth = 0;
 
   /**
-   * `body` must be a function for which `canYield` is true. With null, this stands for a coroutine of another thread, and
-   * its observer must prevent that it is resumed.
+   * `body` must be a function for which `canYield` is true. With null, this stands for a coroutine of another thread,
+   * and its observer must prevent that it is resumed.
    */
   constructor(body: LuaFunction | null) {
     this.body = (body as Resumable | null)?.generator ?? null;

@@ -1,5 +1,7 @@
 /** Tests that a counter in a function library is one counter, however the calls reach the server. */
+import { Redis } from 'ioredis';
 import { afterEach, expect, test } from 'vitest';
+import { createServer } from '../../../src/embedded/embedded-server.ts';
 import { freePort } from '../../support/free-port.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -47,6 +49,20 @@ test('concurrent calls get distinct values, also in MULTI, over HTTP, and while 
   }
   expect((ids as number[]).sort((a, b) => a - b)).toEqual(upTo(3 * 20 * 21));
   expect(await ask(server, 'LRANGE', 'order', 0, -1)).toEqual(ids.map(String));
+});
+
+test("the library's db and its transactions share the counter with network clients", async () => {
+  await using server = await createServer({ port: 0 });
+  const { db } = server;
+  await db.call('FUNCTION', 'LOAD', LIBRARY);
+  const clients = upTo(4).map(() => new Redis(server.url));
+  const ids: unknown[] = [];
+  for (const client of clients) {
+    ids.push(await client.call('FCALL', 'next', 0), await db.call('FCALL', 'next', 0));
+    ids.push(await db.transaction((tx) => tx.call('FCALL', 'next', 0)));
+    client.disconnect();
+  }
+  expect(ids).toEqual(upTo(12));
 });
 
 test('the leader of a Raft group counts the calls of all members', async () => {

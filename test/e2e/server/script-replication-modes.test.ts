@@ -1,4 +1,6 @@
-/** Tests where the writes of a script go after redis.set_repl: to the AOF, to replicas, and to the members of a group. */
+/**
+ * Tests where the writes of a script go after redis.set_repl: to the AOF, to replicas, and to the members of a group.
+ */
 import { afterEach, expect, test } from 'vitest';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';

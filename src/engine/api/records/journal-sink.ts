@@ -18,8 +18,8 @@ import type { RecordWriter } from './record-writer.ts';
 import { FanOut } from './records.ts';
 
 /**
- * The record that stands for changes which a script has kept out of a shard's journal. Later records can depend on those
- * changes, so a replay skips the ones that fail. It is not a command that a client can send.
+ * The record that stands for changes which a script has kept out of a shard's journal. Later records can depend on
+ * those changes, so a replay skips the ones that fail. It is not a command that a client can send.
  */
 export const OMISSION = 'CHANGES.OMITTED';
 

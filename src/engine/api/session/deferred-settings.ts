@@ -3,7 +3,14 @@
  * latches, because that may need all latches or the acceptor. EXEC replies only when the outcome is known.
  */
 import { configSetError } from '../../../config/settings-config.ts';
-import type { ServerControl } from './server-control.ts';
+import type { AcceptorRequest } from './acceptor-requests.ts';
+
+/** The methods of ServerControl that apply settings. */
+interface SettingsControl {
+  settingsChanged(names: readonly string[]): string | null;
+  askAfterExec(sessionId: number, request: AcceptorRequest, onReply: (reply: string) => void): void;
+  logAt(level: 'warning', text: string): void;
+}
 
 /** What one command has changed. The command has replied OK, which EXEC replaces if the change fails. */
 export interface SettingsChange {
@@ -26,9 +33,9 @@ export interface DeferredChange extends SettingsChange {
 /** The changes of one EXEC or script, in the order of their commands. */
 export class DeferredSettings {
   readonly changes: DeferredChange[] = [];
-  private readonly control: ServerControl;
+  private readonly control: SettingsControl;
 
-  constructor(control: ServerControl) {
+  constructor(control: SettingsControl) {
     this.control = control;
   }
 
@@ -73,6 +80,7 @@ export class DeferredSettings {
       if (later.error === null && later.names.some((name) => change.names.includes(name)))
         this.fail(later, error, later.steps[0]?.undo ?? later.request?.undo);
     undo?.();
-    if (change.position < 0) this.control.logAt('warning', `A script has changed a setting in vain: ${error.trim()}`);
+    if (change.position < 0)
+      this.control.logAt('warning', `A setting that a script has changed cannot be applied: ${error.trim()}`);
   }
 }

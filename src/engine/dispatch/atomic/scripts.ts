@@ -556,8 +556,8 @@ export class Scripts implements ScriptHost {
     return this.facts.stateBits() & ~BUSY_BITS;
   }
 
-  setReplicated(toAof: boolean, toReplicas: boolean): void {
-    this.executor.ctx.records.mute((toAof ? 0 : SINK.journals) | (toReplicas ? 0 : SINK.stream));
+  setReplicated(toAof: boolean, toStream: boolean): void {
+    this.executor.ctx.records.mute((toAof ? 0 : SINK.journals) | (toStream ? 0 : SINK.stream));
   }
 
   runsOn(): boolean {

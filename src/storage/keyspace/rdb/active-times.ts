@@ -47,7 +47,7 @@ export function readActiveTimes(ks: Keyspace, root: Handle, field: Buffer): void
     const isGroup = from.byte() === GROUP;
     from.string();
     const name = [from.sBuf, from.sStart, from.sEnd] as const;
-    const found = isGroup
+    const found: Handle = isGroup
       ? groups.findGroup(streams.groupsOf(root), ...name)
       : group && groups.findConsumer(group, ...name);
     if (found === 0) throw new DamagedRdbError('an active time belongs to no consumer');
