@@ -32,7 +32,7 @@ interface ShownRule extends RuleDefinition {
 }
 
 /** Both ends of the rules of one series, as a server shows them. */
-export interface Links {
+interface Links {
   readonly source: string | null;
   readonly rules: readonly ShownRule[];
 }
