@@ -27,7 +27,7 @@ process.on('SIGUSR1', () => {});
 const [subcommand, ...words] = process.argv.slice(2);
 // Overwrite the process title, because these subcommands' arguments may contain a password that `ps` would show to all
 // users.
-if (['cli', 'tune', 'migrate'].includes(subcommand)) process.title = `skein ${subcommand}`;
+if (['cli', 'tune', 'migrate', 'restore'].includes(subcommand)) process.title = `skein ${subcommand}`;
 if (Object.hasOwn(SUBCOMMANDS, subcommand)) {
   const { runTool } = await import('./tools/run-tool.ts');
   process.exit(await runTool(() => SUBCOMMANDS[subcommand as Subcommand](words)));

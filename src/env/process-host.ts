@@ -1,4 +1,5 @@
 /** The host of a standalone server, and the platform that it shares with the host of an embedded server. */
+import { closeSync, openSync } from 'node:fs';
 import net from 'node:net';
 import { networkInterfaces } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
@@ -9,7 +10,7 @@ import { microsecondClock, systemClock } from './clock.ts';
 import { collectGarbage, collector } from './compiler.ts';
 import { OutputQueue } from './descriptors/output-queue.ts';
 import { systemFileSystem } from './file-system.ts';
-import { makeServerDirectory } from './files.ts';
+import { hasCode, makeServerDirectory } from './files.ts';
 import type { Host, Network, Platform } from './host.ts';
 import { systemMachine } from './machine.ts';
 import { newPool, newThread } from './new-thread.ts';
@@ -60,6 +61,24 @@ function flushOutput(ms: number): void {
   errorOutput.flush(FLUSH_MS.failure);
 }
 
+let heldDirectory = -1;
+
+/**
+ * Keeps the working directory open. By that, `skein restore` recognizes a server that has written no file, not even a
+ * lock (src/tools/backup/running-servers.ts).
+ */
+function holdDirectory(): void {
+  if (process.platform !== 'linux') return;
+  if (heldDirectory >= 0) closeSync(heldDirectory);
+  heldDirectory = -1;
+  try {
+    heldDirectory = openSync('.', 'r');
+  } catch (error) {
+    // Entering a directory does not need the permission to read it.
+    if (!hasCode(error, 'EACCES')) throw error;
+  }
+}
+
 export const processHost: Host = {
   ...systemPlatform,
   clock: systemClock,
@@ -95,6 +114,7 @@ export const processHost: Host = {
   enterDirectory(dir, creates = false) {
     if (creates) makeServerDirectory(dir);
     process.chdir(dir);
+    holdDirectory();
   },
   currentDirectory: () => process.cwd(),
   exit(code) {

@@ -38,6 +38,7 @@ export class Claims {
   onChange = (): void => {};
   private readonly held = new Map<Purpose, { path: string; lock: FileLock }>();
   private readonly files: FileSystem;
+  private beforeFirst: { readonly path: string; run(): void } | null = null;
 
   constructor(files: FileSystem) {
     this.files = files;
@@ -61,6 +62,7 @@ export class Claims {
         return (
           inUse ?? `The data in ${path} is in use by another server. Stop that server, or set dir to another directory.`
         );
+      this.prepare(path, lock);
       this.release(purpose);
       this.held.set(purpose, { path, lock });
       this.onChange();
@@ -69,6 +71,22 @@ export class Claims {
       if (error instanceof LockError) return error.message;
       throw error;
     }
+  }
+
+  /** Calls `run` when `path` is first locked. If it throws a system error, that claim fails. */
+  beforeFirstClaim(path: string, run: () => void): void {
+    this.beforeFirst = { path, run };
+  }
+
+  private prepare(path: string, lock: FileLock): void {
+    if (this.beforeFirst?.path !== path) return;
+    try {
+      this.beforeFirst.run();
+    } catch (error) {
+      lock.release();
+      throw error;
+    }
+    this.beforeFirst = null;
   }
 
   /** Works like `take` for an absolute path. */

@@ -39,6 +39,7 @@ import {
 import { workerRange } from '../threads/worker-count.ts';
 import { BackgroundThread } from './background-thread.ts';
 import { claimsOf } from './directory-claim.ts';
+import { guardUnlockedSnapshot } from './unlocked-snapshot.ts';
 
 /**
  * The data size from which copy-on-write memory is prefaulted. With less data, a snapshot finishes before clients
@@ -172,6 +173,7 @@ export class Snapshots {
     this.background = new BackgroundThread(deps.host, deps.log);
     this.nowMs = deps.host.clock.monotonicMs;
     this.lastSaveMs = this.nowMs();
+    guardUnlockedSnapshot(deps);
   }
 
   /** The temporary name of a base file while it is being written. */

@@ -14,9 +14,10 @@ import { Claims } from '../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { BackupError } from '../transfer/sync-link.ts';
 import type { DataFiles } from './restore-options.ts';
-import { findRunningRedis } from './running-redis.ts';
+import { findRunningServer } from './running-servers.ts';
 
 const NEW_FILE = 'temp-restore.rdb';
+const ADVICE_IF_IN_USE = 'Stop it first, choose a new directory, or restore keys into it with --match and --into.';
 const SET_GROUP_ID = 0o2000;
 
 const hasEntry = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
@@ -30,6 +31,7 @@ export class RestoreTarget {
   /** The caller writes the new data to this path, and then calls `install`. */
   readonly newFile: string;
   private readonly singleAof: string;
+  private readonly hasNames: boolean;
   private readonly claims = new Claims(systemFileSystem);
 
   constructor({ dir, appenddirname, appendfilename, dbfilename, hasNames }: DataFiles, source: string | null) {
@@ -42,22 +44,22 @@ export class RestoreTarget {
       NEW_FILE,
     ].map((name) => join(this.directory, name));
     this.checkOwner();
-    this.refuseRedis();
     if (!hasNames) this.checkNames(source);
-    for (const path of [this.journals, this.snapshot, raftDirectory(this.directory)]) this.lock(path);
+    this.hasNames = hasNames;
+    try {
+      for (const path of [this.journals, this.snapshot, raftDirectory(this.directory)]) this.lock(path);
+      this.refuseUnlockedServer();
+    } catch (error) {
+      this.claims.releaseAll();
+      throw error;
+    }
     this.removeNewFile();
   }
 
-  /** Keeps servers away from a file or a directory. If one uses it, releases all locks and throws. */
+  /** Keeps servers away from a file or a directory. Throws if one uses it. */
   private lock(path: string): void {
-    const errorText = this.claims.takePath(
-      path,
-      path,
-      `${path} is in use by a server. Stop it first, or restore keys into it with --match and --into.`,
-    );
-    if (errorText === null) return;
-    this.claims.releaseAll();
-    throw new BackupError(errorText);
+    const errorText = this.claims.takePath(path, path, `${path} is in use by a server. ${ADVICE_IF_IN_USE}`);
+    if (errorText !== null) throw new BackupError(errorText);
   }
 
   close(): void {
@@ -72,8 +74,8 @@ export class RestoreTarget {
   /** Replaces the data by `newFile`. Returns the directory with the old files, or null if there were none. */
   install(): string | null {
     const { directory, journals, snapshot, newFile } = this;
-    // A supervisor may have restarted Redis during the replay.
-    this.refuseRedis();
+    // A supervisor may have restarted the server during the replay.
+    this.refuseUnlockedServer();
     this.giveToOwner(newFile);
     withFile(systemFiles, newFile, OPEN.update, systemFiles.syncData);
     const caches = [`${snapshot}.hnsw`, `${snapshot}.apply-error`];
@@ -95,12 +97,10 @@ export class RestoreTarget {
     return aside;
   }
 
-  private refuseRedis(): void {
-    const server = findRunningRedis(this.directory);
-    if (server === null) return;
-    throw new BackupError(
-      `${this.directory} is in use by ${server}. Stop it first, or restore keys into it with --match and --into.`,
-    );
+  private refuseUnlockedServer(): void {
+    // Servers with other names for their files can share the directory. If they are Skein, their locks tell them apart.
+    const server = findRunningServer(this.directory, !this.hasNames);
+    if (server !== null) throw new BackupError(`${this.directory} is in use by ${server}. ${ADVICE_IF_IN_USE}`);
   }
 
   /** Throws if the server seems to have other names for its files, so that it would ignore the restored data. */

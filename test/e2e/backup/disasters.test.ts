@@ -81,6 +81,7 @@ test('the backup of a cluster is kept if one master has lost its keys', async ()
 test.for([
   ['Redis 7.0', STOCK],
   ['Valkey 9.1', referenceServer('valkey-9.1')],
+  ['Skein without persistence', SKEIN],
 ] as const)('a restore refuses the directory of a running %s', async ([, command], { skip }) => {
   if (command === null) return skip('the reference server is not installed');
   const first = await servers.start({ command });
@@ -94,6 +95,19 @@ test.for([
   }
   expect(readdirSync(directory)).not.toContain('dump.rdb');
   await skein('restore', file, '--dir', directory);
+});
+
+test('a server that a restore could not detect keeps the restored file at its first save', async () => {
+  const [dir, file] = [scratchDirectory(), join(scratchDirectory(), 'backup.rdb')];
+  await using server = await createServer({ dir, port: false, appendonly: false, save: '' });
+  server.db.set('restored', 'value');
+  await server.backup(file);
+  await skein('restore', file, '--dir', dir);
+  server.db.set('later', 'value');
+  for (let i = 0; i < 2; i++) await server.db.async.call('SAVE');
+  const files = readdirSync(dir).filter((name) => name.startsWith('dump.rdb'));
+  expect(files).toEqual(['dump.rdb', expect.stringContaining('.before-save-')]);
+  expect(readFileSync(join(dir, files[1]))).toEqual(readFileSync(file));
 });
 
 test.each([1, 16])('the own AOF with %i shards keeps no part of a transaction with a flush', async (shards) => {

@@ -1,0 +1,32 @@
+/**
+ * A server without persistence locks its RDB file only when it first writes it. Until then another program, such as
+ * `skein restore` in another container, can put a file there whose data the server does not have.
+ */
+import { join } from 'node:path';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import type { Log } from '../../engine/stats/log.ts';
+import type { Host } from '../../env/host.ts';
+import { hasNoDirectory } from './data-directory.ts';
+import { claimsOf } from './directory-claim.ts';
+
+/** Makes the server rename such a file instead of overwriting it. Call it on the acceptor, before the data is loaded. */
+export function guardUnlockedSnapshot({
+  host,
+  settings,
+  log,
+}: {
+  host: Host;
+  settings: SettingsStore;
+  log: Log;
+}): void {
+  const [claims, { files }, name] = [claimsOf(host), host, settings.path('dbfilename')];
+  if (claims.pathOf('snapshot') !== '' || name === '' || hasNoDirectory(settings)) return;
+  const path = join(settings.path('dir'), name);
+  const loaded = files.identity(path);
+  claims.beforeFirstClaim(path, () => {
+    if ([loaded, ''].includes(files.identity(path)) || !files.status(path).isFile()) return;
+    const kept = `${path}.before-save-${host.clock.wallMs()}`;
+    files.rename(path, kept);
+    log.line('warning', `Another program has written ${path} since this server started. It is kept as ${kept}.`);
+  });
+}
