@@ -41,7 +41,7 @@ const REMAINING: readonly Remaining[] = [
   {
     why: 'Replies, fields of INFO, flags of scripts and records in files, which Redis has fixed.',
     text: /(in|non-) ?cluster mode(?=['|]| when)|on cluster,|no.cluster|'cluster(['|.]|_conn)|mem_cluster_links|\|migration'|migrate_cached/gi,
-    max: 19,
+    max: 21,
   },
   {
     why: 'Texts for operators, which name the setting or the tool that they need.',

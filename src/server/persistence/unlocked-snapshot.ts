@@ -9,7 +9,7 @@ import type { Host } from '../../env/host.ts';
 import { hasNoDirectory } from './data-directory.ts';
 import { claimsOf } from './directory-claim.ts';
 
-/** Makes the server rename such a file instead of overwriting it. Call it on the acceptor, before the data is loaded. */
+/** Makes the server rename such a file instead of overwriting it. Call it on the acceptor, before loading. */
 export function guardUnlockedSnapshot({
   host,
   settings,

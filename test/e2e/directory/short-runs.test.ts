@@ -39,7 +39,7 @@ describe.each([{ ownThread: false }, { ownThread: true, shards: 4 }])('with %j',
     const dir = newDirectory();
     await run({ dir, ...options }, FILL, FILL, FILL, FILL, FILL, CLOSE);
     expect(bytesIn(dir)).toBeLessThan(1.1 * DATA_BYTES);
-    expect(await run({ dir }, 'console.log(`` + db.dbsize())', 'db.flushall()', CLOSE)).toBe('100');
+    expect(await run({ dir }, 'console.log(`` + db.dbsize())', "db.del(...db.keys('*'))", CLOSE)).toBe('100');
     await run({ dir, ...options }, CLOSE);
     expect(bytesIn(dir)).toBeLessThan(0.1 * DATA_BYTES);
   });
