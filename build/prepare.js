@@ -1,6 +1,6 @@
 /**
- * The `prepare` script, which builds dist/ when another project installs Skein from a git URL or a directory. npm runs
- * `prepack` for neither. It also runs `prepare` after a clone's own `npm install`, which needs no build.
+ * The `prepare` script, which builds dist/ for `npm pack` and `npm publish`, and when another project installs Skein
+ * from a git URL or a directory. npm also runs it after a clone's own `npm install`, which needs no build.
  *
  * This file is JavaScript, because it may run on the system's Node.js.
  */
@@ -9,7 +9,7 @@ import { existsSync, realpathSync } from 'node:fs';
 
 /** The root of the project in which the user has run npm. npm runs this script in the root of Skein. */
 const installer = process.env.npm_config_local_prefix ?? '.';
-if (realpathSync(installer) !== realpathSync('.')) {
+if (['pack', 'publish'].includes(process.env.npm_command) || realpathSync(installer) !== realpathSync('.')) {
   if (!existsSync('node_modules/rolldown')) {
     // With `--global`, npm installs no development dependencies, and links to a clone that it then deletes.
     console.error(
