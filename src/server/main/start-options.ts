@@ -1,5 +1,6 @@
 /** Processes the command line: loads the settings, prints --version or --help, and daemonizes the server. */
-import { existsSync, globSync, readFileSync } from 'node:fs';
+import { existsSync, readFileSync } from 'node:fs';
+import { basename, dirname, join, matchesGlob } from 'node:path';
 import {
   informationWanted,
   type LoadedSettings,
@@ -15,7 +16,7 @@ import { supervisorOf } from '../../config/supervisor-of.ts';
 import { REDIS_VERSION, SKEIN_VERSION } from '../../config/version.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import { namesClosedDescriptor } from '../../env/descriptors/inherited.ts';
-import { realDirectory } from '../../env/files.ts';
+import { realDirectory, systemFiles } from '../../env/files.ts';
 import { processHost } from '../../env/process-host.ts';
 import { renameCommands } from '../threads/command-names.ts';
 import { DAEMON_PID_FILE, filesOfParent, isDaemon, startDaemon } from './daemon.ts';
@@ -30,8 +31,25 @@ export interface StartSettings extends LoadedSettings {
 
 const NOT_INHERITED = 'the server has not inherited a file or a pipe with this descriptor';
 
+/**
+ * Returns the paths that match an absolute shell pattern. Throws SettingsError for a directory that cannot be read.
+ * `fs.globSync` would take it for empty, and the server would start without the included password.
+ */
+export function expandPattern(pattern: string): string[] {
+  const isLiteral = !/[*?[]/.test(pattern);
+  const parents = isLiteral ? [] : expandPattern(dirname(pattern));
+  try {
+    if (isLiteral) return systemFiles.exists(pattern) ? [pattern] : [];
+    const directories = parents.filter((parent) => realDirectory(parent) !== null);
+    const paths = directories.flatMap((parent) => systemFiles.list(parent).map((name) => join(parent, name)));
+    return paths.filter((path) => matchesGlob(basename(path), basename(pattern)));
+  } catch (error) {
+    throw new SettingsError(`Fatal error, can't list the config files in '${pattern}': ${(error as Error).message}`);
+  }
+}
+
 const SOURCES: Omit<SettingsSources, 'readFile' | 'readStdin'> = {
-  listFiles: (pattern) => globSync(pattern).sort(),
+  listFiles: (pattern) => expandPattern(pattern).sort(),
   directory: realDirectory,
   cwd: process.cwd(),
 };
