@@ -85,7 +85,7 @@ export function failover(session: Session, args: Args, reply: ReplyWriter): void
   if (host !== '' && !named[0].isOnline) return reply.error('ERR FAILOVER target replica is not online.');
   if (!force && named.every(({ lacksWrites }) => lacksWrites))
     return reply.error(
-      'ERR FAILOVER would lose data that the dialect of the replica cannot express. See repl-dialect, or use FORCE.',
+      'ERR FAILOVER would lose data that needs another dialect, or a module that the replica may lack. See repl-dialect, or use FORCE.',
     );
   const candidates = named.map(({ client, ip, port: own }) => ({ client, address: `${ip} ${own}` }));
   control.ask(session, { kind: 'failover', order: { candidates, timeoutMs, force } });

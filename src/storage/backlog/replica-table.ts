@@ -61,7 +61,7 @@ export interface ReplicaStats extends ReplicaRef {
   isOnline: boolean;
   /** True if the replica cannot apply the stream, and only repeats its last good offset in its ACKs. */
   hasStopped: boolean;
-  /** True if the replica has not been sent all data, because the dialect cannot express it. */
+  /** True if the replica has not been sent all data, because the dialect cannot express it, or may lack a module. */
   lacksWrites: boolean;
   /** The last offset that the replica acknowledged (-1 if none yet), and the time of its last ACK in monotonic ms. */
   acked: number;
@@ -133,12 +133,18 @@ export class ReplicaTable {
     f64[lowestBase] = Math.min(f64[lowestBase], base);
   }
 
+  /** Returns a position within the last operation that foreign replicas may not have applied completely, or 0. */
+  private lastGap(): number {
+    const { i32, f64, omitted, moduleWrite, assumesModules } = this.words;
+    return Atomics.load(i32, assumesModules) === 1 ? f64[omitted] : Math.max(f64[omitted], f64[moduleWrite]);
+  }
+
   private lacksWrites(index: number): boolean {
-    return this.isForeign(index) && this.words.f64[this.doubleAt(index) + BASE] < this.words.f64[this.words.omitted];
+    return this.isForeign(index) && this.words.f64[this.doubleAt(index) + BASE] < this.lastGap();
   }
 
   private hasAllWrites(index: number): boolean {
-    return !this.isForeign(index) || this.words.f64[this.doubleAt(index) + BASE] >= this.words.f64[this.words.omitted];
+    return !this.isForeign(index) || this.words.f64[this.doubleAt(index) + BASE] >= this.lastGap();
   }
 
   private isArchiver(index: number): boolean {

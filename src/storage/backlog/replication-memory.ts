@@ -115,6 +115,8 @@ export class StreamWords implements ChainWords {
   readonly wrapped = 28;
   /** 1 while this server has no stream because other nodes control the data (StreamLog.isStandby). */
   readonly isStandby = 29;
+  /** 1 if foreign replicas are taken to have the modules whose commands they are sent. */
+  readonly assumesModules = 30;
   readonly feeders = FEEDERS_BYTE / 4;
   readonly replicas = REPLICAS_BYTE / 4;
   readonly blockTable = TABLE_BYTE / 4;
@@ -150,6 +152,8 @@ export class StreamWords implements ChainWords {
   readonly omitted = MASTER_DOUBLE + 7;
   /** The lowest base (ReplicaTable.setBase) of all foreign replicas that may continue this history, or Infinity. */
   readonly lowestBase = MASTER_DOUBLE + 8;
+  /** A position within the last operation that needs a module, or 0. */
+  readonly moduleWrite = MASTER_DOUBLE + 9;
   /** The current and the second replication id, as latin1. */
   readonly ids: Buffer;
 

@@ -373,6 +373,17 @@ export class StreamLog extends ChainAppender {
     if (omitsWrites) f64[omitted] = f64[head] + 1;
   }
 
+  /** Notes that the operation that is being appended needs a module. A replica without it acknowledges it anyway. */
+  markModuleWrite(): void {
+    const { f64, moduleWrite, head } = this.words;
+    f64[moduleWrite] = f64[head] + 1;
+  }
+
+  /** Sets whether foreign replicas count as copies of the writes that need a module. */
+  assumeModules(isAssumed: boolean): void {
+    Atomics.store(this.words.i32, this.words.assumesModules, Number(isAssumed));
+  }
+
   /** Sets the base (ReplicaTable.setBase) of foreign replicas whose snapshot has been written. */
   setBases(replicas: readonly ReplicaRef[], base: number): void {
     this.locked(() => {
@@ -616,7 +627,7 @@ export class StreamLog extends ChainAppender {
     this.marks.clear();
     resetChain(this.memory.pool, this.memory, this.words, f64[head]);
     f64[start] = f64[this.words.changed] = f64[head];
-    f64[this.words.asked] = f64[this.words.awaited] = f64[this.words.omitted] = 0;
+    f64[this.words.asked] = f64[this.words.awaited] = f64[this.words.omitted] = f64[this.words.moduleWrite] = 0;
     f64[this.words.lowestBase] = Number.POSITIVE_INFINITY;
     this.moveTo(f64[head]);
     i32[isOpen] = 1;

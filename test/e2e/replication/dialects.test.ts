@@ -85,6 +85,23 @@ describe.skipIf(REDIS === null || VALKEY === null || !isInstalled(STOCK.program)
     },
   );
 
+  test.each(['TS.ADD h 1 1', 'TS.ADD h * 1', 'JSON.SET h $ 1', 'CF.ADD h x', 'FT.SUGADD h x 1', 'RESTORE'])(
+    'after %s, WAIT counts a replica that may lack the module only if repl-dialect is set',
+    async (line) => {
+      await runLines(second, 'JSON.SET h $ 1');
+      const dump = await second.client.callRaw(['DUMP', 'h']);
+      await follow(skein, second);
+      await follow(skein, redis);
+      expect(await skein.client.must('WAIT', 2, TIMEOUT_MS)).toBe(2);
+      if (line === 'RESTORE') await skein.client.must(line, 'h', 0, dump.subarray(dump.indexOf('\n') + 1, -2));
+      else await runLines(skein, line);
+      expect([await copiesAfter(redis, second), await redis.client.must('EXISTS', 'h')]).toEqual([1, 0]);
+      await expect(skein.client.must('FAILOVER', 'TO', '127.0.0.1', redis.server.port)).rejects.toThrow(/lose data/);
+      await runLines(skein, 'CONFIG SET repl-dialect redis-8');
+      expect(await copiesAfter(redis, second)).toBe(2);
+    },
+  );
+
   test('a replica whose snapshot omits data counts once it has synchronized in its own dialect', async () => {
     await runLines(redis, 'CONFIG SET repl-rdb-channel no');
     onTestFinished(() => runLines(redis, 'CONFIG SET repl-rdb-channel yes'));

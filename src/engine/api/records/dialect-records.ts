@@ -54,6 +54,16 @@ export function isStockPayload(name: string, arg: number, firstByte: number): bo
   return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
 }
 
+/** Returns true for the name of a module's command, such as JSON.SET. A server without the module cannot execute it. */
+export function isModuleRecord(name: string): boolean {
+  return name.includes('.');
+}
+
+/** Returns true if argument `arg` of a record is a RESTORE payload that only a module can read. */
+export function isModulePayload(name: string, arg: number, firstByte: number): boolean {
+  return arg === PAYLOAD && name === 'RESTORE' && firstByte === RDB_TYPE.moduleValue;
+}
+
 /** Converts the last staged record to the dialect. The record's change must already have been applied in `ks`. */
 export function convertToDialect(staged: StagedRecords, ks: Keyspace, dialect: Dialect): void {
   const last = staged.count - 1;

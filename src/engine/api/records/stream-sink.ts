@@ -9,7 +9,7 @@ import { isLasting } from '../../../resp/lasting-buffers.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
-import { convertToDialect, isStockPayload, mayBeForeign } from './dialect-records.ts';
+import { convertToDialect, isModulePayload, isModuleRecord, isStockPayload, mayBeForeign } from './dialect-records.ts';
 import type { Operation } from './operation.ts';
 import { RecordSink, writeCommand } from './record-sink.ts';
 import type { RecordWriter } from './record-writer.ts';
@@ -46,6 +46,8 @@ export class StreamSink extends RecordSink implements RecordWriter {
    */
   private only: Args | null = null;
   private isDeferring = false;
+  /** True if a record that is not yet appended needs a module. */
+  private needsModule = false;
   /** By the index of the command in its pipeline. */
   private readonly deferred: DeferredCommand[] = [];
   // These fields describe the record that is being written.
@@ -80,6 +82,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
 
   override takeCommand(ctx: Operation, command: CommandInfo): void {
     const { args, db } = ctx;
+    this.needsModule ||= isModuleRecord(command.fullName);
     const isForeign = command.fullName === 'xnack' || command.spec.isWrapped === true;
     if (isForeign || args.frameStart < 0) {
       this.start(ctx, ctx.ks, db, args.count);
@@ -142,12 +145,14 @@ export class StreamSink extends RecordSink implements RecordWriter {
   private commit(): void {
     const { log, staged } = this;
     if (staged.wrapped > 0 && log.isRecording) log.markWrapped(staged.wrapped, staged.omitsWrites);
+    if (this.needsModule && log.isRecording) log.markModuleWrite();
     log.commit();
     this.discard();
   }
 
   override discard(): void {
     this.only = null;
+    this.needsModule = false;
     if (this.staged.count > 0) this.staged.clear();
   }
 
@@ -221,6 +226,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
   // ---- RecordWriter
 
   arg(buf: Buffer, start: number, end: number): void {
+    this.needsModule ||= isModulePayload(this.name, this.written, buf[start]);
     if (end - start > COPIED_BYTES && this.mayBorrow(buf, start)) this.staged.borrow(buf.subarray(start, end));
     else this.staged.out.bulk(buf, start, end);
     this.endArgument();
@@ -239,6 +245,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     if (this.written === 0) {
       this.name = latin1;
       this.mayBeForeign = mayBeForeign(latin1);
+      this.needsModule ||= isModuleRecord(latin1);
     }
     this.staged.out.bulkText(latin1);
     this.endArgument();

@@ -3,7 +3,7 @@
  * the same dialect (rule "one dialect per history").
  *
  * A Skein replica reads every dialect without data loss. So only *foreign* replicas affect the choice: Redis, Valkey,
- * and tools.
+ * and tools. Their handshake does not show their modules, so these are assumed only if the operator names the dialect.
  *
  * Invariant 1: a foreign replica receives its snapshot in the dialect of the stream. A richer dialect would give it
  *              field expiry times that the stream never updates, and after a promotion it would delete fields that had
@@ -34,6 +34,7 @@ export function configuredDialect(settings: SettingsStore): PeerDialectName | nu
  */
 export function applyDialectSetting(settings: SettingsStore, stream: StreamLog, random: Random): void {
   const wanted = configuredDialect(settings);
+  stream.assumeModules(wanted !== null);
   if (wanted !== null) stream.changeDialect(wanted, newHistoryId(random), true);
 }
 
@@ -56,6 +57,7 @@ export function adaptDialect(
   continues: boolean,
 ): void {
   const configured = configuredDialect(settings);
+  log.assumeModules(configured !== null);
   const own = options.dialect ?? 'redis-7';
   const wanted = configured ?? own;
   const isForced = configured !== null && !canRead(own, log.dialect.name);
