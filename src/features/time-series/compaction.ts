@@ -15,7 +15,7 @@ import { Aggregate, type Aggregator, bucketEnd, bucketStart, NO_BUCKET } from '.
 import { ALLOWED_BYTES_PER_SAMPLE, type EditedSeries, WORK_PER_SAMPLE } from './edited-series.ts';
 import type { Sample } from './gorilla.ts';
 import { changeSeries, type Reservation } from './linked-changes.ts';
-import { checkMemoryRule, type LinkedKeyCheck, noPermissionError } from './linked-rights.ts';
+import { checkMemoryRule, type LinkedKeyCheck, requireWriteAccess } from './linked-rights.ts';
 import { NOTHING_FREED, type RuleState } from './rule-state.ts';
 import { findDestination, type Series, seriesError } from './series-access.ts';
 import type { Rule } from './series-links.ts';
@@ -77,7 +77,7 @@ export class Compaction {
     const key = (this.destinationKey = this.source.store.links.destinationOf(this.rule));
     this.destination = key === sourceKey ? null : findDestination(ctx, sourceKey, key);
     if (this.destination === null) return;
-    if (mayWrite?.(key) === false) throw noPermissionError();
+    requireWriteAccess(ctx, mayWrite, key);
     const { ks, store, entry, root } = this.destination;
     // Only crafted payloads form a chain of rules, in which one plan of TS.MADD could outdate another.
     if (store.arena.word(root, ROOT.rules) !== 0 && !ctx.isRecord)

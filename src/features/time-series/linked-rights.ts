@@ -1,8 +1,10 @@
 /** Applies ACL key patterns and memory rules to the keys that a command reaches through a rule (rule "linked keys"). */
+import { MAX_OBJECT_BYTES } from '../../engine/acl/acl-log.ts';
 import { KEY_USE } from '../../engine/acl/selector.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
 import { unnamedKeyCheck } from '../../engine/api/session/permission.ts';
+import { recordRefusal } from '../../engine/api/session/refusals.ts';
 import type { Args } from '../../resp/args.ts';
 
 /** Returns true if the user may write this key, which is a latin1 string. */
@@ -18,9 +20,11 @@ export function linkedKeyCheck({ session, isRecord, db }: CommandContext, args: 
   return (key) => checks.every((mayWrite) => mayWrite(Buffer.from(key, 'latin1')));
 }
 
-/** Returns the error for a command that would change a linked key which its user may not write. */
-export function noPermissionError(): CommandError {
-  return new CommandError('NOPERM No permissions to write a key that a compaction rule links to this series');
+/** Throws a CommandError and adds an entry to ACL LOG if the user may not write this linked key. */
+export function requireWriteAccess(ctx: CommandContext, mayWrite: LinkedKeyCheck | null, key: string): void {
+  if (mayWrite === null || mayWrite(key)) return;
+  recordRefusal(ctx.session!, 'key', key.slice(0, MAX_OBJECT_BYTES), ctx.inScript);
+  throw new CommandError('NOPERM No permissions to write a key that a compaction rule links to this series');
 }
 
 /**

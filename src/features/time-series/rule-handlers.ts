@@ -8,7 +8,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { EVENT_CLASS, keyEvents } from '../../storage/keyspace/key-events.ts';
 import { aggregatorOf } from './aggregate.ts';
 import { type Change, changeSeries, Reservation } from './linked-changes.ts';
-import { linkedKeyCheck, noPermissionError } from './linked-rights.ts';
+import { linkedKeyCheck, requireWriteAccess } from './linked-rights.ts';
 import {
   findDestination,
   findSeries,
@@ -128,7 +128,7 @@ function changesOfRename(ctx: CommandContext, args: Args): [key: string, change:
   const mayWrite = linkedKeyCheck(ctx, args);
   const reservation = new Reservation(ctx);
   for (const [name, peer] of [...destinations, ...(source === null ? [] : [source])]) {
-    if (mayWrite?.(name) === false) throw noPermissionError();
+    requireWriteAccess(ctx, mayWrite, name);
     reservation.addLinks(peer!.ks, 1);
   }
   reservation.take();

@@ -55,8 +55,7 @@ export function shardOfName(ctx: CommandContext, key: string): number {
 /**
  * Returns the series with this key, or null. A write command deletes an expired key, so that its replicas see the same.
  * A key in another Raft region counts as missing: RESTORE can create such a link, and no command could then delete its
- * rule. Throws a CommandError if the command does not hold the key's latch, or writes and cannot tell that it is
- * missing.
+ * rule. Throws a CommandError if the command does not hold the key's latch.
  */
 export function findSeries(ctx: CommandContext, name: string): Series | null {
   const key = Buffer.from(name, 'latin1');
@@ -70,23 +69,33 @@ export function findSeries(ctx: CommandContext, name: string): Series | null {
     return seriesAt(ctx.ks, old);
   }
   const entry = ks.find(ctx.db, hash, key, 0, key.length);
-  if (entry === 0 && ctx.writes && !ctx.isRecord && ctx.placement?.isSlotOpen(slotOf(key, 0, key.length)))
-    throw new CommandError(LINK_IS_MOVING);
   if (entry === 0 || !ctx.isExpired(ks, entry)) return seriesAt(ks, entry);
   if (ctx.writes) removeExpiredKey(ctx, ks, ctx.db, entry);
   else ctx.signalExpired();
   return null;
 }
 
+/** Works like `findSeries` for the other end of a rule. Also throws if it cannot tell that the key is missing. */
+function findLinkedSeries(ctx: CommandContext, name: string): Series | null {
+  const series = findSeries(ctx, name);
+  if (
+    series === null &&
+    !ctx.isRecord &&
+    ctx.placement?.isSlotOpen(slotOf(Buffer.from(name, 'latin1'), 0, name.length))
+  )
+    throw new CommandError(LINK_IS_MOVING);
+  return series;
+}
+
 /** Returns the destination `name` of a rule of the series `source`, or null if the rule is not active. */
 export function findDestination(ctx: CommandContext, source: string, name: string): Series | null {
-  const destination = findSeries(ctx, name);
+  const destination = findLinkedSeries(ctx, name);
   return destination?.store.links.sourceOf(destination.root) === source ? destination : null;
 }
 
 /** Returns the series `name` and its rule for the series `destination`, or null if the rule is not active. */
 export function findSource(ctx: CommandContext, name: string, destination: string): (Series & { rule: Rule }) | null {
-  const source = findSeries(ctx, name);
+  const source = findLinkedSeries(ctx, name);
   const rule = source?.store.links.findRule(source.root, destination);
   return rule === undefined ? null : { ...source!, rule };
 }

@@ -139,6 +139,8 @@ test('a user who may not write the destination cannot change it through the sour
   expect(dumps()).toEqual(before);
   server.must('TS.MADD raw:2 1 1 raw:2 11 1', 'TS.ADD raw:3 1 1', 'TS.ADD raw:3 2 1');
   expect(server.samples('raw:sum')).toEqual([[0, 1]]);
+  const logged = (server.call('ACL LOG') as unknown[][]).map((entry) => [1, 3, 5, 7].map((at) => entry[at]));
+  expect(logged).toEqual(['multi', 'lua', 'toplevel'].map((context) => [8, 'key', context, 'billing:1']));
 });
 
 test('a sample that would add to a destination under a full memory rule is refused', () => {
@@ -234,7 +236,7 @@ test('MOVE refuses either end of an active rule, and moves a series whose rule i
   expect(replayed.must('SELECT 1', 'EXISTS raw')).toBe(1);
 });
 
-test('a write that needs a missing destination is retried while its slot is moving', () => {
+test('a command that needs a missing linked key is retried while its slot is moving', () => {
   const server = new SeriesServer();
   withRule(server, '', 'sum 10');
   server.must('TS.ADD raw 1 1');
@@ -242,9 +244,13 @@ test('a write that needs a missing destination is retried while its slot is movi
   server.must('DEL daily');
   const { ctx } = server.parts().executor;
   ctx.placement = Object.assign(Object.create(Placement.prototype), { isSlotOpen: () => true });
-  for (const line of ['TS.ADD raw 11 1', 'RENAME raw other']) expect(server.call(line)).toMatch(/^-TRYAGAIN/);
+  for (const line of ['TS.ADD raw 11 1', 'RENAME raw other', 'TS.INFO raw'])
+    expect(server.call(line)).toMatch(/^-TRYAGAIN/);
   server.call('RESTORE daily 0', payload);
   server.must('TS.ADD raw 11 1');
+  expect(server.samples('daily')).toEqual([[0, 1]]);
+  server.must('DEL raw');
+  expect(server.call('TS.GET daily LATEST')).toMatch(/^-TRYAGAIN/);
   expect(server.samples('daily')).toEqual([[0, 1]]);
 });
 
