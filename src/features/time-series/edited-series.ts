@@ -1,6 +1,8 @@
 /** Reads a series as it will be after a change, so that a command can compute all its effects before it begins. */
+
 import { byteIndex, type Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../engine/api/budget.ts';
+import { reused } from '../../env/module-state.ts';
 import { ChunkReader, type Sample } from './gorilla.ts';
 import type { Series } from './series-access.ts';
 import { NO_SAMPLE, type SamplePairs, sampleBuffer } from './series-store.ts';
@@ -13,7 +15,7 @@ const WORK_PER_SCAN = 32;
 /** Receives a sample, and returns false to end the scan. */
 type Scanner = (timestamp: number, value: number) => boolean;
 
-const reader = new ChunkReader();
+const reader = reused(new ChunkReader());
 
 /** Returns the number of the first `count` samples whose timestamp is less than `timestamp`. */
 export function countBefore(samples: SamplePairs, timestamp: number, count = samples.length / 2): number {

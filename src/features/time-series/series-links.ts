@@ -8,6 +8,7 @@
  * A rule is *active* only while both ends name each other. Deleting, overwriting or copying a series therefore needs no
  * change to another key: the remaining end is ignored.
  */
+
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import {
   byteIndex,
@@ -18,6 +19,7 @@ import {
 } from '../../../native-free-shm/memory/handle.ts';
 import { type BlockView, LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import { reused } from '../../env/module-state.ts';
 import { AGGREGATORS, type Aggregator, type Buckets, bucketStart, NO_BUCKET } from './aggregate.ts';
 import type { ChunkReader } from './gorilla.ts';
 import type { LabelIndex } from './label-index.ts';
@@ -109,7 +111,7 @@ export class LinkReader {
   }
 }
 
-const scratch = new RuleState();
+const scratch = reused(new RuleState());
 
 /** Reads and changes the links in one arena. The caller must hold the shard's latch, and reserve MAX_LINK_BYTES. */
 export class SeriesLinks extends LinkReader {
