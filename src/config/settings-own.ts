@@ -155,7 +155,7 @@ export const OWN_SETTINGS = [
   yesNo(
     'skip-unknown-types',
     'no',
-    "Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication, and so do Redis's search indexes at startup.",
+    "Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication, and so do a module's indexes at startup.",
     { implemented: true },
   ),
   size(

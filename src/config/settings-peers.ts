@@ -52,7 +52,7 @@ const IGNORED = [
   yesNo('dual-channel-replication-enabled', 'no', 'Send the snapshot to a replica on a second connection.'),
   size('replica-full-sync-buffer-limit', '0', 0, LONG_MAX, 'Changes that a replica buffers during a full sync.'),
   integer('cluster-manual-failover-timeout', 5000, 1, INT_MAX, 'Timeout of CLUSTER FAILOVER in ms. Skein uses 5000.', {
-    missingExtra: 'other timeout for CLUSTER FAILOVER',
+    missingExtra: 'other timeout for a manual failover',
   }),
   choice(
     'cluster-config-save-behavior',
@@ -67,7 +67,7 @@ const IGNORED = [
     0,
     100,
     'Percentage of commands checked for keys of several slots.',
-    { missingExtra: 'sampling of commands for cluster compatibility' },
+    { missingExtra: 'sampling of commands for keys of several slots' },
   ),
   size(
     'cluster-slot-migration-handoff-max-lag-bytes',
@@ -95,7 +95,7 @@ const IGNORED = [
   integer('cluster-message-gossip-perc', 10, 1, 100, 'Percentage of nodes gossiped about in each ping.', HIDDEN),
   integer('cluster-slot-migration-max-archived-tasks', 32, 1, INT_MAX, 'Finished migrations to list.', {
     isHidden: true,
-    missingExtra: 'configurable history of migrations',
+    missingExtra: 'setting for the length of that list',
   }),
   integer(
     'cluster-slot-migration-sync-buffer-drain-timeout',

@@ -34,7 +34,7 @@ export interface ServerSettings {
   'changed-redis-files'?: 'refuse' | 'load';
   /** File that contains the value of requirepass on a single line. It is read at startup. Default: none. */
   'requirepass-file'?: string;
-  /** Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication, and so do Redis's search indexes at startup. Default: no. */
+  /** Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication, and so do a module's indexes at startup. Default: no. */
   'skip-unknown-types'?: boolean | 'yes' | 'no';
   /** Memory limit for old versions of data that is modified while a snapshot is written. Writes wait while the limit is reached. CLIENT SNAPSHOT may use the same amount again; above that, the oldest snapshot is closed. 0 = 30% of the data, but at least the smaller of 64mb and 30% of maxmemory, and never less than 16mb. Default: 0. */
   'snapshot-memory'?: number | string;

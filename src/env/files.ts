@@ -8,6 +8,7 @@ import fs from 'node:fs';
 import { constants as osConstants } from 'node:os';
 import { dirname, resolve } from 'node:path';
 import { getSystemErrorMessage } from 'node:util';
+import { newBuffer } from '../../native-free-shm/available-memory.ts';
 import { checkUpwards, WRITABLE_BY_OTHERS } from './compile-cache.ts';
 import { IS_NODE } from './runtime.ts';
 import { isError, isSystemError } from './thrown.ts';
@@ -433,7 +434,7 @@ const REWRITE_BYTES = 2 ** 20;
  * fsync, Linux keeps the pages readable but marks them clean, so no later sync writes them, not even in a new process.
  */
 export function rewriteInPlace(files: Files, fd: number, start: number, end: number): void {
-  const buf = Buffer.allocUnsafe(Math.max(0, Math.min(end - start, REWRITE_BYTES)));
+  const buf = newBuffer(Math.max(0, Math.min(end - start, REWRITE_BYTES)));
   for (let at = start; at < end; at += buf.length) {
     const length = Math.min(buf.length, end - at);
     if (readFully(files, fd, buf, length, at) < length) throw new Error('a file was truncated after it was verified');

@@ -39,8 +39,8 @@ export const systemPlatform: Platform = {
 };
 
 /**
- * How long an exit waits for the reader of the log. After a failure the wait is short, because the other threads may still
- * be serving clients.
+ * How long an exit waits for the reader of the log. After a failure the wait is short, because the other threads may
+ * still be serving clients.
  */
 const FLUSH_MS = { clean: 30_000, failure: 1000 } as const;
 const [output, errorOutput] = [/* @__PURE__ */ new OutputQueue(1), /* @__PURE__ */ new OutputQueue(2)];

@@ -137,7 +137,7 @@ describe('data of a module besides the keys', () => {
     const before = readFileSync(join(directory, 'dump.rdb'));
     const refused = servers.add(await ServerProcess.spawn({ command: SKEIN, directory, options: { appendonly } }));
     expect((await refused.exit()).code).toBe(1);
-    expect(refused.log()).toMatch(/search indexes \(ft_index0\).*skein migrate.*skip-unknown-types yes/s);
+    expect(refused.log()).toMatch(/indexes \(ft_index0\).*skip-unknown-types yes/s);
     expect(readFileSync(join(directory, 'dump.rdb'))).toEqual(before);
     expect(await valueAfterStart(directory, { appendonly, ...SKIPS })).toBe('value');
   });

@@ -40,7 +40,7 @@ export interface ScriptHost {
    */
   makeFinal(): boolean;
   /** Sets whether the AOF and the replicas get the next commands of the script (redis.set_repl). */
-  setReplicated(toAof: boolean, toStream: boolean): void;
+  selectSinks(toAof: boolean, toStream: boolean): void;
   /** Writes a line to the log (redis.log). `level` goes from 0 (debug) to 3 (warning). */
   log(level: number, text: string): void;
   /** Returns whether the user may run this command, or null if it does not exist (redis.acl_check_cmd). */

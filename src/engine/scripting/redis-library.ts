@@ -198,7 +198,7 @@ export class RedisLibrary {
         if (values.length !== 1) fail('ERR redis.set_repl() requires two arguments.');
         const flags = numberOf(values[0]) ?? -1;
         if (flags < 0 || flags > REPLICATION.REPL_ALL) fail(BAD_FLAGS);
-        this.host.setReplicated((flags & REPLICATION.REPL_AOF) !== 0, (flags & REPLICATION.REPL_REPLICA) !== 0);
+        this.host.selectSinks((flags & REPLICATION.REPL_AOF) !== 0, (flags & REPLICATION.REPL_REPLICA) !== 0);
         return NO_RESULTS;
       },
       replicate_commands: () => true,

@@ -1,4 +1,5 @@
 /** The system log. Node.js has no Unix datagram sockets, so this calls syslog(3) through `node:ffi`. */
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { libc } from '../libc.ts';
 
 /** From <syslog.h>. */
@@ -11,7 +12,7 @@ export type Syslog = (level: keyof typeof PRIORITY, message: string) => void;
 
 /** Returns a C string outside the JavaScript heap, where it does not move. */
 function cString(text: string): Buffer {
-  const bytes = Buffer.allocUnsafeSlow(Buffer.byteLength(text) + 128).fill(0);
+  const bytes = newBuffer(Buffer.byteLength(text) + 128).fill(0);
   bytes.write(text.replaceAll('\0', ' '));
   return bytes;
 }

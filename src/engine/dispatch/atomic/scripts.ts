@@ -556,7 +556,7 @@ export class Scripts implements ScriptHost {
     return this.facts.stateBits() & ~BUSY_BITS;
   }
 
-  setReplicated(toAof: boolean, toStream: boolean): void {
+  selectSinks(toAof: boolean, toStream: boolean): void {
     this.executor.ctx.records.mute((toAof ? 0 : SINK.journals) | (toStream ? 0 : SINK.stream));
   }
 

@@ -18,8 +18,8 @@ import type { RecordsRequest, ReplayRequest } from '../../threads/thread-message
 import { loaderOf, loadingWorkers } from './load-shares.ts';
 
 const ADVICE_FOR_MODULE_DATA =
-  '`skein migrate` copies the indexes of a running Redis. Or set `skip-unknown-types yes`, which loads the keys, and ' +
-  'create the indexes again.';
+  'Copy the data from the running server (docs/guide/moving.md). Or set `skip-unknown-types yes`, which loads the ' +
+  'keys, and create the indexes again.';
 
 export interface Loaders {
   host: Host;
@@ -102,7 +102,7 @@ export async function loadRdbFile(path: string, rules: RdbRules, loaders: Loader
   );
   const [{ modules, endOffset }] = parts;
   if (rules.refusesModuleData === true && modules.length > 0) {
-    const what = `it has data of modules besides the keys, such as search indexes (${modules.join(', ')})`;
+    const what = `it has data of modules besides the keys, such as indexes (${modules.join(', ')})`;
     throw new UnknownDataError(path, endOffset, what, ADVICE_FOR_MODULE_DATA);
   }
   const total = sumOfLoads(path, parts, log);

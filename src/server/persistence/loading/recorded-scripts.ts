@@ -129,7 +129,7 @@ export class RecordedScripts implements ScriptHost {
   }
 
   /** Does nothing, because loaded records are not propagated to replicas. */
-  setReplicated(): void {}
+  selectSinks(): void {}
 
   makeFinal(): boolean {
     return this.scripts.makeFinal();

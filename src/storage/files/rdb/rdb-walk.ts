@@ -44,7 +44,7 @@ export abstract class RdbWalk {
   libraries = 0;
   /** The database selected in the replication stream at the snapshot point (aux field `repl-stream-db`). */
   streamDb = 0;
-  /** The modules whose auxiliary data, such as the definitions of search indexes, was skipped. */
+  /** The modules whose auxiliary data was skipped. */
   readonly modules = new Set<string>();
   protected readonly reader: RdbInput;
   protected db = 0;

@@ -28,7 +28,7 @@ class Thread {
       call: () => true,
       runsOn: () => true,
       log() {},
-      setReplicated() {},
+      selectSinks() {},
       makeFinal: () => true,
       allows: () => true,
       find: () => null,
