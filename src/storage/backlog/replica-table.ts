@@ -133,7 +133,7 @@ export class ReplicaTable {
     f64[lowestBase] = Math.min(f64[lowestBase], base);
   }
 
-  /** Returns a position within the last operation that foreign replicas may not have applied completely, or 0. */
+  /** Returns a position within the last operation that other servers may not have applied completely, or 0. */
   private lastGap(): number {
     const { i32, f64, omitted, moduleWrite, assumesModules } = this.words;
     return Atomics.load(i32, assumesModules) === 1 ? f64[omitted] : Math.max(f64[omitted], f64[moduleWrite]);

@@ -115,7 +115,7 @@ export class StreamWords implements ChainWords {
   readonly wrapped = 28;
   /** 1 while this server has no stream because other nodes control the data (StreamLog.isStandby). */
   readonly isStandby = 29;
-  /** 1 if foreign replicas are taken to have the modules whose commands they are sent. */
+  /** 1 if Redis and Valkey are taken to have the modules whose commands they are sent. */
   readonly assumesModules = 30;
   readonly feeders = FEEDERS_BYTE / 4;
   readonly replicas = REPLICAS_BYTE / 4;

@@ -373,13 +373,13 @@ export class StreamLog extends ChainAppender {
     if (omitsWrites) f64[omitted] = f64[head] + 1;
   }
 
-  /** Notes that the operation that is being appended needs a module. A replica without it acknowledges it anyway. */
+  /** Notes that the operation that is being appended needs a module. A server without it acknowledges it anyway. */
   markModuleWrite(): void {
     const { f64, moduleWrite, head } = this.words;
     f64[moduleWrite] = f64[head] + 1;
   }
 
-  /** Sets whether foreign replicas count as copies of the writes that need a module. */
+  /** Sets whether Redis and Valkey count as copies of the writes that need a module. */
   assumeModules(isAssumed: boolean): void {
     Atomics.store(this.words.i32, this.words.assumesModules, Number(isAssumed));
   }

@@ -54,7 +54,7 @@ export function isStockPayload(name: string, arg: number, firstByte: number): bo
   return name === 'RESTORE' && arg === PAYLOAD && firstByte <= RDB_TYPE.streamListpacks2;
 }
 
-/** Returns true for the name of a module's command, such as JSON.SET. A server without the module cannot execute it. */
+/** Returns true for the name of a module's command, such as TS.ADD. A server without the module cannot execute it. */
 export function isModuleRecord(name: string): boolean {
   return name.includes('.');
 }
