@@ -53,7 +53,10 @@ export function replayArchive(archive: Archive, choice: StateChoice): Recovered 
 /** Throws if the `keys` of the state `choice` are far fewer than the source had before a break or a flush. */
 function refuseLoss(archive: Archive, choice: StateChoice, keys: number, breaks: readonly TimelineBreak[]): void {
   const anyway = `Nothing was restored. To restore the later state, with ${counted(keys, 'keys')}:\n  ${archive.commandFor(choice)}`;
-  const losses = breaks.filter(({ keysBefore }) => isFarFewer(keys, keysBefore));
+  // The newest loss comes first. An older one is left out if the source had its keys back before a newer one.
+  const losses: TimelineBreak[] = [];
+  for (const one of breaks.toReversed())
+    if (isFarFewer(losses.at(-1)?.keysBefore ?? keys, one.keysBefore)) losses.push(one);
   if (losses.length > 0) throw new BackupError([...losses.map((one) => breakText(archive, one)), anyway].join('\n'));
   if (keys > 0) return;
   const flush = archive.timelines

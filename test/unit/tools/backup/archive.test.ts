@@ -237,6 +237,16 @@ describe('a restore', () => {
     expect([keysWith(''), restoreWith('').notes[0]]).toEqual([9, expect.stringMatching(sentence)]);
   });
 
+  test('after several lost volumes advises the newest first, and none that has been made good', async () => {
+    write(1, 20);
+    await beginTimeline(21);
+    write(22, 26);
+    await beginTimeline(30);
+    write(31, 34);
+    await beginTimeline(40);
+    expect(advisedBy('')).toEqual([4, 20, 0]);
+  });
+
   test('takes keys that have expired in a gap for no loss, and carries nothing over from a comparison', async () => {
     record(1, `SET brief value PXAT ${at(5)}`);
     const load = frame(['FUNCTION', 'LOAD', "#!lua name=old\nredis.register_function('f', function() end)"]);
