@@ -4,7 +4,7 @@ import { ClientState } from '../../engine/api/session/client-state.ts';
 import { REPLY_MODE } from '../../engine/api/session/reply-mode.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { CLIENT_FLAG } from '../../engine/stats/client-records.ts';
-import { defaultReplicaOptions } from '../../storage/backlog/replica-options.ts';
+import { defaultReplicaOptions } from './replica-options.ts';
 
 declare module '../../engine/api/session/client-state.ts' {
   interface ClientStates {

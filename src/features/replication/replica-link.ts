@@ -5,11 +5,11 @@ import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { ReplicaOptions, SyncRequest } from '../../storage/backlog/replica-options.ts';
 import { MAX_ADDRESS_BYTES } from '../../storage/backlog/replica-table.ts';
 import { FAILOVER, LINK } from '../../storage/backlog/replication-memory.ts';
 import { dialectOfVersion } from '../../storage/keyspace/rdb/dialects.ts';
 import { replicaClient } from './replica-client.ts';
+import type { ReplicaOptions, SyncRequest } from './replica-options.ts';
 
 const MAX_PORT = 65535;
 const NO_LINK = "NOMASTERLINK Can't SYNC while not connected with my master";

@@ -1,13 +1,13 @@
 /** Messages between acceptor and workers for replication (src/features/replication/replica/README.md). */
 import type { PipeMemory } from '../../../native-free-shm/sync/broadcast-pipe.ts';
 import type { LoadShare } from '../../server/threads/thread-messages.ts';
-import type { ReplicaOptions } from '../../storage/backlog/replica-options.ts';
 import type { ReplicaRef } from '../../storage/backlog/replica-table.ts';
 import type { StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SumShare } from '../../storage/files/rdb/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb/rdb-load.ts';
 import type { JournalStart } from '../../storage/journal/journal-memory.ts';
 import type { PeerDialectName } from '../../storage/keyspace/rdb/dialects.ts';
+import type { ReplicaOptions } from './replica-options.ts';
 
 /**
  * Where the master's snapshot is read from: the path of a complete file, or a pipe that delivers the bytes as they

@@ -48,7 +48,7 @@ export interface ReplicaRef {
 export interface ReplicaKind {
   /** True if the replica is not a Skein server. */
   readonly isForeign: boolean;
-  /** See ReplicaOptions. */
+  /** True if it only stores the stream, and can never replace its master. */
   readonly isArchiver: boolean;
 }
 

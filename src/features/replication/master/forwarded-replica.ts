@@ -5,8 +5,8 @@
 
 import type { StreamTunnel } from '../../../engine/api/session/placement.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
-import type { ReplicaOptions, SyncRequest } from '../../../storage/backlog/replica-options.ts';
 import type { ReplicaFeedLink } from '../replica-client.ts';
+import type { ReplicaOptions, SyncRequest } from '../replica-options.ts';
 
 /**
  * Returns the REPLCONF and PSYNC (or SYNC) commands that a replica with these options sends. `request` is null for

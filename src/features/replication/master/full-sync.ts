@@ -18,13 +18,13 @@ import type { DurabilityProvider } from '../../../server/main/feature.ts';
 import { type Cut, type Snapshots, temporaryName } from '../../../server/persistence/snapshots.ts';
 import { type SaveFile, type SavePipe, type SaveResult, STOPPED } from '../../../server/threads/background-tasks.ts';
 import type { Supervisor } from '../../../server/threads/supervisor.ts';
-import { isForeignReplica } from '../../../storage/backlog/replica-options.ts';
 import { NO_BASE } from '../../../storage/backlog/replica-table.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { isDefinitionText } from '../../../storage/keyspace/definitions.ts';
 import type { DialectName } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { LOADING_BITS, NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
+import { isForeignReplica } from '../replica-options.ts';
 import type { SyncStep, WaitingReplica } from '../sync-messages.ts';
 
 const PIPE_BYTES = 4 * 2 ** 20;

@@ -17,10 +17,10 @@ import type { Host } from '../../../env/host.ts';
 import type { Random } from '../../../env/random.ts';
 import { underAllLatches } from '../../../server/threads/all-latches.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
-import type { ReplicaOptions } from '../../../storage/backlog/replica-options.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { canRead, isPeerDialectName, type PeerDialectName } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import type { ReplicaOptions } from '../replica-options.ts';
 
 /** Returns the dialect that the setting repl-dialect names, or null for `auto`. */
 export function configuredDialect(settings: SettingsStore): PeerDialectName | null {

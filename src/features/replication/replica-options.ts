@@ -1,5 +1,5 @@
 /** The options that a replica announces with REPLCONF before it sends PSYNC. */
-import type { PeerDialectName } from '../keyspace/rdb/dialects.ts';
+import type { PeerDialectName } from '../../storage/keyspace/rdb/dialects.ts';
 export interface ReplicaOptions {
   /** The address on which the replica listens. An `ip` of '' means the peer address of its connection. */
   ip: string;
