@@ -247,7 +247,7 @@ export class RigWorker {
         scripting,
         uptimeMs: () => rig.uptimeMs(),
         thread,
-        control: { log() {}, logAt() {}, isStuck: () => false },
+        control: { log() {}, logAt() {}, afterFlushAll() {}, isStuck: () => false },
         pushes,
         replication: new StreamLog(createReplicationMemory(1, 'a'.repeat(40), 2 ** 22), () => {}),
         cleanup,
