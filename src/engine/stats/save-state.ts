@@ -50,8 +50,10 @@ export const SAVE = {
   superseded: 22,
   /** A checksum of the path of the RDB file that the acceptor has locked (`isSnapshotClaimed`). */
   claimedPath: 23,
+  /** 1 if FLUSHALL could not replace the RDB file, and the acceptor has not tried yet. */
+  owedByFlush: 24,
   /** The first of MAX_WRITERS counters, one per writer thread, of the keys written so far in the current snapshot. */
-  keysDone: 24,
+  keysDone: 25,
 } as const;
 /** Who waits for a save: a client (SAVE, SHUTDOWN), or nobody. */
 export const SAVER = { none: 0, client: 1, background: 2 } as const;

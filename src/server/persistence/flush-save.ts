@@ -9,7 +9,7 @@ import { LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { SAVE, SAVER } from '../../engine/stats/save-state.ts';
 import { retainBlocks } from '../../env/file-system.ts';
-import { removeQuietly } from '../../env/files.ts';
+import { type Files, removeQuietly } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
 import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
@@ -27,6 +27,8 @@ const ELEMENTS_PER_STEP = 1024;
 
 export interface FlushSaveDeps {
   host: Host;
+  /** The files of `host`, with each sync measured as a disk wait. */
+  files: Files;
   settings: SettingsStore;
   access: ShardAccess;
   /** The shared state of saves and rewrites, indexed by SAVE. */
@@ -64,10 +66,10 @@ export function saveAfterFlush(deps: FlushSaveDeps): string | null {
   return null;
 }
 
-function replaceRdbFile({ host, settings, access, libraries }: FlushSaveDeps): void {
+function replaceRdbFile({ host, files, settings, access, libraries }: FlushSaveDeps): void {
   const directory = settings.path('dir');
   const path = join(directory, settings.path('dbfilename'));
-  const file = new RdbFileWriter(host.files, join(directory, temporaryName(settings, `${host.machine.pid}-flush`)));
+  const file = new RdbFileWriter(files, join(directory, temporaryName(settings, `${host.machine.pid}-flush`)));
   const release = retainBlocks(host.files, path);
   try {
     const output = new RdbOutput(file, settings.flag('rdbcompression'), settings.flag('rdbchecksum'));

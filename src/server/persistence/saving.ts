@@ -178,6 +178,10 @@ export class Saving {
     if (this.scheduled) {
       this.scheduled = false;
       host.watch(snapshots.save(() => {}));
+    } else if (saves[SAVE.owedByFlush] !== 0) {
+      saves[SAVE.owedByFlush] = 0;
+      // As in Redis, a failure does not stop writes: no save point is due, so none would soon allow them again.
+      host.watch(snapshots.save(() => {}, false));
     } else if (saves[SAVE.rewriteScheduled] !== 0 || this.isRewriteDue()) {
       host.watch(this.rewrite(null));
     } else {

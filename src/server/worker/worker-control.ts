@@ -7,11 +7,12 @@ import { resolve } from 'node:path';
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Users } from '../../engine/acl/users.ts';
-import { type AcceptorRequest, NO_SESSION } from '../../engine/api/session/acceptor-requests.ts';
+import type { AcceptorRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { ServerControl } from '../../engine/api/session/server-control.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ClientRecords } from '../../engine/stats/client-records.ts';
 import { Log, type LogLevel } from '../../engine/stats/log.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { shownText } from '../../engine/stats/user-data.ts';
 import type { Host } from '../../env/host.ts';
@@ -135,18 +136,19 @@ export class WorkerControl implements ServerControl {
     const { host, start, settings, access } = this;
     // With a durability provider a restart does not read the RDB file, and the flush is not committed yet.
     if (start.journal.hasDurabilityProvider || (access.stateBits() & STATE.loading) !== 0) return;
+    const saves = new Float64Array(start.saves);
     const errorText = saveAfterFlush({
       host,
+      files: new DiskWaits(start.journal, host.realClock).measuredFiles('admin', host.files),
       settings,
       access,
-      saves: new Float64Array(start.saves),
+      saves,
       changes: () => new Counters(start.counters, COUNTER_NAMES, start.shared.maxWorkers + 1).sum('changes'),
       libraries: () => new RunningScripts(start.scripts).libraryCodes(),
     });
     if (errorText === null) return;
-    // If that save fails too, it stops writes as any failed background save does.
     this.logAt('warning', `FLUSHALL cannot replace the RDB file at once, starting a background save: ${errorText}`);
-    this.send({ kind: 'save', how: 'schedule', worker: start.worker, session: NO_SESSION });
+    saves[SAVE.owedByFlush] = 1;
   }
 
   rewriteConfig(): string | null {

@@ -1,5 +1,6 @@
 /** With save points, keys that FLUSHALL has removed do not return after a kill. Redis passes these tests too. */
-import { readdirSync } from 'node:fs';
+import { mkdirSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { serverUnderTest } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -57,6 +58,17 @@ test.each([
   expect(await client.call('INFO', 'persistence')).toContain('rdb_last_bgsave_status:ok');
   await waitUntil('no temporary file', () => !readdirSync(server.directory).join().includes('temp-'));
   expect(await (await afterKill(server)).call('KEYS', '*')).toEqual(keys);
+});
+
+test('writes continue if the file cannot be replaced', async () => {
+  const { server, client } = await withSavedKey();
+  const path = join(server.directory, 'dump.rdb');
+  rmSync(path);
+  mkdirSync(path);
+  await client.must('FLUSHALL');
+  await waitUntil('the save has failed', () => /Error (saving DB|moving temp DB file)/.test(server.log()));
+  expect(await client.call('SET', 'later', '1')).toBe('OK');
+  rmdirSync(path);
 });
 
 test('on a replica', async () => {
