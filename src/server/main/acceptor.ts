@@ -5,7 +5,7 @@
 
 import { Counters } from '../../../native-free-shm/sync/counters.ts';
 import { listenersOf, mainPort } from '../../config/listeners.ts';
-import { settingsConflict } from '../../config/settings-config.ts';
+import { masterAddress, settingsConflict } from '../../config/settings-config.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
 import type { Users } from '../../engine/acl/users.ts';
@@ -241,6 +241,11 @@ export class Acceptor {
       removeCommitLog: () => this.commitLog.remove(),
       isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.uptimeMs()),
       hasJournalThread: () => this.journalThreads.startIfNeeded(),
+      hasIgnoredSnapshot: () =>
+        dataDirectory.ignoresNewerSnapshot &&
+        settings.flag('appendonly') &&
+        snapshots.unsavedChanges() === 0 &&
+        masterAddress(settings) === null,
       save: () => snapshots.save(() => {}, false),
       stopSaving: () => snapshots.stop(),
       stopListening: () => this.listeners.close(),

@@ -93,6 +93,8 @@ export interface ShutdownDeps {
   checkDirectory: () => void;
   /** Called when the files of all shards are complete and synced. */
   removeCommitLog: () => void;
+  /** Returns true if startup has ignored a newer RDB file, and no data has changed since. */
+  hasIgnoredSnapshot: () => boolean;
   /** Saves a snapshot. Resolves with null on success, or with an error message. */
   save: () => Promise<string | null>;
   stopSaving: () => Promise<void>;
@@ -299,12 +301,13 @@ export class Shutdown {
 
   /**
    * Saves the final snapshot if one was requested, or by default if there are save points and no durability provider.
+   * A start that has only shown that the RDB file is ignored leaves that file, which may be the only copy of its data.
    * Returns false if the save failed and the shutdown must be cancelled.
    */
   private async saveFinalSnapshot(request: ShutdownRequest): Promise<boolean> {
-    const { settings, access, log, save } = this.deps;
-    const wanted = request.save ?? (settings.text('save') !== '' && !this.deps.journal.hasDurabilityProvider);
-    if (!wanted) return true;
+    const { settings, access, journal, log, save, hasIgnoredSnapshot } = this.deps;
+    const isDue = settings.text('save') !== '' && !journal.hasDurabilityProvider && !hasIgnoredSnapshot();
+    if (!(request.save ?? isDue)) return true;
     log.line('notice', 'Saving the final RDB snapshot before exiting.');
     this.deps.manager.send('STATUS=Saving the final RDB snapshot\n');
     const errorText = await save();

@@ -90,7 +90,7 @@ export function dataSetLocation(
 ): ServerLocation {
   const parent = resolve(settings.path('dir'));
   const directory = resolve(parent, settings.path('appenddirname'));
-  const keepsHistory = settings.flag('aof-disable-auto-gc');
+  const keepsHistory = (): boolean => settings.flag('aof-disable-auto-gc');
   return { files, random, parent, directory, prefix: settings.path('appendfilename'), keepsHistory };
 }
 
@@ -124,6 +124,8 @@ export class DataDirectory {
   readonly location: ServerLocation;
   /** The replication id and offset of the loaded data, or null if the files do not record them. */
   streamPosition: StreamPosition | null = null;
+  /** True if the AOF was loaded although the RDB file is newer, and may be a backup or have data that the AOF lacks. */
+  ignoresNewerSnapshot = false;
   private readonly mode: DataMode;
   private readonly settings: SettingsStore;
   private readonly log: Log;
@@ -285,9 +287,10 @@ export class DataDirectory {
     if (this.isNew) this.dataSet = createDataSet(this.location, memory.shards, this.isStriped);
     if (this.dataSet === null) return;
     const warn = (text: string): void => this.log.line('warning', text);
-    if (this.hasNewerSnapshot(this.dataSet) && !this.hasFinalSnapshot())
+    this.ignoresNewerSnapshot = this.hasNewerSnapshot(this.dataSet) && !this.hasFinalSnapshot();
+    if (this.ignoresNewerSnapshot)
       warn(
-        `${this.snapshotPath} is newer than the AOF, but is ignored. If it is a backup that you want to load, move it away before a save or the shutdown replaces it, stop the server and use skein restore.`,
+        `${this.snapshotPath} is newer than the AOF, but is ignored. If it is a backup that you want to load, move it away before a save replaces it, stop the server and use skein restore.`,
       );
     completeShards(this.location, this.dataSet, warn);
     const scans = await scanShards(scanRequests(this.location, this.dataSet), supervisor, access);

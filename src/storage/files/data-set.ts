@@ -45,8 +45,8 @@ export interface DataSetLocation {
   directory: string;
   /** The prefix of the file names (setting `appendfilename`). */
   prefix: string;
-  /** The setting aof-disable-auto-gc. If true, journal files that have been replaced are not removed. */
-  keepsHistory?: boolean;
+  /** Reads aof-disable-auto-gc, which can change during a rewrite. If true, replaced journal files are not removed. */
+  keepsHistory?: () => boolean;
 }
 
 /** How keys are divided among the journals. */
@@ -200,7 +200,7 @@ export function isHalfMoved(location: DataSetLocation): boolean {
 
 /** Removes the leftovers of replaced data sets. Call it only when a complete data set is in place. */
 function sweepReplaced({ files, directory, keepsHistory }: DataSetLocation): void {
-  if (keepsHistory) return;
+  if (keepsHistory?.()) return;
   for (const name of files.list(directory))
     if (name.startsWith(DISCARDED_PREFIX)) removeDirectoryQuietly(files, `${directory}/${name}`);
 }
@@ -389,7 +389,7 @@ export function obsoleteFiles(location: DataSetLocation, shard: number): string[
   const { base, increments } = readShardManifest(location, shard);
   const named = new Set([base, ...increments].map((file) => file?.name));
   const isObsolete = (name: string): boolean =>
-    !named.has(name) && ((!keepsHistory && isJournalFile(prefix, name)) || name.startsWith('temp-'));
+    !named.has(name) && ((!keepsHistory?.() && isJournalFile(prefix, name)) || name.startsWith('temp-'));
   return files.list(directory).flatMap((name) => (isObsolete(name) ? `${directory}/${name}` : []));
 }
 

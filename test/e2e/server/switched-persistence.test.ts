@@ -55,6 +55,30 @@ test('a shutdown with the AOF saves a snapshot, and a start from either of them 
   }
 });
 
+test('a start that ignores a newer snapshot, and stops without a write, leaves that snapshot', async () => {
+  const options = { ...SNAPSHOTS, appendonly: 'yes' };
+  let server = await servers.start({ command: SKEIN, directory: newDirectory(), options });
+  await server.stop();
+  server = servers.add(await server.restart({ options: { appendonly: 'no' } }));
+  await (await server.connect()).must('SET', 'key', 'only in the snapshot');
+  await server.stop();
+  server = servers.add(await server.restart({ options: { appendonly: 'yes' } }));
+  expect(server.log()).toContain('is newer than the AOF');
+  await server.stop();
+  server = servers.add(await server.restart({ options: { appendonly: 'no' } }));
+  expect(await (await server.connect()).must('GET', 'key')).toBe('only in the snapshot');
+});
+
+test('aof-disable-auto-gc also applies to a rewrite that is already running', async () => {
+  const options = { appendonly: 'yes', 'rdb-key-save-delay': 100_000_000 };
+  const server = await servers.start({ command: SKEIN, directory: newDirectory(), options });
+  const client = await server.connect();
+  await client.pipeline([['INCR', 'n'], ['BGREWRITEAOF']]);
+  await client.must('CONFIG', 'SET', 'aof-disable-auto-gc', 'yes', 'rdb-key-save-delay', 0);
+  await untilShown(client, /aof_rewrite_in_progress:0/);
+  expect(existsSync(join(server.directory, 'appendonlydir/shard-0/appendonly.aof.1.incr.aof'))).toBe(true);
+});
+
 test('aof-disable-auto-gc keeps the files that a rewrite has replaced, until it is turned off', async () => {
   const options = { appendonly: 'yes', 'aof-disable-auto-gc': 'yes' };
   const server = await servers.start({ command: SKEIN, directory: newDirectory(), options });
