@@ -91,7 +91,6 @@ const IGNORED = [
     'Milliseconds after which the source of a migration resumes writes. Skein resumes them once no write can be lost.',
   ),
   // Redis and Valkey also hide the following settings, but CONFIG REWRITE writes them if they were changed.
-  integer('cluster-ping-interval', 0, 0, LONG_MAX, 'Milliseconds between pings on the bus.', HIDDEN),
   integer('cluster-message-gossip-perc', 10, 1, 100, 'Percentage of nodes gossiped about in each ping.', HIDDEN),
   integer('cluster-slot-migration-max-archived-tasks', 32, 1, INT_MAX, 'Finished migrations to list.', {
     isHidden: true,

@@ -123,7 +123,9 @@ export const PERSISTENCE_SETTINGS = [
     'If an append-only file ends in the middle of a record, load it without that record. no = refuse to start.',
     { implemented: true },
   ),
-  yesNo('aof-use-rdb-preamble', 'yes', 'Begin a rewritten append-only file with a snapshot. Skein always does.'),
+  yesNo('aof-use-rdb-preamble', 'yes', 'Begin a rewritten append-only file with a snapshot. Skein always does.', {
+    missingExtra: 'rewrite of the AOF as commands',
+  }),
   yesNo('aof-timestamp-enabled', 'no', 'Write timestamps to the append-only file, for point-in-time recovery.', {
     missingFeature: 'timestamps in append-only files',
   }),

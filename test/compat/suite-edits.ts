@@ -71,6 +71,9 @@ const NEWER_BEHAVIOUR: SuiteEdit[] = [
 
 /** Edits for intended differences from Redis, which docs/guide/differences.md explains. */
 const DIFFERENCES: SuiteEdit[] = [
+  // The base of a rewritten AOF is always an RDB file, so CONFIG SET refuses the other format.
+  { files: 'unit/other.tcl', find: 'r config set aof-use-rdb-preamble no', replace: '', adapts: true },
+  { files: 'unit/aofrw.tcl', find: 'r config set aof-use-rdb-preamble $rdbpre', replace: 'catch {$&}' },
   // Skein adds a guard line to the manifest that stops Redis from starting with stale data. The line also stops
   // redis-check-aof, so the test removes it first.
   {

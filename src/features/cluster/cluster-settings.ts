@@ -31,6 +31,14 @@ export const CLUSTER_SETTINGS = [
     LONG_MAX,
     'Milliseconds without a response after which a node is considered failing.',
   ),
+  integer(
+    'cluster-ping-interval',
+    0,
+    0,
+    LONG_MAX,
+    'Milliseconds between pings on the bus. 0 = half of cluster-node-timeout, which is also the maximum.',
+    { isHidden: true },
+  ),
   integer('cluster-port', 0, 0, 65535, 'Port of the cluster bus. 0 = port + 10000.', { atStart: true }),
   integer(
     'cluster-replica-validity-factor',

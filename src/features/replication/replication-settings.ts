@@ -145,7 +145,9 @@ export const REPLICATION_SETTINGS = [
     alias: 'repl-ping-slave-period',
     implemented: true,
   }),
-  yesNo('repl-disable-tcp-nodelay', 'no', 'Disable TCP_NODELAY for replicas: fewer packets, but more latency.'),
+  yesNo('repl-disable-tcp-nodelay', 'no', 'Disable TCP_NODELAY for replicas: fewer packets, but more latency.', {
+    missingExtra: 'delay of packets to replicas',
+  }),
   yesNo('repl-diskless-sync', 'yes', 'Send snapshots to replicas without writing them to disk.', { implemented: true }),
   integer('repl-diskless-sync-delay', 5, 0, INT_MAX, 'Seconds to wait for more replicas before a diskless transfer.', {
     implemented: true,

@@ -95,16 +95,19 @@ test('the log reports a setting that has no effect', async () => {
   await waitUntil('the line', () => server.log().includes('CONFIG SET activerehashing is accepted, but has no effect'));
 });
 
-test.each(['key-memory-histograms yes', 'watchdog-period 200', 'cluster-manual-failover-timeout 60000'])(
-  'CONFIG SET refuses %s, but a configuration file with it starts',
-  async (line) => {
-    const words = line.split(' ');
-    await expect(client.must('CONFIG', 'SET', ...words)).rejects.toThrow('this version has no');
-    const other = await servers.start({ command: SKEIN, config: line, skeinOptions: { workers: 1 } });
-    expect(other.log()).toContain(`Settings without effect in this version: ${words[0]}`);
-    expect(await (await other.connect()).call('CONFIG', 'SET', ...words)).toBe('OK');
-  },
-);
+test.each([
+  'key-memory-histograms yes',
+  'watchdog-period 200',
+  'cluster-manual-failover-timeout 60000',
+  'aof-use-rdb-preamble no',
+  'repl-disable-tcp-nodelay yes',
+])('CONFIG SET refuses %s, but a configuration file with it starts', async (line) => {
+  const words = line.split(' ');
+  await expect(client.must('CONFIG', 'SET', ...words)).rejects.toThrow('this version has no');
+  const other = await servers.start({ command: SKEIN, config: line, skeinOptions: { workers: 1 } });
+  expect(other.log()).toContain(`Settings without effect in this version: ${words[0]}`);
+  expect(await (await other.connect()).call('CONFIG', 'SET', ...words)).toBe('OK');
+});
 
 test.runIf(process.platform === 'linux')('oom-score-adj follows its values and the role', async () => {
   const scoreOf = (pid: number) => Number(readFileSync(`/proc/${pid}/oom_score_adj`, 'utf8'));

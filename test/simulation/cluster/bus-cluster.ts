@@ -9,6 +9,7 @@ import { EpochChecks } from './epoch-checks.ts';
 
 const SETTINGS: BusSettings = {
   nodeTimeoutMs: 2000,
+  pingIntervalMs: 0,
   replicaValidityFactor: 10,
   replicaPingMs: 10_000,
   migrationBarrier: 1,

@@ -59,6 +59,17 @@ describe('failures', () => {
     expect(viewsIn(outputs).some((view) => view.isUp)).toBe(false);
   });
 
+  test('cluster-ping-interval shortens the time between pings', () => {
+    const [usual, frequent] = [0, 200].map((pingIntervalMs) => {
+      const { time, a } = formed(0, { nodeTimeoutMs: 15_000, pingIntervalMs });
+      const outputs = watch(a);
+      time.pass(10_000);
+      return outputs.filter((output) => output.type === 'send' && output.packet.type === 'ping').length;
+    });
+    expect(usual).toBeLessThan(15);
+    expect(frequent).toBeGreaterThan(50);
+  });
+
   test('a master with a stuck worker is replaced', () => {
     const { cluster, a, replica } = formed();
     a.isStuck = true;

@@ -7,6 +7,8 @@ import type { Address, Packet, Publication } from './packet.ts';
 
 export interface BusSettings {
   nodeTimeoutMs: number;
+  /** The setting cluster-ping-interval: how long after a pong the next ping is due. 0 = half the node timeout. */
+  pingIntervalMs: number;
   replicaValidityFactor: number;
   /** The setting repl-ping-replica-period. */
   replicaPingMs: number;

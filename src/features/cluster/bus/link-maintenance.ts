@@ -129,7 +129,8 @@ export function maintainLink(state: BusState, node: KnownNode, heardUntil: numbe
     return dial(state, node);
   }
   const lastAt = node.awaitedSince === NEVER ? node.pongAt : (link.pings.at(-1) ?? NEVER);
-  if (now - lastAt > timeout / 2) ping(state, node);
+  const interval = (node.awaitedSince === NEVER && state.settings.pingIntervalMs) || timeout;
+  if (now - lastAt > Math.min(interval, timeout / 2)) ping(state, node);
 }
 
 /**

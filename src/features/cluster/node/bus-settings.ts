@@ -57,6 +57,7 @@ export function openBusWarning(settings: SettingsStore, addresses: readonly stri
 export function busSettings(settings: SettingsStore, openPort: number): BusSettings {
   return {
     nodeTimeoutMs: settings.number('cluster-node-timeout'),
+    pingIntervalMs: settings.number('cluster-ping-interval'),
     replicaValidityFactor: settings.number('cluster-replica-validity-factor'),
     replicaPingMs: settings.number('repl-ping-replica-period') * 1000,
     migrationBarrier: settings.number('cluster-migration-barrier'),
