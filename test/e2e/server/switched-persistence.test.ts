@@ -59,13 +59,13 @@ test('a start that ignores a newer snapshot, and stops without a write, leaves t
   const options = { ...SNAPSHOTS, appendonly: 'yes' };
   let server = await servers.start({ command: SKEIN, directory: newDirectory(), options });
   await server.stop();
-  server = servers.add(await server.restart({ options: { appendonly: 'no' } }));
+  server = servers.add(await server.restart({ options: SNAPSHOTS }));
   await (await server.connect()).must('SET', 'key', 'only in the snapshot');
   await server.stop();
-  server = servers.add(await server.restart({ options: { appendonly: 'yes' } }));
+  server = servers.add(await server.restart({ options }));
   expect(server.log()).toContain('is newer than the AOF');
   await server.stop();
-  server = servers.add(await server.restart({ options: { appendonly: 'no' } }));
+  server = servers.add(await server.restart({ options: SNAPSHOTS }));
   expect(await (await server.connect()).must('GET', 'key')).toBe('only in the snapshot');
 });
 

@@ -52,6 +52,7 @@ const NEWER = [
   'locale-collate',
   'rdb-version-check',
   'cluster-announce-human-nodename',
+  'cluster-ping-interval',
   'cluster-slot-migration-log-max-len',
   'stream-idmp-duration',
   'stream-idmp-maxsize',
@@ -246,7 +247,7 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
         !row.isHidden &&
         !UNTOUCHED.test(row.name) &&
         // Unsupported settings are rejected: see settings-parser.test.ts.
-        row.missingFeature === undefined,
+        (row.missingFeature ?? row.missingExtra) === undefined,
     );
     const settable = rows
       .filter((row) => !row.atStart)
