@@ -125,20 +125,20 @@ describe('a script that is restarted', () => {
 
 describe('counters', () => {
   test('do not decrease when a script is rolled back after INFO has seen its counts', async () => {
-    // INFO in the script stands for INFO on another worker. A library's variables survive the restart.
-    const library = `#!lua name=counts
-      local seen
-      redis.register_function('counts', function()
-        if seen then return seen end
-        redis.call('SET', 'n', 1) redis.call('MGET', 'n', '{n}missing') redis.call('SET', 'n', 1, 'PXAT', 1)
-        seen = redis.call('INFO', 'everything')
-        redis.call('PUBLISH', 'channel', '')
-      end)`;
-    const FIELDS = /^(keyspace_hits|keyspace_misses|expired_keys|total_changes):\d+/gm;
-    await clients[0].must('FUNCTION', 'LOAD', library);
-    const seen = String(await clients[0].must('FCALL', 'counts', 1, 'n')).match(FIELDS);
-    expect(seen).toHaveLength(4);
-    expect(String(await clients[1].must('INFO', 'everything')).match(FIELDS)).toEqual(seen);
+    // INFO in the script stands for INFO on another worker. The second run begins with the counts that the first run
+    // has shown, and repeats its work.
+    const script = `local begun = redis.call('INFO', 'everything')
+      redis.call('SET', 'n', 1) redis.call('MGET', 'n', '{n}missing') redis.call('SET', 'n', 1, 'PXAT', 1)
+      local seen = redis.call('INFO', 'everything')
+      redis.call('PUBLISH', 'channel', '')
+      return {begun, seen}`;
+    const counts = (info: unknown) =>
+      String(info).match(/^(keyspace_hits|keyspace_misses|expired_keys|total_changes):\d+/gm);
+    const before = counts(await clients[1].must('INFO', 'everything'));
+    const [begun, seen] = ((await clients[0].must('EVAL', script, 1, 'n')) as string[]).map(counts);
+    expect(seen!.filter((count) => !before!.includes(count))).toHaveLength(4);
+    expect(begun).toEqual(seen);
+    expect(counts(await clients[1].must('INFO', 'everything'))).toEqual(seen);
   });
 
   test('of INFO, LATENCY HISTOGRAM and /metrics do not decrease while workers and data change', async () => {
