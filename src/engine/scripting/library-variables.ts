@@ -9,14 +9,16 @@
  */
 import { Coroutine } from '../../lua/runtime/coroutine.ts';
 import { LuaError } from '../../lua/runtime/lua-errors.ts';
-import type { LuaFunction } from '../../lua/runtime/lua-values.ts';
+import type { LuaFunction, LuaValue } from '../../lua/runtime/lua-values.ts';
 import type { Cell, ClosureCode, TableChange, ValueObserver } from '../../lua/runtime/observed-values.ts';
 import type { LuaTable } from '../../lua/runtime/table.ts';
 import { type Builtins, type Changes, ObjectGraph } from './variable-encoding.ts';
 import type { StoredVariables } from './variable-log.ts';
 
-/** A table is encoded as a whole once its changes outnumber its entries by this many. */
+/** A table is encoded as a whole only after its changes outnumber its entries by this many. */
 const MIN_LISTED_CHANGES = 16;
+/** Encoding one change costs about as much as encoding this many bytes of a string. */
+const BYTES_PER_CHANGE = 256;
 /** V8 cannot copy a suspended generator. */
 const FOREIGN_COROUTINE = 'cannot resume a coroutine that an earlier call has left on another worker thread';
 
@@ -78,7 +80,7 @@ export class LibraryVariables implements ValueObserver {
     // The table counts as changed as a whole until the change is complete, because a limit can interrupt it.
     this.willChange(table);
     table.perform(change);
-    if (list === null || list.length > table.array.length + (table.hash?.size ?? 0) + MIN_LISTED_CHANGES) return;
+    if (list === null || isCheaperAsWhole(table, list.length)) return;
     list.push(change);
     this.changes.set(table, list);
   }
@@ -100,4 +102,15 @@ export class LibraryVariables implements ValueObserver {
     this.isBroken = false;
     return true;
   }
+}
+
+/** Returns true if the table's entries, including their strings, are cheaper to encode than this many changes. */
+function isCheaperAsWhole({ array, hash }: LuaTable, changes: number): boolean {
+  // Measure the strings only when the number of changes has doubled, so that a change takes constant time on average.
+  if (changes <= array.length + (hash?.size ?? 0) + MIN_LISTED_CHANGES || (changes & (changes - 1)) !== 0) return false;
+  const lengthOf = (value: LuaValue): number => (typeof value === 'string' ? value.length : 0);
+  let bytes = 0;
+  for (const value of array) bytes += lengthOf(value);
+  for (const [key, value] of hash ?? []) bytes += lengthOf(key) + lengthOf(value);
+  return bytes <= changes * BYTES_PER_CHANGE;
 }

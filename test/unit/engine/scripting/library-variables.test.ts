@@ -1,6 +1,7 @@
 /** The variables of a function library are one set for all workers (rule "one set of variables"). */
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { ObjectGraph } from '../../../../src/engine/scripting/variable-encoding.ts';
 import { COUNTER } from '../../../../src/engine/stats/server-counters.ts';
 import { WorkerRig } from '../dispatch/worker-rig.ts';
 
@@ -150,6 +151,21 @@ test('a call whose variables do not fit fails, and leaves them as they were', ()
   expect(send(0, 'FCALL', 'f', 0, 1)).toBe(':1\r\n');
   expect(send(0, 'FCALL', 'f', 0, 2 ** 21)).toMatch(/^-ERR not enough memory for the library's variables/);
   expect([0, 1].map((worker) => send(worker, 'FCALL', 'f', 0, 1))).toEqual([':2\r\n', ':3\r\n']);
+});
+
+test.each([
+  ['a long string', 200_000, 40],
+  ['many changes', 1, 5000],
+])('a call passes on little of a table with %s', (_, length, changes) => {
+  const body = `for i = 1, ${changes} do state.n = state.n + 1 end return state.n`;
+  const { send } = start(`local state = {n = 0, text = ('x'):rep(${length})}`, body);
+  send(0, 'FCALL', 'f', 0);
+  const apply = vi.spyOn(ObjectGraph.prototype, 'apply');
+  onTestFinished(() => apply.mockRestore());
+  send(1, 'FCALL', 'f', 0);
+  apply.mockClear();
+  expect(send(0, 'FCALL', 'f', 0)).toBe(`:${3 * changes}\r\n`);
+  expect(apply.mock.calls.map(([payload]) => payload.length < 2000)).toEqual([true]);
 });
 
 test('a suspended coroutine shares the variables, and only its own worker can resume it', () => {
