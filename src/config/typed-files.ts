@@ -3,7 +3,10 @@
  * byte strings (latin1), so a value keeps all its bytes.
  */
 
-const BYTE_ORDER_MARK = /^\xef\xbb\xbf/;
+/** Strips a UTF-8 byte order mark from the start of a text. */
+export function withoutByteOrderMark(text: string): string {
+  return text.replace(/^\xef\xbb\xbf/, '');
+}
 
 /**
  * Decodes a file to a byte string and strips a UTF-8 byte order mark. Throws on UTF-16 and on NUL bytes, which would
@@ -17,7 +20,7 @@ export function fileText(bytes: Uint8Array): string {
     const line = linesOf(text.slice(0, nul)).length;
     throw new Error(`line ${line} has a NUL byte: if the text is in UTF-16, save it as UTF-8`);
   }
-  return text.replace(BYTE_ORDER_MARK, '');
+  return withoutByteOrderMark(text);
 }
 
 /** Splits a text at LF, CRLF or CR. The last element is '' if the text ends with a line break. */
@@ -38,5 +41,5 @@ export function lineHint(line: string): string {
   if (/\xc2\xa0|\xe2\x80[\x80-\x8b\xaf]|\xef\xbb\xbf/.test(line) || line.includes('\x1b'))
     return '. The line contains a non-breaking space or an invisible character';
   if (/\xe2\x80[\x98-\x9e]/.test(line)) return '. The line contains typographic quotes: use " or \'';
-  return /[ \t]#(?![0-9a-f]{64})[^ \t]/.test(line) ? ". A comment after a value must begin with '# '" : '';
+  return /[ \t]#(?![0-9a-f]{64}|[ \t])/.test(line) ? ". A comment after a value must begin with '# '" : '';
 }

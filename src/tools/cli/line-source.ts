@@ -2,6 +2,7 @@
  * Where the commands of a session come from: the lines of standard input, or the terminal (line-editor.ts). Lines are
  * byte strings.
  */
+import { withoutByteOrderMark } from '../../config/typed-files.ts';
 
 export interface LineSource {
   /** Returns the next line, or null if the input has ended. */
@@ -29,7 +30,9 @@ export class PipedLines implements LineSource {
 
   async next(): Promise<string | null> {
     await this.activity();
-    return this.lines.pop() ?? null;
+    const line = this.lines.pop();
+    // Any line can start a file, as in `cat a b | skein cli`.
+    return line === undefined ? null : withoutByteOrderMark(line);
   }
 
   async activity(): Promise<void> {

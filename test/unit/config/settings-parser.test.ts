@@ -399,6 +399,7 @@ describe('files as people type them', () => {
   test.each([
     ['requirepass # none', 'wrong number of arguments'],
     ['port 7000 #mine', "A comment after a value must begin with '# '"],
+    ['save 900 1 #', "A comment after a value must begin with '# '"],
     ['port\u00a07000', 'non-breaking space'],
     ['save \u201c\u201d', 'typographic quotes'],
     ['history-rule user:* 1M', 'the unit M is ambiguous'],
