@@ -275,7 +275,10 @@ export class EmbeddedServer implements SkeinServer {
     const [open] = listeners.addressesOf('tcp');
     const host = open === undefined ? this.address.host : reachableHost(open.address);
     users.sync();
-    const password = users.isOpen ? '' : Buffer.from(settings.text('requirepass'), 'latin1').toString();
+    // ACL rules may have replaced `requirepass`. In a URL it would override the credentials in a client's options.
+    const bytes = Buffer.from(settings.text('requirepass'), 'latin1');
+    const password =
+      !users.isOpen && users.default.isOn && users.default.acceptsPassword(bytes) ? bytes.toString() : '';
     return (this.address = { host, port: settings.number('port'), password });
   }
 

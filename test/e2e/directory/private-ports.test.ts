@@ -115,6 +115,18 @@ test('the URL and backups work after ACL SETUSER has removed the generated passw
   await server.backup(join(newDirectory(), 'backup.rdb'));
 });
 
+test.each([
+  ['resetpass >mine', 'default'],
+  ['off', 'ann'],
+])('the URL omits a generated password that ACL SETUSER default %s has revoked', async (rules, username) => {
+  const server = await open({ dir: newDirectory(), user: 'ann on >mine +@all' });
+  await server.db.async.call('ACL', 'SETUSER', 'default', ...rules.split(' '));
+  expect(server.password).toBe('');
+  const client = new Redis(server.url, { username, password: 'mine' });
+  onTestFinished(() => client.disconnect());
+  expect(await client.acl('WHOAMI')).toBe(username);
+});
+
 test('RedisMemoryServer generates no password for --dir', async () => {
   const server = new RedisMemoryServer({ instance: { args: ['--dir', newDirectory(), '--hz', '5', '--hz', '6'] } });
   onTestFinished(async () => void (await server.stop()));
