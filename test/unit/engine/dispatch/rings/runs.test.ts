@@ -1,6 +1,8 @@
 /** Tests the runs that a worker sends to the owner of their shard with `cross-shard ring`. */
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
+import type { DataHandler } from '../../../../../src/engine/api/command-spec.ts';
 import { SlowLog } from '../../../../../src/engine/stats/slow-log.ts';
+import { COMMANDS } from '../../../../../src/features/list.ts';
 import { type RigOptions, WorkerRig } from '../worker-rig.ts';
 import { sendPipeline, useRings } from './ring-rig.ts';
 
@@ -92,7 +94,11 @@ describe('the owner executes a run', () => {
     const { rig, rings, far, send } = twoWorkers({ isCluster: true });
     const node = { id: '1', ip: '10.0.0.1', hostname: 'db', port: 7000, tlsPort: 7001, master: null };
     rig.slotTable!.publish({ isUp: true, nodes: [{ ...node, slots: [[0, 16383]] }], migrating: [], importing: [] });
-    expect(send(`SET ${far} v; MOVE ${far} 1`)).toBe(`${OK}-ERR MOVE is not allowed in cluster mode\r\n`);
+    const strlen = COMMANDS.byId.find(({ fullName }) => fullName === 'strlen') as { run: DataHandler };
+    const handler = vi.spyOn(strlen, 'run');
+    onTestFinished(() => handler.mockRestore());
+    expect(send(`SET ${far} v; STRLEN ${far}`)).toBe(`${OK}:1\r\n`);
+    expect(handler.mock.calls.map(([ctx]) => ctx.splitsBySlot)).toEqual([true]);
     expect(rings.forwarded()).toBe(2);
   });
 
