@@ -7,7 +7,15 @@
 import { chownSync, copyFileSync, linkSync, lstatSync, realpathSync, renameSync, statSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { systemFileSystem } from '../../env/file-system.ts';
-import { changeRights, makeServerDirectory, OPEN, removeQuietly, systemFiles, withFile } from '../../env/files.ts';
+import {
+  changeRights,
+  hasCode,
+  makeServerDirectory,
+  OPEN,
+  removeQuietly,
+  systemFiles,
+  withFile,
+} from '../../env/files.ts';
 import { IS_WINDOWS } from '../../env/windows-files.ts';
 import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
@@ -21,6 +29,16 @@ const ADVICE_IF_IN_USE = 'Stop it first, choose a new directory, or restore keys
 const SET_GROUP_ID = 0o2000;
 
 const hasEntry = (path: string): boolean => lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+
+/** A directory that this user cannot enter, such as `lost+found`, cannot have the data of this user's server. */
+function hasReadableDataSet(path: string): boolean {
+  try {
+    return systemFiles.exists(join(path, TOP_MANIFEST));
+  } catch (error) {
+    if (hasCode(error, 'EACCES')) return false;
+    throw error;
+  }
+}
 
 /** A data directory that no server can use until `close`. Throws BackupError and system errors. */
 export class RestoreTarget {
@@ -108,7 +126,7 @@ export class RestoreTarget {
     const { directory, journals, snapshot } = this;
     const paths = systemFiles.list(directory).map((name) => join(directory, name));
     const others = paths.filter((path) => ![journals, `${journals}.making`, snapshot, this.newFile].includes(path));
-    const aof = others.find((path) => systemFiles.exists(join(path, TOP_MANIFEST)));
+    const aof = others.find(hasReadableDataSet);
     const isSource = (path: string): boolean =>
       source !== null && systemFiles.exists(path) && realpathSync(path) === realpathSync(source);
     const rdb = hasEntry(snapshot) ? undefined : others.find((path) => path.endsWith('.rdb') && !isSource(path));

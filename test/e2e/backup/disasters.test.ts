@@ -1,8 +1,9 @@
 /** In each of these cases, a tool must give what the operator means, or fail and say why. */
-import { readdirSync, readFileSync } from 'node:fs';
+import { mkdirSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
+import { run } from '../../support/run-program.ts';
 import { referenceServer, SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { TestCluster } from '../cluster/test-cluster.ts';
@@ -95,6 +96,16 @@ test.for([
   }
   expect(readdirSync(directory)).not.toContain('dump.rdb');
   await skein('restore', file, '--dir', directory);
+});
+
+test('a restore passes over a directory that it cannot read, such as lost+found', async () => {
+  const dir = scratchDirectory();
+  mkdirSync(join(dir, 'lost+found'), 0);
+  const archive = join(import.meta.dirname, 'format-1');
+  const asUser = process.getuid!() === 0 ? ['setpriv', '--bounding-set=-dac_override,-dac_read_search'] : [];
+  const [program, ...args] = [...asUser, SKEIN.program, ...SKEIN.args];
+  const { stdout, stderr } = await run(program, [...args, 'restore', archive, '--timeline', '1', '--dir', dir]);
+  expect(stdout + stderr).toContain('Restored 5 keys');
 });
 
 test('a server that a restore could not detect keeps the restored file at its first save', async () => {
