@@ -19,6 +19,7 @@ import {
 import { IS_WINDOWS } from '../../env/windows-files.ts';
 import { raftDirectory } from '../../features/raft/node/raft-directory.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
+import { manifestFileName } from '../../storage/files/aof-manifest.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { BackupError } from '../transfer/sync-link.ts';
 import type { DataFiles } from './restore-options.ts';
@@ -91,7 +92,7 @@ export class RestoreTarget {
 
   /** Replaces the data by `newFile`. Returns the directory with the old files, or null if there were none. */
   install(): string | null {
-    const { directory, journals, snapshot, newFile } = this;
+    const { directory, journals, snapshot, singleAof, newFile } = this;
     // A supervisor may have restarted the server during the replay.
     this.refuseUnlockedServer();
     this.giveToOwner(newFile);
@@ -99,13 +100,26 @@ export class RestoreTarget {
     const caches = [`${snapshot}.hnsw`, `${snapshot}.apply-error`];
     // Without a manifest in `journals`, a complete data set that has not been moved there yet is the current one.
     const sets = [`${journals}.making`, journals];
-    if (!systemFiles.exists(join(journals, TOP_MANIFEST))) sets.reverse();
-    const old = [this.singleAof, ...sets, raftDirectory(directory), ...caches].filter(hasEntry);
-    const aside = old.length > 0 || hasEntry(snapshot) ? this.makeAside() : null;
-    if (hasEntry(snapshot)) this.keep(snapshot, join(aside!, basename(snapshot)));
+    const hasDataSet = systemFiles.exists(join(journals, TOP_MANIFEST));
+    if (!hasDataSet) sets.reverse();
+    // With `appendonly yes`, Redis ignores the RDB file and would start empty. It loads the same file as a single AOF.
+    const redisAofs = [singleAof, join(journals, manifestFileName(basename(singleAof)))];
+    const needsAof = !hasDataSet && !this.isRaftMember && redisAofs.some(hasEntry);
+    const replacements = new Map([[snapshot, newFile]]);
+    if (needsAof) {
+      // Not `keep`, whose copy would follow a symbolic link that the directory's owner has placed there.
+      linkSync(newFile, `${newFile}.part`);
+      replacements.set(singleAof, `${newFile}.part`);
+    }
+    const old = [...(needsAof ? [] : [singleAof]), ...sets, raftDirectory(directory), ...caches].filter(hasEntry);
+    const replaced = [...replacements.keys()].filter(hasEntry);
+    const aside = old.length + replaced.length > 0 ? this.makeAside() : null;
+    for (const path of replaced) this.keep(path, join(aside!, basename(path)));
     if (aside !== null) systemFiles.syncDirectory(aside);
-    renameSync(newFile, snapshot);
-    systemFiles.syncDirectory(directory);
+    for (const [path, file] of replacements) {
+      renameSync(file, path);
+      systemFiles.syncDirectory(directory);
+    }
     for (const path of old) {
       renameSync(path, join(aside!, basename(path)));
       for (const changed of [aside!, directory]) systemFiles.syncDirectory(changed);

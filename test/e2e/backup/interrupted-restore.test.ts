@@ -3,7 +3,7 @@ import { cpSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { run } from '../../support/run-program.ts';
-import { SKEIN } from '../../support/server-command.ts';
+import { SKEIN, STOCK } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { ask } from '../raft/raft-group.ts';
 import { scratchDirectory, skein } from './guide.ts';
@@ -17,10 +17,14 @@ const killAfterRenames = (count: number): string =>
   fs.renameSync = (...paths) => { if (left-- === 0) process.kill(process.pid, 'SIGKILL'); renameSync(...paths); };
   syncBuiltinESMExports();`;
 
-test.each(['yes', 'no'])('with appendonly %s, a killed restore leaves the old data or the new', async (appendonly) => {
+test.each([
+  ['Skein', 'yes', SKEIN],
+  ['Skein', 'no', SKEIN],
+  ['Redis', 'yes', STOCK],
+])('for %s with appendonly %s, a killed restore leaves the old data or the new', async (_, appendonly, command) => {
   const [original, backup] = [scratchDirectory(), join(scratchDirectory(), 'backup.rdb')];
-  const start = (directory: string) =>
-    servers.start({ command: SKEIN, directory, options: { appendonly, workers: 1 } });
+  const options = { appendonly, 'repl-diskless-sync-delay': 0, ...(command === SKEIN && { workers: 1 }) };
+  const start = (directory: string) => servers.start({ command, directory, options });
   const server = await start(original);
   await ask(server, 'SET', 'key', 'new');
   await skein('backup', backup, '-p', server.port);
