@@ -40,8 +40,10 @@ export function showHistory(archive: Archive, choice: StateChoice, key: string, 
   }
   if (!history.isComplete)
     throw new BackupError('The history is incomplete, because parts of the archive cannot be read.');
-  if (!history.hasEvents)
-    throw new BackupError(`The archive has no key ${quoteWord(key)}. --history takes no pattern.`);
+  if (history.hasEvents) return;
+  const isNarrowed = db !== null || choice.timeline !== null || Number.isFinite(choice.untilMs);
+  const scope = isNarrowed ? ' in the part that --db, --timeline or --until has chosen' : '';
+  throw new BackupError(`The archive has no key ${quoteWord(key)}${scope}. --history takes no pattern.`);
 }
 
 class KeyHistory {

@@ -428,6 +428,7 @@ test('--history shows what each record did to the key, and the command that undo
     '',
   ]);
   expect(() => showHistory(source, options, 'absent', null)).toThrow('has no key "absent"');
+  expect(() => showHistory(source, options, 'k*', 15)).toThrow('in the part that --db');
 });
 
 describe('the command lines', () => {
