@@ -104,8 +104,6 @@ const DIFFERENCES: SuiteEdit[] = [
     replace: '$1 {xgroup CREATECONSUMER *} {xclaim *} {xclaim *} {xgroup SETID *} {xclaim *} {xgroup SETID *}',
     adapts: true,
   },
-  // The AOF contains all write commands of a script.
-  { files: 'unit/scripting.tcl', find: 'a b c d] eq {1 {} 3 4}', replace: 'a b c d] eq {1 2 3 4}', adapts: true },
   // A move between lists is propagated as one command only if both keys are in the same shard, so add a hash tag.
   { files: REPLICATION, find: /(brpoplpush|blmove) ([ac]) ([bd]) /, replace: '$1 $2 $3{$2} ', adapts: true },
   // Snapshots are written by a thread, not by a child process. The snapshot for a full synchronization is not kept, so
