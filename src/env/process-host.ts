@@ -43,7 +43,8 @@ export const systemPlatform: Platform = {
  * still be serving clients.
  */
 const FLUSH_MS = { clean: 30_000, failure: 1000 } as const;
-const [output, errorOutput] = [/* @__PURE__ */ new OutputQueue(1), /* @__PURE__ */ new OutputQueue(2)];
+const output = /* @__PURE__ */ new OutputQueue(1);
+const errorOutput = /* @__PURE__ */ new OutputQueue(2);
 
 function printError(text: string): void {
   try {
