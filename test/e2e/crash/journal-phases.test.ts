@@ -97,7 +97,7 @@ const PHASES: readonly Phase[] = [
 
 const RECOVERY = 'src/storage/files/recovery.ts';
 const RECOVERY_PHASES: readonly Phase[] = [
-  phase('the cut is known, nothing is truncated', RECOVERY, 'if (end < size) files.truncate(fd, end);'),
+  phase('the cut is known, nothing is truncated', RECOVERY, 'keep(fd, lastIndex, emptied ? 0 : at.end);'),
   phase('a file is truncated, not synced', RECOVERY, 'files.syncData(fd);\n  return {'),
 ];
 
