@@ -114,7 +114,7 @@ describeWith([REDIS?.program ?? 'redis-8.8', VALKEY?.program ?? 'valkey-9.1'], '
     expect(await contents(own)).toEqual(await contents(master));
     expect(await valkey.must('EXISTS', 'a', 'restored 0')).toBe(0);
     expect(await master.must('INFO', 'stats')).toMatch(/dialect_omissions:\d{3}/);
-    await waitUntil('the warning', () => /arrays were omitted/.test(server.log()));
+    await waitUntil('the warning', () => /arrays or module commands were omitted/.test(server.log()));
   });
 
   test('stay at the source if MIGRATE or skein migrate targets Valkey, which also rejects a snapshot with one', async () => {

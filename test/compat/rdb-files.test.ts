@@ -74,7 +74,7 @@ describeWith(['redis-server'], 'RDB files', () => {
     const second = await start(SKEIN, first.directory, { save: [3600, 1000] });
     expect(await digestOf(second)).toBe(expected);
     const client = await second.connect();
-    await client.must('FLUSHALL');
+    await client.must('FLUSHDB');
     client.send('SHUTDOWN NOSAVE\r\n');
     expect(await second.exit()).toEqual({ code: 0, signal: null });
     const third = await start(SKEIN, first.directory);

@@ -58,16 +58,20 @@ test.for([
   async ([, command], { skip }) => {
     if (command === null) return skip('the reference server is not installed');
     const [binary, large] = [Buffer.from('cart:\xff\0', 'latin1'), 'v'.repeat(9 << 20)];
-    const briefMs = Date.now() + 3000;
-    const backup = await backupOf([
-      ['SET', 'cart:brief', 'old', 'PXAT', briefMs],
-      ['MSET', 'cart:kept', 'old', 'other', 'old', binary, large],
-      ['RPUSH', 'cart:list', 'a', 'b'],
-      ['PEXPIREAT', 'cart:list', 4e12],
-      ['XADD', 'cart:stream', '1-1', 'field', 'value'],
-      ['SELECT', 3],
-      ['HSET', 'user:1', 'name', 'ada'],
-    ]);
+    let [backup, briefMs] = ['', 0];
+    // The key must outlive the backup, which takes longer on a busy machine.
+    for (let lifeMs = 3000; Date.now() >= briefMs; lifeMs *= 3) {
+      briefMs = Date.now() + lifeMs;
+      backup = await backupOf([
+        ['SET', 'cart:brief', 'old', 'PXAT', briefMs],
+        ['MSET', 'cart:kept', 'old', 'other', 'old', binary, large],
+        ['RPUSH', 'cart:list', 'a', 'b'],
+        ['PEXPIREAT', 'cart:list', 4e12],
+        ['XADD', 'cart:stream', '1-1', 'field', 'value'],
+        ['SELECT', 3],
+        ['HSET', 'user:1', 'name', 'ada'],
+      ]);
+    }
     const target = await servers.start({ command });
     const client = await target.connect();
     await client.must(
