@@ -34,7 +34,7 @@ const PHASES: [string, Plant][] = [
   ['half a base is written', at('src/storage/files/rdb/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);', 2)],
   ['bases are written', at(TAKEOVER, 'const bases = directories.map(() => base);')],
   ['some increments are made', at(DATA_SET, 'const increment = createIncrement(order);', 2)],
-  ['the data set is complete', at(DATA_SET, 'const aside = moveToFinalPath(location, asideName);')],
+  ['the data set is complete', at(DATA_SET, 'const aside = moveToFinalPath(location, making, asideName);')],
   ...[1, 2, SHARDS + 1].map((passage): [string, Plant] => [
     `the move into the directory, step ${passage}`,
     { file: DATA_SET, text: MOVES, replacement: `for (const name of names) (() => ${kill(passage)})(), files.rename(` },
