@@ -44,6 +44,14 @@ export class GarbageLimit {
     return this.words[CEILING] !== 0;
   }
 
+  /**
+   * True if `payForGrowth` is due. It does not depend on garbage: V8 would otherwise optimize the path of writes without
+   * that call, and compile it again at the first large deletion.
+   */
+  get hasGrown(): boolean {
+    return this.usedBytes() - this.words[PAID] >= MIN_GROWTH_BYTES;
+  }
+
   /** True if this arena has garbage, and the process is above its ceiling. */
   get isExceeded(): boolean {
     return this.hasGarbage && this.excessBytes() > 0;
@@ -81,9 +89,7 @@ export class GarbageLimit {
    * pays for the writes to other shards.
    */
   payForGrowth(freeStep: () => boolean): void {
-    const grownBytes = this.usedBytes() - this.words[PAID];
-    if (grownBytes < MIN_GROWTH_BYTES) return;
-    const hasGarbage = this.freeExcess(freeStep, grownBytes);
+    const hasGarbage = this.hasGarbage && this.freeExcess(freeStep, this.usedBytes() - this.words[PAID]);
     this.words[PAID] = this.usedBytes();
     this.update(hasGarbage);
   }

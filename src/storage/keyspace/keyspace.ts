@@ -680,7 +680,7 @@ export class Keyspace extends EntryBlocks {
    * Call it between commands, because it overwrites all registers. It does not count as a mutation.
    */
   payForGrowth(): void {
-    if (!this.garbage.hasGarbage) return;
+    if (!this.garbage.hasGrown) return;
     const { mutations } = this.arena;
     this.garbage.payForGrowth(this.freeForWrite);
     this.arena.mutations = mutations;

@@ -62,7 +62,7 @@ export const KNOB_PLANTS: readonly Plant[] = [
   // A sleeping save stays on the stack, so it could not pass its latch priority to a worker that blocks above it.
   plant('src/server/persistence/background-pace.ts', 'NAPS_BEFORE_PRIORITY = 32', 'NAPS_BEFORE_PRIORITY = Infinity'),
   plant('src/storage/keyspace/garbage-limit.ts', '+ GARBAGE_LIMIT_BYTES)', '+ knobs.garbageLimitBytes)'),
-  plant('src/storage/keyspace/garbage-limit.ts', '< MIN_GROWTH_BYTES', '< knobs.garbageLimitBytes / 32'),
+  plant('src/storage/keyspace/garbage-limit.ts', '>= MIN_GROWTH_BYTES', '>= knobs.garbageLimitBytes / 32'),
   before('src/resp/reply-writer.ts', 'const maxSize = this.max +', 'knobs.grownForBytes = bytes'),
   plant('native-free-shm/memory/pool-segments.ts', '[OPEN] = 1;', '[OPEN] = knobs.firstSegment;'),
   plant(
