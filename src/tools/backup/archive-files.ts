@@ -11,7 +11,7 @@
  */
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
-import { OPEN, readWhole, systemFiles, writeSynced } from '../../env/files.ts';
+import { type Files, OPEN, readWhole, writeSynced } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import { type Batch, readSegment } from './segment-file.ts';
@@ -36,6 +36,8 @@ export interface TimelineStart {
 }
 
 export interface Timeline {
+  /** The file system that has the archive. */
+  readonly files: Files;
   readonly number: number;
   readonly path: string;
 }
@@ -53,8 +55,8 @@ export const timeText = (ms: number): string => new Date(ms).toISOString();
 const digits = (value: number, length: number): string => String(value).padStart(length, '0');
 
 /** Returns the timeline with this number, which need not exist. */
-export function timelineOf(archive: string, number: number): Timeline {
-  return { number, path: join(archive, `timeline-${digits(number, 6)}`) };
+export function timelineOf(files: Files, archive: string, number: number): Timeline {
+  return { files, number, path: join(archive, `timeline-${digits(number, 6)}`) };
 }
 
 /** Returns the path of the snapshot of a replication offset, taken at a Unix time in ms. */
@@ -68,34 +70,35 @@ export function segmentPath(timeline: string, offset: number, ms: number): strin
 }
 
 /** Returns the timelines, the oldest first. */
-export function timelinesOf(archive: string): Timeline[] {
-  const numbers = systemFiles.list(archive).flatMap((name) => /^timeline-(\d{6,})$/.exec(name)?.[1] ?? []);
-  return numbers.map((number) => timelineOf(archive, Number(number))).sort((a, b) => a.number - b.number);
+export function timelinesOf(files: Files, archive: string): Timeline[] {
+  const numbers = files.list(archive).flatMap((name) => /^timeline-(\d{6,})$/.exec(name)?.[1] ?? []);
+  return numbers.map((number) => timelineOf(files, archive, Number(number))).sort((a, b) => a.number - b.number);
 }
 
 /** Returns the snapshots or the segments of a timeline, the oldest first. */
-export function filesOf({ path }: Timeline, kind: 'snapshot' | 'stream'): ArchiveFile[] {
+export function filesOf({ files, path }: Timeline, kind: 'snapshot' | 'stream'): ArchiveFile[] {
   const pattern = new RegExp(`^(${kind}-(\\d{15})-(\\d+)\\.(?:rdb|aof))(?:\\${OPEN_SUFFIX})?$`);
-  const files = new Map<string, ArchiveFile>();
-  for (const entry of systemFiles.list(path)) {
+  const found = new Map<string, ArchiveFile>();
+  for (const entry of files.list(path)) {
     const [, name, offset, ms] = pattern.exec(entry) ?? [];
-    if (name !== undefined) files.set(name, { path: join(path, name), offset: Number(offset), ms: Number(ms) });
+    if (name !== undefined) found.set(name, { path: join(path, name), offset: Number(offset), ms: Number(ms) });
   }
-  return [...files.values()].sort((a, b) => a.offset - b.offset || a.ms - b.ms);
+  return [...found.values()].sort((a, b) => a.offset - b.offset || a.ms - b.ms);
 }
 
 /** Writes and syncs the TIMELINE_FILE in `directory`. */
-export function writeTimelineStart(directory: string, start: TimelineStart): void {
+export function writeTimelineStart(files: Files, directory: string, start: TimelineStart): void {
   const text = JSON.stringify({ ...start, crc32: crc32(JSON.stringify(start)) }, null, 2);
-  writeSynced(systemFiles, join(directory, TIMELINE_FILE), Buffer.from(`${text}\n`));
+  writeSynced(files, join(directory, TIMELINE_FILE), Buffer.from(`${text}\n`));
 }
 
 /** Throws DamageError if the file is missing or damaged, and other system errors. */
 export function readTimelineStart(timeline: Timeline): TimelineStart {
+  const { files } = timeline;
   const path = join(timeline.path, TIMELINE_FILE);
-  if (!systemFiles.exists(path)) throw new DamageError(path, 0, 'it is missing', '');
+  if (!files.exists(path)) throw new DamageError(path, 0, 'it is missing', '');
   try {
-    const { crc32: stored, ...start } = JSON.parse(readWhole(systemFiles, path).toString());
+    const { crc32: stored, ...start } = JSON.parse(readWhole(files, path).toString());
     if (stored === crc32(JSON.stringify(start))) return start;
   } catch (error) {
     if (isSystemError(error)) throw error;
@@ -104,13 +107,13 @@ export function readTimelineStart(timeline: Timeline): TimelineStart {
 }
 
 /** Opens a segment, which a running archiver may finish at any moment. */
-function openSegment(path: string): { fd: number; isOpen: boolean } {
+function openSegment(files: Files, path: string): { fd: number; isOpen: boolean } {
   try {
-    if (!systemFiles.exists(path)) return { fd: systemFiles.open(path + OPEN_SUFFIX, OPEN.read), isOpen: true };
+    if (!files.exists(path)) return { fd: files.open(path + OPEN_SUFFIX, OPEN.read), isOpen: true };
   } catch (error) {
-    if (!systemFiles.exists(path)) throw error;
+    if (!files.exists(path)) throw error;
   }
-  return { fd: systemFiles.open(path, OPEN.read), isOpen: false };
+  return { fd: files.open(path, OPEN.read), isOpen: false };
 }
 
 /**
@@ -118,6 +121,7 @@ function openSegment(path: string): { fd: number; isOpen: boolean } {
  * DamageError at a damaged or missing segment, and system errors. The last segment may have a torn tail if it is open.
  */
 export function* batchesOf(timeline: Timeline, from: number): Generator<Batch, void, void> {
+  const { files } = timeline;
   const all = filesOf(timeline, 'stream');
   const segments = all.slice(
     Math.max(
@@ -129,9 +133,9 @@ export function* batchesOf(timeline: Timeline, from: number): Generator<Batch, v
   for (const segment of segments) {
     if (segment.offset > end)
       throw new DamageError(segment.path, 0, `the stream before this file, from offset ${end} on, is missing`, '');
-    const { fd, isOpen } = openSegment(segment.path);
+    const { fd, isOpen } = openSegment(files, segment.path);
     try {
-      for (const batch of readSegment(segment.path + (isOpen ? OPEN_SUFFIX : ''), fd)) {
+      for (const batch of readSegment(files, segment.path + (isOpen ? OPEN_SUFFIX : ''), fd)) {
         end = Math.max(end, batch.start.offset + batch.bytes.length);
         yield batch;
       }
@@ -139,7 +143,7 @@ export function* batchesOf(timeline: Timeline, from: number): Generator<Batch, v
       const isTorn = isOpen && segment === segments.at(-1) && !(error instanceof UnknownDataError);
       if (!(error instanceof DamageError && isTorn)) throw error;
     } finally {
-      systemFiles.close(fd);
+      files.close(fd);
     }
   }
 }

@@ -1,4 +1,5 @@
 /** Loads the state that an archive has for a time: a snapshot, and the stream of the same timeline up to that time. */
+import type { Platform } from '../../env/host.ts';
 import { Args } from '../../resp/args.ts';
 import { RecordLoad } from '../../server/persistence/loading/redis-records.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
@@ -25,6 +26,7 @@ const BLOCKS_PER_STEP = 4096;
 
 /** An archive, and what the command line says about its source. */
 export interface Archive extends Pick<RestoreOptions, 'commands' | 'databases' | 'commandFor'> {
+  readonly host: Platform;
   readonly timelines: readonly Timeline[];
   /** Empty data that the next replay can use, so that several replays need no more memory than one. */
   spare?: OfflineData;
@@ -133,7 +135,7 @@ export class ArchiveReplay {
     const { spare } = this.archive;
     this.archive.spare = undefined;
     const fits = spare?.access.spaces[0].databases === this.databases;
-    this.data = fits ? spare : new OfflineData({ shards: 1 }, this.databases);
+    this.data = fits ? spare : new OfflineData({ shards: 1 }, this.databases, this.archive.host);
     const { modules } = this.data.loadRdb(path, { first: 0, end: 1 });
     if (modules.length > 0)
       this.notes.push(`WARNING: The auxiliary data of these modules is lost: ${modules.join(', ')}.`);

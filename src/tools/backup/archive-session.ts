@@ -8,10 +8,10 @@
  * Invariant: a later snapshot joins the timeline only after this connection has delivered the stream up to the
  *            snapshot's offset. Otherwise a failover could continue the timeline with other writes before that offset.
  */
-import { renameSync } from 'node:fs';
+
 import { dirname, join } from 'node:path';
-import { setTimeout as pause } from 'node:timers/promises';
-import { removeQuietly, systemFiles } from '../../env/files.ts';
+import { removeQuietly } from '../../env/files.ts';
+import { repeat, type Timer } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { COMMANDS } from '../../features/list.ts';
 import type { Args } from '../../resp/args.ts';
@@ -38,6 +38,7 @@ import {
 import { StreamBatches } from './stream-batches.ts';
 import { commandOf, obstacleIn } from './stream-records.ts';
 import { isFarFewer } from './timeline-breaks.ts';
+import { pauseUnlessAborted, type ToolHost } from './tool-host.ts';
 
 /** Records are collected for this long, or up to this size, so that the headers of the batches take little space. */
 const BATCH_MS = 10;
@@ -62,6 +63,7 @@ export interface Probe {
 }
 
 export interface SessionDeps {
+  readonly host: ToolHost;
   /** The last probe that the current timeline has reached. It outlives the session. */
   readonly reached: { probe: Probe | null };
   readonly archive: ArchiveWriter;
@@ -89,7 +91,7 @@ export class ArchiveSession {
   private readonly obstacles = new Set<string>();
   private readonly address: string;
   private receivedMs = 0;
-  private timer: NodeJS.Timeout | null = null;
+  private timer: Timer | null = null;
 
   constructor(deps: SessionDeps) {
     this.deps = deps;
@@ -97,6 +99,8 @@ export class ArchiveSession {
   }
 
   private readonly warn = (text: string): void => this.deps.log(`WARNING: ${this.address}: ${text}`);
+
+  private readonly pause = (ms: number): Promise<void> => pauseUnlessAborted(this.deps.host, ms, this.ending.signal);
 
   /** Runs until the connection fails or is closed, and throws the cause. */
   async run(): Promise<never> {
@@ -138,7 +142,7 @@ export class ArchiveSession {
   }
 
   private async beginTimeline({ id, offset }: SyncStart, redisVersion: number): Promise<void> {
-    const { archive, link, source, log, reached } = this.deps;
+    const { host, archive, link, source, log, reached } = this.deps;
     const [ms, { end, completeMs, timeline: earlier }, { probe }] = [archive.now(), archive, reached];
     const maxKeys = end && probe && probe.keys + Math.ceil((end.offset - probe.offset) / MIN_BYTES_PER_KEY);
     const forkOffset = Number(source.facts.get('second_repl_offset')) - 1;
@@ -155,13 +159,13 @@ export class ArchiveSession {
     if (earlier !== null) this.warn('The source cannot continue the archive, so the archive has a gap.');
     if (hasForked) this.warn(`A failover has discarded the last ${end.offset - forkOffset} bytes of the stream.`);
     await archive.beginTimeline(start, { id, offset, redisVersion }, async (path) => {
-      await receiveSnapshot(link, path);
-      const timer = setInterval(() => link.keepAlive(), KEEP_ALIVE_MS);
-      start.keys = (await verifySnapshot(path, this.warn).finally(() => clearInterval(timer))) ?? undefined;
+      await receiveSnapshot(host, link, path);
+      const timer = repeat(host, KEEP_ALIVE_MS, () => link.keepAlive());
+      start.keys = (await verifySnapshot(host, path, this.warn).finally(() => timer.close())) ?? undefined;
     });
     reached.probe = null;
     if (isMaster(source.facts) && !isOlderThan(source.facts, { id, offset })) archive.completeMs = ms;
-    this.syncedMs = performance.now();
+    this.syncedMs = host.realClock.uptimeMs();
     log(`Began timeline ${archive.timeline!.number} with ${contentText(start.keys ?? null)} from ${this.address}.`);
     if (earlier === null) return;
     const command = `skein restore ${shellWord(dirname(earlier.path))} --timeline ${earlier.number} --dir DIRECTORY`;
@@ -176,7 +180,7 @@ export class ArchiveSession {
   // ---- the stream
 
   private async receive(batches: StreamBatches): Promise<never> {
-    const { archive, link } = this.deps;
+    const { host, archive, link } = this.deps;
     const { promise: failure, reject } = Promise.withResolvers<never>();
     const takeLater = (): void => {
       try {
@@ -193,10 +197,10 @@ export class ArchiveSession {
         batches.push(bytes);
         if (batches.wantsAck) this.commit(batches);
         else if (batches.pendingBytes >= BATCH_BYTES) this.take(batches);
-        else this.timer ??= setTimeout(takeLater, BATCH_MS);
+        else this.timer ??= host.after(BATCH_MS, takeLater);
       }
     };
-    this.ending.signal.addEventListener('abort', () => clearTimeout(this.timer ?? undefined));
+    this.ending.signal.addEventListener('abort', () => this.timer?.close());
     return Promise.race([read(), failure]);
   }
 
@@ -209,7 +213,7 @@ export class ArchiveSession {
   }
 
   private take(batches: StreamBatches): void {
-    clearTimeout(this.timer ?? undefined);
+    this.timer?.close();
     this.timer = null;
     if (batches.pendingBytes > 0) batches.take();
   }
@@ -226,11 +230,11 @@ export class ArchiveSession {
   }
 
   private async probe(batches: StreamBatches): Promise<never> {
-    const { archive, source, link } = this.deps;
+    const { host, archive, source, link } = this.deps;
     for (let count = 0, replicaProbes = 0; ; count++) {
-      const ms = Date.now();
-      const timer = setTimeout(() => link.close('the source does not answer'), PROBE_TIMEOUT_MS);
-      const { text } = await source.ask('INFO', 'replication', 'keyspace').finally(() => clearTimeout(timer));
+      const ms = host.realClock.wallMs();
+      const timer = host.after(PROBE_TIMEOUT_MS, () => link.close('the source does not answer'));
+      const { text } = await source.ask('INFO', 'replication', 'keyspace').finally(() => timer.close());
       const info = infoFields(text);
       this.ending.signal.throwIfAborted();
       if (archive.isAheadOfClock) throw new BackupError('The clock has gone back');
@@ -238,7 +242,7 @@ export class ArchiveSession {
         this.probes.push({ ms, offset: Number(info.get('master_repl_offset')), keys: keysIn(info) });
       if (count % 2 === 0) this.commit(batches);
       if (!isMaster(info) && replicaProbes++ % PROBES_PER_SEARCH === 0) await this.leaveReplica(replicaProbes === 1);
-      await pause(PROBE_MS, null, this.ending);
+      await this.pause(PROBE_MS);
     }
   }
 
@@ -271,7 +275,7 @@ export class ArchiveSession {
         this.warn(`A new snapshot has failed, and will be tried again: ${error.message}`);
       }
       await archive.prune(options.keepMs);
-      await pause(Math.min(UPKEEP_MS, options.snapshotMs / 4), null, this.ending);
+      await this.pause(Math.min(UPKEEP_MS, options.snapshotMs / 4));
     }
   }
 
@@ -288,10 +292,10 @@ export class ArchiveSession {
   }
 
   private async addSnapshot(): Promise<void> {
-    const { archive, source, log } = this.deps;
+    const { host, archive, source, log } = this.deps;
     const timeline = archive.timeline!.path;
     const temporary = join(timeline, `${TEMPORARY_PREFIX}snapshot.rdb`);
-    const link = await openSyncLink(source.endpoint);
+    const link = await openSyncLink(host, source.endpoint);
     const close = (): void => link.close();
     this.ending.signal.addEventListener('abort', close);
     try {
@@ -299,20 +303,20 @@ export class ArchiveSession {
       const { id, offset } = await link.requestSnapshot();
       const ms = archive.now();
       if (id !== archive.end!.id) throw new BackupError('it belongs to another replication history');
-      await receiveSnapshot(link, temporary);
+      await receiveSnapshot(host, link, temporary);
       link.close();
-      const content = contentText(await verifySnapshot(temporary, this.warn));
-      while (archive.end!.offset < offset) await pause(PROBE_MS, null, this.ending);
+      const content = contentText(await verifySnapshot(host, temporary, this.warn));
+      while (archive.end!.offset < offset) await this.pause(PROBE_MS);
       this.finishSegment();
-      renameSync(temporary, snapshotPath(timeline, offset, ms));
-      systemFiles.syncDirectory(timeline);
+      host.files.rename(temporary, snapshotPath(timeline, offset, ms));
+      host.files.syncDirectory(timeline);
       archive.snapshotMs = ms;
       this.obstacles.clear();
       log(`Added a snapshot with ${content}.`);
     } finally {
       this.ending.signal.removeEventListener('abort', close);
       link.close();
-      removeQuietly(systemFiles, temporary);
+      removeQuietly(host.files, temporary);
     }
   }
 }

@@ -1,5 +1,4 @@
 /** Reads a whole archive without applying it, and describes what can be restored. */
-import { systemFiles } from '../../env/files.ts';
 import { runToEnd } from '../../env/pauses.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
@@ -97,7 +96,7 @@ export function surveyTimeline(archive: Archive, timeline: Timeline): ArchiveEve
     events.push(damaged(start.ms, new DamageError(timeline.path, 0, 'its first snapshot is missing')));
   let surveyedTo = -1;
   for (const snapshot of snapshots) {
-    const damage = orDamage(() => runToEnd(checkRdbFile(systemFiles, snapshot.path)));
+    const damage = orDamage(() => runToEnd(checkRdbFile(timeline.files, snapshot.path)));
     events.push(damage instanceof DamageError ? damaged(snapshot.ms, damage) : { ms: snapshot.ms, text: 'snapshot' });
     if (damage instanceof DamageError || snapshot.offset <= surveyedTo) continue;
     const stream = surveyStream(archive, timeline, snapshot, events);

@@ -4,9 +4,11 @@
  * Invariant 1: a timeline appears atomically, with its first snapshot.
  * Invariant 2: the newest snapshot that is older than the retention period is kept, with everything after it.
  */
-import { renameSync } from 'node:fs';
+
 import { basename, join } from 'node:path';
-import { OPEN, rewriteInPlace, systemFiles, withFile } from '../../env/files.ts';
+import type { Files } from '../../env/files.ts';
+import { OPEN, rewriteInPlace, withFile } from '../../env/files.ts';
+import type { Platform } from '../../env/host.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import { readAuxFields } from '../../storage/files/rdb/rdb-aux.ts';
 import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
@@ -39,38 +41,43 @@ export class ArchiveWriter {
   completeMs = 0;
   /** The time of the newest snapshot in Unix ms. */
   snapshotMs = 0;
+  private readonly host: Platform;
+  private readonly files: Files;
   private readonly directory: string;
   private readonly segmentMs: number;
   private readonly log: (text: string) => void;
   private segment: { writer: SegmentWriter; path: string; ms: number } | null = null;
   private latestMs = 0;
   /** The Unix time minus the monotonic time when this writer was created, in ms. */
-  private readonly originMs = Date.now() - performance.now();
+  private readonly originMs: number;
 
   /** Recovers the archive in `directory`. A segment is finished after `segmentMs`. */
-  constructor(directory: string, segmentMs: number, log: (text: string) => void) {
+  constructor(host: Platform, directory: string, segmentMs: number, log: (text: string) => void) {
+    this.host = host;
+    this.files = host.files;
+    this.originMs = host.realClock.wallMs() - host.realClock.uptimeMs();
     this.directory = directory;
     this.segmentMs = segmentMs;
     this.log = log;
-    this.timeline = timelinesOf(directory).at(-1) ?? null;
+    this.timeline = timelinesOf(this.files, directory).at(-1) ?? null;
     for (const path of [directory, ...(this.timeline === null ? [] : [this.timeline.path])])
-      for (const name of systemFiles.list(path)) if (LEFTOVER.test(name)) systemFiles.removeDirectory(join(path, name));
+      for (const name of this.files.list(path)) if (LEFTOVER.test(name)) this.files.removeDirectory(join(path, name));
     if (this.timeline !== null) this.recover(this.timeline);
   }
 
   /** Returns the Unix time in ms, but never less than before, so that a step of the clock cannot reorder the files. */
   now(): number {
-    return (this.latestMs = Math.max(this.latestMs, Date.now()));
+    return (this.latestMs = Math.max(this.latestMs, this.host.realClock.wallMs()));
   }
 
   /** True if the archive has times that lie in the future, so that `now` stands still. */
   get isAheadOfClock(): boolean {
-    return this.latestMs - Date.now() > MAX_CLOCK_STEP_MS;
+    return this.latestMs - this.host.realClock.wallMs() > MAX_CLOCK_STEP_MS;
   }
 
   /** Accepts the time of the clock, which requires a new timeline. No segment may be open. */
   followClock(): void {
-    this.latestMs = Date.now();
+    this.latestMs = this.host.realClock.wallMs();
     this.completeMs = 0;
     this.end = null;
   }
@@ -94,24 +101,24 @@ export class ArchiveWriter {
   /** Reads a segment to its end. If the segment is still open, truncates its torn tail and finishes it. */
   private recoverSegment({ path, ms }: ArchiveFile): void {
     this.latestMs = Math.max(this.latestMs, ms);
-    const isOpen = !systemFiles.exists(path);
+    const isOpen = !this.files.exists(path);
     let size = 0;
-    withFile(systemFiles, isOpen ? path + OPEN_SUFFIX : path, isOpen ? OPEN.update : OPEN.read, (fd) => {
+    withFile(this.files, isOpen ? path + OPEN_SUFFIX : path, isOpen ? OPEN.update : OPEN.read, (fd) => {
       try {
-        for (const batch of readSegment(path, fd)) size = this.recoverBatch(batch);
+        for (const batch of readSegment(this.files, path, fd)) size = this.recoverBatch(batch);
       } catch (error) {
         if (!(error instanceof DamageError && isOpen) || error instanceof UnknownDataError) throw error;
         this.log(
-          `The last ${systemFiles.size(fd) - size} bytes of ${path}${OPEN_SUFFIX} are incomplete, and are removed.`,
+          `The last ${this.files.size(fd) - size} bytes of ${path}${OPEN_SUFFIX} are incomplete, and are removed.`,
         );
-        systemFiles.truncate(fd, size);
+        this.files.truncate(fd, size);
       }
       if (!isOpen) return;
       // The previous archiver may have exited because of a failed fsync.
-      rewriteInPlace(systemFiles, fd, 0, size);
-      systemFiles.syncData(fd);
+      rewriteInPlace(this.files, fd, 0, size);
+      this.files.syncData(fd);
     });
-    if (isOpen && size === 0) systemFiles.remove(path + OPEN_SUFFIX);
+    if (isOpen && size === 0) this.files.remove(path + OPEN_SUFFIX);
     else if (isOpen) this.markFinished(path);
   }
 
@@ -129,23 +136,23 @@ export class ArchiveWriter {
    * Starts a timeline. `receive` must write the verified snapshot of the state `first` to the path that it gets.
    */
   async beginTimeline(start: TimelineStart, first: Omit<SegmentStart, 'db'>, receive: (path: string) => Promise<void>) {
-    const timeline = timelineOf(this.directory, (this.timeline?.number ?? 0) + 1);
+    const timeline = timelineOf(this.files, this.directory, (this.timeline?.number ?? 0) + 1);
     const temporary = join(this.directory, TEMPORARY_PREFIX + basename(timeline.path));
     const snapshot = snapshotPath(temporary, start.offset, start.ms);
     try {
-      systemFiles.makeDirectory(temporary);
+      this.files.makeDirectory(temporary);
       await receive(snapshot);
-      const db = Math.max(Number(readAuxFields(systemFiles, snapshot).get('repl-stream-db') ?? 0), 0);
-      writeTimelineStart(temporary, start);
-      systemFiles.syncDirectory(temporary);
-      renameSync(temporary, timeline.path);
-      systemFiles.syncDirectory(this.directory);
+      const db = Math.max(Number(readAuxFields(this.files, snapshot).get('repl-stream-db') ?? 0), 0);
+      writeTimelineStart(this.files, temporary, start);
+      this.files.syncDirectory(temporary);
+      this.files.rename(temporary, timeline.path);
+      this.files.syncDirectory(this.directory);
       this.timeline = timeline;
       this.end = { ...first, db };
       this.completeMs = 0;
       this.snapshotMs = start.ms;
     } finally {
-      systemFiles.removeDirectory(temporary);
+      this.files.removeDirectory(temporary);
     }
   }
 
@@ -162,8 +169,8 @@ export class ArchiveWriter {
     // Two segments can begin at the same offset, so their times must differ.
     const ms = (this.latestMs = this.now() + 1);
     const path = segmentPath(this.timeline!.path, start.offset, ms);
-    const writer = new SegmentWriter(path + OPEN_SUFFIX, start);
-    systemFiles.syncDirectory(this.timeline!.path);
+    const writer = new SegmentWriter(this.files, path + OPEN_SUFFIX, start);
+    this.files.syncDirectory(this.timeline!.path);
     return { writer, path, ms };
   }
 
@@ -182,16 +189,17 @@ export class ArchiveWriter {
   }
 
   private markFinished(path: string): void {
-    systemFiles.rename(path + OPEN_SUFFIX, path);
-    systemFiles.syncDirectory(this.timeline!.path);
+    this.files.rename(path + OPEN_SUFFIX, path);
+    this.files.syncDirectory(this.timeline!.path);
   }
 
   // ---- retention
 
   /** Deletes the files that no restore within the last `keepMs` needs. A forward step of the clock deletes nothing. */
   async prune(keepMs: number): Promise<void> {
-    const oldestMs = Math.min(Date.now(), this.originMs + performance.now()) - keepMs;
-    const timelines = timelinesOf(this.directory);
+    const { wallMs, uptimeMs } = this.host.realClock;
+    const oldestMs = Math.min(wallMs(), this.originMs + uptimeMs()) - keepMs;
+    const timelines = timelinesOf(this.files, this.directory);
     const snapshots = timelines.flatMap((timeline) =>
       filesOf(timeline, 'snapshot').map((file) => ({ timeline, file })),
     );
@@ -212,16 +220,16 @@ export class ArchiveWriter {
     if (older.length + files.length === 0 || !(await this.isIntact(base.file.path))) return;
     for (const { path } of older) {
       const temporary = join(this.directory, TEMPORARY_PREFIX + basename(path));
-      renameSync(path, temporary);
-      systemFiles.removeDirectory(temporary);
+      this.files.rename(path, temporary);
+      this.files.removeDirectory(temporary);
     }
-    for (const { path } of files) systemFiles.remove(path);
+    for (const { path } of files) this.files.remove(path);
     this.log(`Deleted the files before ${base.file.path}.`);
   }
 
   private async isIntact(snapshot: string): Promise<boolean> {
     try {
-      await runInSlices(checkRdbFile(systemFiles, snapshot));
+      await runInSlices(this.host, checkRdbFile(this.files, snapshot));
       return true;
     } catch (error) {
       if (!(error instanceof DamageError)) throw error;

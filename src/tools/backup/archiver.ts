@@ -1,13 +1,10 @@
 /** `skein backup --follow`: keeps an archive up to date, across broken links and failovers. */
-import { renameSync, writeFileSync } from 'node:fs';
-import { setTimeout as pause } from 'node:timers/promises';
-import { systemFileSystem } from '../../env/file-system.ts';
-import { systemFiles } from '../../env/files.ts';
+
+import { repeat } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
-import { say } from '../migrate/migrate-screen.ts';
 import { MigrateError, Peer } from '../migrate/peer.ts';
 import { BackupError, type SyncLink } from '../transfer/sync-link.ts';
 import { timeText } from './archive-files.ts';
@@ -15,6 +12,7 @@ import { ArchiveSession, type Probe } from './archive-session.ts';
 import { ArchiveWriter } from './archive-writer.ts';
 import type { FollowOptions } from './backup-options.ts';
 import { addressOf, isMaster, openSyncLink } from './source-snapshot.ts';
+import { pauseUnlessAborted, type ToolHost } from './tool-host.ts';
 
 const RETRY_MS = 500;
 /** Each timeline costs a snapshot. So the pause doubles, up to this, while timelines last less than this. */
@@ -23,8 +21,6 @@ const CONNECT_TIMEOUT_MS = 5000;
 const METRICS_MS = 1000;
 /** Refusals that only the operator can resolve. They end the program unless it has already archived something. */
 const MISCONFIGURED = /WRONGPASS|NOAUTH|NOPERM|refused AUTH|several regions/;
-
-const log = (text: string): void => say(`${timeText(Date.now())} ${text}`);
 
 /** A DamageError is about a snapshot that has just been received. */
 const isTransient = (error: unknown): error is Error =>
@@ -35,17 +31,18 @@ const isTransient = (error: unknown): error is Error =>
  * example if the disk is full, and DamageError.
  */
 export async function keepArchive(
+  host: ToolHost,
   sources: readonly Endpoint[],
   directory: string,
   options: FollowOptions,
   stop: AbortSignal,
 ): Promise<void> {
-  systemFiles.makeDirectory(directory);
-  const claims = new Claims(systemFileSystem);
+  host.files.makeDirectory(directory);
+  const claims = new Claims(host.files);
   const inUse = claims.take('archive', directory, 'archive', `Another archiver writes to ${directory}.`);
   if (inUse !== null) throw new BackupError(inUse);
   try {
-    await new Archiver(sources, new ArchiveWriter(directory, options.segmentMs, log), options, stop).run();
+    await new Archiver(host, sources, directory, options, stop).run();
   } catch (error) {
     throw isSystemError(error) ? new BackupError(`${directory}: ${error.message}`) : error;
   } finally {
@@ -54,6 +51,7 @@ export async function keepArchive(
 }
 
 class Archiver {
+  private readonly host: ToolHost;
   private readonly sources: readonly Endpoint[];
   private readonly archive: ArchiveWriter;
   private readonly options: FollowOptions;
@@ -69,9 +67,18 @@ class Archiver {
   /** The messages since the stream last began. A message that repeats with each attempt is logged once. */
   private readonly logged = new Set<string>();
 
-  constructor(sources: readonly Endpoint[], archive: ArchiveWriter, options: FollowOptions, stop: AbortSignal) {
+  private readonly log = (text: string): void => this.host.say(`${timeText(this.host.realClock.wallMs())} ${text}`);
+
+  constructor(
+    host: ToolHost,
+    sources: readonly Endpoint[],
+    directory: string,
+    options: FollowOptions,
+    stop: AbortSignal,
+  ) {
+    this.host = host;
     this.sources = sources;
-    this.archive = archive;
+    this.archive = new ArchiveWriter(host, directory, options.segmentMs, this.log);
     this.options = options;
     this.stop = stop;
     stop.addEventListener('abort', () => this.link?.close());
@@ -81,27 +88,28 @@ class Archiver {
     // Prune first, because the disk may be full.
     await this.archive.prune(this.options.keepMs);
     this.writeMetrics();
-    const timer = setInterval(() => this.tryWriteMetrics(), METRICS_MS);
+    const timer = repeat(this.host, METRICS_MS, () => this.tryWriteMetrics());
     try {
       while (!this.stop.aborted) await this.followOnce().catch((error) => this.recover(error));
     } finally {
-      clearInterval(timer);
+      timer.close();
     }
-    log('Stopped.');
+    this.log('Stopped.');
   }
 
   private async followOnce(): Promise<void> {
-    const { archive, options } = this;
+    const { host, archive, options, log } = this;
     if (archive.isAheadOfClock) archive.followClock();
     // If no server can be used, the error is that of the first.
     this.address = addressOf(this.sources[0]);
-    const source = await chooseSource(this.sources, archive.end?.id);
+    const source = await chooseSource(host, this.sources, archive.end?.id);
     this.address = addressOf(source.endpoint);
     try {
       for (const warning of await warningsAbout(source)) this.warnOnce(`${this.address}: ${warning}`);
-      const link = (this.link = await openSyncLink(source.endpoint));
+      const link = (this.link = await openSyncLink(host, source.endpoint));
       if (this.stop.aborted) return;
       this.session = new ArchiveSession({
+        host,
         reached: this.reached,
         archive,
         source,
@@ -119,7 +127,7 @@ class Archiver {
   }
 
   private readonly hasMaster = async (): Promise<boolean> => {
-    const best = await chooseSource(this.sources);
+    const best = await chooseSource(this.host, this.sources);
     best.close();
     return isMaster(best.facts);
   };
@@ -133,18 +141,18 @@ class Archiver {
     }
     const syncedMs = this.session?.syncedMs ?? null;
     if (syncedMs !== null)
-      this.shortTimelines = performance.now() - syncedMs < MAX_RETRY_MS ? this.shortTimelines + 1 : 0;
+      this.shortTimelines = this.host.realClock.uptimeMs() - syncedMs < MAX_RETRY_MS ? this.shortTimelines + 1 : 0;
     this.session = null;
     if (this.stop.aborted) return;
     if (!this.hasStreamed && MISCONFIGURED.test(error.message)) throw error;
     this.warnOnce(`${this.address}: ${error.message.replace(/\.$/, '')}. Trying again.`);
     const retryMs = syncedMs === null ? RETRY_MS : RETRY_MS * 2 ** Math.max(this.shortTimelines - 1, 0);
     // Aborting only ends the pause.
-    await pause(Math.min(retryMs, MAX_RETRY_MS), null, { signal: this.stop }).catch(() => {});
+    await pauseUnlessAborted(this.host, Math.min(retryMs, MAX_RETRY_MS), this.stop).catch(() => {});
   }
 
   private warnOnce(text: string): void {
-    if (!this.logged.has(text)) log(`WARNING: ${text}`);
+    if (!this.logged.has(text)) this.log(`WARNING: ${text}`);
     this.logged.add(text);
   }
 
@@ -158,7 +166,7 @@ class Archiver {
 
   /** Replaces the file for the textfile collector of Prometheus's node exporter. */
   private writeMetrics(): void {
-    const { archive, options } = this;
+    const { host, archive, options } = this;
     if (options.metricsFile === null) return;
     const gauges: [name: string, help: string, value: number][] = [
       ['complete_timestamp_seconds', 'The archive has all writes before this time.', archive.completeMs / 1000],
@@ -170,8 +178,8 @@ class Archiver {
       const name = `skein_archive_${end}`;
       return `# HELP ${name} ${help}\n# TYPE ${name} gauge\n${name} ${value}\n`;
     });
-    writeFileSync(`${options.metricsFile}.new`, lines.join(''));
-    renameSync(`${options.metricsFile}.new`, options.metricsFile);
+    host.files.writeText(`${options.metricsFile}.new`, lines.join(''), 'w');
+    host.files.rename(`${options.metricsFile}.new`, options.metricsFile);
   }
 }
 
@@ -179,8 +187,8 @@ class Archiver {
  * Connects to the best of the servers: a master before a replica, and among those one that has the history `id`.
  * Throws the first server's error if none can be reached.
  */
-export async function chooseSource(sources: readonly Endpoint[], id?: string): Promise<Peer> {
-  const results = await Promise.allSettled(sources.map(openInTime));
+export async function chooseSource(host: ToolHost, sources: readonly Endpoint[], id?: string): Promise<Peer> {
+  const results = await Promise.allSettled(sources.map((source) => openInTime(host, source)));
   const peers = results.flatMap((result) => (result.status === 'fulfilled' ? [result.value] : []));
   if (peers.length === 0) throw (results[0] as PromiseRejectedResult).reason;
   const rank = ({ facts }: Peer): number =>
@@ -191,14 +199,14 @@ export async function chooseSource(sources: readonly Endpoint[], id?: string): P
   return best;
 }
 
-function openInTime(source: Endpoint): Promise<Peer> {
-  const opened = Peer.open('source', source, [source.password]);
+function openInTime(host: ToolHost, source: Endpoint): Promise<Peer> {
+  const opened = Peer.open('source', source, [source.password], host);
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => {
+    const timer = host.after(CONNECT_TIMEOUT_MS, () => {
       reject(new BackupError(`The source at ${addressOf(source)} does not answer`));
       opened.then((peer) => peer.close(), reject);
-    }, CONNECT_TIMEOUT_MS);
-    opened.then(resolve, reject).finally(() => clearTimeout(timer));
+    });
+    opened.then(resolve, reject).finally(() => timer.close());
   });
 }
 

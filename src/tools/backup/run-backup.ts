@@ -1,4 +1,5 @@
 /** `skein backup`. README.md describes its parts. */
+
 import { isSystemError } from '../../env/thrown.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import { isReplayError } from '../check/trial-replay.ts';
@@ -11,6 +12,7 @@ import { damageText } from './archive-survey.ts';
 import { chooseSource, keepArchive } from './archiver.ts';
 import { BACKUP_USAGE, parseBackupOptions } from './backup-options.ts';
 import { backUp } from './single-backup.ts';
+import { systemToolHost } from './tool-host.ts';
 
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 
@@ -18,11 +20,12 @@ const STOP_SIGNALS = ['SIGINT', 'SIGTERM'] as const;
 export function runBackup(args: readonly string[]): Promise<number> {
   return runTool('backup', BACKUP_USAGE, args, async () => {
     const { sources, path, replaces, follow } = parseBackupOptions(args, process.env);
+    const host = systemToolHost;
     const stop = new AbortController();
     // `process.exit` runs the handlers that remove temporary files. A second signal ends the process at once.
     for (const signal of STOP_SIGNALS) process.once(signal, () => (follow === null ? process.exit(1) : stop.abort()));
-    if (follow === null) await backUp(await chooseSource(sources), path, replaces);
-    else await keepArchive(sources, path, follow, stop.signal);
+    if (follow === null) await backUp(host, await chooseSource(host, sources), path, replaces);
+    else await keepArchive(host, sources, path, follow, stop.signal);
   });
 }
 

@@ -1,4 +1,5 @@
 /** `skein restore`. README.md describes its parts. */
+
 import { createReadStream, createWriteStream, realpathSync } from 'node:fs';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
@@ -24,6 +25,7 @@ import { RestoreTarget } from './restore-target.ts';
 import { runTool } from './run-backup.ts';
 import { CLUSTER_FILE, readClusterBackup, usersFileOf } from './single-backup.ts';
 import { surveySnapshot } from './source-snapshot.ts';
+import { systemToolHost } from './tool-host.ts';
 
 const DEFAULT_DATABASES = 16;
 
@@ -57,18 +59,18 @@ function kindOf({ source, appenddirname, flushes, untilMs, timeline }: RestoreOp
   if (!systemFiles.exists(source)) throw new BackupError(`${source} does not exist.`);
   if (realDirectory(source) === null) return 'file';
   if (systemFiles.exists(join(source, CLUSTER_FILE))) return 'cluster';
-  if (timelinesOf(source).length > 0) return 'archive';
+  if (timelinesOf(systemFiles, source).length > 0) return 'archive';
   const hasAof = systemFiles.exists(join(source, appenddirname));
   if (hasAof && flushes > 0 && !Number.isFinite(untilMs) && timeline === null) return 'AOF';
   throw new BackupError(`${source} contains no archive and no backup of a cluster.`);
 }
 
 function archiveOf({ source, commands, databases, commandFor }: RestoreOptions): Archive {
-  return { timelines: timelinesOf(source!), commands, databases, commandFor };
+  return { host: systemToolHost, timelines: timelinesOf(systemFiles, source!), commands, databases, commandFor };
 }
 
 function explainCluster(source: string, isList: boolean): void {
-  const lines = readClusterBackup(source).map(
+  const lines = readClusterBackup(systemFiles, source).map(
     ({ file, slots }) => `${join(source, file)}: CLUSTER ADDSLOTSRANGE ${slots.flat().join(' ')}`,
   );
   if (isList) return say(lines.join('\n'));
@@ -76,7 +78,7 @@ function explainCluster(source: string, isList: boolean): void {
 }
 
 async function listFile(source: string): Promise<void> {
-  say(`${source} is one snapshot, with ${counted((await surveySnapshot(source)).keys, 'keys')}.`);
+  say(`${source} is one snapshot, with ${counted((await surveySnapshot(systemToolHost, source)).keys, 'keys')}.`);
 }
 
 function list(archive: Archive): void {
@@ -105,13 +107,15 @@ async function restoreDirectory(options: RestoreOptions, kind: Kind, target: Res
   const { source } = options;
   const isFile = kind === 'file';
   const notes = isFile ? await copyBackup(source!, target.newFile) : writeReplayed(options, kind, target);
-  const { keys, expired, databasesNeeded, endOffset } = await surveySnapshot(target.newFile, Date.now()).catch(
-    (error) => {
-      throw isFile && error instanceof DamageError
-        ? new BackupError(`${source}, byte ${error.offset}: ${error.errorText}.`)
-        : error;
-    },
-  );
+  const { keys, expired, databasesNeeded, endOffset } = await surveySnapshot(
+    systemToolHost,
+    target.newFile,
+    Date.now(),
+  ).catch((error) => {
+    throw isFile && error instanceof DamageError
+      ? new BackupError(`${source}, byte ${error.offset}: ${error.errorText}.`)
+      : error;
+  });
   if (endOffset !== sizeOf(systemFiles, target.newFile)) throw new BackupError(`${source} is not just an RDB file.`);
   const { isRaftMember } = target;
   const aside = target.install();
@@ -161,9 +165,11 @@ async function restoreKeys(options: RestoreOptions, kind: Kind, choice: KeyChoic
 }
 
 async function loadBackup({ source }: RestoreOptions, kind: Kind): Promise<Recovered> {
-  const paths = kind === 'file' ? [source!] : readClusterBackup(source!).map(({ file }) => join(source!, file));
+  const paths =
+    kind === 'file' ? [source!] : readClusterBackup(systemFiles, source!).map(({ file }) => join(source!, file));
   let databases = 1;
-  for (const path of paths) databases = Math.max(databases, (await surveySnapshot(path)).databasesNeeded);
+  for (const path of paths)
+    databases = Math.max(databases, (await surveySnapshot(systemToolHost, path)).databasesNeeded);
   const data = new OfflineData({ shards: 1 }, databases);
   for (const path of paths) {
     showProgress(`Loading ${path}`);

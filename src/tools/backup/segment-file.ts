@@ -10,7 +10,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
-import { OPEN, readFully, systemFiles, writeAllParts } from '../../env/files.ts';
+import { type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
 import { frameText } from '../../resp/request-frame.ts';
 import { ByteWindow } from '../../storage/files/byte-window.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
@@ -69,10 +69,12 @@ function checksumOf(fields: string, records: Buffer): string {
 export class SegmentWriter {
   /** The size of the file. */
   size = 0;
+  private readonly files: Files;
   private readonly fd: number;
 
-  constructor(path: string, start: SegmentStart) {
-    this.fd = systemFiles.open(path, OPEN.create);
+  constructor(files: Files, path: string, start: SegmentStart) {
+    this.files = files;
+    this.fd = files.open(path, OPEN.create);
     this.write([formatStart(start)]);
   }
 
@@ -84,16 +86,16 @@ export class SegmentWriter {
   }
 
   sync(): void {
-    systemFiles.syncData(this.fd);
+    this.files.syncData(this.fd);
   }
 
   close(): void {
-    systemFiles.close(this.fd);
+    this.files.close(this.fd);
   }
 
   private write(parts: Buffer[]): void {
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
-    writeAllParts(systemFiles, this.fd, parts, this.size);
+    writeAllParts(this.files, this.fd, parts, this.size);
     this.size += bytes;
   }
 }
@@ -102,8 +104,8 @@ export class SegmentWriter {
  * Yields the verified batches of the segment `path` that is open as `fd`. Throws DamageError at the first byte that is
  * not part of one, and system errors.
  */
-export function* readSegment(path: string, fd: number): Generator<Batch, void, void> {
-  const window = new ByteWindow(systemFiles, fd);
+export function* readSegment(files: Files, path: string, fd: number): Generator<Batch, void, void> {
+  const window = new ByteWindow(files, fd);
   let start = readStart(path, window);
   for (let at = formatStart(start).length; at < window.size; ) {
     const header = BATCH_HEADER.exec(window.view(at, MAX_HEADER_BYTES).toString('latin1'));
@@ -112,7 +114,7 @@ export function* readSegment(path: string, fd: number): Generator<Batch, void, v
     const fileOffset = at + header[0].length;
     if (fileOffset + length > window.size) throw new DamageError(path, at, 'the file ends within a batch', '');
     let bytes = window.view(fileOffset, length);
-    if (bytes.length < length) readFully(systemFiles, fd, (bytes = newBuffer(length)), length, fileOffset);
+    if (bytes.length < length) readFully(files, fd, (bytes = newBuffer(length)), length, fileOffset);
     if (checksumOf(header[1], bytes) !== header[7])
       throw new DamageError(path, at, 'the checksum of a batch is wrong', '');
     const flush = header[6] === '-' ? null : header[6];

@@ -1,5 +1,5 @@
 /** Gets a snapshot from a server over the network, and verifies it. */
-import { systemFiles } from '../../env/files.ts';
+
 import { UnknownDataError } from '../../storage/files/damage.ts';
 import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
 import { type RdbSurveyed, surveyRdb, type ValueValidator } from '../../storage/files/rdb/rdb-survey.ts';
@@ -11,6 +11,7 @@ import { counted, showBar } from '../migrate/migrate-screen.ts';
 import { BackupError, type StreamPoint, SyncLink } from '../transfer/sync-link.ts';
 import { runInSlices } from '../transfer/verified-file.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
+import type { ToolHost } from './tool-host.ts';
 
 /** The default of `repl-timeout`. A master sends something at least every ten seconds. */
 const SILENCE_MS = 60_000;
@@ -32,8 +33,8 @@ export function isOlderThan(info: InfoFields, { id, offset }: StreamPoint): bool
 export const addressOf = ({ socket, host, port }: Endpoint): string => socket || `${host}:${port}`;
 
 /** Connects and authenticates. Throws BackupError. */
-export async function openSyncLink(source: Endpoint): Promise<SyncLink> {
-  const socket = await openSocket(source).catch((error: Error) => {
+export async function openSyncLink(host: ToolHost, source: Endpoint): Promise<SyncLink> {
+  const socket = await openSocket(source, host.network).catch((error: Error) => {
     throw new BackupError(`The source cannot be reached: ${error.message}`);
   });
   const link = new SyncLink(socket);
@@ -46,34 +47,38 @@ export async function openSyncLink(source: Endpoint): Promise<SyncLink> {
 }
 
 /** Receives the snapshot that the server has announced, into the new file `path`. */
-export function receiveSnapshot(link: SyncLink, path: string): Promise<void> {
+export function receiveSnapshot(host: ToolHost, link: SyncLink, path: string): Promise<void> {
   let shown = -1;
-  return link.receiveSnapshot(path, (bytes, total) => {
+  return link.receiveSnapshot(host.files, path, (bytes, total) => {
     if (Math.floor(bytes / MIB) > shown) showBar('Receiving', (shown = Math.floor(bytes / MIB)), total / MIB, 'MiB');
   });
 }
 
 /** Loads each value of an RDB file as a server would. Throws DamageError and system errors. */
-export function surveySnapshot(path: string, nowMs = 0): Promise<RdbSurveyed> {
-  const size = sizeOf(systemFiles, path);
+export function surveySnapshot(host: ToolHost, path: string, nowMs = 0): Promise<RdbSurveyed> {
+  const size = sizeOf(host.files, path);
   const validate = (validator ??= valueValidator());
   let shown = -1;
   const progress = (bytes: number): void => {
     if (Math.floor(bytes / MIB) > shown) showBar('Verifying', (shown = Math.floor(bytes / MIB)), size / MIB, 'MiB');
   };
-  return runInSlices(surveyRdb(systemFiles, path, validate, { nowMs, progress }));
+  return runInSlices(host, surveyRdb(host.files, path, validate, { nowMs, progress }));
 }
 
 /**
  * Verifies a snapshot, and returns its number of keys. If the source has data that Skein cannot load, it verifies only
  * the checksum, passes that to `warn`, and returns null. Throws DamageError and system errors.
  */
-export async function verifySnapshot(path: string, warn: (text: string) => void): Promise<number | null> {
+export async function verifySnapshot(
+  host: ToolHost,
+  path: string,
+  warn: (text: string) => void,
+): Promise<number | null> {
   try {
-    return (await surveySnapshot(path)).keys;
+    return (await surveySnapshot(host, path)).keys;
   } catch (error) {
     if (!(error instanceof UnknownDataError)) throw error;
-    await runInSlices(checkRdbFile(systemFiles, path));
+    await runInSlices(host, checkRdbFile(host.files, path));
     warn(`Only the checksum of the snapshot is verified, and Skein cannot restore it: ${error.errorText}.`);
     return null;
   }

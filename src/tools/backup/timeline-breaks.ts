@@ -31,7 +31,7 @@ export function breakBefore(archive: Archive, later: Timeline): TimelineBreak | 
   const earlier = archive.timelines[archive.timelines.indexOf(later) - 1];
   const [start, [first]] = [orDamage(() => readTimelineStart(later)), filesOf(later, 'snapshot')];
   if (earlier === undefined || start instanceof DamageError || first === undefined) return null;
-  const keysAfter = start.keys ?? weighSnapshot(first.path, 0).keys;
+  const keysAfter = start.keys ?? weighSnapshot(later.files, first.path, 0).keys;
   if (keysAfter === null || !isFarFewer(keysAfter, start.previous?.maxKeys ?? NO_LIMIT)) return null;
   const replay = orDamage(() => new ArchiveReplay(archive, { timeline: earlier, ms: NO_LIMIT, offset: NO_LIMIT }));
   if (replay instanceof DamageError) return null;

@@ -2,6 +2,7 @@
  * A server's shards, loaded in a single thread without clients or journals. `skein check --replay` applies records to
  * them.
  */
+
 import { dirname } from 'node:path';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { SettingsStore } from '../../config/settings-store.ts';
@@ -13,12 +14,9 @@ import { failHalfApplied } from '../../engine/dispatch/run/record-applier.ts';
 import { ScriptRuntime } from '../../engine/scripting/script-runtime.ts';
 import { createScriptStore, ScriptStore } from '../../engine/scripting/script-store.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
-import { addressLimits } from '../../env/address-space.ts';
-import { systemClock } from '../../env/clock.ts';
-import { systemFiles } from '../../env/files.ts';
+import type { Platform } from '../../env/host.ts';
 import { runToEnd } from '../../env/pauses.ts';
 import { systemPlatform } from '../../env/process-host.ts';
-import { random32 } from '../../env/random.ts';
 import { COMMANDS } from '../../features/list.ts';
 import type { UserLines } from '../../features/raft/core/raft-types.ts';
 import { Args } from '../../resp/args.ts';
@@ -45,6 +43,7 @@ export class OfflineData implements StoredState {
   readonly executor: Executor;
   readonly store = new ScriptStore(createScriptStore());
   users: UserLines = [];
+  private readonly platform: Platform;
   private readonly scripting = new ScriptRuntime(
     this.store,
     () => {
@@ -55,11 +54,13 @@ export class OfflineData implements StoredState {
     },
   );
 
-  constructor({ shards, isStriped = false }: Sharding, databases: number) {
+  constructor({ shards, isStriped = false }: Sharding, databases: number, platform = systemPlatform) {
+    const { realClock: clock, machine } = (this.platform = platform);
+    const random32 = platform.random.uint32;
     const hashKey: [number, number] = [random32() | 0, random32() | 0];
-    const capacity = poolCapacity(addressLimits(), shards);
+    const capacity = poolCapacity(machine.addressLimits(), shards);
     const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, ...capacity, hashKey });
-    const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER, systemPlatform);
+    const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER, platform);
     const counters = new Float64Array(COUNTER_NAMES.length);
     const ctx = new OperationContext({
       access,
@@ -70,7 +71,7 @@ export class OfflineData implements StoredState {
       args: new Args(),
       reply: new ReplyWriter(),
       scripting: this.scripting,
-      loadedMs: systemClock.wallMs(),
+      loadedMs: clock.wallMs(),
     });
     this.access = access;
     this.executor = new Executor({
@@ -90,8 +91,8 @@ export class OfflineData implements StoredState {
         () => 0,
         () => 0,
       ),
-      nowMs: systemClock.wallMs,
-      uptimeMs: systemClock.uptimeMs,
+      nowMs: clock.wallMs,
+      uptimeMs: clock.uptimeMs,
       awaitJournal() {},
       fail: failHalfApplied,
     });
@@ -104,14 +105,14 @@ export class OfflineData implements StoredState {
   loadRdb(path: string, { first, end }: ShardRange): RdbLoaded {
     const { spaces, shardOfSlot, latches } = this.access;
     const steps = rdbLoadSteps(path, {
-      files: systemFiles,
+      files: this.platform.files,
       spaces,
       shardOfSlot,
       latches,
       hasher: spaces[0].hasher,
       owns: (shard) => shard >= first && shard < end,
       nowMs: 0,
-      clockMs: systemClock.monotonicMs(),
+      clockMs: this.platform.realClock.monotonicMs(),
       progress() {},
       library: (code) => this.scripting.storeGlobal(Buffer.from(code, 'latin1')),
     });
@@ -125,7 +126,7 @@ export class OfflineData implements StoredState {
    */
   saveRdb(path: string, { first, end }: ShardRange, dialect = OWN_DIALECT): { keys: number; lossyKeys: number } {
     const { spaces, latches, snapshots } = this.access;
-    const file = new RdbFileWriter(systemFiles, `${path}.part`);
+    const file = new RdbFileWriter(this.platform.files, `${path}.part`);
     try {
       const output = new RdbOutput(file, true, true, dialect);
       if (first === 0)

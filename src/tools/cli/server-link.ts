@@ -2,6 +2,7 @@
 
 import { readFileSync } from 'node:fs';
 import net from 'node:net';
+import type { Network } from '../../env/host.ts';
 import { type Reply, ReplyDecoder } from '../../resp/reply-decoder.ts';
 import { frameText } from '../../resp/request-frame.ts';
 import { keepAlive, LINK_IDLE_SECONDS } from '../../server/net/keep-alive.ts';
@@ -23,10 +24,15 @@ function linkError(error: Error): LinkError {
 }
 
 /** Connects, and completes the TLS handshake. Rejects with the error of the socket. */
-export async function openSocket({ host, port, socket, tls }: Address): Promise<net.Socket> {
+export async function openSocket(
+  { host, port, socket, tls }: Address,
+  network: Pick<Network, 'connect'>,
+): Promise<net.Socket> {
   const target = socket === '' ? { host, port } : { path: socket };
   const opened =
-    tls === null ? net.connect(target) : (await import('node:tls')).connect({ ...target, ...tlsSettings(tls, host) });
+    tls === null
+      ? network.connect(target)
+      : (await import('node:tls')).connect({ ...target, ...tlsSettings(tls, host) });
   return new Promise((resolve, reject) => {
     opened.once('error', reject);
     opened.once(tls === null ? 'connect' : 'secureConnect', () => {
@@ -73,9 +79,9 @@ export class ServerLink {
   }
 
   /** Connects to the server. Throws LinkError. */
-  static async open(address: Address): Promise<ServerLink> {
+  static async open(address: Address, network: Pick<Network, 'connect'> = net): Promise<ServerLink> {
     try {
-      return new ServerLink(await openSocket(address));
+      return new ServerLink(await openSocket(address, network));
     } catch (error) {
       throw linkError(error as Error);
     }

@@ -1,5 +1,6 @@
 /** A connection to the source or the target. All texts are byte strings. */
-import { setTimeout as pause } from 'node:timers/promises';
+import type { Host } from '../../env/host.ts';
+import { processHost } from '../../env/process-host.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import { DIALECTS, type Dialect, dialectOfInfo } from '../../storage/keyspace/rdb/dialects.ts';
 import { ServerLink } from '../cli/server-link.ts';
@@ -12,6 +13,7 @@ const KEYS_PER_SCAN = '1000';
 const LOADING_POLL_MS = 100;
 
 export type Words = readonly string[];
+type PeerHost = Pick<Host, 'network' | 'after' | 'pause'>;
 
 /** The migration cannot continue. The message is meant for the operator, and contains no password. */
 export class MigrateError extends Error {}
@@ -34,9 +36,17 @@ export class Peer {
   isReadOnly = false;
   private readonly link: ServerLink;
   private readonly secrets: readonly string[];
+  private readonly host: PeerHost;
   private db = 0;
 
-  private constructor(role: Peer['role'], endpoint: Endpoint, link: ServerLink, secrets: readonly string[]) {
+  private constructor(
+    role: Peer['role'],
+    endpoint: Endpoint,
+    link: ServerLink,
+    secrets: readonly string[],
+    host: PeerHost,
+  ) {
+    this.host = host;
     this.role = role;
     this.endpoint = endpoint;
     this.link = link;
@@ -47,8 +57,13 @@ export class Peer {
    * Connects and authenticates. If the server is a Raft follower, connects to its leader instead. `secrets` are
    * redacted from error messages. Throws MigrateError, like all methods.
    */
-  static async open(role: Peer['role'], endpoint: Endpoint, secrets: readonly string[]): Promise<Peer> {
-    const first = await Peer.connect(role, endpoint, secrets);
+  static async open(
+    role: Peer['role'],
+    endpoint: Endpoint,
+    secrets: readonly string[],
+    host: PeerHost = processHost,
+  ): Promise<Peer> {
+    const first = await Peer.connect(role, endpoint, secrets, host);
     const { facts } = first;
     // The role does not identify the leader, because of `raft-follower-role master`.
     if (!first.isRaft || !facts.has('master_host')) return first;
@@ -56,15 +71,19 @@ export class Peer {
     if (facts.get('master_link_status') !== 'up')
       throw new MigrateError(`The Raft group of the ${role} has no leader.`);
     const leader = { host: facts.get('master_host')!, port: Number(facts.get('master_port')) };
-    return Peer.connect(role, { ...endpoint, ...leader }, secrets);
+    return Peer.connect(role, { ...endpoint, ...leader }, secrets, host);
   }
 
-  private static async connect(role: Peer['role'], endpoint: Endpoint, secrets: readonly string[]): Promise<Peer> {
-    const { host, port } = endpoint;
-    const link = await withTimeout(ServerLink.open(endpoint)).catch((error: Error) => {
-      throw new MigrateError(`The ${role} at ${host}:${port} cannot be reached: ${error.message}`);
+  private static async connect(
+    role: Peer['role'],
+    endpoint: Endpoint,
+    secrets: readonly string[],
+    host: PeerHost,
+  ): Promise<Peer> {
+    const link = await withTimeout(ServerLink.open(endpoint, host.network), 0, host.after).catch((error: Error) => {
+      throw new MigrateError(`The ${role} at ${endpoint.host}:${endpoint.port} cannot be reached: ${error.message}`);
     });
-    const peer = new Peer(role, endpoint, link, secrets);
+    const peer = new Peer(role, endpoint, link, secrets, host);
     await peer.introduce().catch((error) => {
       peer.close();
       throw error;
@@ -85,7 +104,7 @@ export class Peer {
 
   /** Opens a second connection to the same server, or to another node of its cluster or group. */
   openSecondConnection(endpoint = this.endpoint): Promise<Peer> {
-    return Peer.connect(this.role, endpoint, this.secrets);
+    return Peer.connect(this.role, endpoint, this.secrets, this.host);
   }
 
   close(): void {
@@ -106,12 +125,12 @@ export class Peer {
    */
   async tryAll(commands: readonly Words[]): Promise<Reply[]> {
     for (;;) {
-      const replies = await withTimeout(this.exchange(commands)).catch((error: Error) => {
+      const replies = await withTimeout(this.exchange(commands), 0, this.host.after).catch((error: Error) => {
         throw new MigrateError(`The connection to the ${this.role} has failed: ${this.redact(error.message)}`);
       });
       if (!replies.some(({ kind, text }) => kind === 'error' && text.startsWith('LOADING'))) return replies;
       showProgress(`The ${this.role} is loading`);
-      await pause(LOADING_POLL_MS);
+      await this.host.pause(LOADING_POLL_MS);
     }
   }
 

@@ -1,5 +1,7 @@
 /** Keeps a backup from being replaced by a far smaller one, as from a source that has lost its volume. */
-import { systemFiles } from '../../env/files.ts';
+
+import type { Files } from '../../env/files.ts';
+import type { Platform } from '../../env/host.ts';
 import { runToEnd } from '../../env/pauses.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { RdbFileReader } from '../../storage/files/rdb/rdb-file-reader.ts';
@@ -45,27 +47,28 @@ class Scale extends RdbWalk {
   }
 }
 
-function* weighSteps(path: string, nowMs: number): Generator<void, Weight, void> {
+function* weighSteps(files: Files, path: string, nowMs: number): Generator<void, Weight, void> {
   let reader: RdbFileReader | undefined;
   try {
-    const scale = new Scale((reader = new RdbFileReader(systemFiles, path)), nowMs);
+    const scale = new Scale((reader = new RdbFileReader(files, path)), nowMs);
     for (let entries = 1; !scale.next(); entries++) if (entries % ENTRIES_PER_STEP === 0) yield;
     return { keys: scale.keys, bytes: scale.bytes };
   } catch (error) {
     if (!(error instanceof DamageError || error instanceof DamagedRdbError)) throw error;
-    return { keys: null, bytes: sizeOf(systemFiles, path) };
+    return { keys: null, bytes: sizeOf(files, path) };
   } finally {
     reader?.close();
   }
 }
 
 /** Weighs an RDB file at the Unix time `nowMs`. Throws system errors. */
-export const weighSnapshot = (path: string, nowMs: number): Weight => runToEnd(weighSteps(path, nowMs));
+export const weighSnapshot = (files: Files, path: string, nowMs: number): Weight =>
+  runToEnd(weighSteps(files, path, nowMs));
 
-async function weighAll(paths: readonly string[], nowMs: number): Promise<Weight> {
+async function weighAll(host: Platform, paths: readonly string[], nowMs: number): Promise<Weight> {
   let total: Weight = { keys: 0, bytes: 0 };
   for (const path of paths) {
-    const { keys, bytes } = await runInSlices(weighSteps(path, nowMs));
+    const { keys, bytes } = await runInSlices(host, weighSteps(host.files, path, nowMs));
     total = { keys: keys === null || total.keys === null ? null : keys + total.keys, bytes: bytes + total.bytes };
   }
   return total;
@@ -77,10 +80,14 @@ function weightText({ keys, bytes }: Weight): string {
 }
 
 /** Returns a sentence if the snapshots `old` have far more data than `fresh`, otherwise null. Throws system errors. */
-export async function describeShrinking(old: readonly string[], fresh: readonly string[]): Promise<string | null> {
-  const [existing, nowMs] = [old.filter((path) => systemFiles.exists(path)), Date.now()];
+export async function describeShrinking(
+  host: Platform,
+  old: readonly string[],
+  fresh: readonly string[],
+): Promise<string | null> {
+  const [existing, nowMs] = [old.filter((path) => host.files.exists(path)), host.realClock.wallMs()];
   if (existing.length === 0) return null;
-  const [before, after] = [await weighAll(existing, nowMs), await weighAll(fresh, nowMs)];
+  const [before, after] = [await weighAll(host, existing, nowMs), await weighAll(host, fresh, nowMs)];
   const hasFewerKeys = before.keys !== null && after.keys !== null && before.keys > FAR_LARGER * after.keys;
   if (!hasFewerKeys && before.bytes <= Math.max(FAR_LARGER * after.bytes, MIN_COMPARED_BYTES)) return null;
   return `The source has only ${weightText(after)}, but ${existing.join(', ')} has ${weightText(before)}.`;
@@ -90,10 +97,10 @@ export async function describeShrinking(old: readonly string[], fresh: readonly 
  * If the backup `path` is far larger than the new one in `temporary`, saves the new one beside it and throws
  * BackupError. `advice` completes the sentence that tells how to replace the backup.
  */
-export async function keepLargerBackup(path: string, temporary: string, advice: string): Promise<void> {
-  const shrinking = await describeShrinking([path], [temporary]);
+export async function keepLargerBackup(host: Platform, path: string, temporary: string, advice: string): Promise<void> {
+  const shrinking = await describeShrinking(host, [path], [temporary]);
   if (shrinking === null) return;
-  systemFiles.rename(temporary, path + SMALLER_SUFFIX);
+  host.files.rename(temporary, path + SMALLER_SUFFIX);
   throw keptError(shrinking, path + SMALLER_SUFFIX, advice);
 }
 

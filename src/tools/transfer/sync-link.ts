@@ -1,8 +1,8 @@
 /** The replica's side of the replication protocol, for a program that only stores what it receives. */
-import { fdatasync } from 'node:fs';
+
 import type { Duplex } from 'node:stream';
-import { promisify } from 'node:util';
-import { closeQuietly, OPEN, systemFiles, writeAllParts } from '../../env/files.ts';
+import type { FileSystem } from '../../env/file-system.ts';
+import { closeQuietly, OPEN, writeAllParts } from '../../env/files.ts';
 import { LF } from '../../resp/ascii.ts';
 import { frameText } from '../../resp/request-frame.ts';
 
@@ -79,21 +79,25 @@ export class SyncLink {
    * Writes the snapshot to the new file `path`, and syncs the file. Calls `progress` with the bytes so far, and with
    * their total or 0. Also throws system errors. The caller must remove the file after an error.
    */
-  async receiveSnapshot(path: string, progress: (bytes: number, total: number) => void): Promise<void> {
+  async receiveSnapshot(
+    files: FileSystem,
+    path: string,
+    progress: (bytes: number, total: number) => void,
+  ): Promise<void> {
     const header = await this.readLine();
     const [, mark, length = 0] = /^\$(?:EOF:(.{40})|(\d{1,15}))$/.exec(header) ?? [];
     if (mark === undefined && length === 0) throw new BackupError(`The source has sent no snapshot: ${header}`);
-    const fd = systemFiles.open(path, OPEN.create);
+    const fd = files.open(path, OPEN.create);
     try {
       let size = 0;
       for await (const bytes of mark === undefined ? this.bytesUpTo(Number(length)) : this.bytesBefore(mark)) {
-        if (bytes.length > 0) writeAllParts(systemFiles, fd, [bytes], size);
+        if (bytes.length > 0) writeAllParts(files, fd, [bytes], size);
         size += bytes.length;
         progress(size, Number(length));
       }
-      await promisify(fdatasync)(fd);
+      await files.inPool.syncData(fd);
     } finally {
-      closeQuietly(systemFiles, fd);
+      closeQuietly(files, fd);
     }
   }
 

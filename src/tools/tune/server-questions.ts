@@ -1,4 +1,5 @@
 /** Sends individual control commands, such as INFO, to a server, separately from the generated load. */
+import type { Host } from '../../env/host.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import type { CliOptions } from '../cli/cli-options.ts';
 import { type Address, ServerLink } from '../cli/server-link.ts';
@@ -10,10 +11,14 @@ export type ServerAccess = Address & Pick<CliOptions, 'user' | 'password'>;
 export type InfoFields = ReadonlyMap<string, string>;
 
 /** Rejects if `work` takes more than a minute longer than `expectedMs`, so that a hung server cannot hang the tool. */
-export function withTimeout<T>(work: Promise<T>, expectedMs = 0): Promise<T> {
+export function withTimeout<T>(
+  work: Promise<T>,
+  expectedMs = 0,
+  after: Host['after'] = (ms, run) => setTimeout(run, ms),
+): Promise<T> {
   return new Promise((resolve, reject) => {
-    const timer = setTimeout(() => reject(new Error('the server does not answer')), expectedMs + TIMEOUT_MS);
-    work.then(resolve, reject).finally(() => clearTimeout(timer));
+    const timer = after(expectedMs + TIMEOUT_MS, () => reject(new Error('the server does not answer')));
+    work.then(resolve, reject).finally(() => timer.close());
   });
 }
 

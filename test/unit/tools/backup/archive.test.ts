@@ -1,10 +1,12 @@
 /** Writes archives without a server, damages them, and restores them. */
+
 import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { WRAP_PREFIX } from '../../../../src/engine/api/records/wrapped-records.ts';
+import { systemPlatform } from '../../../../src/env/process-host.ts';
 import { replayArchive } from '../../../../src/tools/backup/archive-choice.ts';
 import { filesOf, snapshotPath, timelinesOf, timeText } from '../../../../src/tools/backup/archive-files.ts';
 import { listArchive } from '../../../../src/tools/backup/archive-list.ts';
@@ -28,8 +30,10 @@ let nowMs: number;
 let stepMs: number;
 let logged: string[];
 
+const timelines = () => timelinesOf(systemPlatform.files, directory);
+
 function reopen(): void {
-  archive = new ArchiveWriter(directory, 2500, (text) => logged.push(text));
+  archive = new ArchiveWriter(systemPlatform, directory, 2500, (text) => logged.push(text));
 }
 
 beforeEach(async () => {
@@ -75,7 +79,7 @@ function addSnapshot(second: number): string {
 const pruneUpTo = (second: number) => archive.prune(nowMs - at(second));
 function parsed(...words: string[]) {
   const options = parseRestoreOptions(['archive', ...words], {});
-  return [{ ...options, timelines: timelinesOf(directory) }, options] as const;
+  return [{ ...options, host: systemPlatform, timelines: timelines() }, options] as const;
 }
 const restoreWith = (words: string) => replayArchive(...parsed('--dir', 'data', ...words.split(' ').filter(Boolean)));
 const keysWith = (words: string): number => countKeys(restoreWith(words).data);
@@ -101,8 +105,7 @@ function advisedBy(words: string): number[] {
 }
 
 const keysAt = (ms: number): number => restore(ms).data.access.spaces[0].count(0);
-const segments = (timeline = 0): string[] =>
-  filesOf(timelinesOf(directory)[timeline], 'stream').map(({ path }) => path);
+const segments = (timeline = 0): string[] => filesOf(timelines()[timeline], 'stream').map(({ path }) => path);
 const lastTime = (ms: number): string => `that can be restored is ${timeText(ms)}`;
 
 function flipByte(path: string, offset: number): void {
@@ -170,8 +173,8 @@ describe('a restore', () => {
 
   test.each<[string, () => void, number]>([
     ['the last segment of a timeline', () => rmSync(segments().at(-1)!), at(4)],
-    ['the next timeline', () => rmSync(timelinesOf(directory)[1].path, { recursive: true }), at(6)],
-    ['the description of a timeline', () => rmSync(join(timelinesOf(directory)[1].path, 'timeline.json')), at(6)],
+    ['the next timeline', () => rmSync(timelines()[1].path, { recursive: true }), at(6)],
+    ['the description of a timeline', () => rmSync(join(timelines()[1].path, 'timeline.json')), at(6)],
   ])('fails without %s', async (what, remove, lastMs) => {
     write(1, 6);
     await beginTimeline(10);
@@ -350,7 +353,7 @@ describe('the archiver', () => {
     write(13, 14);
     const files = (): number => readdirSync(directory, { recursive: true }).length;
     await pruneUpTo(11);
-    expect([timelinesOf(directory).length, keysAt(at(11))]).toEqual([1, 8]);
+    expect([timelines().length, keysAt(at(11))]).toEqual([1, 8]);
     const before = files();
     flipByte(snapshot, 30);
     await pruneUpTo(14);
