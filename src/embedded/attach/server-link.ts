@@ -5,7 +5,7 @@
 import { EventEmitter } from 'node:events';
 import type { MessagePort } from 'node:worker_threads';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
+import { type Scheduler, systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
 import type { ByteStream } from '../db/db-connection.ts';
 import { serverClosed, skeinError } from '../errors.ts';
@@ -35,6 +35,7 @@ export class ServerLink {
    * nothing.
    */
   private readonly canProbe: boolean;
+  private readonly scheduler: Scheduler;
   private isListening = false;
   private holds = 0;
 
@@ -46,7 +47,9 @@ export class ServerLink {
     { control, slot, shared }: Pick<Admission, 'control' | 'slot'> & Partial<Admission>,
     lifeline: MessagePort,
     rings: 'requests' | 'transactions' = 'requests',
+    scheduler = systemScheduler,
   ) {
+    this.scheduler = scheduler;
     this.control = new Int32Array(control);
     this.process = shared === undefined ? null : new Int32Array(shared.process);
     const words = new Int32Array(slot.words);
@@ -93,7 +96,7 @@ export class ServerLink {
       onSent() {},
       onClosed: () => events.emit('close'),
     });
-    if (!this.isListening) this.loopBell.listen(() => channels.poll(), systemScheduler);
+    if (!this.isListening) this.loopBell.listen(() => channels.poll(), this.scheduler);
     this.isListening = true;
     return Object.assign(events, {
       write: (bytes: Buffer) => channels.send(channel, bytes, 0, bytes.length),

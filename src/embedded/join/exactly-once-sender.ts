@@ -14,7 +14,7 @@
  *              therefore rejected rather than executed again.
  */
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
-import { randomHex } from '../../env/random.ts';
+import type { Random } from '../../env/random.ts';
 import { JOINED_SESSION } from '../../storage/keyspace/own-keys.ts';
 import type { ServerLink } from '../attach/server-link.ts';
 import { errorText, isFailure, replyValue } from '../db/reply-values.ts';
@@ -32,8 +32,8 @@ export interface OnceSession {
 }
 
 /** Creates a session with a random name, which is unique across processes. */
-export function newOnceSession(): OnceSession {
-  return { name: JOINED_SESSION + randomHex(8), number: 1 };
+export function newOnceSession(random: Random): OnceSession {
+  return { name: JOINED_SESSION + random.hex(8), number: 1 };
 }
 
 export interface SenderListener extends IpcConnectionListener {

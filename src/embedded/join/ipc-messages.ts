@@ -13,11 +13,12 @@
  *   own-client     the same for `server.connect()`, which needs no generated password
  */
 
-import net from 'node:net';
+import type net from 'node:net';
 import { performance } from 'node:perf_hooks';
 import { threadId } from 'node:worker_threads';
 import { LF } from '../../resp/ascii.ts';
 import type { SizeLimits } from '../db/request-size.ts';
+import type { JoinHost } from './join-host.ts';
 import type { RuntimeChanges } from './runtime-changes.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
@@ -94,8 +95,12 @@ export function sendMessage(socket: net.Socket, message: ToOwner | FromOwner): v
 }
 
 /** Opens a connection to the owner. The caller must handle the event 'error'. */
-export function connectToOwner({ address, token }: Endpoint, kind: 'db' | 'transactions'): net.Socket {
-  const socket = net.connect(address);
+export function connectToOwner(
+  { network }: JoinHost,
+  { address, token }: Endpoint,
+  kind: 'db' | 'transactions',
+): net.Socket {
+  const socket = network.connect({ path: address });
   sendMessage(socket, { kind, token });
   return socket;
 }

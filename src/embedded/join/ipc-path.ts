@@ -14,7 +14,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { type FileLock, fileIdentity, lacksSockets, lockFile, socketAddress } from '../../env/file-lock.ts';
-import { changeRights, hasCode, removeQuietly, systemFiles } from '../../env/files.ts';
+import { changeRights, type Files, hasCode, removeQuietly, systemFiles } from '../../env/files.ts';
 import { randomHex } from '../../env/random.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { addExitHook } from '../exit-hooks.ts';
@@ -62,8 +62,8 @@ export function gatewayLocation({ dir, name }: JournalLocation): JournalLocation
 }
 
 /** Removes the IPC file of a location, whichever process created it. The caller must hold the ownership lock. */
-export function removeIpcFile({ dir, name }: JournalLocation): void {
-  removeQuietly(systemFiles, join(dir, ipcFileName(name)));
+export function removeIpcFile(files: Files, { dir, name }: JournalLocation): void {
+  removeQuietly(files, join(dir, ipcFileName(name)));
 }
 
 /** Works like `fileIdentity`, but returns null if the lookup fails. A cleanup must then leave the file alone. */

@@ -2,13 +2,12 @@
  * The owner's IPC server: admits other processes that open its directory, and serves their connections
  * (ipc-messages.ts).
  */
-import net from 'node:net';
+
+import type net from 'node:net';
 import { isDeepStrictEqual } from 'node:util';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { LoadedSettings } from '../../config/settings-parser.ts';
-import { isPrivateDirectory, removeQuietly, systemFiles } from '../../env/files.ts';
-import { pause } from '../../env/pauses.ts';
-import { randomHex } from '../../env/random.ts';
+import { removeQuietly } from '../../env/files.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Acceptor } from '../../server/main/acceptor.ts';
 import type { Connection } from '../../server/net/connection.ts';
@@ -35,7 +34,8 @@ import {
   type ToOwner,
   type Welcome,
 } from './ipc-messages.ts';
-import { gatewayLocation, IpcPath, type JournalLocation, proofPath, removeIpcFile } from './ipc-path.ts';
+import { gatewayLocation, type JournalLocation, proofPath, removeIpcFile } from './ipc-path.ts';
+import { type IpcFile, type JoinHost, systemJoinHost } from './join-host.ts';
 import type { ChangeTracker } from './runtime-changes.ts';
 import { SharedSettings } from './shared-settings.ts';
 
@@ -65,8 +65,9 @@ export class IpcServer {
   private readonly location: JournalLocation;
   private readonly settings: SharedSettings;
   private readonly host: EmbeddedHost;
-  private readonly id = randomHex(8);
-  private readonly token = randomHex(16);
+  private readonly joinHost: JoinHost;
+  private readonly id: string;
+  private readonly token: string;
   private readonly sockets = new Set<net.Socket>();
   /** The sockets of the joiners' Redis clients. Their replies can still be unsent when the workers have stopped. */
   private readonly relayed = new WeakSet<net.Socket>();
@@ -76,23 +77,28 @@ export class IpcServer {
   private readonly waiting = new Map<net.Socket, (served: Served) => void>();
   private served: Served | null = null;
   private gateway: Gateway | null = null;
-  private path: IpcPath | null = null;
+  private path: IpcFile | null = null;
   private secret = '';
   /** False while a joiner may still bring the changes of a previous owner. */
   private hasInherited = false;
 
-  constructor(location: JournalLocation, loaded: LoadedSettings, host: EmbeddedHost) {
+  constructor(location: JournalLocation, loaded: LoadedSettings, host: EmbeddedHost, joinHost = systemJoinHost) {
+    this.joinHost = joinHost;
+    this.id = joinHost.random.hex(8);
+    this.token = joinHost.random.hex(16);
     this.location = location;
-    this.settings = new SharedSettings(loaded, () => isPrivateDirectory(location.dir));
+    this.settings = new SharedSettings(loaded, () => joinHost.isPrivateDirectory(location.dir));
     this.host = host;
   }
 
   /** Begins to listen. The lock of `lockOwnership` must be held. Rejects with system errors. */
   async open(): Promise<void> {
     // Remove a gateway socket left by a killed owner. This owner may never start a gateway that would replace it.
-    removeIpcFile(gatewayLocation(this.location));
-    const path = (this.path = new IpcPath(this.location));
-    const listener = net.createServer({ allowHalfOpen: true }, (socket) => this.host.watch(this.receive(socket)));
+    removeIpcFile(this.joinHost.files, gatewayLocation(this.location));
+    const path = (this.path = this.joinHost.openIpcFile(this.location));
+    const listener = this.joinHost.network.createServer({ allowHalfOpen: true }, (socket) =>
+      this.host.watch(this.receive(socket)),
+    );
     this.host.atExit(() => {
       listener.close();
       path.close();
@@ -110,7 +116,8 @@ export class IpcServer {
    */
   removeSockets(): void {
     if (this.path?.isOwn === true)
-      for (const location of [gatewayLocation(this.location), this.location]) removeIpcFile(location);
+      for (const location of [gatewayLocation(this.location), this.location])
+        removeIpcFile(this.joinHost.files, location);
   }
 
   /** Starts serving joiners, including those that are already waiting. Call it once the server is ready. */
@@ -135,7 +142,7 @@ export class IpcServer {
     const { uptimeMs } = this.host.clock;
     const endMs = uptimeMs() + MAX_DELIVERY_MS;
     const isDelivering = (socket: net.Socket): boolean => isSelected(socket) && socket.writableLength > 0;
-    while (this.sockets.values().some(isDelivering) && uptimeMs() < endMs) await pause(1);
+    while (this.sockets.values().some(isDelivering) && uptimeMs() < endMs) await this.joinHost.pause(1);
   }
 
   private async receive(socket: net.Socket): Promise<void> {
@@ -222,17 +229,18 @@ export class IpcServer {
     if (protocol !== PROTOCOL) return 'it is in use by an incompatible version of skein-server';
     // The socket's permissions are not sufficient proof, because they do not reflect a read-only mount or the Node.js
     // permission model.
-    const nonce = randomHex(16);
+    const { files, random } = this.joinHost;
+    const nonce = random.hex(16);
     const proof = proofPath(this.location, nonce);
     sendMessage(socket, { kind: 'prove', nonce, secret: this.secret });
     const answer = await nextMessage<ToOwner>(socket, MAX_CHANGES_BYTES);
     try {
-      if (!systemFiles.exists(proof) || answer?.kind !== 'proved')
+      if (!files.exists(proof) || answer?.kind !== 'proved')
         return 'joining its owner requires write access to the directory';
     } catch (error) {
       return `its owner cannot access the directory: ${(error as Error).message}`;
     } finally {
-      removeQuietly(systemFiles, proof);
+      removeQuietly(files, proof);
     }
     if (answer.thread === THIS_THREAD)
       return 'another copy of skein-server has it open in this thread, so synchronous calls would deadlock';

@@ -1,4 +1,5 @@
 /** The CommandRunner of a process that has joined the owner of its directory. */
+
 import { type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
 import { checkStack } from '../../../native-free-shm/stack-check.ts';
 import { AttachedRunner } from '../attach/attached-runner.ts';
@@ -11,6 +12,7 @@ import { checkSize, type SizeLimits, SMALL_BYTES } from '../db/request-size.ts';
 import { serverClosed, skeinError } from '../errors.ts';
 import { SharedClock } from '../shared-clock.ts';
 import { addOnMethod } from '../thread-server.ts';
+import { systemJoinHost } from './join-host.ts';
 import { JoinedTransactions } from './joined-transactions.ts';
 import type { Heartbeat } from './link-data.ts';
 import { OwnerConnection, type OwnerConnectionDeps } from './owner-connection.ts';
@@ -35,15 +37,20 @@ export class JoinedRunner implements CommandRunner {
   private readonly pool: ConnectionPool<OwnerConnection>;
   private readonly transactions: JoinedTransactions;
 
-  constructor(memory: Pick<Admission, 'control' | 'slot'>, lifeline: MessagePort, heartbeat: Heartbeat) {
-    const link = new ServerLink(memory, lifeline);
+  constructor(
+    memory: Pick<Admission, 'control' | 'slot'>,
+    lifeline: MessagePort,
+    heartbeat: Heartbeat,
+    host = systemJoinHost,
+  ) {
+    const link = new ServerLink(memory, lifeline, 'requests', host.scheduler);
     this.lifeline = lifeline.on('message', (program: ProgramAdmission) => this.useOwnServer(program));
     const onGreeting = (id: string): void => {
       if (id !== this.ownerId) this.epoch++;
       this.ownerId = id;
     };
     const onTimeout = (connection: OwnerConnection, error: Error) => this.pool.rejectWaitingFor(connection, error);
-    const deps: OwnerConnectionDeps = { link, heartbeat, sessions: [], onGreeting, onTimeout };
+    const deps: OwnerConnectionDeps = { host, link, heartbeat, sessions: [], onGreeting, onTimeout };
     this.link = link;
     this.connection = new OwnerConnection(deps);
     this.pool = new ConnectionPool(() => new OwnerConnection(deps));
@@ -54,7 +61,7 @@ export class JoinedRunner implements CommandRunner {
       };
     };
     const checkRequest = (request: Request): void => this.check(request);
-    this.transactions = new JoinedTransactions({ link, checkRequest, watchWait }, this.connection);
+    this.transactions = new JoinedTransactions({ link, checkRequest, watchWait }, this.connection, host.random);
   }
 
   /**

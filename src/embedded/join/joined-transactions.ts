@@ -3,22 +3,25 @@
  * If it exits during the commit, the next owner can determine the outcome: a commit stores a CLIENT ONCE record in the
  * same journal transaction, and an empty MULTI with the same sequence number returns the stored reply.
  */
+
 import { isNativeError } from 'node:util/types';
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
+import type { Random } from '../../env/random.ts';
 import { TransactionClient, type TransactionClientDeps } from '../attach/transaction-client.ts';
 import type { RunBody } from '../db/command-runner.ts';
 import { Request } from '../db/request.ts';
 import { transactionAborted } from '../db/transactions/transaction.ts';
-import { newOnceSession, unknownOutcome } from './exactly-once-sender.ts';
+import { newOnceSession, type OnceSession, unknownOutcome } from './exactly-once-sender.ts';
 import type { OwnerConnection } from './owner-connection.ts';
 
 /** Runs the transactions of one process. `connection` carries the requests outside of transactions. */
 export class JoinedTransactions {
   private readonly client: TransactionClient;
   private readonly connection: OwnerConnection;
-  private readonly session = newOnceSession();
+  private readonly session: OnceSession;
 
-  constructor(deps: TransactionClientDeps, connection: OwnerConnection) {
+  constructor(deps: TransactionClientDeps, connection: OwnerConnection, random: Random) {
+    this.session = newOnceSession(random);
     this.client = new TransactionClient(deps);
     this.connection = connection;
   }

@@ -6,22 +6,19 @@
  *
  * The server code is imported only for a takeover, so that this thread starts quickly and uses little memory.
  */
-import { writeFileSync } from 'node:fs';
-import net from 'node:net';
+
+import type net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
-import { systemScheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { FileLock } from '../../env/file-lock.ts';
-import { hasCode, isPrivateDirectory, removeQuietly, systemFiles } from '../../env/files.ts';
-import { pause } from '../../env/pauses.ts';
-import { setInterval } from '../../env/real-time.ts';
+import { hasCode, OPEN, removeQuietly } from '../../env/files.ts';
 import { type Channel, Channels } from '../attach/channels.ts';
 import { bellOf, CONTROL, markClosed } from '../attach/link-memory.ts';
 import { endMessage, isControlMessage } from '../attach/transaction-messages.ts';
 import type { EmbeddedServer } from '../embedded-server.ts';
 import { errorToSend, skeinError } from '../errors.ts';
-import { exitThread, reportExit } from '../exit-hooks.ts';
+import { exitThread } from '../exit-hooks.ts';
 import { relayChannel } from './channel-socket.ts';
 import { ForwardingPort } from './forwarding-port.ts';
 import {
@@ -35,7 +32,8 @@ import {
   sendMessage,
   type Welcome,
 } from './ipc-messages.ts';
-import { gatewayLocation, IpcPath, lockOwnership, proofPath } from './ipc-path.ts';
+import { gatewayLocation, proofPath } from './ipc-path.ts';
+import { type IpcFile, type JoinHost, systemJoinHost } from './join-host.ts';
 import { type FromLink, Heartbeat, type LinkData, TICK_MS, type ToLink } from './link-data.ts';
 import type { ExplicitSettings } from './shared-settings.ts';
 
@@ -58,10 +56,11 @@ const START_PAUSES_MS = [100, 1000];
  */
 export class LinkThread {
   private readonly program: MessagePort;
+  private readonly host: JoinHost;
   private readonly data: LinkData;
   private readonly heartbeat: Heartbeat;
-  private readonly ipcPath: IpcPath;
-  private gateway: IpcPath | null = null;
+  private readonly ipcPath: IpcFile;
+  private gateway: IpcFile | null = null;
   private readonly channels: Channels;
   /** The settings with which this thread starts the server if it takes over. */
   private settings: ExplicitSettings;
@@ -84,12 +83,13 @@ export class LinkThread {
   private isLoading = false;
   private isEnding = false;
 
-  constructor(program: MessagePort, data: LinkData) {
+  constructor(program: MessagePort, data: LinkData, host = systemJoinHost) {
+    this.host = host;
     this.program = program;
     this.data = data;
     this.settings = data.settings;
     this.heartbeat = new Heartbeat(data.timeoutMs, data.heartbeat);
-    this.ipcPath = new IpcPath(data.location);
+    this.ipcPath = host.openIpcFile(data.location);
     const { requests: input, replies: output } = data.slot;
     this.channels = new Channels({ input, output, bell: bellOf(data.slot), accept: (one) => this.accept(one) });
   }
@@ -103,20 +103,20 @@ export class LinkThread {
    * `ended` message.
    */
   async run(): Promise<void> {
-    const { program, data } = this;
-    reportExit(data.exitFlag);
+    const { program, data, host } = this;
+    host.reportExit(data.exitFlag);
     program.on('message', (message: ToLink) => (message === 'close' ? this.end(null) : exitThread()));
     // Discard the application's liveness probes, which would otherwise accumulate in the port's queue.
     data.lifeline.on('message', () => {});
-    new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll(), systemScheduler);
-    setInterval(() => this.tick(), TICK_MS);
+    new Doorbell(new Int32Array(data.control), CONTROL.doorbell).listen(() => this.channels.poll(), host.scheduler);
+    host.every(TICK_MS, () => this.tick());
     try {
       // Start at attempt 1, which skips the lock, because the application's thread has just failed to acquire it.
       for (let attempt = 1; !this.isEnding; attempt++) {
         if (attempt < 0) this.heartbeat.recordActivity();
         else if (attempt % JOINS_PER_LOCK === 0 && this.lock === null) await this.tryToOwn();
         if (await this.joinAndMonitorOwner()) attempt = this.isSuccessor ? -1 : -1 - SUCCESSOR_HEAD_START;
-        else await pause(RETRY_MS);
+        else await this.host.pause(RETRY_MS);
       }
     } catch (error) {
       await this.end(error);
@@ -164,7 +164,7 @@ export class LinkThread {
     const { settings, previous } = this;
     const start = this.trustsOwners ? { settings, previous, warnings: [] } : await this.inheritFromUntrusted();
     if ('refusal' in start) return this.onRefusal(`${location.dir}: ${start.refusal}`);
-    this.lock = this.isEnding ? null : lockOwnership(location);
+    this.lock = this.isEnding ? null : this.host.lockOwnership(location);
     if (this.lock === null) return;
     this.settings = start.settings;
     this.previous = start.previous;
@@ -207,7 +207,7 @@ export class LinkThread {
     };
     const start = () => startInThisThread({ dir: location.dir, port: false, log }, own);
     let starting = start();
-    for (const ms of START_PAUSES_MS) starting = starting.catch(() => pause(ms).then(start));
+    for (const ms of START_PAUSES_MS) starting = starting.catch(() => this.host.pause(ms).then(start));
     return starting;
   }
 
@@ -218,7 +218,7 @@ export class LinkThread {
   private async joinAndMonitorOwner(): Promise<boolean> {
     const found = this.isEnding ? null : this.ipcPath.find();
     if (found === null) return false;
-    const socket = (this.control = net.connect(found.address));
+    const socket = (this.control = this.host.network.connect({ path: found.address }));
     let refusal = null as string | null;
     socket.on('error', (error) => {
       if (hasCode(error, 'EACCES', 'EPERM')) refusal = "no permission to connect to its owner's socket";
@@ -242,16 +242,17 @@ export class LinkThread {
    */
   private async handleOwnerMessages(socket: net.Socket, address: string, nonce: string): Promise<FromOwner | null> {
     const { location, thread } = this.data;
+    const { files } = this.host;
     const proof = proofPath(location, nonce);
     // Create the file exclusively, because the owner has chosen its name and may have put a symbolic link there.
-    writeFileSync(proof, '', { flag: 'wx' });
-    const startedMs = this.lock === null ? performance.timeOrigin : 0;
+    files.close(files.open(proof, OPEN.create));
+    const startedMs = this.lock === null ? this.host.startedMs() : 0;
     sendMessage(socket, { kind: 'proved', thread, settings: this.settings, previous: this.previous, startedMs });
     for (;;) {
       this.mayPing = true;
       const message = await nextMessage<FromOwner>(socket, MAX_CHANGES_BYTES);
       // The owner normally removes the proof file, but it may have exited before doing so.
-      if (message === null) removeQuietly(systemFiles, proof);
+      if (message === null) removeQuietly(files, proof);
       if (message === null || message.kind === 'refusal') return message;
       this.heartbeat.recordActivity();
       if (message.kind === 'welcome') await this.onWelcome(this.endpoint ?? { address, token: message.token }, message);
@@ -264,7 +265,7 @@ export class LinkThread {
     await this.updatePort(welcome);
     this.endpoint = endpoint;
     this.settings = welcome.settings;
-    this.trustsOwners &&= isPrivateDirectory(this.data.location.dir);
+    this.trustsOwners &&= this.host.isPrivateDirectory(this.data.location.dir);
     this.isSuccessor = welcome.isSuccessor;
     this.previous = { token: welcome.token, changes: welcome.changes };
     this.notifyProgram({ kind: 'joined', endpoint, welcome, port: this.port });
@@ -291,7 +292,7 @@ export class LinkThread {
     if (!this.hasJoined) throw skeinError('SKEIN_START_FAILED', text);
     if (text !== this.lastRefusal) this.notifyProgram({ kind: 'refused', text });
     this.lastRefusal = text;
-    await pause(TICK_MS);
+    await this.host.pause(TICK_MS);
   }
 
   // ---- relaying
@@ -319,7 +320,7 @@ export class LinkThread {
   }
 
   private join(channel: Channel, endpoint: Endpoint): void {
-    const socket = connectToOwner(endpoint, 'db');
+    const socket = connectToOwner(this.host, endpoint, 'db');
     socket.on('close', () => {
       if (socket.bytesRead === 0 && channel.listener !== null) this.forgetOwner(endpoint);
     });
@@ -332,13 +333,13 @@ export class LinkThread {
     // If this thread runs the server, it blocks during a transaction and cannot also relay it. Close the channel, so
     // that the application retries as an attached thread.
     if (this.lock !== null) return channels.close(channel);
-    const request = connectToOwner(endpoint, 'transactions').on('error', () => {});
+    const request = connectToOwner(this.host, endpoint, 'transactions').on('error', () => {});
     const answer = await nextMessage<FromOwner>(request);
     request.destroy();
-    if (answer?.kind === 'gateway') this.gateway ??= new IpcPath(gatewayLocation(this.data.location));
+    if (answer?.kind === 'gateway') this.gateway ??= this.host.openIpcFile(gatewayLocation(this.data.location));
     const found = answer?.kind === 'gateway' ? this.gateway!.find() : null;
     if (found !== null && channel.listener !== null) {
-      const socket = connectToOwner({ ...endpoint, address: found.address }, 'transactions');
+      const socket = connectToOwner(this.host, { ...endpoint, address: found.address }, 'transactions');
       socket.write(begin);
       return relayChannel(channels, channel, socket);
     }

@@ -5,7 +5,7 @@
  */
 
 import Denque from 'denque';
-import { clearInterval, setInterval } from '../../env/real-time.ts';
+import type { Timer } from '../../env/host.ts';
 import { LF } from '../../resp/ascii.ts';
 import { replyEnd } from '../../resp/reply-end.ts';
 import type { ServerLink } from '../attach/server-link.ts';
@@ -16,6 +16,7 @@ import { errorText, isFailure, replyValue, requestResult } from '../db/reply-val
 import type { Request } from '../db/request.ts';
 import { replyError, skeinError } from '../errors.ts';
 import { ExactlyOnceSender, newOnceSession, type OnceSession, type Steps } from './exactly-once-sender.ts';
+import type { JoinHost } from './join-host.ts';
 import { type Heartbeat, TICK_MS } from './link-data.ts';
 import { combined, isBatchable, type Outgoing, outgoingOf } from './outgoing.ts';
 
@@ -24,6 +25,7 @@ const MAX_BATCH_CALLS = 128;
 const MAX_BATCH_BYTES = 64 * 1024;
 
 export interface OwnerConnectionDeps {
+  readonly host: JoinHost;
   readonly link: ServerLink;
   readonly heartbeat: Heartbeat;
   /**
@@ -64,14 +66,14 @@ export class OwnerConnection implements PooledConnection {
   private readonly sender: ExactlyOnceSender;
   private readonly queue = new Denque<Call>();
   private batch: Batch | null = null;
-  private timer: NodeJS.Timeout | null = null;
+  private timer: Timer | null = null;
   private receiver: { pushes: PushReceiver; wantsBuffers: boolean } | null = null;
   /** The confirmed subscribe request, which is resent to each new owner. */
   private subscription: Outgoing | null = null;
 
   constructor(deps: OwnerConnectionDeps) {
     this.deps = deps;
-    this.session = deps.sessions.pop() ?? newOnceSession();
+    this.session = deps.sessions.pop() ?? newOnceSession(deps.host.random);
     const listener = {
       onPush: (push: Buffer) => this.onPush(push),
       onChange: () => this.advance(),
@@ -173,7 +175,7 @@ export class OwnerConnection implements PooledConnection {
     for (let batch: Batch | null; (batch = this.batch ??= this.nextBatch()) !== null; this.batch = null) {
       try {
         if (batch.steps.next().done) continue;
-        this.timer ??= setInterval(() => this.checkHeartbeat(), TICK_MS).unref();
+        this.timer ??= this.deps.host.every(TICK_MS, () => this.checkHeartbeat()).unref();
         return;
       } catch (error) {
         this.giveUp(batch, error);
@@ -267,7 +269,7 @@ export class OwnerConnection implements PooledConnection {
 
   /** Called when no batch is in flight. Closes the connection if the last batch was cancelled. */
   private becomeIdle(): void {
-    if (this.timer !== null) clearInterval(this.timer);
+    this.timer?.close();
     this.timer = null;
     const { cancellation } = this.sender;
     if (cancellation === null || this.isClosed) this.onIdle();
