@@ -3,8 +3,10 @@
  * As in swarm testing (Groce et al., 2012), each seed turns most features and faults off: a run with everything on
  * never fills a queue or empties a table.
  */
+
 import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Payloads, Words } from '../../e2e/fuzz/sample-keys.ts';
+import type { CompanionName } from './companions/list.ts';
 import { EVENTS, type EventKind, type EventName } from './events.ts';
 import { drawThresholds } from './thresholds.ts';
 import { TOPOLOGIES, type TopologyName } from './topologies/list.ts';
@@ -18,7 +20,7 @@ import type { Pace } from './world/scheduler.ts';
 
 /** Settings in the format of CONFIG SET. */
 export type Settings = Readonly<Record<string, string>>;
-export type Feature = (typeof SERVER_FEATURES)[number] | (typeof CLIENT_FEATURES)[number];
+export type Feature = (typeof SERVER_FEATURES)[number] | (typeof CLIENT_FEATURES)[number] | CompanionName;
 
 /** Commands that succeed or fail together: one command, a transaction or a script. */
 export interface Unit {
@@ -60,6 +62,7 @@ export type Step = { readonly atMs: number } & (
   | { readonly kind: 'async call'; readonly unit: Unit; readonly abortsAfterMs: number | null }
   | { readonly kind: 'stall'; readonly client: number; readonly ms: number }
   | { readonly kind: 'leave'; readonly client: number; readonly how: Departure }
+  | { readonly kind: 'companion'; readonly name: CompanionName; readonly seed: number }
   | { readonly kind: 'event'; readonly name: EventName; readonly seed: number }
 );
 

@@ -4,8 +4,10 @@
  *   start ──► for each round: load and faults ──► repair ──► liveness ──► histories ──► copies ──► leaks
  *         ──► either restart all servers and check again, or FLUSHALL and check the memory
  */
+
 import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
+import { type Companion, type CompanionName, startCompanions } from './companions/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { History, outcomeOf, type Request, shown, shownCommands } from './history.ts';
 import { knobs } from './knobs.ts';
@@ -75,6 +77,7 @@ export class Run {
   isUnderLoad = true;
   /** The keys that the next failure of `until` concerns. */
   suspectedKeys: string[] = [];
+  private readonly companions: ReadonlyMap<CompanionName, Companion>;
   private readonly clients: Client[];
   private readonly library = new LibraryClient(this);
   /** The events that have not ended, and the functions that end their `sleep`. */
@@ -101,12 +104,19 @@ export class Run {
     this.servers = plan.servers.map(({ settings, traits }, i) => {
       const machine = new Machine(this.network, ipOf(i), traits, fork());
       return new Server(`server ${i + 1}`, machine, settings, history, {
-        onReady: (life) => this.probe.recordLoaded(life),
+        onReady: (life) => {
+          this.probe.recordLoaded(life);
+          for (const companion of this.companions.values()) companion.onReady?.(life);
+        },
         onLog: (line) => this.topology.onLog?.(line),
-        onEnd: (life) => this.topology.onEnd(life),
+        onEnd: (life) => {
+          this.topology.onEnd(life);
+          for (const companion of this.companions.values()) companion.onEnd?.(life);
+        },
       });
     });
     this.topology = new TOPOLOGIES[plan.topology](this);
+    this.companions = startCompanions(this);
     this.clients = plan.clients.map((client, i) => new Client(this, `client ${i + 1}`, client));
     const raceChoice = new SeededChoice(fork());
     this.races = new Races(this, raceChoice, plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0);
@@ -297,6 +307,7 @@ export class Run {
     const beganMs = this.scheduler.nowMs;
     this.isUnderLoad = true;
     void this.watchWaiters();
+    for (const companion of this.companions.values()) companion.beginRound?.();
     for (const step of steps) {
       const leftMs = beganMs + step.atMs - this.scheduler.nowMs;
       if (leftMs > 0) await this.loop.pause(leftMs);
@@ -318,6 +329,7 @@ export class Run {
       if (step.kind === 'call') return this.library.call(life, step.unit, step.rollsBack);
       return this.library.callAsync(life, step.unit, step.abortsAfterMs);
     }
+    if (step.kind === 'companion') return this.companions.get(step.name)!.act(new SeededChoice(step.seed));
     if (step.kind === 'stall') return this.clients[step.client].stall(step.ms);
     if (step.kind === 'leave') return this.clients[step.client].leave(step.how);
     const { history, topology } = this;
@@ -347,6 +359,7 @@ export class Run {
     await Promise.all(this.events);
     for (const server of this.servers) server.start();
     await this.settle();
+    await Promise.all(this.companions.values().map((companion) => companion.endRound()));
     await this.until('the replies', () => this.findWaitingClient());
     for (const client of this.clients) client.leave('close');
     // A client that has vanished is noticed only by TCP keepalive.
@@ -429,6 +442,7 @@ export class Run {
       await this.until('CONFIG SET', async () => ((await this.configure(server, QUIET_SETTINGS)) ? null : 'it fails'));
     await this.readAllKeys();
     this.checkHistory();
+    for (const companion of this.companions.values()) companion.check?.();
     await this.until(
       'equal copies',
       async () => this.findStoppedServer() ?? (await this.topology.settle()) ?? findDifference(this),

@@ -1,4 +1,5 @@
 /** Runs plans in this process, one at a time. Import it only after `installSourceHooks`. */
+
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
@@ -7,6 +8,7 @@ import { COMMANDS } from '../../../src/features/list.ts';
 import { collectPayloads } from '../../e2e/fuzz/sample-keys.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';
+import { COMPANION_NAMES, withCompanions } from './companions/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { type Failure, outcomeOf, type TraceLine } from './history.ts';
 import { knobs } from './knobs.ts';
@@ -36,7 +38,7 @@ export interface Result {
 }
 
 export const CATALOG: Catalog = {
-  features: [...SERVER_FEATURES, ...CLIENT_FEATURES],
+  features: [...SERVER_FEATURES, ...CLIENT_FEATURES, ...COMPANION_NAMES],
   events: Object.entries<EventKind>(EVENTS).map(([name, { isFault, topologies = Object.keys(TOPOLOGIES) }]) => ({
     name,
     isFault,
@@ -92,7 +94,7 @@ const twin = new Twin();
 forgetServers();
 
 export function planOf(seed: number): Plan {
-  return drawPlan(seed, payloads);
+  return withCompanions(drawPlan(seed, payloads));
 }
 
 export function simulate(plan: Plan): Promise<Result> {

@@ -56,6 +56,9 @@ export class Probe {
   isFatal: ((request: Request, life: Life) => boolean) | null = null;
   /** Called after each write of a transaction or a script, under its latches. */
   afterWriteInBatch = (_life: Life): void => {};
+  /** Called before each handler that runs for a client, with the keys that the command names. */
+  readonly beforeHandler: ((ctx: OperationContext, execution: Execution, command: Command, keys: string[]) => void)[] =
+    [];
   private readonly history: History;
   private readonly scheduler: Scheduler;
   private readonly choice: SeededChoice;
@@ -128,6 +131,7 @@ export class Probe {
     if (execution.request !== null && this.isFatal?.(execution.request, life)) this.kill(life);
     const { db } = ctx;
     const named = this.keysOf(ctx, command, args);
+    for (const listener of this.beforeHandler) listener(ctx, execution, command, named);
     if (command.isWrite) for (const key of named) this.writes.set(key, (this.writes.get(key) ?? 0) + 1);
     // The context of a served blocked client has no session.
     const raft = (ctx.session ?? life.workers[0])?.server.features.raft;
@@ -193,7 +197,7 @@ export class Probe {
   currentLife(): Life | null {
     const loop = this.scheduler.current;
     const thread = loop === null || loop.hasEnded ? undefined : THREADS.get(loop);
-    return thread === undefined ? null : LIVES.get(thread.process)!;
+    return thread === undefined ? null : (LIVES.get(thread.process) ?? null);
   }
 
   /** Returns the request of a command that a server holds. */

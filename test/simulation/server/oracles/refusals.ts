@@ -21,6 +21,8 @@ const CAUSES = {
     plan.topology !== 'single' && history.firstEventSeq < answeredSeq,
   'a script by its hash': (_, { unit }) => unit.commands.some(([name]) => name.startsWith('EVALSHA')),
   'a retry under CLIENT ONCE': (_, { unit, attempts }) => unit.isOnce === true && attempts > 1,
+  // companions/acl.ts looks for the rule.
+  'a user with rules': ({ plan }) => plan.features.includes('ACL'),
   'a client snapshot': ({ plan }) => plan.features.includes('CLIENT SNAPSHOT'),
   'a lost call of the library': ({ history }, { client, answeredSeq }) =>
     client === 'library' && history.firstEventSeq < answeredSeq,
@@ -47,6 +49,8 @@ const CAUSES_OF_ERRORS: Readonly<Record<string, readonly Cause[]>> = {
   UNKNOWN: ['an event in a group', 'a lost call of the library'],
   LOADING: ['an event'],
   NOSCRIPT: ['a script by its hash'],
+  NOPERM: ['a user with rules'],
+  'ACL failure': ['a user with rules'],
   SNAPSHOT: ['a client snapshot'],
 };
 

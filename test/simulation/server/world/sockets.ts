@@ -27,6 +27,7 @@ export class SimulatedSocket extends Duplex {
   private readonly onread: net.OnReadOpts | undefined;
   private isReading = false;
   private isPollDue = false;
+  private cancelTimeout = (): void => {};
   private hasPushedEnd = false;
   /** Continues a write or a shutdown that waits for the connection or for the window. */
   private waitingWrite: (() => void) | null = null;
@@ -66,6 +67,19 @@ export class SimulatedSocket extends Duplex {
 
   setNoDelay(): this {
     return this;
+  }
+
+  /** Calls `onIdle` once, when no byte has moved for between `ms` and twice as long. */
+  setTimeout(ms: number, onIdle: () => void): this {
+    const bytes = this.bytesRead + this.bytesWritten;
+    this.cancelTimeout = this.loop.after(ms, () =>
+      this.bytesRead + this.bytesWritten === bytes ? onIdle() : this.setTimeout(ms, onIdle),
+    );
+    return this;
+  }
+
+  destroySoon(): void {
+    this.end(() => this.destroy());
   }
 
   ref(): this {
@@ -117,6 +131,7 @@ export class SimulatedSocket extends Duplex {
   }
 
   override _destroy(error: Error | null, done: (error: Error | null) => void): void {
+    this.cancelTimeout();
     this._handle?.close();
     this._handle = null;
     this.connecting = false;
