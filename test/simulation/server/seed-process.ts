@@ -1,4 +1,5 @@
 /** A child process of simulate.ts, which runs the seeds that it is sent. */
+import { enableCompileCache, flushCompileCache } from 'node:module';
 import { Worker } from 'node:worker_threads';
 import type { Plant } from '../../support/planted-server.ts';
 import { startCoverage } from './coverage.ts';
@@ -46,8 +47,12 @@ const ROUTINE =
 
 const options = JSON.parse(process.argv[2]) as ProcessOptions;
 const takeCoverage = options.measuresLines ? await startCoverage() : null;
+// The cache saves most of the start. It would make the coverage imprecise.
+if (!options.measuresLines) enableCompileCache();
 installSourceHooks(options.plants);
 const { CATALOG, planOf, simulate } = await import('./simulator.ts');
+// The process is ended with SIGKILL, so it would never write the cache by itself.
+flushCompileCache();
 
 new Worker(new URL('./watchdog.ts', import.meta.url), { workerData: PROGRESS });
 

@@ -15,6 +15,7 @@ import { knobs } from './knobs.ts';
 import { Twin } from './oracles/twin.ts';
 import { drawPlan, type Plan } from './plan.ts';
 import { Run } from './run.ts';
+import './savings.ts';
 import type { Catalog } from './seed-process.ts';
 import { applyThresholds } from './thresholds.ts';
 import { TOPOLOGIES } from './topologies/list.ts';

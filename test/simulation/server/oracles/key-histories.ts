@@ -98,7 +98,7 @@ class KeyHistory {
       execution.isStale || this.windows.some((one) => one.fromSeq <= seq && one.toSeq >= this.confirmedSeq);
     const found = this.current.find(isFound);
     const isOwn = ({ origin }: Version): boolean => origin?.request === request && fateOf(origin) === 'is void';
-    if (lasts && writes && found !== undefined && this.versions.filter(isFound).every(isOwn))
+    if (lasts && writes && found !== undefined && isOwn(found) && this.versions.filter(isFound).every(isOwn))
       return `request #${request!.id} has run twice: it found the value that its earlier attempt had left`;
     if (found === undefined && !(execution.isArrival && this.differsOnlyInExpiry(after, execution.serverMs))) {
       const sinceSeq = mayBeOld ? 0 : writes || request === null ? Infinity : request.sentSeq;
