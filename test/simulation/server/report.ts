@@ -5,6 +5,9 @@ import type { Catalog, SeedReport } from './seed-process.ts';
 /** Shorter ranges of lines that have not run are not listed. */
 const MIN_LISTED_LINES = 3;
 
+/** The entry of `History.states` that counts the requests which the twin has compared. */
+export const COMPARED = 'the twin compares a request';
+
 /** Returns the pairs of a feature or topology and an event that no seed had together, although one could. */
 function missingPairs(reports: readonly SeedReport[], { features, events }: Catalog): string[] {
   const reached = new Set(
@@ -21,13 +24,26 @@ export function countFaults(reports: readonly SeedReport[], { events }: Catalog)
   return reports.reduce((sum, one) => faults.reduce((more, { name }) => more + (one.events[name] ?? 0), sum), 0);
 }
 
+/** Describes how many of the requests have reached the oracles. */
+export function describeDensity(reports: readonly SeedReport[]): string {
+  const sum = (of: (one: SeedReport) => number): number => reports.reduce((all, one) => all + of(one), 0);
+  const share = (count: number): number => Math.round((100 * count) / sum((one) => one.requests));
+  const [acknowledged, compared] = [sum((one) => one.acknowledged), sum((one) => one.states[COMPARED] ?? 0)];
+  const rate = Math.round(acknowledged / sum((one) => one.cpuSeconds));
+  return `${share(acknowledged)} % of the requests are acknowledged, ${rate} per CPU second. The twin compares ${share(compared)} %.`;
+}
+
 /** Returns the report as Markdown. `coverages` has one entry for each process. */
 export function formatReport(
   reports: readonly SeedReport[],
   catalog: Catalog,
   coverages: readonly LineCoverage[],
 ): string {
-  const commands = new Set(reports.flatMap((one) => one.commands));
+  const seedsByCommand = Object.groupBy(
+    reports.flatMap((one) => one.commands),
+    (name) => name,
+  );
+  const seedCounts = catalog.commands.map((name) => seedsByCommand[name]?.length ?? 0).sort((a, b) => a - b);
   const sum = (of: (one: SeedReport) => number | undefined): number =>
     reports.reduce((all, one) => all + (of(one) ?? 0), 0);
   const list = (items: readonly string[]): string => items.join(', ') || 'None.';
@@ -46,6 +62,8 @@ export function formatReport(
   return [
     '# What the simulation has reached',
     `${reports.length} seeds, ${sum((one) => one.requests)} requests, ${countFaults(reports, catalog)} faults.`,
+    describeDensity(reports),
+    `The median data command has run in ${seedCounts[seedCounts.length >> 1]} of the seeds.`,
     '## Events',
     list(catalog.events.map(({ name }) => `${name}: ${sum((one) => one.events[name])}`)),
     '## Rare states, and the exemptions that the oracles have used',
@@ -56,7 +74,7 @@ export function formatReport(
     '## Pairs that no seed had',
     list(missingPairs(reports, catalog)),
     '## Data commands whose handler has not run',
-    list(catalog.commands.filter((name) => !commands.has(name))),
+    list(catalog.commands.filter((name) => !(name in seedsByCommand))),
     '## Lines that have run, in the files that were loaded',
     [
       '| directory | lines | run |',

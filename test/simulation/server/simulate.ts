@@ -6,7 +6,7 @@ import type { Plant } from '../../support/planted-server.ts';
 import type { LineCoverage } from './coverage.ts';
 import { drawMutants, type Mutant } from './mutants.ts';
 import { PAST_DEFECTS } from './past-defects.ts';
-import { countFaults, formatReport } from './report.ts';
+import { countFaults, describeDensity, formatReport } from './report.ts';
 import type { Catalog, SeedReport } from './seed-process.ts';
 import { SeedRunner } from './seed-runner.ts';
 
@@ -119,8 +119,7 @@ async function simulate(): Promise<boolean> {
   if (options.report !== undefined) writeFileSync(options.report, `${formatReport(reports, catalog, coverages)}\n`);
   const rate = Math.round((3600 * reports.length) / seconds);
   console.log(`${countFaults(reports, catalog)} faults in ${Math.round(seconds)} s, ${rate} seeds per hour`);
-  const acknowledged = reports.reduce((sum, one) => sum + one.acknowledged, 0);
-  console.log(`${Math.round(acknowledged / cpuSecondsOf(reports))} acknowledged requests per CPU second`);
+  console.log(describeDensity(reports));
   console.log(`${reports.length - failed} passed, ${failed} failed`);
   return failed === 0;
 }

@@ -7,7 +7,7 @@ import { inspect } from 'node:util';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import { SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
-import { decodeReply, type Reply, ReplyError } from '../../../support/reply-reader.ts';
+import { decodeReply, type Reply } from '../../../support/reply-reader.ts';
 import { InProcess } from '../../../unit/commands/in-process.ts';
 import {
   type Execution,
@@ -19,63 +19,76 @@ import {
   type Request,
   shown,
 } from '../history.ts';
+import { COMPARED } from '../report.ts';
 import { COMMON_SETTINGS } from '../workload/settings.ts';
 import { RUN_COMMANDS, RUNNER_LIBRARY } from '../workload/units.ts';
 import { EPOCH_MS } from '../world/machine.ts';
-import { ABSENT, isServersOwn, type Meaning, parseKeyId, type Value, type ValueReader } from './values.ts';
+import { isValidReply, LOCAL_STREAM_FIELDS } from './replies.ts';
+import {
+  ABSENT,
+  isServersOwn,
+  keyId,
+  type Meaning,
+  parseKeyId,
+  type State,
+  type Value,
+  type ValueReader,
+} from './values.ts';
 
 /** Commands whose result depends on chance, on the memory layout, or on state other than keys. */
 const NOT_REPEATABLE = new RegExp(
   `^(${[
-    'spop|[hsz]rand\\w+|vrandmember|randomkey|[hsz]?scan|dump|object|memory|json\\.debug|pfdebug|xinfo',
-    'eval\\w*|fcall\\w*|function|script|ft\\.(?!sug)\\w+|dbsize|watch|wait\\w*|s?publish|vsim|vlinks|vinfo',
-    // The order of members with different scores, or of equal weights, is undefined.
-    'z\\w*lex\\w*|sort\\w*',
+    'spop|randomkey|scan|object|memory|json\\.debug|dbsize|vsim|vlinks|vinfo',
+    'eval\\w*|fcall\\w*|function|script|ft\\.(?!sug)\\w+|wait\\w*|s?publish',
+    // The order of members with different scores is undefined.
+    'z\\w*lex\\w*',
   ].join('|')})$`,
   'i',
 );
-/** Trimming by whole nodes, ranges of members with different scores, and a projection that is drawn at random. */
-const NOT_REPEATABLE_OPTION = /^(~|bylex|reduce)$/i;
+/**
+ * Trimming by whole nodes, ranges of members with different scores, a projection that is drawn at random, and an order
+ * by weights, which may be equal.
+ */
+const NOT_REPEATABLE_OPTION = /^(~|bylex|reduce|by)$/i;
 /** Errors of a cluster, of a group with several regions, and of a server that lacks the twin's library. */
 const OF_TOPOLOGY = /^-ERR .*(cluster|region|slot|DB index|Function not found)/im;
-/** These fields of XINFO STREAM describe the layout, activity that is not replicated, or ids that expire. */
-const LOCAL_STREAM_FIELDS = /^(radix-tree-.*|seen-time|active-time|[pi]ids-.*)$/;
-/** These fields of TS.INFO describe the chunks, which the twin has built anew from a payload. */
-const LOCAL_SERIES_FIELDS: readonly Reply[] = ['memoryUsage', 'chunkCount', 'Chunks'];
 /** Ends with the 8 bytes of the cached cardinality, which PFCOUNT updates even on a replica, as in Redis. */
-const HYPERLOGLOG_HEADER = /^(string ['"`]HYLL(?:\\x0[01]){4})(?:\\x..|\\.|.){8}/s;
+const HYPERLOGLOG_HEADER = /^(HYLL.\0{3}).{8}/s;
+const NOTHING = 'nothing';
 
+const decoded = (reply: string): Reply => decodeReply(Buffer.from(reply, 'latin1'));
 const show = (value: unknown): string =>
   inspect(value, { depth: null, breakLength: Infinity, compact: true, maxArrayLength: null, maxStringLength: null });
 
 export class Twin {
   private readonly server = new InProcess({ journalled: false, settings: COMMON_SETTINGS });
   private readonly resp3 = this.server.connect();
+  private readonly reader = this.server.connect();
 
   constructor() {
-    this.server.runAs(this.resp3, 'HELLO', 3);
+    for (const session of [this.resp3, this.reader]) this.server.runAs(session, 'HELLO', 3);
     this.server.run('FUNCTION', 'LOAD', RUNNER_LIBRARY);
     this.server.run('SCRIPT', 'LOAD', RUN_COMMANDS);
   }
 
   /** Returns true if two values are equal, except for what has expired at `horizonMs`. */
   isSame(a: Value, b: Value, horizonMs: number): boolean {
-    return a === b || this.visibleAt(a, horizonMs) === this.visibleAt(b, horizonMs);
+    if (a === b) return true;
+    const left = this.leftOf(a, horizonMs);
+    return left === this.leftOf(b, horizonMs) && (left === NOTHING || a.expiresAt === b.expiresAt);
   }
 
   /** Works like `isSame` for values on different servers, whose HyperLogLogs may differ in their caches. */
   isSameCopy(a: Value, b: Value, horizonMs: number): boolean {
-    const dataOf = (value: Value): string => this.visibleAt(value, horizonMs).replace(HYPERLOGLOG_HEADER, '$1');
-    return a === b || dataOf(a) === dataOf(b);
+    if (this.isSame(a, b, horizonMs)) return true;
+    const data = a.meaning?.withoutCache;
+    return data !== undefined && data === b.meaning?.withoutCache && a.expiresAt === b.expiresAt;
   }
 
   /** Describes what is left of a value at a Unix time. */
   visibleAt(value: Value, nowMs: number): string {
-    if (value === ABSENT || value.expiresAt <= nowMs) return 'nothing';
-    const { text, fields } = (value.meaning ??= this.meaningOf(value));
-    const left = fields?.filter(([, expiresAt]) => expiresAt > nowMs).map(([field]) => field);
-    if (left?.length === 0) return 'nothing';
-    return `${text}${left?.join() ?? ''}${value.expiresAt === Infinity ? '' : ` until ${value.expiresAt}`}`;
+    const left = this.leftOf(value, nowMs);
+    return left === NOTHING || value.expiresAt === Infinity ? left : `${left} until ${value.expiresAt}`;
   }
 
   /** Checks an acknowledged request. `seesAllKeys` is false if the server holds only some of the slots. */
@@ -84,10 +97,9 @@ export class Twin {
     const { unit } = request;
     const outcome = outcomeOf(request);
     if (outcome !== 'acknowledged') return history.reach(`the twin omits a request: its outcome is ${outcome}`);
-    const real = request.replies![unit.resultAt];
-    const text = real.toString('latin1');
+    const text = request.replies![unit.resultAt].toString('latin1');
     const exemption = exemptionOf(request, text, history, seesAllKeys);
-    history.reach(exemption === null ? 'the twin compares a request' : `the twin omits a request: ${exemption}`);
+    history.reach(exemption === null ? COMPARED : `the twin omits a request: ${exemption}`);
     if (exemption !== null) return;
     if (execution === undefined) return this.checkWithoutExecution(request, text, history);
     const expected = this.run(request, execution);
@@ -96,9 +108,9 @@ export class Twin {
       if (this.hasFoundEmptyHash(execution)) return history.reach('the twin excuses a difference: an empty hash');
       history.fail('twin', `request #${request.id}: ${text}`, keys);
     };
-    if (expected !== null && !isSameReply(real, Buffer.from(expected, 'latin1'), unit.lines))
-      return fail(`the reply is ${shown(text, 600)}, but the twin's is ${shown(expected, 600)}`);
     const results = values.readAll(this.server.access.spaces);
+    if (expected !== null && !this.isValid(request, text, expected, execution.serverMs, results))
+      return fail(`the reply is ${shown(text, 600)}, but the twin's is ${shown(expected, 600)}`);
     for (const id of new Set([...keys, ...results.keys()])) {
       const [have, want] = [execution.accesses.get(id)?.after ?? ABSENT, results.get(id) ?? ABSENT];
       if (isServersOwn(id) || this.isSame(have, want, execution.serverMs)) continue;
@@ -107,18 +119,42 @@ export class Twin {
     }
   }
 
+  /** Returns true if the reply to a request agrees with the twin's. `results` are the values that the twin has left. */
+  private isValid({ unit, db }: Request, real: string, expected: string, nowMs: number, results: State): boolean {
+    if (real === expected) return true;
+    const isList = unit.commands[unit.resultAt] !== unit.lines[0];
+    return isValidReply(decoded(real), decoded(expected), unit.lines, isList, {
+      isSamePayload: (a, b) =>
+        this.isSame({ payload: a, expiresAt: Infinity }, { payload: b, expiresAt: Infinity }, nowMs),
+      read: ([name, key, ...rest]) => {
+        const value = results.get(keyId(db, key)) ?? ABSENT;
+        this.reset();
+        if (value !== ABSENT) this.restore('0/key', value, Infinity);
+        return this.call(name, 'key', ...rest);
+      },
+    });
+  }
+
+  /** Works like `visibleAt`, without the key's own expiry time. */
+  private leftOf(value: Value, nowMs: number): string {
+    if (value === ABSENT || value.expiresAt <= nowMs) return NOTHING;
+    const { text, fields } = (value.meaning ??= this.meaningOf(value));
+    if (fields === undefined || fields.every(([, expiresAt]) => expiresAt > nowMs)) return text;
+    const left = fields.filter(([, expiresAt]) => expiresAt > nowMs);
+    return left.length === 0 ? NOTHING : hashText(left);
+  }
+
   /** As in Redis, a hash exists until its last expired field is deleted, which may take several commands. */
   private hasFoundEmptyHash({ accesses, serverMs }: Execution): boolean {
     return [...accesses.values()].some(
-      ({ before }) =>
-        before !== ABSENT && before.expiresAt > serverMs && this.visibleAt(before, serverMs) === 'nothing',
+      ({ before }) => before !== ABSENT && before.expiresAt > serverMs && this.leftOf(before, serverMs) === NOTHING,
     );
   }
 
   /** If no handler has run, the reply must be an error that the twin sends too, whatever the data is. */
   private checkWithoutExecution(request: Request, text: string, history: History): void {
     const expected = this.run(request, { accesses: new Map(), serverMs: EPOCH_MS });
-    if (expected === null || isSameReply(Buffer.from(text, 'latin1'), Buffer.from(expected, 'latin1'), [])) return;
+    if (expected === null || this.isValid(request, text, expected, EPOCH_MS, new Map())) return;
     const reply = `the reply is ${shown(text, 600)}, but the twin's is ${shown(expected, 600)}`;
     history.fail('twin', `request #${request.id} has not run: ${reply}`);
   }
@@ -141,6 +177,7 @@ export class Twin {
       .filter(([name]) => name !== 'CLIENT')
       .map((words) => server.runAs(session, ...words))
       .at(-1)!;
+    if (unit.commands[0][0] === 'WATCH') server.runAs(session, 'UNWATCH');
     return blocks ? (reply.startsWith('*1\r\n') ? reply.slice(4) : null) : reply;
   }
 
@@ -159,12 +196,13 @@ export class Twin {
     if (reply !== '+OK\r\n') throw new Error(`the DUMP of ${id} cannot be restored: ${reply}${shown(payload, 400)}`);
   }
 
+  /** Runs a command in database 0. */
+  private readonly call: Call = (...words) => decoded(this.server.runAs(this.reader, ...words));
+
   private meaningOf(value: Value): Meaning {
-    const call = (...words: Words): Reply =>
-      decodeReply(Buffer.from(this.server.runAs(this.resp3, ...words), 'latin1'));
+    const call = this.call;
     this.reset();
     this.restore('0/key', value, Infinity);
-    call('SELECT', '0');
     const type = String(call('TYPE', 'key'));
     if (type === 'hash') {
       const pairs = [...(call('HGETALL', 'key') as Map<string, string>)].sort(([a], [b]) => (a < b ? -1 : 1));
@@ -175,8 +213,15 @@ export class Twin {
         String(pairs.length),
         ...pairs.map(([name]) => name),
       ) as number[];
-      const fields = pairs.map((pair, i) => [show([...pair, times[i]]), times[i] < 0 ? Infinity : times[i]] as const);
-      return { text: 'hash ', fields };
+      const fields = pairs.map(
+        (pair, i) => [JSON.stringify([...pair, times[i]]), times[i] < 0 ? Infinity : times[i]] as const,
+      );
+      return { text: hashText(fields), fields: times.some((time) => time >= 0) ? fields : undefined };
+    }
+    if (type === 'string') {
+      const text = call('GET', 'key') as string;
+      const withoutCache = HYPERLOGLOG_HEADER.test(text) ? text.replace(HYPERLOGLOG_HEADER, '$1') : undefined;
+      return { text: `string ${JSON.stringify(text)}`, withoutCache };
     }
     return { text: `${type} ${(READERS[type] ?? readDigest)(call)}` };
   }
@@ -184,14 +229,15 @@ export class Twin {
 
 type Call = (...words: Words) => Reply;
 
+const hashText = (fields: NonNullable<Meaning['fields']>): string => `hash ${fields.map(([text]) => text)}`;
+
 const readDigest = (call: Call): string => String(call('DEBUG', 'DIGEST-VALUE', 'key'));
 
 const READERS: Readonly<Record<string, (call: Call) => string>> = {
-  string: (call) => show(call('GET', 'key')),
-  list: (call) => show(call('LRANGE', 'key', '0', '-1')),
-  set: (call) => show((call('SMEMBERS', 'key') as string[]).sort()),
+  list: (call) => JSON.stringify(call('LRANGE', 'key', '0', '-1')),
+  set: (call) => JSON.stringify((call('SMEMBERS', 'key') as string[]).sort()),
   // As in Redis, the compact encoding stores the score -0 as 0. As text, both are 0.
-  zset: (call) => show(String(call('ZRANGE', 'key', '0', '-1', 'WITHSCORES'))),
+  zset: (call) => JSON.stringify(String(call('ZRANGE', 'key', '0', '-1', 'WITHSCORES'))),
   stream: (call) => show(withoutLocalFields(call('XINFO', 'STREAM', 'key', 'FULL', 'COUNT', '0'))),
   'ReJSON-RL': (call) => String(call('JSON.GET', 'key')),
 };
@@ -206,7 +252,6 @@ function withoutLocalFields(reply: Reply): unknown {
 /** Returns the reason why the twin cannot repeat an acknowledged request, or null. */
 function exemptionOf(request: Request, reply: string, history: History, seesAllKeys: boolean): string | null {
   const { unit } = request;
-  if (finalExecution(request)?.hasBlocked) return 'it has blocked';
   if (unit.hasOwnRules) return 'it has rules of its own';
   if (!unit.lines.every((words) => isRepeatable(words, seesAllKeys))) return 'it is not repeatable';
   // refusals.ts checks the causes of these two.
@@ -225,18 +270,4 @@ function commandOf([name]: Words) {
 function isRepeatable(words: Words, seesAllKeys: boolean): boolean {
   if (NOT_REPEATABLE.test(words[0]) || words.some((word) => NOT_REPEATABLE_OPTION.test(word))) return false;
   return seesAllKeys || words[0] === 'SELECT' || commandOf(words)?.spec.keys.length !== 0;
-}
-
-function isSameReply(real: Buffer, expected: Buffer, lines: readonly Words[]): boolean {
-  if (real.equals(expected)) return true;
-  const isUnordered = lines.some((words) => commandOf(words)?.spec.tips?.includes('nondeterministic_output_order'));
-  const normal = (reply: Reply): string => {
-    const items = reply instanceof Map ? [...reply].flat(1) : reply;
-    // Some errors repeat the command's name as it was spelled.
-    if (items instanceof ReplyError) return items.message.toLowerCase();
-    if (!Array.isArray(items)) return show(items === '-0' || Object.is(items, -0) ? 0 : items === '0' ? 0 : items);
-    const kept = items.filter((_, i) => !LOCAL_SERIES_FIELDS.includes(items[i - 1])).map(normal);
-    return `[${isUnordered ? kept.sort() : kept}]`;
-  };
-  return normal(decodeReply(real)) === normal(decodeReply(expected));
 }

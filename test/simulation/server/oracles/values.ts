@@ -9,7 +9,9 @@ import { knobs } from '../knobs.ts';
 /** What a value means, whatever its encoding is. */
 export interface Meaning {
   readonly text: string;
-  /** The fields of a hash, each with its expiry time. */
+  /** The text without the cached cardinality of a HyperLogLog, if the value is one. */
+  readonly withoutCache?: string;
+  /** The fields of a hash, each with its expiry time, if any of them has one. */
   readonly fields?: readonly (readonly [text: string, expiresAt: number])[];
 }
 
