@@ -46,7 +46,7 @@ export function weightOf({ spec }: Command): number {
 const WEIGHTED_WRITES = WRITE_COMMANDS.flatMap((command) => Array.from({ length: weightOf(command) }, () => command));
 
 /** What all arguments of one command line share. */
-interface LineContext {
+export interface LineContext {
   readonly command: Command;
   readonly type: string;
   /** The length of each repeated argument, and the value of `numkeys` and similar counts. */
@@ -118,7 +118,7 @@ export class CommandGenerator {
     return argument.multipleToken ? values.flatMap((value) => [...token, ...value]) : [...token, ...values.flat()];
   }
 
-  private valuesOf(argument: CommandDocArgument, context: LineContext): Words {
+  protected valuesOf(argument: CommandDocArgument, context: LineContext): Words {
     const { choice, payloads } = this;
     const { command } = context;
     if (argument.type === 'pure-token') return [];

@@ -49,14 +49,19 @@ export interface ClientPlan {
   readonly home: number;
   /** True if the client reads from a replica or a follower, where there is one. */
   readonly prefersReplica: boolean;
+  /** True if the client holds its requests back while its server is down or stalls, so that few of them are lost. */
+  readonly waitsForServer?: boolean;
   /** The commands that begin each connection. */
   readonly greeting: readonly Words[];
 }
 
 export type Departure = 'close' | 'half-close' | 'reset' | 'vanish';
 
-export type Step = { readonly atMs: number } & (
-  | { readonly kind: 'send'; readonly client: number; readonly units: readonly Unit[] }
+export type Step = {
+  readonly atMs: number;
+} & // With `awaitsWork`, the units are sent only when a server next begins background work (workload/bursts.ts).
+(
+  | { readonly kind: 'send'; readonly client: number; readonly units: readonly Unit[]; readonly awaitsWork?: true }
   | { readonly kind: 'consume'; readonly client: number; readonly unit: Unit }
   | { readonly kind: 'call'; readonly unit: Unit; readonly rollsBack: boolean }
   | { readonly kind: 'async call'; readonly unit: Unit; readonly abortsAfterMs: number | null }
@@ -131,7 +136,7 @@ const HEALTHY = {
     'failover',
     'change the shape',
   ] satisfies EventName[],
-  features: ['slow snapshots', 'WATCH'] satisfies Feature[],
+  features: ['slow snapshots', 'WATCH', 'expiry'] satisfies Feature[],
   loadFactor: 3,
 };
 
@@ -152,9 +157,9 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
   const features = drawFeatures(choice, wanted).filter(isPossible);
   const settings = TOPOLOGIES[topology].configure(choice, () => drawServerSettings(choice, features));
   const isSplit = topology === 'cluster' || Number(settings[0]['raft-regions'] ?? 1) > 1;
-  const layout = { isSplit, hasDatabases: topology !== 'cluster' };
+  const layout = { isSplit, hasDatabases: topology !== 'cluster', hasReadOnlyServers: topology === 'replicas' };
   const units = new UnitGenerator(choice, payloads, { features, application, isHealthy }, layout);
-  const clients = Array.from({ length: choice.between(2, 6) }, () => units.client());
+  const clients = Array.from({ length: choice.between(2, 6) }, (_, i) => units.client(i));
   const consumers = Array.from({ length: units.has('queue workers') ? choice.between(2, 5) : 0 }, (_, home) =>
     units.consumer(home),
   );
@@ -217,7 +222,7 @@ function drawSteps(
   events: EventName[],
 ): Step[] {
   const durationMs = choice.one([300, 300, 1500, 1500, 4000]);
-  const steps: Step[] = units.prologue().map((list) => ({ atMs: 0, kind: 'send', client: 0, units: list }));
+  const steps: Step[] = [{ atMs: 0, kind: 'send', client: 0, units: units.prologue(clients[0]) }];
   const bursts = Array.from({ length: choice.between(4, 12) }, () => durationMs * choice.fraction());
   const inBurst = (): number => choice.one(bursts) + 30 * choice.fraction() ** 2;
   const anyTime = (): number => (choice.chance(0.8) ? inBurst() : durationMs * choice.fraction());
@@ -226,10 +231,15 @@ function drawSteps(
   const afterEvent = (): number => choice.one(eventTimes) + onAnyScale(choice, minMs, maxMs);
   const sendTime = (): number => (eventTimes.length > 0 && choice.chance(0.4) ? afterEvent() : anyTime());
   const factor = units.isHealthy ? HEALTHY.loadFactor : 1;
-  for (let left = factor * choice.between(40, 160), count = 0; left > 0 && count < factor * MAX_UNITS; left--) {
-    const more = drawClientSteps(choice, units, clients, sendTime());
-    for (const step of more) count += step.kind === 'send' ? step.units.length : 1;
-    steps.push(...more);
+  const length = factor * Math.min(choice.between(40, 160), Math.ceil(MAX_UNITS / units.meanPipeline));
+  const sends = Array.from({ length }, () => ({ atMs: sendTime(), awaitsWork: choice.chance(0.02) }));
+  // An event is the most likely cause of background work.
+  for (const atMs of eventTimes) if (choice.chance(factor / 3)) sends.push({ atMs, awaitsWork: true });
+  // Each step aims at what the steps before it have used.
+  for (const { atMs, awaitsWork } of sends.sort((a, b) => a.atMs - b.atMs)) {
+    const client = choice.one([...clients.keys()].filter((i) => !clients[i].prefersReplica));
+    if (awaitsWork) steps.push({ atMs, kind: 'send', client, units: units.burst(clients[client]), awaitsWork });
+    else steps.push(...drawClientSteps(choice, units, clients, atMs));
   }
   for (const atMs of eventTimes)
     steps.push({ atMs, kind: 'event', name: choice.one(events), seed: choice.between(0, 2 ** 30) });
@@ -253,8 +263,20 @@ function drawClientSteps(
       const abortsAfterMs = choice.chance(0.7) ? onAnyScale(choice, 0.01, 100) : null;
       return { atMs, kind: 'async call', unit: units.asyncCall(abortsAfterMs !== null), abortsAfterMs };
     });
+  const rivals = [...clients.keys()].filter((other) => clients[other].db === clients[client].db);
+  if (!clients[client].prefersReplica && units.draws('expiry', 0.05)) {
+    const [ttlMs, spreadMs] = [choice.one([3, 20, 150]), choice.one([1, 4])];
+    const [setting, uses] = units.contestedExpiry(clients[client], ttlMs, choice.between(3, 8));
+    const aroundExpiry = (unit: Unit): Step => ({
+      atMs: Math.max(atMs + ttlMs + spreadMs * (2 * choice.fraction() - 1), atMs),
+      kind: 'send',
+      client: choice.one(rivals),
+      units: [unit],
+    });
+    return [{ atMs, kind: 'send', client, units: setting }, ...uses.map(aroundExpiry)];
+  }
   if (units.isHealthy && units.draws('WATCH', 0.08)) {
-    const rival = choice.one([...clients.keys()].filter((other) => clients[other].db === clients[client].db));
+    const rival = choice.one(rivals);
     const gapMs = onAnyScale(choice, 0.1, 20);
     return units.contestedWatch(clients[client]).map((unit, i) => ({
       atMs: atMs + i * gapMs,

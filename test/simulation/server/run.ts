@@ -36,6 +36,7 @@ import { type Life, Server, type SettingsPeriod } from './server.ts';
 import { applyThresholds } from './thresholds.ts';
 import { TOPOLOGIES, type Topology } from './topologies/list.ts';
 import { ipOf } from './topologies/single.ts';
+import { Bursts } from './workload/bursts.ts';
 import { Client } from './workload/client.ts';
 import { callAll } from './workload/connection.ts';
 import { LibraryClient } from './workload/library-client.ts';
@@ -73,12 +74,13 @@ export class Run {
   readonly servers: Server[];
   readonly topology: Topology;
   readonly races: Races;
-  /** False while the faults are being repaired, and clients send nothing again. */
+  /** False while the faults are being repaired, and clients repeat no lost request. */
   isUnderLoad = true;
   /** The keys that the next failure of `until` concerns. */
   suspectedKeys: string[] = [];
   private readonly companions: ReadonlyMap<CompanionName, Companion>;
   private readonly clients: Client[];
+  private readonly bursts: Bursts;
   private readonly library = new LibraryClient(this);
   /** The events that have not ended, and the functions that end their `sleep`. */
   private readonly events = new Set<Promise<unknown>>();
@@ -118,6 +120,7 @@ export class Run {
     this.topology = new TOPOLOGIES[plan.topology](this);
     this.companions = startCompanions(this);
     this.clients = plan.clients.map((client, i) => new Client(this, `client ${i + 1}`, client));
+    this.bursts = new Bursts(this);
     const raceChoice = new SeededChoice(fork());
     this.races = new Races(this, raceChoice, plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0);
     if (plan.features.includes('preemption')) this.probe.afterWriteInBatch = (life) => this.races.preempt(life);
@@ -133,7 +136,7 @@ export class Run {
       hasFinished = true;
       scheduler.stop();
     });
-    this.probe.during(() => new MemoryWatch(this).during(() => scheduler.run()));
+    this.probe.during(() => new MemoryWatch(this).during(() => this.bursts.during(() => scheduler.run())));
     if (!hasFinished) this.history.fail('hang', 'no thread has anything to do, but the run has not finished');
     for (const { machine } of this.servers)
       for (const [path, file] of machine.disk.files()) this.history.hash.update(path).update(file.content.view());
@@ -322,7 +325,10 @@ export class Run {
   }
 
   private runStep(step: Step): void {
-    if (step.kind === 'send') return void this.clients[step.client].send(step.units);
+    if (step.kind === 'send') {
+      const send = (): void => void this.clients[step.client].submit(step.units);
+      return step.awaitsWork ? this.bursts.add(send) : send();
+    }
     if (step.kind === 'consume') return this.clients[step.client].consume(step.unit);
     if (step.kind === 'call' || step.kind === 'async call') {
       const { life } = this.topology.leader(new SeededChoice(0));
@@ -466,12 +472,14 @@ export class Run {
     );
     const keys = [...new Set(used)].filter((id) => !isServersOwn(id)).map(parseKeyId);
     for (const db of new Set([0, ...keys.map((one) => one.db)])) {
-      const client = new Client(
-        this,
-        'checker',
-        { db, resp: 3, timeoutMs: CALL_TIMEOUT_MS, home: 0, prefersReplica: false, greeting: [] },
-        true,
-      );
+      const client = new Client(this, 'checker', {
+        db,
+        resp: 3,
+        timeoutMs: CALL_TIMEOUT_MS,
+        home: 0,
+        prefersReplica: false,
+        greeting: [],
+      });
       const reads = keys.filter((one) => one.db === db).map(({ key }) => ({ ...single(['PEXPIRETIME', key]), key }));
       let left = [...reads, ...[...'abc'].map((tag) => single(['INCRBYFLOAT', `plain:checks{${tag}}`, '1']))];
       await this.until('the final reads and writes', async () => {

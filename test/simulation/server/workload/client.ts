@@ -4,6 +4,7 @@ import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { decodeReply, type ReplyPush } from '../../../support/reply-reader.ts';
 import { outcomeOf, type Request, shown, shownCommands } from '../history.ts';
+import { blocksForLong } from '../oracles/requests.ts';
 import { isServersOwn, keyId } from '../oracles/values.ts';
 import { recordWait } from '../oracles/waits.ts';
 import type { ClientPlan, Departure, Unit } from '../plan.ts';
@@ -13,7 +14,9 @@ import { CHANNEL } from './units.ts';
 
 const MAX_ATTEMPTS = 4;
 const RETRY_MS = 150;
-const CONSUMER_POLL_MS = 25;
+const POLL_MS = 25;
+/** A client that waits for its server sends nothing behind a request that is unanswered for this long. */
+const STALL_MS = 60;
 
 /** One transmission of a request. */
 interface Attempt {
@@ -31,8 +34,6 @@ export class Client {
   readonly name: string;
   readonly plan: ClientPlan;
   private readonly run: Run;
-  /** True if the client follows redirects even after the load has ended. */
-  private readonly isChecker: boolean;
   private readonly links = new Map<string, Link>();
   /** The servers of the slots, as far as redirects have named them. */
   private readonly slots = new Map<number, string>();
@@ -40,9 +41,10 @@ export class Client {
   private failures = 0;
   /** The links that are half closed, and still wait for replies. */
   private readonly ending = new Set<Link>();
+  /** The units that wait for a server that answers. */
+  private readonly held: Unit[] = [];
 
-  constructor(run: Run, name: string, plan: ClientPlan, isChecker = false) {
-    this.isChecker = isChecker;
+  constructor(run: Run, name: string, plan: ClientPlan) {
     this.run = run;
     this.name = name;
     this.plan = plan;
@@ -51,6 +53,18 @@ export class Client {
   /** The oldest unanswered request of each connection. */
   get waiting(): Request[] {
     return [...this.links.values(), ...this.ending].flatMap(({ attempts }) => attempts[0]?.request ?? []);
+  }
+
+  /** Sends units now, or when their server answers again. */
+  async submit(units: readonly Unit[]): Promise<void> {
+    const { run, held } = this;
+    if (held.push(...units) > units.length) return;
+    const flush = (): void => void this.send(held.splice(0));
+    while (this.plan.waitsForServer && !this.isReadyFor(held[0])) {
+      await run.sleep(POLL_MS);
+      if (!run.isUnderLoad) return run.afterSettling(flush);
+    }
+    flush();
   }
 
   /** Sends units in one write. Returns their requests. */
@@ -75,8 +89,8 @@ export class Client {
   consume(unit: Unit): void {
     const { run } = this;
     if (!run.isUnderLoad) return;
-    if (this.waiting.length === 0) this.send([unit]);
-    run.loop.after(CONSUMER_POLL_MS, () => this.consume(unit));
+    if (this.waiting.length === 0 && this.isReadyFor(unit)) this.send([unit]);
+    run.loop.after(POLL_MS, () => this.consume(unit));
   }
 
   leave(how: Departure): void {
@@ -93,6 +107,21 @@ export class Client {
   stall(ms: number): void {
     this.run.history.note(this.name, `does not read for ${ms} ms`, 'data');
     for (const { connection } of this.links.values()) connection.stall(ms);
+  }
+
+  /** Returns true if a unit would probably be answered. Otherwise the client turns to another server or connection. */
+  private isReadyFor(unit: Unit): boolean {
+    const { servers, scheduler } = this.run;
+    const ip = this.serverFor(unit);
+    if (!servers.some((server) => server.ip === ip && server.isServing)) {
+      this.failures++;
+      this.slots.clear();
+      return false;
+    }
+    const oldest = this.links.get(ip)?.attempts[0]?.request;
+    if (oldest === undefined || scheduler.nowMs < oldest.sentMs + STALL_MS) return true;
+    if (blocksForLong(oldest)) this.leave('close');
+    return false;
   }
 
   private serverFor({ key }: Unit): string {
@@ -133,12 +162,12 @@ export class Client {
     for (const attempt of link.attempts.splice(0)) {
       attempt.cancelTimeout();
       if (attempt.request.unit.isOnce)
-        run.loop.after(RETRY_MS, () => this.retry(attempt, this.serverFor(attempt.request.unit)));
+        run.loop.after(RETRY_MS, () => run.isUnderLoad && this.retry(attempt, this.serverFor(attempt.request.unit)));
     }
   }
 
   private retry({ request, commands, number }: Attempt, ip: string, asks = false): boolean {
-    if (number === MAX_ATTEMPTS || !(this.run.isUnderLoad || this.isChecker)) return false;
+    if (number === MAX_ATTEMPTS) return false;
     this.transmit(request, commands, number + 1, ip, asks);
     this.links.get(ip)!.flush();
     return true;

@@ -6,10 +6,11 @@ import { createHash } from 'node:crypto';
 import type { Command } from '../../../../src/engine/api/command.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
-import { CommandGenerator, LEFT_OUT, weightOf } from '../../../e2e/fuzz/command-generator.ts';
+import { LEFT_OUT, weightOf } from '../../../e2e/fuzz/command-generator.ts';
 import { type Payloads, PREFIXES, TYPES, typeOfGroup, type Words } from '../../../e2e/fuzz/sample-keys.ts';
 import type { ClientPlan, Feature, Unit } from '../plan.ts';
 import type { Application } from './applications.ts';
+import { KEY, Targets } from './targets.ts';
 
 export const CLIENT_FEATURES = [
   'transactions',
@@ -57,7 +58,6 @@ const DATA_COMMANDS = COMMANDS.byId.filter(
 );
 const BETWEEN_DATABASES = DATA_COMMANDS.filter(({ spec }) => spec.otherDatabase !== undefined);
 
-const KEY = /^(plain|cache):([\w-]+)\{\w\}$/;
 /** A client with this timeout outlasts the liveness oracle. */
 export const PATIENT_MS = 100_000;
 /** The definitions of indexes that no generated command names, so that oracles can build them again. */
@@ -73,12 +73,17 @@ const flushes = ({ fullName }: Command): boolean => /^(flush|swapdb|function\|(f
 const searches = ({ fullName }: Command): boolean => /^ft\.(?!sug)/.test(fullName);
 /** A write to several keys can fail halfway, so it is drawn more often. */
 const weightInMix = (command: Command): number =>
-  command.isWrite ? weightOf(command) * (command.spec.keys.length === 1 && !command.oneKey ? 3 : 1) : 3;
+  command.isWrite ? weightOf(command) * (command.spec.keys.length === 1 && !command.oneKey ? 3 : 1) : 5;
+const typeOfCommand = ({ spec }: Command): string | undefined => typeOfGroup(spec.group);
+/** The share of the first keys of commands that are in use already. */
+const AIM = 0.88;
 
 export interface KeyLayout {
   /** True if the keys of one unit should share a slot. */
   readonly isSplit: boolean;
   readonly hasDatabases: boolean;
+  /** True if a client that prefers a replica cannot write. */
+  readonly hasReadOnlyServers: boolean;
 }
 
 export interface Mix {
@@ -93,10 +98,12 @@ export class UnitGenerator {
   private readonly choice: SeededChoice;
   private readonly mix: Mix;
   private readonly layout: KeyLayout;
-  private readonly generator: CommandGenerator;
+  private readonly targets: Targets;
   private readonly types: string[];
-  /** Commands and hash tags occur as often as they should be drawn. */
-  private readonly commands: Command[];
+  /** Commands and hash tags occur as often as they should be drawn. Commands for any type are under `undefined`. */
+  private readonly commands: Map<string | undefined, Command[]>;
+  /** Each type occurs once for each of its commands. */
+  private readonly weightedTypes: string[];
   private readonly tags: string[];
   /** The share of the commands that write a value that never repeats, which makes a loss easy to see. */
   private readonly uniqueShare: number;
@@ -109,24 +116,33 @@ export class UnitGenerator {
     this.choice = choice;
     this.mix = mix;
     this.layout = layout;
-    this.types = Array.from({ length: choice.between(1, 3) }, () => choice.one(TYPES));
-    if (mix.application.types !== undefined) this.types = [...mix.application.types];
+    const typeShare = choice.one(mix.isHealthy ? [0.1, 0.5, 1, 1] : [0, 0.1, 0.1, 0.5, 1]);
+    this.types = [choice.one(TYPES), ...TYPES.filter(() => choice.chance(typeShare))];
+    if (mix.application.types !== undefined && typeShare < 1) this.types = [...mix.application.types];
     else if (this.has('search')) this.types.push(choice.one(['hash', 'json']));
     if (this.has('blocking')) this.types.push(choice.one(['list', 'list', 'sorted-set', 'stream']));
-    this.generator = new CommandGenerator(choice, payloads);
-    this.generator.focus(this.types);
-    const share = choice.one([0.3, 0.6, 1, 1]);
+    this.targets = new Targets(choice, payloads);
+    this.targets.focus(this.types);
+    this.targets.type = this.types[0];
+    const share = choice.one([0.4, 1, 1, 1]);
     const commands = DATA_COMMANDS.filter((command) => this.fits(command) && choice.chance(share));
-    this.commands = commands.flatMap((command) => Array(weightInMix(command)).fill(command));
+    const weighted = commands.flatMap((command): Command[] => Array(weightInMix(command)).fill(command));
+    this.commands = Map.groupBy(weighted, typeOfCommand);
+    this.weightedTypes = [...this.types, ...commands.flatMap((command) => typeOfCommand(command) ?? [])];
     // With many tags, the producers of a queue would rarely meet its consumers.
     this.tags = [...choice.one(['ab', 'aaaaaab', ...(this.stresses('blocking') ? [] : ['abcd', 'abcdefgh'])])];
-    this.uniqueShare = mix.application.types === undefined ? choice.one([0.1, 0.3, 0.7]) : 0.1;
+    this.uniqueShare = mix.isHealthy || mix.application.types !== undefined ? 0.1 : choice.one([0.1, 0.3, 0.7]);
     this.pushShare = this.has('blocking') ? choice.one([0.2, 1, 1]) : 1;
-    this.maxPipeline = choice.one([1, 6, 6, 30]);
+    this.maxPipeline = choice.one(mix.isHealthy ? [6, 12, 30] : [1, 6, 12, 30]);
   }
 
   get isHealthy(): boolean {
     return this.mix.isHealthy;
+  }
+
+  /** The approximate mean number of units in a pipeline. */
+  get meanPipeline(): number {
+    return 1 + this.maxPipeline / 2;
   }
 
   has(feature: Feature): boolean {
@@ -142,7 +158,8 @@ export class UnitGenerator {
     return this.mix.application.features.includes(feature);
   }
 
-  client(): ClientPlan {
+  /** The first client sends the prologue. */
+  client(number: number): ClientPlan {
     const { choice } = this;
     const resp = choice.one([2, 3] as const);
     const greeting: Words[] = [];
@@ -154,7 +171,8 @@ export class UnitGenerator {
       resp,
       timeoutMs: this.isHealthy ? PATIENT_MS : choice.one([30, 200, 1000, PATIENT_MS, PATIENT_MS, PATIENT_MS]),
       home: choice.between(0, 59),
-      prefersReplica: choice.chance(0.2),
+      prefersReplica: number > 0 && choice.chance(0.25),
+      waitsForServer: choice.chance(0.8),
       greeting,
     };
   }
@@ -172,38 +190,65 @@ export class UnitGenerator {
     return single(this.place([choice.one(['BLPOP', 'BRPOP']), ...queues, '0'], choice.one(this.tags)));
   }
 
-  /** Returns the pipelines that begin a round. */
-  prologue(): Unit[][] {
-    const lines = this.types.flatMap((type) => [0, 1, 2].flatMap(() => this.sample(type)));
+  /** Returns the pipeline with which a client begins a round. */
+  prologue(client: ClientPlan): Unit[] {
+    this.targets.db = client.db;
+    const lines = this.types.flatMap((type) => this.sample(type));
     if (this.has('scripts')) lines.push(['FUNCTION', 'LOAD', 'REPLACE', RUNNER_LIBRARY]);
     for (const [name, definition] of this.has('search') ? Object.entries({ i: INDEXES['hashes'], ...INDEXES }) : [])
       lines.push(['FT.CREATE', name, ...definition.split(' ')]);
-    return [lines.map(single)];
+    return lines.map(single);
   }
 
   /** Returns units that a client sends at once. */
   pipeline(number: number, client: ClientPlan): Unit[] {
     const length = Math.ceil(this.maxPipeline * this.choice.fraction() ** 2) || 1;
-    return Array.from({ length }, () => this.units(number, client)).flat();
+    const reads = client.prefersReplica && this.layout.hasReadOnlyServers && this.choice.chance(0.9);
+    this.targets.db = client.db;
+    return Array.from({ length }, () => {
+      if (this.choice.chance(0.06)) this.switchType();
+      return reads ? [this.read()] : this.units(number, client);
+    }).flat();
+  }
+
+  /** Returns writes to the keys of many types, for the time of a snapshot or of other background work. */
+  burst(client: ClientPlan): Unit[] {
+    this.targets.db = client.db;
+    return Array.from({ length: this.choice.between(5, 30) }, () => {
+      if (this.choice.chance(0.5)) this.switchType();
+      return this.prepared(this.command((command) => command.isWrite && !isBlocking(command) && !flushes(command)));
+    }).flat();
+  }
+
+  /** Returns units that let a key or its fields expire after `ttlMs`, and `count` units that use the key. */
+  contestedExpiry(client: ClientPlan, ttlMs: number, count: number): [setting: Unit[], uses: Unit[]] {
+    const { choice, targets } = this;
+    targets.db = client.db;
+    if (this.types.includes('hash') && choice.chance(0.3)) targets.type = 'hash';
+    const [, key] = this.place(['PEXPIRE', this.key(targets.type)], this.tag());
+    const fields = choice.one(['1 a', '2 a b', '3 a b c']).split(' ');
+    const ofFields = targets.type === 'hash' && choice.chance(0.7);
+    const expire = ofFields ? ['HPEXPIRE', key, String(ttlMs), 'FIELDS', ...fields] : ['PEXPIRE', key, String(ttlMs)];
+    const use = (): Unit =>
+      choice.chance(0.2) ? transaction([this.lineOn(key), this.lineOn(key)]) : single(this.lineOn(key));
+    return [this.prepared(single(expire)), Array.from({ length: count }, use)];
   }
 
   /** Returns a WATCH, a command on the same key for another client, and the watched transaction. */
   contestedWatch(client: ClientPlan): Unit[] {
+    this.targets.db = client.db;
     const [watch, watched] = this.watched(client);
-    const key = watched.key!;
-    const type = KEY.exec(key)![2];
-    const words = this.line((command) => !isBlocking(command) && typeOfGroup(command.spec.group) === type);
-    const aimed = this.place(words, key.at(-2)!).map((word) => (KEY.exec(word)?.[2] === type ? key : word));
-    return [watch, single(aimed), watched];
+    return [watch, single(this.lineOn(watched.key!)), watched];
   }
 
   /** Returns a command or a transaction for the library's `db`, which has no connection to block or to select on. */
   libraryCall(): Unit {
     const { choice } = this;
+    this.targets.db = 0;
     const line = (): Words =>
       this.place(
         this.line((command) => !isBlocking(command) && !command.isScript),
-        choice.one(this.tags),
+        this.tag(),
       );
     return transaction(Array.from({ length: choice.one([1, 1, 2, 4]) }, line));
   }
@@ -227,9 +272,9 @@ export class UnitGenerator {
   private units(number: number, client: ClientPlan): Unit[] {
     const { choice } = this;
     const draws = this.draws.bind(this);
-    if (choice.chance(0.05)) return this.sample(choice.one(this.types)).map(single);
-    if (draws('transactions', 0.2)) return [transaction(this.lines(client))];
-    if (draws('scripts', 0.2)) return [this.script(this.lines(client))];
+    if (choice.chance(0.03)) return this.sample(this.targets.type).map(single);
+    if (draws('transactions', 0.2)) return this.prepared(transaction(this.lines(client)));
+    if (draws('scripts', 0.2)) return this.prepared(this.script(this.lines(client)));
     if (draws('WATCH', 0.08)) return this.watched(client);
     if (draws('CLIENT ONCE', 0.15)) return [this.once(client)];
     if (draws('CLIENT SNAPSHOT', 0.08)) return [this.snapshot()];
@@ -250,29 +295,81 @@ export class UnitGenerator {
     // Only some clients block, so that the others can serve them.
     if (number % 2 === 1 && draws('blocking', 0.3))
       return [single(this.place(this.blockingPop(), choice.one(this.tags)))];
-    return [
-      single(
-        this.place(
-          this.line((command) => (number % 2 === 1 && !this.isHealthy) || !isBlocking(command)),
-          choice.one(this.tags),
-        ),
-      ),
-    ];
+    return this.prepared(this.command((command) => (number % 2 === 1 && !this.isHealthy) || !isBlocking(command)));
+  }
+
+  /** The clients stay with one type for a while, so that their commands meet however many types a seed has. */
+  private switchType(): void {
+    this.targets.type = this.choice.one(this.weightedTypes);
+  }
+
+  /** Returns a hash tag, usually that of a key which is in use. */
+  private tag(): string {
+    const { choice, targets } = this;
+    const hot = targets.hotKeys(targets.type);
+    return hot.length > 0 && choice.chance(AIM) ? choice.one(hot).at(-2)! : choice.one(this.tags);
+  }
+
+  /** Precedes a unit with commands that give most of its keys a value of their type, unless they probably have one. */
+  private prepared(unit: Unit): Unit[] {
+    const { choice, targets } = this;
+    const samples = unit.lines.flat().flatMap((word) => {
+      const type = KEY.exec(word)?.[2] ?? '';
+      const isEmpty = TYPES.includes(type) && !targets.hotKeys(type).includes(word);
+      return isEmpty && choice.chance(targets.hotKeys(type).length === 0 ? 0.7 : 0.25)
+        ? targets.sample(type, word)
+        : [];
+    });
+    for (const words of unit.lines) targets.follow(words);
+    return [...samples.map(single), unit];
   }
 
   private sample(type: string): Words[] {
-    return this.generator.sample(type, `${this.choice.one(PREFIXES)}${type}{${this.choice.one(this.tags)}}`);
+    return this.targets.sample(type, this.place([this.key(type)], this.tag())[0]);
+  }
+
+  private command(isAllowed: (command: Command) => boolean): Unit {
+    return single(this.place(this.line(isAllowed), this.tag()));
+  }
+
+  private read(): Unit {
+    const { choice } = this;
+    const command = this.drawCommand(this.targets.type, (one) => !one.isWrite && one.spec.flags.includes('readonly'));
+    if (command !== undefined && choice.chance(0.5)) return single(this.place(this.targets.line(command), this.tag()));
+    const words = choice.chance(0.7) ? ['GET', this.key('counter')] : ['LLEN', this.key('queue')];
+    return single(this.place(words, choice.one(this.tags)));
+  }
+
+  /** Returns a command that does not block, and whose first key of the same type is `key`. */
+  private lineOn(key: string): Words {
+    const type = KEY.exec(key)![2];
+    if (this.types.includes(type)) this.targets.type = type;
+    const isAllowed = (one: Command): boolean => !isBlocking(one) && one.spec.keys.length > 0 && !one.isScript;
+    const words = this.place(this.types.includes(type) ? this.line(isAllowed) : this.uniqueWrite(), key.at(-2)!);
+    const index = words.findIndex((word) => KEY.exec(word)?.[2] === type);
+    return index < 0 ? words : words.with(index, key);
+  }
+
+  /** Draws a command for a type, or for any type. Returns undefined if a few attempts find none that is allowed. */
+  private drawCommand(type: string, isAllowed: (command: Command) => boolean): Command | undefined {
+    const { choice } = this;
+    for (let attempt = 0; attempt < 4; attempt++) {
+      const crossesDatabases = this.layout.hasDatabases && this.draws('databases', 0.08);
+      const commands = this.commands.get(choice.chance(0.2) ? undefined : type) ?? [];
+      const command = choice.one(crossesDatabases ? BETWEEN_DATABASES : commands) as Command | undefined;
+      if (command !== undefined && isAllowed(command)) return command;
+    }
+    return undefined;
   }
 
   private line(isAllowed: (command: Command) => boolean): Words {
-    const { choice } = this;
-    const crossesDatabases = this.layout.hasDatabases && this.draws('databases', 0.15);
-    const command = choice.one(crossesDatabases ? BETWEEN_DATABASES : this.commands) as Command | undefined;
+    const { choice, targets } = this;
+    const command = this.drawCommand(targets.type, isAllowed);
     if (this.draws('large values', 0.05)) return this.largeWrite();
-    if (this.has('expiry') && choice.chance(0.08))
-      return ['PEXPIRE', this.key(choice.one(this.types)), choice.one(['1', '10', '100', '1000'])];
-    if (command === undefined || !isAllowed(command) || choice.chance(this.uniqueShare)) return this.uniqueWrite();
-    const words = this.generator.line(command);
+    if (this.has('expiry') && choice.chance(0.03))
+      return ['PEXPIRE', this.key(targets.type), choice.one(['1', '10', '100', '1000'])];
+    if (command === undefined || choice.chance(this.uniqueShare)) return this.uniqueWrite();
+    const words = targets.line(command);
     // The oracles copy every value, so no filter may take megabytes.
     return command.spec.group === 'bf' ? words.map((word) => (/^\d{5,10}$/.test(word) ? '1000' : word)) : words;
   }
@@ -332,6 +429,7 @@ export class UnitGenerator {
     const items = Array.from({ length: choice.one([2, 40, 300]) }, () =>
       String(++this.serial).padEnd(choice.one([4, 70]), '.'),
     );
+    this.targets.useMember(type, choice.one(items));
     if (type === 'string') return ['APPEND', key, items.join()];
     if (type === 'list' || type === 'set') return [type === 'list' ? 'RPUSH' : 'SADD', key, ...items];
     return [
@@ -366,15 +464,26 @@ export class UnitGenerator {
     });
   }
 
-  /** Gives the keys of a line their hash tags. */
+  /** Replaces most keys of a line with keys that are in use, and gives the others their hash tags. */
   private place(words: Words, ownTag: string): Words {
-    const { choice, layout, tags } = this;
-    const tagOf = (): string => (layout.isSplit && choice.chance(0.98) ? ownTag : choice.one(tags));
-    return words.map((word) => (KEY.test(word) ? `${word.slice(0, -3)}{${tagOf()}}` : word));
+    const { choice, layout, tags, targets } = this;
+    const placed: Words = [];
+    for (const word of words) {
+      const type = KEY.exec(word)?.[2];
+      if (type === undefined) {
+        placed.push(word);
+        continue;
+      }
+      const keepsSlot = layout.isSplit && choice.chance(0.99);
+      const hot = targets.hotKeys(type).filter((key) => !placed.includes(key) && (!keepsSlot || key.at(-2) === ownTag));
+      const other = `${word.slice(0, -3)}{${keepsSlot ? ownTag : choice.one(tags)}}`;
+      placed.push(hot.length > 0 && choice.chance(AIM) ? choice.one(hot) : other);
+    }
+    return placed;
   }
 
   /** Returns the commands of a transaction or a script. They end in the database in which they began. */
-  private lines({ db }: ClientPlan, tag = this.choice.one(this.tags)): Words[] {
+  private lines({ db }: ClientPlan, tag = this.tag()): Words[] {
     const { choice } = this;
     const lines = Array.from({ length: choice.between(1, 5) }, () =>
       this.place(
@@ -406,8 +515,9 @@ export class UnitGenerator {
   }
 
   private watched(client: ClientPlan): Unit[] {
-    const tag = this.choice.one(this.tags);
-    const watch = this.place(['WATCH', this.key(this.choice.one(['counter', 'queue', ...this.types]))], tag);
+    const tag = this.tag();
+    const { type } = this.targets;
+    const watch = this.place(['WATCH', this.key(this.choice.one(['counter', 'queue', type, type]))], tag);
     return [single(watch), { ...transaction(this.lines(client, tag)), key: watch[1] }];
   }
 
@@ -421,8 +531,9 @@ export class UnitGenerator {
 
   /** The commands of a snapshot see old values, so they are not compared with the twin. */
   private snapshot(): Unit {
-    const tag = this.choice.one(this.tags);
-    const reads = [0, 1, 2].map(() => this.place(['DUMP', this.key(this.choice.one(['counter', ...this.types]))], tag));
+    const tag = this.tag();
+    const types = ['counter', this.targets.type];
+    const reads = [0, 1, 2].map(() => this.place(['DUMP', this.key(this.choice.one(types))], tag));
     const commands = [['CLIENT', 'SNAPSHOT', 'ON'], ...reads, ['CLIENT', 'SNAPSHOT', 'OFF']];
     return { commands, lines: [], names: [], resultAt: 0, key: keyIn(reads), hasOwnRules: true };
   }
