@@ -19,6 +19,7 @@ import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls/tls-store.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
 import { dataSetLockHolder, lockDataSet, unlockDataSet, WORK } from '../persistence/data-set-lock.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
+import { recordFileSizes } from '../persistence/journal-rewrite.ts';
 import { followPolicies, turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { switchRules } from '../persistence/rule-switch.ts';
@@ -174,6 +175,7 @@ function switchJournal(targets: SettingsTargets): string | null {
       turnJournalOn(targets.host, location, access, journalMemory, policies, libraries);
     if (errorText !== null) return errorText;
     recordClaim(access.process, location);
+    recordFileSizes(saves, location, journal.shards);
     return applyPolicies(targets);
   } catch (error) {
     if (isSystemError(error)) return error.message;

@@ -1,4 +1,5 @@
 /** Checks that no acknowledged write is lost when the way in which the data is persisted changes. */
+import { randomBytes } from 'node:crypto';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -29,6 +30,20 @@ test('a shutdown saves a snapshot if the AOF was enabled only at run time', asyn
   await server.stop();
   const again = servers.add(await server.restart());
   expect(await (await again.connect()).must('GET', 'key')).toBe('kept');
+});
+
+test('an AOF that is enabled at run time counts its base files, by which it decides on rewrites', async () => {
+  const server = await servers.start({ command: SKEIN, directory: newDirectory(), options: SNAPSHOTS });
+  const client = await server.connect();
+  const baseBytesAfterEnabling = async () => {
+    await client.must('CONFIG', 'SET', 'appendonly', 'yes');
+    return Number(/aof_base_size:(\d+)/.exec(String(await client.must('INFO', 'persistence')))![1]);
+  };
+  await client.must('SET', 'key', randomBytes(50_000).toString('hex'));
+  expect(await baseBytesAfterEnabling()).toBeGreaterThan(50_000);
+  await client.must('CONFIG', 'SET', 'appendonly', 'no');
+  await client.must('DEL', 'key');
+  expect(await baseBytesAfterEnabling()).toBeLessThan(50_000);
 });
 
 test('a start without the AOF warns if the AOF has newer data than the snapshot', async () => {
