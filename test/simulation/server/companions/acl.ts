@@ -18,7 +18,7 @@ import type { Companion } from './list.ts';
 import { withSettings } from './servers.ts';
 
 const LOG_IN = ['AUTH', USER, 'any'];
-const DENIAL = /^-.*(NOPERM|ACL failure in script).*/m;
+const DENIAL = /^-.*(NOPERM|ACL failure in script|insufficient ACL permissions).*/m;
 /** These commands change the state of a connection, on which its later requests rely. */
 const NEVER_DENIED = /^(MULTI|EXEC|SELECT|CLIENT)$/;
 /** The command that waits in MULTI while the rules change. */

@@ -51,6 +51,7 @@ const CAUSES_OF_ERRORS: Readonly<Record<string, readonly Cause[]>> = {
   NOSCRIPT: ['a script by its hash'],
   NOPERM: ['a user with rules'],
   'ACL failure': ['a user with rules'],
+  'insufficient ACL': ['a user with rules'],
   SNAPSHOT: ['a client snapshot'],
 };
 
