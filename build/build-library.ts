@@ -15,6 +15,7 @@ import { buildPage } from '../src/features/http/dashboard/page-build.ts';
 import { STEMMER_MODULES } from '../src/features/search/languages/languages.ts';
 import type { BuiltFile } from './build.ts';
 import { BUILTINS_AT_RUN_TIME, INLINE_HANDLES, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
+import { INLINE_THRESHOLDS } from './inline-thresholds.ts';
 import { MUTABLE_FIELDS } from './mutable-fields.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
@@ -89,7 +90,7 @@ async function chunksOf(
     optimization: OPTIMIZATION,
     external: (id) => id === './thread-code.cjs' || Object.hasOwn(peerDependencies, id.split('/')[0]),
     makeAbsoluteExternalsRelative: false,
-    plugins: [...plugins, INLINE_HANDLES, MUTABLE_FIELDS],
+    plugins: [...plugins, INLINE_HANDLES, INLINE_THRESHOLDS, MUTABLE_FIELDS],
   });
   const { output } = await build.generate({
     format: 'cjs',

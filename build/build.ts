@@ -14,6 +14,7 @@ import { bundleLibraryFiles } from './build-library.ts';
 import { licenses } from './build-licenses.ts';
 import { declarations } from './build-types.ts';
 import { BUILTINS_AT_RUN_TIME, INLINE_HANDLES, minifyOptions, OPTIMIZATION, TARGET } from './bundler-options.ts';
+import { INLINE_THRESHOLDS } from './inline-thresholds.ts';
 import { MUTABLE_FIELDS } from './mutable-fields.ts';
 
 const PROJECT = join(import.meta.dirname, '..');
@@ -85,7 +86,7 @@ async function bundleEntries(entries: readonly string[]): Promise<BuiltFile[]> {
     transform: { target: TARGET },
     optimization: OPTIMIZATION,
     external: Object.keys(dependencies),
-    plugins: [BUILTINS_AT_RUN_TIME, INLINE_HANDLES, MUTABLE_FIELDS, withoutOtherThreads(entries[0])],
+    plugins: [BUILTINS_AT_RUN_TIME, INLINE_HANDLES, INLINE_THRESHOLDS, MUTABLE_FIELDS, withoutOtherThreads(entries[0])],
   });
   const { output } = await build.generate({
     format: 'esm',

@@ -15,6 +15,7 @@
 
 import { HEAP_HEADROOM_BYTES } from '../available-memory.ts';
 import { commitBytes, PROCESS_HEADROOM_BYTES, reserveBytes } from '../shared-bytes.ts';
+import { SHM_THRESHOLDS } from '../thresholds.ts';
 import {
   MAX_SEGMENTS,
   PAGE_BYTES,
@@ -69,7 +70,7 @@ export function createSegments(dataBytes: number, spareBytes: number): SegmentMe
       : reserveBytes(bufferBytes(pages), 0),
   );
   const segmentWords = new SharedArrayBuffer((BUFFERS + MAX_SEGMENTS) * 4);
-  new Int32Array(segmentWords)[OPEN] = 1;
+  new Int32Array(segmentWords)[OPEN] = SHM_THRESHOLDS.firstSegment;
   return { segmentWords, segments, segmentPages, firstSpare: data.length };
 }
 

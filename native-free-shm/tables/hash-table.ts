@@ -32,6 +32,7 @@ import type { LayoutField } from '../memory/arena-layout.ts';
 import { byteIndex, type Handle, segmentOf, wordIndex } from '../memory/handle.ts';
 import { guessWords } from '../memory/segment-views.ts';
 import { blockBytesFor } from '../memory/size-classes.ts';
+import { SHM_THRESHOLDS } from '../thresholds.ts';
 import type { BlockMover } from './block-mover.ts';
 import { BUCKET_BYTES, BucketChains, HANDLES, OVERFLOW, SLOTS } from './bucket-chains.ts';
 
@@ -60,8 +61,7 @@ const LATER_SHORT_KEY_WORD = 5;
 /** Longer keys are compared by Buffer.compare. */
 const COMPARE_LOOP_LIMIT = 192;
 
-/** The table grows above GROW_AT entries per bucket, and shrinks below SHRINK_AT. */
-const GROW_AT = 9;
+/** The table shrinks below this many entries per bucket. It grows above SHM_THRESHOLDS.entriesPerBucket. */
 const SHRINK_AT = 2;
 /** The maximum number of buckets that one insert or removal splits or merges. */
 const STEPS = 2;
@@ -257,7 +257,8 @@ export class HashTable {
     this.arena.willChange(root);
     if (r[at + DIRECTORY] === 0) this.openFirstPage(r, at);
     const count = ++r[at + COUNT];
-    for (let i = 0; i < STEPS && count > GROW_AT * this.buckets(r, at); i++) this.splitBucket(r, at);
+    for (let i = 0; i < STEPS && count > SHM_THRESHOLDS.entriesPerBucket * this.buckets(r, at); i++)
+      this.splitBucket(r, at);
     const chains = this.chains;
     this.goHome(r, at, hash);
     r[at + OVERFLOWS] += chains.add(hash, entry);
@@ -330,7 +331,11 @@ export class HashTable {
     const at = wordIndex(root);
     this.arena.willChange(root);
     for (let i = 0; i < steps; i++) {
-      if (entries <= GROW_AT * this.buckets(r, at) || !this.arena.reserve(this.growthBytes(root, 1))) return false;
+      if (
+        entries <= SHM_THRESHOLDS.entriesPerBucket * this.buckets(r, at) ||
+        !this.arena.reserve(this.growthBytes(root, 1))
+      )
+        return false;
       if (r[at + DIRECTORY] === 0) this.openFirstPage(r, at);
       else this.splitBucket(r, at);
     }
@@ -491,7 +496,7 @@ export class HashTable {
   }
 
   private isCrowded(r: Int32Array, at: number): boolean {
-    return r[at + DIRECTORY] !== 0 && r[at + COUNT] > GROW_AT * this.buckets(r, at);
+    return r[at + DIRECTORY] !== 0 && r[at + COUNT] > SHM_THRESHOLDS.entriesPerBucket * this.buckets(r, at);
   }
 
   private isSparse(r: Int32Array, at: number, count: number): boolean {

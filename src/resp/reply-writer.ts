@@ -21,6 +21,7 @@
 
 import { canAllocateBuffers, newBuffer, tryAllocate } from '../../native-free-shm/available-memory.ts';
 import { copyInto, copyOf } from '../../native-free-shm/bytes.ts';
+import { THRESHOLDS } from '../thresholds.ts';
 import {
   COLON,
   COMMA,
@@ -42,12 +43,6 @@ import {
   ZERO,
 } from './ascii.ts';
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
-
-const FIRST_BYTES = 256 * 1024;
-/** A buffer larger than this is replaced by a buffer of FIRST_BYTES as soon as it is empty. */
-const KEPT_BYTES = 4 * 1024 * 1024;
-/** After takeOver(), the writer stays in the same buffer if at least this much is free. */
-const WORTH_KEEPING_BYTES = 64 * 1024;
 
 const NOT_TRUNCATED = -1;
 
@@ -96,7 +91,7 @@ export class ReplyWriter {
   /** A view of all of `buf`. */
   view: DataView;
 
-  constructor(firstBytes: number = FIRST_BYTES) {
+  constructor(firstBytes: number = THRESHOLDS.replyBufferBytes) {
     this.buf = newBuffer(firstBytes);
     this.view = new DataView(this.buf.buffer, this.buf.byteOffset, firstBytes);
     this.limit = firstBytes;
@@ -332,7 +327,7 @@ export class ReplyWriter {
    */
   adopt({ buf, pos: bytes }: ReplyWriter): void {
     const { floor, pos } = this;
-    if (bytes <= KEPT_BYTES || this.isTruncated || pos + bytes > Math.min(this.max, buf.length))
+    if (bytes <= THRESHOLDS.keptReplyBytes || this.isTruncated || pos + bytes > Math.min(this.max, buf.length))
       return this.raw(buf, 0, bytes);
     buf.copyWithin(pos, 0, bytes);
     this.buf.copy(buf, floor, floor, pos);
@@ -441,7 +436,7 @@ export class ReplyWriter {
       return;
     }
     this.pos = this.floor;
-    if (this.limit > KEPT_BYTES) this.replace(FIRST_BYTES);
+    if (this.limit > THRESHOLDS.keptReplyBytes) this.replace(THRESHOLDS.replyBufferBytes);
   }
 
   /**
@@ -450,8 +445,9 @@ export class ReplyWriter {
    */
   takeOver(): Buffer {
     const given = this.buf;
-    if (this.limit - this.pos >= WORTH_KEEPING_BYTES && this.limit <= KEPT_BYTES) this.floor = this.pos;
-    else this.replace(FIRST_BYTES);
+    if (this.limit - this.pos >= THRESHOLDS.worthKeepingReplyBytes && this.limit <= THRESHOLDS.keptReplyBytes)
+      this.floor = this.pos;
+    else this.replace(THRESHOLDS.replyBufferBytes);
     return given;
   }
 
@@ -531,7 +527,8 @@ export class ReplyWriter {
     }
     let size = this.limit * 2;
     while (size < this.pos + bytes) size *= 2;
-    if (size > KEPT_BYTES) size = Math.min(size, Math.max(maxSize, this.limit + KEPT_BYTES));
+    if (size > THRESHOLDS.keptReplyBytes)
+      size = Math.min(size, Math.max(maxSize, this.limit + THRESHOLDS.keptReplyBytes));
     const from = this.buf;
     const floor = this.floor;
     const pos = this.pos;

@@ -117,7 +117,8 @@ function findNames(sources: readonly Source[]): { counts: number[]; unlisted: st
 
 /** The diagnosis is a client of the whole server: it reads the INFO fields of features, and imports none of them. */
 const coreEnd = LAYERS.indexOf('src/diagnosis');
-const isCore = ({ path }: Source): boolean => LAYERS.slice(0, coreEnd).some((layer) => path.startsWith(`${layer}/`));
+const isCore = ({ path }: Source): boolean =>
+  LAYERS.slice(0, coreEnd).some((layer) => `${path}/`.startsWith(`${layer}/`));
 const inCore = findNames(projectSources(PROJECT_DIRECTORY).filter(isCore));
 
 test('the core sources mention features only in the listed ways', () => {

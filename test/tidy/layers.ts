@@ -17,6 +17,7 @@ function featureDirectories(): string[] {
  */
 export const LAYERS = [
   'native-free-shm',
+  'src/thresholds.ts',
   'src/env',
   'src/resp',
   'src/config',
@@ -58,6 +59,7 @@ export const LAYERS = [
   'src/server/worker',
   'src/server/main',
   'src/diagnosis',
+  'src/features/thresholds.ts',
   'src/features/vectors',
   ...featureDirectories(),
   'src/features/type-list.ts',

@@ -8,21 +8,17 @@ import { removeExpiredFields } from '../../engine/api/records/expired-keys.ts';
 import { typedRead, typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_HASH } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_HASH } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import { MAX_FIELD_BYTES } from '../../storage/types/hashes/hash-fields.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 
 const LIST = 0;
 const FIELD_TOO_LONG = `ERR field is too long: ${MAX_FIELD_BYTES} bytes at most`;
 /** The default memory reservation of every write command covers up to this many new pairs and bytes. */
 const FREE_PAIRS = 64;
 const FREE_BYTES = 64 * 1024;
-/**
- * The maximum number of expired fields that one command deletes, to bound its latency. Any remaining expired fields are
- * invisible to the command, and maintenance deletes them later.
- */
-const MAX_EXPIRED_FIELDS = 1024;
 
 /**
  * Looks up key argument 1 for reading, deletes its expired fields and opens the hash. Afterwards `ctx.entry` is 0 if
@@ -49,7 +45,7 @@ function deleteExpiredFields(ctx: CommandContext): void {
   if (ctx.readView !== null) return;
   const { ks } = ctx;
   const fields = ks.values.hashes.allFields();
-  if (removeExpiredFields(ctx, ks, ctx.db, ctx.entry, MAX_EXPIRED_FIELDS) === fields) ctx.entry = 0;
+  if (removeExpiredFields(ctx, ks, ctx.db, ctx.entry, THRESHOLDS.expiredFieldsPerCommand) === fields) ctx.entry = 0;
   else openHash(ctx);
 }
 
@@ -89,7 +85,8 @@ export function storeHash(ctx: CommandContext): void {
 export function replyValueAt(ctx: CommandContext, hashes: Hashes, position: number, reply: ReplyWriter): void {
   hashes.loadValue(position);
   const { vBuf, vStart, vEnd } = hashes;
-  if (vEnd - vStart <= MAX_LATCHED_COPY_BYTES || hashes.block === 0) reply.bulkView(hashes.vView, vBuf, vStart, vEnd);
+  if (vEnd - vStart <= THRESHOLDS.latchedCopyBytes || hashes.block === 0)
+    reply.bulkView(hashes.vView, vBuf, vStart, vEnd);
   else ctx.large.replyBlock(ctx.ks.arena, hashes.block, vBuf, vStart, vEnd, reply);
 }
 

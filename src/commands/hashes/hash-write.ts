@@ -3,9 +3,9 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_LATCHED_COPY_BYTES } from '../../storage/keyspace/entry.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Hashes } from '../../storage/types/hashes/hash-value.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { createHash, reserveForPairs, storeHash, writeHash } from './hash-access.ts';
 
 const WRONG_ARITY_HSET = "ERR wrong number of arguments for 'hset' command";
@@ -67,7 +67,7 @@ export function setPair(
   const { buf, starts, ends } = args;
   const vStart = starts[value];
   const vEnd = ends[value];
-  const given = vEnd - vStart > MAX_LATCHED_COPY_BYTES ? ctx.large.privateOf(value) : 0;
+  const given = vEnd - vStart > THRESHOLDS.latchedCopyBytes ? ctx.large.privateOf(value) : 0;
   const isNew = hashes.set(buf, starts[field], ends[field], buf, vStart, vEnd, given, keepsExpiry);
   if (given !== 0) ctx.large.linked(value);
   return isNew;

@@ -12,12 +12,11 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_SET } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT, SET_EVENT } from '../../storage/keyspace/key-events.ts';
 import { SET_ENCODING, SetCursor, type Sets } from '../../storage/types/sets/set-value.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
 import { replyMembers } from './set-read.ts';
 import { finishRemoval } from './set-store.ts';
 
-/** The max number of members that one journal record of SPOP removes. */
-const MEMBERS_PER_RECORD = 1024;
 /**
  * SRANDMEMBER uses rejection sampling if a hash table set contains at least this many times the requested number of
  * distinct members. Otherwise it selects them in one pass over the set.
@@ -74,7 +73,7 @@ function popSome(ctx: CommandContext, args: Args, entry: Handle, count: number, 
   sets.root = ks.structure(entry);
   sets.encoding = ks.encodingOf(entry);
   for (let left = count; left > 0; ) {
-    const members = Math.min(left, MEMBERS_PER_RECORD);
+    const members = Math.min(left, THRESHOLDS.membersPerRecord);
     const effect = ctx.effect(1, 2 + members);
     effect.argText('SREM');
     effect.arg(buf, starts[1], ends[1]);

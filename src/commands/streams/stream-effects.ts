@@ -9,10 +9,8 @@ import type { Args } from '../../resp/args.ts';
 import { StreamId } from '../../storage/types/streams/stream-id.ts';
 import type { StreamIdList } from '../../storage/types/streams/stream-id-list.ts';
 import type { Streams } from '../../storage/types/streams/stream-value.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { effectArgument, effectDeliveryCount, effectId } from './stream-arguments.ts';
-
-/** The max number of ids in one record. */
-const IDS_PER_RECORD = 1000;
 
 const id = new StreamId();
 const lastId = new StreamId();
@@ -96,8 +94,8 @@ export function effectConsumer(
  */
 export function effectIds(ctx: CommandContext, args: Args, streams: Streams, group: Handle, ids: StreamIdList): void {
   const { groups } = streams;
-  for (let from = 0; from < ids.count; from += IDS_PER_RECORD) {
-    const until = Math.min(from + IDS_PER_RECORD, ids.count);
+  for (let from = 0; from < ids.count; from += THRESHOLDS.idsPerRecord) {
+    const until = Math.min(from + THRESHOLDS.idsPerRecord, ids.count);
     const effect = ctx.effect(1, (group === 0 ? 2 : 3) + until - from);
     effect.argText(group === 0 ? 'XDEL' : 'XACK');
     effectArgument(effect, args, 1);

@@ -9,7 +9,6 @@
 
 import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
-import { WORK_PER_STEP } from '../../engine/api/budget.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
@@ -21,6 +20,7 @@ import { WAITER_KIND } from '../../storage/shard/waiter-queues.ts';
 import { StreamGroups } from '../../storage/types/streams/stream-group.ts';
 import { MAX_ID, StreamId } from '../../storage/types/streams/stream-id.ts';
 import { countNext } from '../../storage/types/streams/stream-lag.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { mayWait, waitForKeys } from '../blocking/blocking.ts';
 import { idArgument, isCharacterArgument, quoted, replyEntry, replyId } from './stream-arguments.ts';
 import { effectClaim, effectGroup } from './stream-effects.ts';
@@ -48,7 +48,7 @@ export function xreadgroup(ctx: CommandContext, args: Args, reply: ReplyWriter):
   if (error !== null) return reply.error(error);
   // Charge the budget for long group and consumer names, because they are looked up several times per stream.
   const work = 4 * request.keys * (args.length(request.group) + args.length(request.group + 1));
-  if (work > WORK_PER_STEP) ctx.budget.spend(work);
+  if (work > THRESHOLDS.workPerStep) ctx.budget.spend(work);
   reserveForIds(after, request.keys);
   let bytes = 0;
   for (let i = 0; i < request.keys; i++) {

@@ -6,8 +6,9 @@ import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { setExpiry } from '../generic/expire.ts';
 import { GETEX_RULES, OPTION, StringOptions } from './string-options.ts';
 import { isStringOrAbsent, removeKey, replyBytes, replyValue } from './string-value.ts';
@@ -21,7 +22,7 @@ export function get(ctx: CommandContext, _args: Args, reply: ReplyWriter): void 
   if (ks.typeOf(h) !== TYPE_STRING) return reply.error(ERR.WRONGTYPE);
   ks.value(h);
   // This is replyBytes inlined, because GET is the most frequent command.
-  if (ks.vEnd - ks.vStart > MAX_LATCHED_COPY_BYTES) ctx.large.reply(ks, h, ks.vStart, ks.vEnd, reply);
+  if (ks.vEnd - ks.vStart > THRESHOLDS.latchedCopyBytes) ctx.large.reply(ks, h, ks.vStart, ks.vEnd, reply);
   else reply.bulkView(ks.vView, ks.vBuf, ks.vStart, ks.vEnd);
 }
 

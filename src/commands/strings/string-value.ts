@@ -7,9 +7,10 @@ import { ERR } from '../../engine/api/errors.ts';
 import { replacedType, signalOverwrite } from '../../engine/api/overwrites.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_LATCHED_COPY_BYTES, NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 
 /** The default memory reservation of every write command covers values up to this size. */
 const SMALL_GROWTH_BYTES = 64 * 1024;
@@ -44,7 +45,7 @@ export function replyValue(ctx: CommandContext, h: Handle, reply: ReplyWriter): 
  */
 export function replyBytes(ctx: CommandContext, h: Handle, start: number, end: number, reply: ReplyWriter): void {
   const ks = ctx.ks;
-  if (end - start > MAX_LATCHED_COPY_BYTES) ctx.large.reply(ks, h, start, end, reply);
+  if (end - start > THRESHOLDS.latchedCopyBytes) ctx.large.reply(ks, h, start, end, reply);
   else reply.bulkView(ks.vView, ks.vBuf, start, end);
 }
 
@@ -64,7 +65,7 @@ export function store(
   const from = starts[valueArg];
   const to = ends[valueArg];
   if (ctx.settings.signalsOverwrites) signalOverwrite(ctx, keyArg, replacedType(ctx.ks, old), TYPE_STRING);
-  if (to - from > MAX_LATCHED_COPY_BYTES && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
+  if (to - from > THRESHOLDS.latchedCopyBytes && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
   ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, expiry, old);
 }
 

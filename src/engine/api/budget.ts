@@ -14,6 +14,7 @@ import { HEAP_SHARE, HeapBudget } from '../../../native-free-shm/heap-budget.ts'
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { FIRST_RULE } from '../../storage/keyspace/key-accounts.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { CommandError } from './command-error.ts';
 import { ERR } from './errors.ts';
 
@@ -26,8 +27,6 @@ const WORK_PER_BYTE = 32;
  */
 const FIRST_BYTES = 2 ** 21;
 const WORK_PER_FIRST_BYTE = 160;
-/** A step that is able to yield should do so after this much work, which takes a few tenths of a millisecond. */
-export const WORK_PER_STEP = 2 ** 17;
 /** Values up to this size are accepted under any memory limit, as in Redis, because they cause little eviction. */
 export const MIN_REFUSED_VALUE_BYTES = 1 << 20;
 
@@ -98,8 +97,8 @@ export class Budget {
   heapBytes = 0;
   readonly maxReplyBytes: number;
   /**
-   * Optional callback, invoked about once per WORK_PER_STEP units during a long step. It may throw to abort the
-   * command.
+   * Optional callback, invoked about once per THRESHOLDS.workPerStep units during a long step. It may throw to abort
+   * the command.
    */
   watch: (() => void) | null = null;
   private readonly kind: BudgetKind;
@@ -108,7 +107,7 @@ export class Budget {
   private grantedBytes = GRANT_BYTES;
   private maxWork = FREE_WORK;
   /** `spend` checks the work limit and calls `watch` when `work` exceeds this threshold. */
-  private nextCheckAt = WORK_PER_STEP;
+  private nextCheckAt = THRESHOLDS.workPerStep;
   /** The portion of `work` that was charged to separate budgets (`runWithOwnBudget`) and is exempt from `maxWork`. */
   private exemptWork = 0;
   private readBytes = 0;
@@ -144,7 +143,7 @@ export class Budget {
   }
 
   private checkWorkLimit(): void {
-    this.nextCheckAt = this.work + WORK_PER_STEP;
+    this.nextCheckAt = this.work + THRESHOLDS.workPerStep;
     if (this.kind !== 'record' && this.work - this.exemptWork > this.maxWork) throw new BudgetError(TOO_MUCH_WORK);
     this.watch?.();
   }
@@ -169,7 +168,7 @@ export class Budget {
   /** Charges `work` units and returns true if the step should now yield. Never throws. */
   needsPause(work = 0): boolean {
     this.work += work;
-    return this.work >= WORK_PER_STEP;
+    return this.work >= THRESHOLDS.workPerStep;
   }
 
   /**
@@ -194,7 +193,7 @@ export class Budget {
   endStep(): void {
     this.work = this.exemptWork = this.readBytes = 0;
     this.maxWork = FREE_WORK;
-    this.nextCheckAt = WORK_PER_STEP;
+    this.nextCheckAt = THRESHOLDS.workPerStep;
     this.firstId = Number.NaN;
     this.otherIds = null;
   }

@@ -6,12 +6,11 @@
 import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 import type { Records } from './records/records.ts';
 
-/** Records shorter than this fit into the space that the executor reserves for every write. */
-const MIN_LONG_BYTES = 512 * 1024;
 /** An upper bound on the per-element overhead in a record: the element's length and score. */
 const ELEMENT_BYTES = 16;
 /**
@@ -65,10 +64,10 @@ function reserve(
   reply: ReplyWriter,
 ): boolean {
   const { args } = ctx;
-  if (bytes < MIN_LONG_BYTES || !records.isWanted(ks.shard)) return true;
+  if (bytes < THRESHOLDS.longRecordBytes || !records.isWanted(ks.shard)) return true;
   // `records.stream` and the durability filter each make their own copy of a record.
   const copies = ownCopies + Number(records.isStreaming) + Number(ctx.rules?.hasNone === true);
-  const allBytes = bytes + args.ends[args.count - 1] - args.starts[0] + MIN_LONG_BYTES;
+  const allBytes = bytes + args.ends[args.count - 1] - args.starts[0] + THRESHOLDS.longRecordBytes;
   if (!canAllocateBuffers(copies * GROWTH_FACTOR * bytes)) reply.error(ERR.NO_BUFFER);
   else if (records.hasCapacity(ks.shard, allBytes, ctx.isBatch)) return true;
   else reply.error(records.isFull(ks.shard) ? ERR.JOURNAL_FULL : ERR.OOM);

@@ -28,10 +28,11 @@ import { ANY_RULES, DURABILITY_RULES, MEMORY_RULES, rulesTextOf } from '../../st
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type ReadonlyShardList, ShardList } from '../../storage/shard/shard-list.ts';
 import { INTEREST, NOTIFY, PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { ReadTracking } from '../pubsub/read-tracking.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import { COUNTER } from '../stats/server-counters.ts';
-import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits, WORK_PER_STEP } from './budget.ts';
+import { Budget, type BudgetKind, NO_SHARD_LIMITS, type ShardLimits } from './budget.ts';
 import type { CommandSettings } from './command-settings.ts';
 import { LargeValues } from './large-values.ts';
 import { FROM_CLIENT, type Origin } from './origin.ts';
@@ -332,7 +333,7 @@ export class OperationContext implements RecordingOperation {
 
   /** Returns true, once, if the last command was charged so much work that a pipeline should yield to other clients. */
   takeLongWork(): boolean {
-    if (this.openBudget === null || this.openBudget.work < WORK_PER_STEP) return false;
+    if (this.openBudget === null || this.openBudget.work < THRESHOLDS.workPerStep) return false;
     this.openBudget = null;
     return true;
   }

@@ -25,6 +25,7 @@ import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts
 import { copyInto } from '../../../native-free-shm/bytes.ts';
 import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { lockWord, raiseWord, unlockWord } from '../../../native-free-shm/sync/word-lock.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 
 /**
  * A reader's memory need as a multiple of the record size: one copy from the log, plus an encoding buffer of up to
@@ -114,7 +115,9 @@ export interface EventLogMemory {
 export function createEventLog(workers: number, ringBytes: number): EventLogMemory {
   if (ringBytes % 8 !== 0) throw new RangeError(`event log: ${ringBytes} bytes is not a multiple of 8`);
   const words = WORKERS + workers;
-  return { control: new SharedArrayBuffer(words * 4 + (words & 1) * 4), ring: createGrowingMemory(ringBytes) };
+  const control = new SharedArrayBuffer(words * 4 + (words & 1) * 4);
+  new Float64Array(control)[HEAD] = THRESHOLDS.firstPosition;
+  return { control, ring: createGrowingMemory(ringBytes) };
 }
 
 const NO_BYTES = Buffer.alloc(0);

@@ -36,6 +36,7 @@ import { createGrowingMemory, GrowingMemory } from '../../../native-free-shm/gro
 import { beginChange, endChange, fenceAfterWrite, isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { spinPause } from '../../../native-free-shm/sync/spin-pause.ts';
 import { underWordLock } from '../../../native-free-shm/sync/word-lock.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { ClientBuffers, ClientInfo, ClientOpening, ClientSummary, ClientTexts } from './client-info.ts';
 
 export const RECORD_BYTES = 1088;
@@ -207,7 +208,7 @@ export class ClientRecords {
 
   /** Returns a new client id, greater than all others of the process. */
   nextId(): number {
-    return Number(Atomics.add(this.newestId, 0, 1n)) + 1;
+    return THRESHOLDS.firstCount + Number(Atomics.add(this.newestId, 0, 1n)) + 1;
   }
 
   /** Returns a record for a new connection, or -1 if all are in use and there is no memory for more. */

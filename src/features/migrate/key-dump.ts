@@ -9,7 +9,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { snapshotMemoryBound } from '../../config/snapshot-bound.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
-import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../storage/keyspace/entry.ts';
+import { TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { type Dialect, EXACT_DIALECT, OWN_DIALECT, REDIS_7 } from '../../storage/keyspace/rdb/dialects.ts';
 import { isLossyIn, PAYLOAD_TAIL_BYTES, payloadOf, rdbTypeIn } from '../../storage/keyspace/rdb/rdb-payload.ts';
@@ -18,10 +18,10 @@ import { RdbValueWriter } from '../../storage/keyspace/rdb/rdb-value-writer.ts';
 import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
 import { Crc64 } from '../../storage/types/encodings/crc64.ts';
 import { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
+import { FEATURE_THRESHOLDS } from '../thresholds.ts';
 
 const SIZE_SAMPLES = 16;
-const STEP_BYTES = 16 * 1024;
-const ELEMENTS_PER_CHECK = 16;
 
 export interface KeyDump {
   payload: Buffer[];
@@ -70,7 +70,7 @@ export async function dumpKey(
     if (target.dialect === null && rdbTypeIn(ks, h, EXACT_DIALECT) !== rdbTypeIn(ks, h, REDIS_7)) return 'ask';
     const isLossy = isLossyIn(ks, h, dialect);
     if (isLossy && !target.allowsLoss) return 'lossy';
-    if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > MAX_LATCHED_COPY_BYTES && versions.blocks.hasCapacity())
+    if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > THRESHOLDS.latchedCopyBytes && versions.blocks.hasCapacity())
       return new LargeDump(versions, h, snapshotMemoryBound(settings, access.liveBytes()), dialect);
     const { buf, pos } = payloadOf(ks, h, true, dialect);
     return { payload: [copyOf(buf, 0, pos)], expiry: ks.expiryOf(h), isLossy };
@@ -145,7 +145,8 @@ class LargeDump implements KeyDump {
   }
 
   private writeElements(): boolean {
-    while (this.writer.step(ELEMENTS_PER_CHECK)) if (this.out.pos >= STEP_BYTES) return true;
+    while (this.writer.step(FEATURE_THRESHOLDS.dumpElementsPerCheck))
+      if (this.out.pos >= FEATURE_THRESHOLDS.dumpStepBytes) return true;
     return false;
   }
 
@@ -153,7 +154,7 @@ class LargeDump implements KeyDump {
     this.writer.entry(this.entry);
     const bytes = this.writer.stringBytes();
     const start = this.stringPos;
-    this.stringPos = Math.min(start + MAX_LATCHED_COPY_BYTES, bytes.length);
+    this.stringPos = Math.min(start + THRESHOLDS.latchedCopyBytes, bytes.length);
     this.out.raw(bytes, start, this.stringPos);
     return this.stringPos < bytes.length;
   }

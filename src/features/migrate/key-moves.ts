@@ -4,6 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../engine/api/spec/command-info.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
+import { FEATURE_THRESHOLDS } from '../thresholds.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import { KeyTransfer } from './key-transfer.ts';
 import { LinkCache } from './link-cache.ts';
@@ -20,8 +21,6 @@ interface Move {
   isInExec: boolean;
   isAnswered: boolean;
 }
-
-const LOCKS_PER_STEP = 1024;
 
 /**
  * Runs the MIGRATE commands of different clients concurrently, and the commands of one client in order. `begin`
@@ -101,7 +100,7 @@ export class KeyMoves {
     for (const [shard, locks] of move.locks) {
       while (locks.length > 0) {
         await shardSteps.read(shard, () => {
-          for (const lock of locks.splice(-LOCKS_PER_STEP)) deps.interests[shard].unlock(lock);
+          for (const lock of locks.splice(-FEATURE_THRESHOLDS.keyLocksPerStep)) deps.interests[shard].unlock(lock);
         });
       }
     }

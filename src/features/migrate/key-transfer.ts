@@ -8,7 +8,6 @@ import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
 import { type CommandArguments, type RespLink, RespLinkError } from '../../server/net/outgoing/resp-link.ts';
-import { KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -16,13 +15,12 @@ import { historyKey, isHistoryKey, isSessionKey } from '../../storage/keyspace/o
 import type { Dialect } from '../../storage/keyspace/rdb/dialects.ts';
 import { slotOf } from '../../storage/keyspace/slot.ts';
 import { STATE, WAIT_BITS } from '../../storage/shard/shared-memory.ts';
+import { FEATURE_THRESHOLDS } from '../thresholds.ts';
 import { type DumpTarget, dumpKey, findKey, type KeyDump } from './key-dump.ts';
 import type { KeyMoveRequest, SlotRules } from './key-move.ts';
 import type { LinkCache } from './link-cache.ts';
 import { removeStrayCopies, STRAY_TIMEOUT_MS } from './stray-copies.ts';
 
-const BATCH_BYTES = 1 << 20;
-const BATCH_KEYS = 4 * KEYS_PER_STEP;
 const MAX_KEY_SHOWN = 100;
 const DEMOTED = 'READONLY The server has become a replica, and has kept the keys';
 const SLOT_LEFT = 'ERR The slot has moved during MIGRATE, and its owner may still have the keys';
@@ -142,7 +140,12 @@ export class KeyTransfer {
   private async nextBatch(link: RespLink): Promise<Map<Buffer, CommandArguments>> {
     const { order, worker } = this;
     const batch = new Map<Buffer, CommandArguments>();
-    for (let bytes = 0; this.nextKey < order.keys.length && bytes < BATCH_BYTES && batch.size < BATCH_KEYS; ) {
+    for (
+      let bytes = 0;
+      this.nextKey < order.keys.length &&
+      bytes < FEATURE_THRESHOLDS.migrateBatchBytes &&
+      batch.size < FEATURE_THRESHOLDS.migrateBatchKeys;
+    ) {
       const at = this.nextKey++;
       const key = order.keys[at];
       const dump = await this.dump(link, key);

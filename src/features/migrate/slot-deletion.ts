@@ -1,9 +1,10 @@
 /** Deletes the keys of slots that another node serves. */
 
-import { type Deletion, KEYS_PER_STEP } from '../../server/worker/shard-steps.ts';
+import type { Deletion } from '../../server/worker/shard-steps.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { markerKey } from '../../storage/keyspace/own-keys.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { entryOf } from '../nodes/held-slots.ts';
 
 /**
@@ -24,11 +25,11 @@ export async function deleteSlotKeys(
   let total = 0;
   for (const slot of slots) {
     const key = markerKey(slot);
-    for (let deleted = KEYS_PER_STEP; deleted > 0; total += deleted) {
+    for (let deleted = THRESHOLDS.keysPerStep; deleted > 0; total += deleted) {
       deleted = await shardSteps.delete(access.shardOfSlot[slot], DELETION, (ks) => {
         // A replica deletes nothing itself, because its keys must mirror its master's.
         if ((access.stateBits() & STATE.replica) !== 0 || !shouldContinue(slot)) return [];
-        const entries = Array.from(ks.slots!.entries(0, slot, KEYS_PER_STEP, executor.ctx.random32()));
+        const entries = Array.from(ks.slots!.entries(0, slot, THRESHOLDS.keysPerStep, executor.ctx.random32()));
         // Delete the marker key last, so that the deletion is resumed after a restart.
         const marker = entries.length > 1 ? entryOf(ks, key) : 0;
         return entries.filter((h) => h !== marker);

@@ -5,6 +5,7 @@
 
 import Denque from 'denque';
 import type { ShardRange } from '../../storage/shard/shard-range.ts';
+import { FEATURE_THRESHOLDS } from '../thresholds.ts';
 import type { Leadership } from './core/leadership.ts';
 import { isVoter, memberOf } from './core/members.ts';
 import { RaftCore } from './core/raft-core.ts';
@@ -29,7 +30,6 @@ import { StatusPublisher } from './driver/status-publisher.ts';
 import { firstShardOf, nextChildOf, parentOfRegion } from './region-layout.ts';
 import type { Done, Peers, RegionData, RegionHost, RegionStatus, RegionStore } from './region-ports.ts';
 
-const BATCH_BYTES = 1 << 20;
 /**
  * Up to this many batches of persisted log entries are cached in memory for lagging followers and a lagging state
  * machine.
@@ -81,7 +81,7 @@ export class Region implements DriverContext {
     this.number = number;
     this.shards = shards;
     this.nextChild = nextChildOf(number, shards, host.shardCount);
-    this.batchBytes = host.limits.batchBytes ?? BATCH_BYTES;
+    this.batchBytes = host.limits.batchBytes ?? FEATURE_THRESHOLDS.raftBatchBytes;
     ({ store: this.store, peers: this.peers, data: this.data } = host.open(number, shards));
     this.writer = new LogWriter(this);
     this.disks = new DiskWatch(this, this.writer);

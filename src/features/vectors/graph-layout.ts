@@ -95,11 +95,6 @@ export const GROUP_SHIFT = 4;
 export const GROUP_ROWS = 1 << GROUP_SHIFT;
 export const ALL_ROWS = 0xffff;
 
-/**
- * A table gets its graph when a row with at least this number is written. A search uses the graph once this many rows
- * are linked.
- */
-export const MIN_GRAPH_ROWS = 1024;
 export const MAX_LEVEL = 6;
 /** M and efConstruction are clamped to these values, which bounds the time and the memory for one row. */
 export const MAX_M = 128;

@@ -7,6 +7,7 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { doubleIndex, type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import { NO_KEY } from '../../storage/keyspace/key-accounts.ts';
+import { FEATURE_THRESHOLDS } from '../thresholds.ts';
 import {
   ALL_ROWS,
   defaultLevelOf,
@@ -21,7 +22,6 @@ import {
   groupBytesFor,
   MAX_EF_CONSTRUCTION,
   MAX_LEVEL,
-  MIN_GRAPH_ROWS,
   rowInLayer,
 } from './graph-layout.ts';
 
@@ -53,7 +53,7 @@ export class RowGraphs {
   growthBytes(graph: Handle, m: number, row: number): number {
     const group = row >> GROUP_SHIFT;
     const directory = graph !== 0 && group < this.directorySlots(graph) ? 0 : directoryBytesFor(group);
-    const groups = graph === 0 ? MIN_GRAPH_ROWS / GROUP_ROWS + 1 : 1;
+    const groups = graph === 0 ? FEATURE_THRESHOLDS.minGraphRows / GROUP_ROWS + 1 : 1;
     return GRAPH_BYTES + directory + groups * groupBytesFor(m, MAX_LEVEL);
   }
 

@@ -7,8 +7,9 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { byteIndex, doubleIndex, type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import { FEATURE_THRESHOLDS } from '../thresholds.ts';
 import { MAX_DIMENSIONS, METRICS, type Metric } from './distances.ts';
-import { type GraphOptions, MAX_EF_CONSTRUCTION, MIN_GRAPH_ROWS } from './graph-layout.ts';
+import { type GraphOptions, MAX_EF_CONSTRUCTION } from './graph-layout.ts';
 import { maxMFor } from './kernel.ts';
 import { OpenGraph } from './open-graph.ts';
 import { RowGraphs } from './row-graphs.ts';
@@ -56,7 +57,7 @@ export class VectorRows {
     const rows = rowsPerBlockFor(dimensions);
     const own = BLOCK_HEADER_BYTES + rows * rowBytesFor(dimensions) + directoryBytesFor(Math.floor(row / rows));
     const graph = root && this.arena.word(root, ROOT.graph);
-    if (m === 0 || (graph === 0 && row < MIN_GRAPH_ROWS)) return own;
+    if (m === 0 || (graph === 0 && row < FEATURE_THRESHOLDS.minGraphRows)) return own;
     return own + this.graphs.growthBytes(graph, clampM(dimensions, m), row);
   }
 
@@ -284,18 +285,18 @@ export class VectorRows {
     this.arena.willChangePart(block, offset, bytes.length);
     bytes.copy(buf, start);
     if (this.arena.word(root, ROOT.graph) !== 0) this.graphs.put(this.arena.word(root, ROOT.graph), row);
-    else if (row >= MIN_GRAPH_ROWS && this.arena.word(root, ROOT.m) !== 0) this.createGraph(root, row);
+    else if (row >= FEATURE_THRESHOLDS.minGraphRows && this.arena.word(root, ROOT.m) !== 0) this.createGraph(root, row);
   }
 
   /**
    * Creates the graph, and adds all rows as pending. `row` is the first written row whose number is at least
-   * MIN_GRAPH_ROWS.
+   * FEATURE_THRESHOLDS.minGraphRows.
    */
   private createGraph(root: Handle, row: number): void {
     const options = { m: this.arena.word(root, ROOT.m), efConstruction: this.arena.word(root, ROOT.efConstruction) };
     const graph = this.graphs.create(root, options, row);
     this.arena.changeWord(root, ROOT.graph, graph);
-    for (let earlier = 0; earlier < MIN_GRAPH_ROWS; earlier++)
+    for (let earlier = 0; earlier < FEATURE_THRESHOLDS.minGraphRows; earlier++)
       if (this.has(root, earlier)) this.graphs.put(graph, earlier);
     this.graphs.put(graph, row);
   }

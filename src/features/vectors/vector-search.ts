@@ -13,8 +13,9 @@
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import { afterEachServer } from '../../env/module-state.ts';
+import { FEATURE_THRESHOLDS } from '../thresholds.ts';
 import type { Metric } from './distances.ts';
-import { GRAPH, GROUP_ROWS, GROUP_SHIFT, MIN_GRAPH_ROWS, rowOfLink } from './graph-layout.ts';
+import { GRAPH, GROUP_ROWS, GROUP_SHIFT, rowOfLink } from './graph-layout.ts';
 import { type Kernel, SLOT, threadKernel } from './kernel.ts';
 import { BYTES_PER_VISITED_ROW, efForLayer, LayerSearch, type Neighbors } from './layer-search.ts';
 import type { OpenGraph } from './open-graph.ts';
@@ -235,5 +236,5 @@ export class VectorSearch implements ScanVisitor {
 
 /** Returns true if a graph search with this ef is faster than a scan of the linked rows. */
 function isGraphFaster({ linked }: OpenGraph, ef: number): boolean {
-  return linked >= MIN_GRAPH_ROWS && ef <= MAX_GRAPH_EF && ef * SCANNED_ROWS_PER_EF < linked;
+  return linked >= FEATURE_THRESHOLDS.minGraphRows && ef <= MAX_GRAPH_EF && ef * SCANNED_ROWS_PER_EF < linked;
 }

@@ -39,6 +39,7 @@ import { COUNTER } from '../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { BatchTimer } from './batch-timer.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
@@ -46,15 +47,6 @@ import type { ConnectionThread } from './connection-thread.ts';
 import { LocalSocket } from './local-socket.ts';
 import type { ClientSocket } from './transport.ts';
 import { UnparsedInput } from './unparsed-input.ts';
-
-/** The number of commands between two readings of the clock within a batch (rule "time per shard"). */
-const COMMANDS_PER_CLOCK = 64;
-
-/**
- * A parked connection keeps reading until it holds this much input. Bytes that stay in the kernel can be lost when the
- * client resets the connection.
- */
-const READ_AHEAD_BYTES = 64 * 1024;
 
 /** The value of `destination` while no move is requested. */
 const NO_DESTINATION = -2;
@@ -170,7 +162,7 @@ export class Connection implements Peer, OutputOwner {
     if (this.ending || this.closed) return !this.closed && session.isBlocked;
     // A local socket reports a disconnect without being read, so backpressure still applies to a postponed command.
     if (session.isBlocked && !(session.isPostponed && this.isLocal)) return true;
-    if (session.parked && this.input.bytes + this.parkedBytes < READ_AHEAD_BYTES) return true;
+    if (session.parked && this.input.bytes + this.parkedBytes < THRESHOLDS.readAheadBytes) return true;
     // Replies proxied from another node are stalled until the client reads, so keep reading its input.
     if (session.parked) return session.isProxied && this.output.pendingBytes > 0;
     return this.isThrottled ? this.output.pendingBytes > 0 : !this.hasBacklog;
@@ -272,7 +264,7 @@ export class Connection implements Peer, OutputOwner {
     const capacity = this.output.hardCapacity();
     let endsAt = reply.pos + Math.min(limits.batchBytes, capacity);
     reply.max = reply.pos + capacity;
-    let untilClock = COMMANDS_PER_CLOCK;
+    let untilClock = THRESHOLDS.commandsPerClockRead;
     reader.maxBulkBytes = limits.bulkBytes;
     reader.authenticated = open || session.authenticated;
     reply.resp = session.resp;
@@ -291,7 +283,7 @@ export class Connection implements Peer, OutputOwner {
       for (let i = 0; i < pipeline.count; i++) {
         if (untilClock <= 0) {
           if (this.timer.nextSegment()) endsAt = -1;
-          untilClock = COMMANDS_PER_CLOCK;
+          untilClock = THRESHOLDS.commandsPerClockRead;
         }
         const ran = dispatcher.dispatchBatch(session, pipeline, i, endsAt);
         if (ran > 1) i += ran - 1;

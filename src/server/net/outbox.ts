@@ -28,6 +28,7 @@ import { type BatchEffects, withErrors } from '../../engine/dispatch/publish/bat
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { type CommitWait, JournalWait } from './commit-wait.ts';
 import type { SyncPacing } from './sync-pacing.ts';
 import type { Transport } from './transport.ts';
@@ -121,13 +122,6 @@ interface Staged {
 
 const NO_POSITIONS: number[] = [];
 const NO_LEDGER_ENTRIES: readonly number[] = [];
-/**
- * An output of at least this size is sent immediately if it depends on nothing, because copying it would cost more than
- * an extra wake-up of the client.
- */
-const LONG_OUTPUT_BYTES = 32 * 1024;
-/** Staged outputs are sent early once they exceed this total size, because more would not fit into the CPU caches. */
-const MAX_STAGED_BYTES = 128 * 1024;
 /** The reply to a single command waits this long at most for the pipelines of other clients in the same turn. */
 const MAX_DELAY_MS = 1;
 /**
@@ -223,14 +217,14 @@ export class Outbox {
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
     const free = mayLeave && this.drainsNeeded === 0 && positions === NO_POSITIONS && sink.heldOutputs.length === 0;
-    if (free && this.stagedCount + this.firstCount === 0 && reply.pos - start >= LONG_OUTPUT_BYTES) {
+    if (free && this.stagedCount + this.firstCount === 0 && reply.pos - start >= THRESHOLDS.longOutputBytes) {
       if (sink.send(reply.buf, start, reply.pos)) reply.rewind(start);
       else reply.takeOver();
       batch.written.clear();
       return;
     }
     this.stage(sink, start, reply.pos, positions, wrote, writtenFrom, isLate && sink.owedBytes === 0, ledgerEntries);
-    if (free && reply.pos > MAX_STAGED_BYTES) this.sendStaged();
+    if (free && reply.pos > THRESHOLDS.stagedOutputBytes) this.sendStaged();
     if (pushes !== null) this.stageInFront(pushes);
   }
 

@@ -7,6 +7,7 @@
  */
 import type { Socket } from 'node:net';
 import { getSystemErrorName } from 'node:util';
+import { THRESHOLDS } from '../../thresholds.ts';
 import {
   detectWriteApi,
   discardWritesAfter,
@@ -21,11 +22,6 @@ import { OutputQueue } from './output-queue.ts';
 const CACHED_BYTES = 4096;
 const CACHED_BUFFER_BYTES = 4 * 2 ** 20;
 const CACHED_VIEWS = 256;
-/**
- * With this many writes in flight, further output is queued, because each write keeps several objects and a whole reply
- * buffer alive.
- */
-const MAX_UNFINISHED_WRITES = 16;
 const QUEUED_WRITE_BYTES = 256 * 1024;
 /**
  * The errors of a write to a client that has disconnected. The socket then stays open until a read reports the
@@ -91,7 +87,7 @@ export class SocketWriter {
 
   /** Writes buf[start, end). Returns true if the buffer may be reused. */
   write(buf: Buffer, start: number, end: number): boolean {
-    const mustWait = this.unfinishedWrites === MAX_UNFINISHED_WRITES || this.waiting.bytes > 0;
+    const mustWait = this.unfinishedWrites === THRESHOLDS.unfinishedWrites || this.waiting.bytes > 0;
     return mustWait ? this.wait(buf, start, end) : this.writeNow(buf, start, end);
   }
 
@@ -104,7 +100,7 @@ export class SocketWriter {
     const { waiting, socket } = this;
     this.pendingBytes -= bytes;
     this.unfinishedWrites--;
-    while (waiting.bytes > 0 && this.unfinishedWrites < MAX_UNFINISHED_WRITES && !socket.destroyed) {
+    while (waiting.bytes > 0 && this.unfinishedWrites < THRESHOLDS.unfinishedWrites && !socket.destroyed) {
       const next = waiting.take(QUEUED_WRITE_BYTES);
       this.pendingBytes -= next.length;
       this.writeNow(next, 0, next.length);

@@ -8,15 +8,11 @@ import type { Host } from '../../env/host.ts';
 import { type SnapshotPace, SnapshotStopped } from '../../storage/files/snapshot-writer.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { SaveTask } from '../threads/background-tasks.ts';
 
 /** How long the thread sleeps before it tries again to acquire a busy latch. */
 const NAP_MS = 0.2;
-/**
- * After this many attempts the thread requests latch priority. Workers with slow commands pass the priority to each
- * other, and the latch is then never available without it.
- */
-const NAPS_BEFORE_PRIORITY = 32;
 /**
  * The thread sleeps for IDLE_INTERVAL_MS after it has worked for this long. Without the sleep, the OS scheduler lets it
  * occupy a core for up to 3 ms while a worker is waiting to run; a lower thread priority does not help. WORK_MS applies
@@ -78,7 +74,7 @@ export class BackgroundPace implements SnapshotPace {
   awaitLatch(latch: Latch): number {
     const { latchPriority } = this.access;
     let naps = 0;
-    while (naps++ < NAPS_BEFORE_PRIORITY) {
+    while (naps++ < THRESHOLDS.napsBeforePriority) {
       this.sleep(NAP_MS);
       if (latch.acquireSpin()) return naps * NAP_MS;
     }

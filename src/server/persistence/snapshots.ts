@@ -28,6 +28,7 @@ import type { DialectName } from '../../storage/keyspace/rdb/dialects.ts';
 import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { type SharedMemory, STATE } from '../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import {
   type SaveResult,
@@ -42,17 +43,8 @@ import { BackgroundThread } from './background-thread.ts';
 import { claimsOf } from './directory-claim.ts';
 import { guardUnlockedSnapshot } from './unlocked-snapshot.ts';
 
-/**
- * The data size from which copy-on-write memory is prefaulted. With less data, a snapshot finishes before clients
- * notice it.
- */
-const LARGE_BYTES = 64 * 1024 * 1024;
 /** How much copy-on-write memory is prefaulted in each page pool before the snapshot point. */
 const PREFAULTED_BYTES = 4 * 1024 * 1024;
-/**
- * One helper thread is started per this much data. With less, its memory and its startup and JIT time do not pay off.
- */
-const BYTES_PER_HELPER = 128 * 1024 * 1024;
 const STOP_POLL_MS = 2;
 
 /**
@@ -291,7 +283,7 @@ export class Snapshots {
     this.busy = true;
     this.deps.saves[SAVE.stop] = 0;
     const { access, shared, changes, libraries } = this.deps;
-    if (access.liveBytes() >= LARGE_BYTES) await this.prefaultStores();
+    if (access.liveBytes() >= THRESHOLDS.prefaultedDataBytes) await this.prefaultStores();
     const cut: Cut = { roots: [], expiries: [], changes: 0, rules: '', keys: 0, libraries: [], streamPosition: null };
     const first = hidden === null ? 0 : shared.databases;
     try {
@@ -414,7 +406,11 @@ export class Snapshots {
       workerRange(settings, shared.maxWorkers, this.deps.host.machine.cores).max - usedCores,
       0,
     );
-    const useful = Math.min(files - 1, MAX_WRITERS - 1, Math.floor(access.liveBytes() / BYTES_PER_HELPER));
+    const useful = Math.min(
+      files - 1,
+      MAX_WRITERS - 1,
+      Math.floor(access.liveBytes() / THRESHOLDS.bytesPerSnapshotHelper),
+    );
     return Math.min(useful, unusedWorkers, MAX_THREAD - thread);
   }
 

@@ -6,7 +6,6 @@ import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-export const KEYS_PER_STEP = 64;
 const SLICE_MS = 1;
 /** Waiting steps also retry after this time, because not every condition that they wait for triggers a wake-up. */
 const RETRY_MS = 10;

@@ -12,6 +12,7 @@
 import { type ChainWords, createChainPool, initChain } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
 import { sparseBytes, wordsOf } from '../../../native-free-shm/shared-bytes.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { APPLY_ERROR_BYTES } from './apply-error.ts';
 import { LINK_NOTIFIER_BYTES } from './link-notifier.ts';
 import { createMarksMemory } from './stream-marks.ts';
@@ -82,6 +83,7 @@ export function createReplicationMemory(
   };
   const words = new StreamWords(memory);
   words.ids.write(id + '0'.repeat(ID_DIGITS), 'latin1');
+  words.f64[words.head] = THRESHOLDS.firstPosition;
   words.f64[words.secondOffset] = -1;
   words.f64[words.slowest] = words.f64[words.slowestCandidate] = words.f64[words.exported] = Number.POSITIVE_INFINITY;
   words.i32[words.db] = -1;

@@ -13,7 +13,8 @@ import {
   withFile,
   writeAllParts,
 } from '../../env/files.ts';
-import { COMMIT_LOG_BYTES, ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
+import { ENTRY, ENTRY_MAGIC } from '../journal/commit-log.ts';
 import { DamageError } from './damage.ts';
 import { COMMIT_LOG, type DataSet, type DataSetLocation, readShardManifest, shardFiles } from './data-set.ts';
 import { fileRightsIn } from './data-set-rights.ts';
@@ -56,7 +57,7 @@ export function createCommitLog(location: DataSetLocation): number {
   const fd = files.open(path, OPEN.create, fileRightsIn(location.directory));
   try {
     const zeros = Buffer.alloc(FILL_BYTES);
-    for (let at = 0; at < COMMIT_LOG_BYTES; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);
+    for (let at = 0; at < THRESHOLDS.commitLogBytes; at += FILL_BYTES) writeAllParts(files, fd, [zeros], at);
     return fd;
   } catch (error) {
     closeQuietly(files, fd);

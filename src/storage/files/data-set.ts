@@ -20,6 +20,7 @@
 import { crc32 } from 'node:zlib';
 import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
 import type { Random } from '../../env/random.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import {
   formatManifest,
   isJournalFile,
@@ -305,7 +306,7 @@ function writeBases(location: DataSetLocation, shards: number, source: StateSour
   return Array.from({ length: shards }, (_, shard) => {
     const shardPath = `${making}/${shardDirectoryName(shard)}`;
     const writer = new BaseWriter(
-      { files, random, directory: shardPath, prefix, sequence: 1, shard, shards, start: 0 },
+      { files, random, directory: shardPath, prefix, sequence: 1, shard, shards, start: THRESHOLDS.firstPosition },
       memory,
     );
     try {

@@ -8,10 +8,10 @@ import { type Files, OPEN, readFully } from '../../env/files.ts';
 import { Args } from '../../resp/args.ts';
 import { HASH_SIGN, LF, STAR } from '../../resp/ascii.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { DamageError } from './damage.ts';
 
 const MAX_BULK_BYTES = 2 ** 31 - 1;
-const RECORDS_PER_STEP = 16;
 /** Returned instead of an offset if the handler could not apply the record now, so it must be retried. */
 const LATER = -100;
 
@@ -42,7 +42,7 @@ export interface FileRange {
 /** Thrown if the file ends within the record that begins at `offset`. */
 export class TornRecordError extends DamageError {}
 
-/** Passes the records of the files to `handler`, and yields every RECORDS_PER_STEP records. */
+/** Passes the records of the files to `handler`, and yields every THRESHOLDS.replayedRecordsPerStep records. */
 export function* replaySteps(
   files: Files,
   shardFiles: readonly FileRange[],
@@ -94,7 +94,7 @@ class FileReplay {
       needed = 1;
       while (at < this.filled) {
         const next = this.buf[at] === HASH_SIGN ? this.skipLine(at) : this.record(at);
-        if (next === LATER || ++records % RECORDS_PER_STEP === 0 || this.handler.singleSteps?.()) {
+        if (next === LATER || ++records % THRESHOLDS.replayedRecordsPerStep === 0 || this.handler.singleSteps?.()) {
           this.report(at);
           yield;
         }

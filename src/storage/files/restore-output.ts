@@ -5,6 +5,7 @@
 
 import { joinBuffers } from '../../../native-free-shm/available-memory.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { OWN_DIALECT } from '../keyspace/rdb/dialects.ts';
 import { RDB_OPCODE, RDB_VERSION } from '../keyspace/rdb/rdb-types.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
@@ -12,7 +13,6 @@ import { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { RdbSink } from './rdb/rdb-output.ts';
 import type { SnapshotOutput } from './snapshot-writer.ts';
 
-const PIECE_BYTES = 64 * 1024;
 /** The largest entry that is converted. A command must stay well below the 2 GiB that a server can parse. */
 const MAX_ENTRY_BYTES = 2 ** 30;
 
@@ -45,7 +45,7 @@ export class RestoreOutput implements SnapshotOutput {
   }
 
   flushIfLarge(): void {
-    if (this.out.pos >= PIECE_BYTES) this.flush();
+    if (this.out.pos >= THRESHOLDS.restoreChunkBytes) this.flush();
   }
 
   longString(bytes: Buffer): void {

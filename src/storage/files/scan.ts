@@ -16,6 +16,7 @@
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN, withFile } from '../../env/files.ts';
 import { runToEnd } from '../../env/pauses.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { type BatchHeader, HEADER_WORD, headerCrc, MAX_HEADER_BYTES, parseHeader } from '../journal/batch-header.ts';
 import { MAX_FILE_LINE_BYTES, parseFileLine, parseMarks } from './aof-lines.ts';
 import { ByteWindow } from './byte-window.ts';
@@ -24,13 +25,6 @@ import { checkRdbFile } from './rdb/rdb-check.ts';
 import { isRdbFile } from './rdb/rdb-file-reader.ts';
 
 const MARK_BYTES = 64 * 1024;
-/**
- * Without syncs, any batch of a file may have to be dropped. The scan keeps one summary for this many batches, so that
- * its memory stays a small fraction of the file's size.
- */
-const BATCHES_PER_RANGE = 256;
-/** The distance between checkpoints, and so about the most durable bytes that count as possibly unsynced. */
-const CHECKPOINT_BYTES = 64 * 1024;
 const SECTOR_BYTES = 512;
 const ZEROS = Buffer.alloc(SECTOR_BYTES);
 
@@ -324,7 +318,8 @@ class FileScan {
     this.sealed = header.bytes === 0 && header.safe === header.end;
     this.position = header.end;
     this.offset = dataOffset + header.bytes;
-    if (this.file.isBase || header.bytes === 0 || this.offset < this.checkpointOffset + CHECKPOINT_BYTES) return;
+    if (this.file.isBase || header.bytes === 0 || this.offset < this.checkpointOffset + THRESHOLDS.scanCheckpointBytes)
+      return;
     this.checkpointOffset = this.offset;
     this.checkpoints.push({ position: this.position, file: this.index, offset: this.offset });
   }
@@ -336,7 +331,7 @@ class FileScan {
       if (header.links.length === 0 && header.mark < 0) return;
       const required = new Array<number>(this.shards).fill(0);
       ranges.push({ start: this.position, end: header.end, file: this.index, offset: this.offset, required });
-      this.rangeSpace = BATCHES_PER_RANGE;
+      this.rangeSpace = THRESHOLDS.batchesPerRange;
     }
     const range = ranges[ranges.length - 1];
     if (!addLinks(range.required, this.window, this.offset, header))

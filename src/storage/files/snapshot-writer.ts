@@ -12,6 +12,7 @@ import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-o
 import { SnapshotView } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { TableWalk } from '../../../native-free-shm/tables/table-walk.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { CLOCK_MASK, NO_EXPIRY } from '../keyspace/entry.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 import { prefetchEntries } from '../keyspace/prefetcher.ts';
@@ -26,11 +27,8 @@ const SLICE_MS = 0.05;
  */
 const SLICE_PER_WAIT = 1 / 8;
 const MAX_SLICE_MS = 4;
-const ELEMENTS_PER_CLOCK_READ = 16;
 /** Entries are scattered in memory. This many are prefetched together, so that their cache misses overlap. */
 const PREFETCHED_ENTRIES = 32;
-/** How many buckets of the copy-on-write store are freed between two clock readings. */
-const BUCKETS_PER_RELEASE = 32;
 /** Strings longer than this are written directly from shared memory, without being copied. */
 const COPIED_BYTES = 64 * 1024;
 
@@ -190,10 +188,10 @@ export class SnapshotWriter {
   /** Writes entries until `endMs`, or until a long string has to be written without the latch. */
   private slice(endMs: number): number {
     const { value, pace } = this;
-    let left = pace.isSlow() ? 1 : ELEMENTS_PER_CLOCK_READ;
+    let left = pace.isSlow() ? 1 : THRESHOLDS.snapshotElementsPerClockRead;
     for (;;) {
       if (this.inValue) {
-        this.inValue = value.step(ELEMENTS_PER_CLOCK_READ);
+        this.inValue = value.step(THRESHOLDS.snapshotElementsPerClockRead);
         left = 0;
       } else {
         const entry = this.nextEntry();
@@ -213,7 +211,7 @@ export class SnapshotWriter {
       }
       if (left > 0) continue;
       if (pace.uptimeMs() >= endMs) return SLICE.more;
-      left = ELEMENTS_PER_CLOCK_READ;
+      left = THRESHOLDS.snapshotElementsPerClockRead;
     }
   }
 
@@ -283,7 +281,7 @@ export function releaseSnapshot(
   latch.release();
   for (let more = true; more; ) {
     const endMs = take(latch, pace) + pace.uptimeMs();
-    do more = snapshot.clear(BUCKETS_PER_RELEASE);
+    do more = snapshot.clear(THRESHOLDS.snapshotBucketsPerClockRead);
     while (more && pace.uptimeMs() < endMs);
     latch.release();
   }

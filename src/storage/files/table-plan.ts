@@ -6,10 +6,11 @@
  * or only some shards per section, if it was written with a different number of shards. The first keys of a section are
  * therefore sampled, and only the shards that occur among them are presized.
  */
+
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { Keyspace } from '../keyspace/keyspace.ts';
 
 const KEYS_LOOKED_AT_PER_SHARD = 8;
-const BUCKETS_PER_STEP = 2048;
 /**
  * The size of the smallest RDB entry (type, key length, value length). It bounds the memory allocated for a corrupt key
  * count.
@@ -75,7 +76,7 @@ export class TablePlan {
     const ks = this.spaces[shard];
     const goesOn =
       ks.reserve(ks.table.growthBytes(0, 1)) &&
-      ks.table.prepareStep(ks.openRoot(this.db), this.totals[shard], BUCKETS_PER_STEP);
+      ks.table.prepareStep(ks.openRoot(this.db), this.totals[shard], THRESHOLDS.presizedBucketsPerStep);
     if (!goesOn) this.pending.pop();
     return true;
   }

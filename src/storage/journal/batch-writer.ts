@@ -11,6 +11,7 @@ import { crc32 } from 'node:zlib';
 import { ChainReader } from '../../../native-free-shm/memory/block-chain.ts';
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { errnoOf, type Files, writeAllParts } from '../../env/files.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import {
   type BatchLink,
   CRC_FIELD_BYTES,
@@ -21,16 +22,11 @@ import {
 } from './batch-header.ts';
 import { GLOBAL, JOURNAL_STATE, type JournalMemory, type JournalWords } from './journal-memory.ts';
 
-/** Batches up to this size are copied into one buffer with their header, which is cheaper than a vectored write. */
-const SMALL_BATCH_BYTES = 16 * 1024;
-/** The maximum number of buffers per writev call. The system limit (IOV_MAX) is 1024. */
-const MAX_BUFFERS = 512;
-
 /**
  * The scratch buffer for headers and small batches. It is used only within one call, so all journals of the thread
  * share it.
  */
-const small = Buffer.alloc(MAX_HEADER_BYTES + SMALL_BATCH_BYTES);
+const small = Buffer.alloc(MAX_HEADER_BYTES + THRESHOLDS.copiedBatchBytes);
 const smallMemory = small.buffer;
 
 /** One thread's writer for one shard. Writes block the thread. Failures are recorded in shared memory, not thrown. */
@@ -80,7 +76,7 @@ export class BatchWriter implements BatchLink {
     const fieldsEnd = writeHeaderFields(small, this.shard, end, end - start, safe, link, secondLink);
     f64[batchBytes] = fieldsEnd + CRC_FIELD_BYTES + end - start;
     try {
-      if (end - start <= SMALL_BATCH_BYTES) this.writeCopy(files, i32[fd], f64[fileBytes], start, fieldsEnd);
+      if (end - start <= THRESHOLDS.copiedBatchBytes) this.writeCopy(files, i32[fd], f64[fileBytes], start, fieldsEnd);
       else this.writeRanges(files, i32[fd], f64[fileBytes], start, fieldsEnd);
       return 0;
     } catch (error) {
@@ -110,8 +106,8 @@ export class BatchWriter implements BatchLink {
     let crc = headerCrc(small, 0, fieldsEnd, this.words.i32[this.words.salt]);
     for (const range of ranges) crc = crc32(range, crc);
     ranges.unshift(small.subarray(0, writeHeaderCrc(small, fieldsEnd, crc)));
-    for (let i = 0; i < ranges.length; i += MAX_BUFFERS) {
-      const buffers = ranges.slice(i, i + MAX_BUFFERS);
+    for (let i = 0; i < ranges.length; i += THRESHOLDS.buffersPerWrite) {
+      const buffers = ranges.slice(i, i + THRESHOLDS.buffersPerWrite);
       const bytes = buffers.reduce((sum, buffer) => sum + buffer.length, 0);
       writeAllParts(files, fd, buffers, offset);
       offset += bytes;

@@ -16,14 +16,9 @@
  */
 import { crc32 } from 'node:zlib';
 import { errnoOf, type Files, readFully, writeAllParts } from '../../env/files.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { GLOBAL, GLOBAL_F64, type JournalMemory, type JournalWords } from './journal-memory.ts';
 
-export const COMMIT_LOG_BYTES = 2 ** 20;
-/**
- * The largest commit that goes through the log. Writing more than this a second time takes longer than syncing the
- * shards' files.
- */
-const MAX_COMMIT_BYTES = 256 * 1024;
 /**
  * Bytes older than this are not committed through the log. The kernel may have failed to write them back and discarded
  * them, which only an fsync of their own file reports.
@@ -73,12 +68,12 @@ export class CommitLog {
       if (f64[syncingSince] !== 0 && monotonicMs - f64[syncingSince] > MAX_AGE_MS) return false;
       bytes += ENTRY.bytes + ends[shard] - f64[durableBytes];
     }
-    if (bytes > MAX_COMMIT_BYTES) return false;
+    if (bytes > THRESHOLDS.loggedCommitBytes) return false;
     if (this.fd < 0 && (shards.length > 1 || ++this.commitsWithoutLog > COMMITS_WITHOUT_LOG))
       Atomics.store(i32, GLOBAL.commitLogWanted, 1);
     const start = f64[GLOBAL_F64.commitLogEnd];
-    if (this.fd < 0 || start + bytes > COMMIT_LOG_BYTES) return false;
-    const buf = (this.buf ??= Buffer.allocUnsafeSlow(MAX_COMMIT_BYTES));
+    if (this.fd < 0 || start + bytes > THRESHOLDS.commitLogBytes) return false;
+    const buf = (this.buf ??= Buffer.allocUnsafeSlow(THRESHOLDS.loggedCommitBytes));
     try {
       let at = 0;
       for (const shard of shards) at = this.readEntry(words[shard], ends[shard], buf, at);

@@ -30,6 +30,7 @@ import {
   resetChain,
 } from '../../../native-free-shm/memory/block-chain.ts';
 import type { PoolMemory } from '../../../native-free-shm/memory/page-pool.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { createChangeTables } from './change-table.ts';
 
 const GLOBAL_BYTES = 4096;
@@ -250,7 +251,7 @@ const SEGMENT_BYTES = 2 ** 30;
  * memory on first use.
  */
 export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {
-  const blockBytes = options.blockBytes ?? 256 * 1024;
+  const blockBytes = options.blockBytes ?? THRESHOLDS.journalBlockBytes;
   const chainBytes = options.chainBytes ?? 4 * SEGMENT_BYTES - blockBytes;
   const backlogBytes = options.backlogBytes ?? 64 * 1024 * 1024;
   if ((blockBytes & (blockBytes - 1)) !== 0 || blockBytes < 64 || blockBytes > SEGMENT_BYTES)
@@ -264,6 +265,8 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
   const blocks = chainBytes / blockBytes;
   const pools = options.pools ?? new Array(shards).fill(createChainPool({ blockBytes, blocks }, shards));
   const control = new SharedArrayBuffer(GLOBAL_BYTES + shards * areaBytes(blocks));
+  const i32 = new Int32Array(control);
+  i32[GLOBAL.epochEntered] = i32[GLOBAL.epochLeft] = THRESHOLDS.firstEpochCount;
   const changes = createChangeTables(shards);
   const memory: JournalMemory = {
     control,
@@ -284,7 +287,13 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     words.f64.fill(NO_RECORDS, words.firstRecord, words.firstRecord + 2);
     initChain(words);
     if (hasDurabilityProvider)
-      setStart(memory, words, { position: 0, fd: -1, fileBytes: 0, salt: 0, policy: POLICY.always });
+      setStart(memory, words, {
+        position: THRESHOLDS.firstPosition,
+        fd: -1,
+        fileBytes: 0,
+        salt: 0,
+        policy: POLICY.always,
+      });
   }
   return memory;
 }

@@ -6,17 +6,15 @@
  */
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { GarbageLimit } from './garbage-limit.ts';
 import type { Values } from './values.ts';
 
-/** The maximum number of tables that wait to be freed. Any additional table is freed synchronously. */
-const MAX_TABLES = 64;
-const BUCKETS_PER_STEP = 64;
-export const DROPPED_TABLE_WORDS = 1 + 2 * MAX_TABLES;
+export const DROPPED_TABLE_WORDS = 1 + 2 * THRESHOLDS.droppedTables;
 /** Replaces the database number when the keys are charged to no account (key-accounts.ts). */
 export const NO_DATABASE = -1;
 
-/** A stack of at most MAX_TABLES tables. If it is full, `add` frees the new table at once. */
+/** A stack of at most THRESHOLDS.droppedTables tables. If it is full, `add` frees the new table at once. */
 export class DroppedTables {
   private readonly table: HashTable;
   private readonly values: Values;
@@ -56,8 +54,8 @@ export class DroppedTables {
     const tables = this.roots[this.at];
     this.values.countDropped(entries);
     this.db = db;
-    const releaseStep = (): boolean => this.table.releaseStep(root, BUCKETS_PER_STEP, this.visit);
-    if (tables === MAX_TABLES) while (releaseStep());
+    const releaseStep = (): boolean => this.table.releaseStep(root, THRESHOLDS.droppedBucketsPerStep, this.visit);
+    if (tables >= THRESHOLDS.droppedTables) while (releaseStep());
     else if (this.garbage.freeExcess(releaseStep)) {
       this.roots[this.at + 1 + 2 * tables] = root;
       this.roots[this.at + 2 + 2 * tables] = db;

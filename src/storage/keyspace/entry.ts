@@ -57,10 +57,6 @@ const MAX_SHORT_EXPIRY_MS = 2 ** 44 - 1;
 const TWO_32 = 4294967296;
 /** Longer string values have a separate block, so that RENAME, EXPIRE and growth do not copy them. */
 export const MAX_EMBEDDED_BYTES = 4096;
-/**
- * Copies of more bytes than this are performed outside the latch where possible (rule "nothing fails under a latch").
- */
-export const MAX_LATCHED_COPY_BYTES = 1 << 16;
 
 export const CLOCK_MASK = 0xffffff;
 export const ENCODING_SHIFT = 24;

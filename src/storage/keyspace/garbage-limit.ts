@@ -3,9 +3,9 @@
  * (rule "garbage has a bound").
  *
  * While any arena has garbage, the arenas of the process together have a *ceiling*: the least that they have used since
- * then, plus GARBAGE_LIMIT_BYTES. What they use beyond it is the *excess*, which the operations that drop or allocate
- * memory must free. Dropping a value does not increase the memory in use, so deletions alone never cause an excess, and
- * nobody needs to know the size of a dropped value.
+ * then, plus THRESHOLDS.garbageLimitBytes. What they use beyond it is the *excess*, which the operations that drop or
+ * allocate memory must free. Dropping a value does not increase the memory in use, so deletions alone never cause an
+ * excess, and nobody needs to know the size of a dropped value.
  *
  *   words (Float64)   | the ceiling as this arena last saw it, 0 without garbage | its used bytes at the last payment |
  *
@@ -15,11 +15,8 @@
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CopyOnWriteStore } from '../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 
-/** By how much the memory of the process may grow while garbage waits to be freed. */
-export const GARBAGE_LIMIT_BYTES = 16 * 2 ** 20;
-/** An arena's growth is checked in units of this size, because the check reads the words of all shards. */
-const MIN_GROWTH_BYTES = 64 * 1024;
 const CEILING = 0;
 const PAID = 1;
 export const GARBAGE_WORDS_BYTES = 16;
@@ -45,11 +42,11 @@ export class GarbageLimit {
   }
 
   /**
-   * True if `payForGrowth` is due. It does not depend on garbage: V8 would otherwise optimize the path of writes without
-   * that call, and compile it again at the first large deletion.
+   * True if `payForGrowth` is due. It does not depend on garbage: V8 would otherwise optimize the path of writes
+   * without that call, and compile it again at the first large deletion.
    */
   get hasGrown(): boolean {
-    return this.usedBytes() - this.words[PAID] >= MIN_GROWTH_BYTES;
+    return this.usedBytes() - this.words[PAID] >= THRESHOLDS.garbageCheckBytes;
   }
 
   /** True if this arena has garbage, and the process is above its ceiling. */
@@ -69,7 +66,7 @@ export class GarbageLimit {
   update(hasGarbage: boolean): void {
     const { words } = this;
     words[PAID] = this.hasGarbage ? Math.min(words[PAID], this.usedBytes()) : this.usedBytes();
-    words[CEILING] = hasGarbage ? Math.min(this.ceiling(), this.allUsedBytes() + GARBAGE_LIMIT_BYTES) : 0;
+    words[CEILING] = hasGarbage ? Math.min(this.ceiling(), this.allUsedBytes() + THRESHOLDS.garbageLimitBytes) : 0;
   }
 
   /**

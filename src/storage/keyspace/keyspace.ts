@@ -27,6 +27,7 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
@@ -60,8 +61,6 @@ import { VALUES_WORDS, Values } from './values.ts';
 
 /** The number of root words that do not depend on the number of databases, without slot index and accounts. */
 const FIXED_WORDS = 1 + DROPPED_TABLE_WORDS + VALUES_WORDS;
-/** The budget of each step in which a write frees garbage. */
-const FREED_PER_STEP = 32;
 
 /** Returns the size of a shard's root words in bytes. */
 export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
@@ -686,7 +685,7 @@ export class Keyspace extends EntryBlocks {
     this.arena.mutations = mutations;
   }
 
-  private readonly freeForWrite = (): boolean => this.freeStep(FREED_PER_STEP);
+  private readonly freeForWrite = (): boolean => this.freeStep(THRESHOLDS.freedPerWriteStep);
 
   private freeStep(budget: number): boolean {
     this.arena.account = NO_KEY;

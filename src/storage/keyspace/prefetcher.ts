@@ -9,11 +9,11 @@
 
 import { type Handle, type HandleArray, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { guessWords } from '../../../native-free-shm/memory/segment-views.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import {
   headerBytesOf,
   keyBytesOf,
   LARGE,
-  MAX_LATCHED_COPY_BYTES,
   TYPE_MASK,
   TYPE_SHIFT,
   valueWordOf,
@@ -118,7 +118,7 @@ export class Prefetcher {
         buckets[i] = words[at + WORD_VALUE] as Handle;
         structures++;
       } else if ((meta & LARGE) === 0) seen ^= touchValue(words, at, meta);
-      else if (words[at + WORD_VALUE] > MAX_LATCHED_COPY_BYTES) this.hasSeenLarge = true;
+      else if (words[at + WORD_VALUE] > THRESHOLDS.latchedCopyBytes) this.hasSeenLarge = true;
     }
     if (structures > 0) seen ^= this.touchStructures(count);
     this.seen = seen;

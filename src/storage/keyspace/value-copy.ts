@@ -6,6 +6,7 @@
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import { byteIndex, type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { CopyBuilder, CopyMethod, Structure } from './data-type.ts';
@@ -17,8 +18,6 @@ import { RdbValueReader, READ } from './rdb/rdb-value-reader.ts';
 import { RdbValueWriter } from './rdb/rdb-value-writer.ts';
 import { ViewedEntry } from './viewed-entry.ts';
 
-const ELEMENTS_PER_STEP = 64;
-const BYTES_PER_STEP = 32 * 1024;
 /** The space that is reserved in addition to the bytes of a chunk, for headers and the growth of tables. */
 const SLACK_BYTES = 1 << 20;
 
@@ -72,7 +71,7 @@ export class ValueCopy {
   read(): void {
     if (this.value.type === TYPE_STRING) this.readString();
     else if (this.writer === null && this.method === 'block') this.copyBlock();
-    else this.isRead = !(this.writer ??= this.openWriter()).step(ELEMENTS_PER_STEP);
+    else this.isRead = !(this.writer ??= this.openWriter()).step(THRESHOLDS.copiedElementsPerStep);
   }
 
   private get method(): CopyMethod {
@@ -84,7 +83,7 @@ export class ValueCopy {
     const bytes = this.source.stringBytes();
     const at = this.copiedBytes;
     this.value.text ??= newPooledBuffer(bytes.length);
-    this.copiedBytes += bytes.copy(this.value.text, at, at, Math.min(at + BYTES_PER_STEP, bytes.length));
+    this.copiedBytes += bytes.copy(this.value.text, at, at, Math.min(at + THRESHOLDS.copiedBytesPerStep, bytes.length));
     this.isRead = this.copiedBytes === bytes.length;
   }
 

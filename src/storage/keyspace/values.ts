@@ -10,6 +10,7 @@
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { Hashes } from '../types/hashes/hash-value.ts';
 import type { Lists } from '../types/lists/list-value.ts';
 import type { Sets } from '../types/sets/set-value.ts';
@@ -22,8 +23,6 @@ import { TYPE_HASH, TYPE_LIST, TYPE_MASK, TYPE_SET, TYPE_SORTED_SET, TYPE_STREAM
 import type { GarbageLimit } from './garbage-limit.ts';
 import { NO_KEY } from './key-accounts.ts';
 
-/** Values with more blocks are freed in steps, smaller ones at once. */
-const MAX_BLOCKS_AT_ONCE = 64;
 const NODE_BYTES = 16;
 const TYPE_BITS = 255;
 const ACCOUNT_SHIFT = 8;
@@ -109,12 +108,12 @@ export class Values {
    */
   drop(type: number, root: Handle, encoding: number): void {
     const kind = this.kind(type);
-    if (kind.freeEffort(root, encoding) > MAX_BLOCKS_AT_ONCE) this.dropLarge(type, root, encoding);
-    else while (kind.releaseStep(root, encoding, MAX_BLOCKS_AT_ONCE));
+    if (kind.freeEffort(root, encoding) > THRESHOLDS.blocksFreedAtOnce) this.dropLarge(type, root, encoding);
+    else while (kind.releaseStep(root, encoding, THRESHOLDS.blocksFreedAtOnce));
   }
 
   private dropLarge(type: number, root: Handle, encoding: number): void {
-    const releaseStep = (): boolean => this.kind(type).releaseStep(root, encoding, MAX_BLOCKS_AT_ONCE);
+    const releaseStep = (): boolean => this.kind(type).releaseStep(root, encoding, THRESHOLDS.blocksFreedAtOnce);
     if (!this.garbage.freeExcess(releaseStep)) return;
     // In a full shard, freeing the first blocks makes space for the node that lists the rest.
     while (!this.arena.reserve(NODE_BYTES)) if (!releaseStep()) return;

@@ -5,7 +5,7 @@
 import { describe, expect, test } from 'vitest';
 import { UndoLog } from '../../../native-free-shm/snapshots/undo-log.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
-import { GARBAGE_LIMIT_BYTES } from '../../../src/storage/keyspace/garbage-limit.ts';
+import { THRESHOLDS } from '../../../src/thresholds.ts';
 import { type Command, frame } from '../../support/resp-client.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';
 import { hostileLines } from './hostile-lines.ts';
@@ -59,7 +59,7 @@ function exceedCeiling(excessBytes = 0): void {
   runAll([
     ['SADD', ASIDE, ...Array.from({ length: 200 }, (_, i) => `member ${i}`)],
     ['DEL', ASIDE],
-    ['SETRANGE', ballast, GARBAGE_LIMIT_BYTES + excessBytes, 'x'],
+    ['SETRANGE', ballast, THRESHOLDS.garbageLimitBytes + excessBytes, 'x'],
     ['SELECT', 0],
   ]);
 }

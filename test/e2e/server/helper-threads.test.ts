@@ -21,9 +21,9 @@ const SMALL_KEYS = 200;
 const LARGE_BYTES = 130 * 2 ** 20;
 const FOR_EVER_MICROS = 1e9;
 const ANY_SIZE: Plant = {
-  file: 'src/server/persistence/snapshots.ts',
-  text: 'BYTES_PER_HELPER = 128 * 1024 * 1024',
-  replacement: 'BYTES_PER_HELPER = 1',
+  file: 'src/thresholds.ts',
+  text: 'bytesPerSnapshotHelper: 128 * 1024 * 1024',
+  replacement: 'bytesPerSnapshotHelper: 1',
 };
 
 /** Fixes whether the server counts as serving clients, which otherwise depends on how long the setup took. */

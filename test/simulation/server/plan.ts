@@ -8,7 +8,7 @@ import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Payloads, Words } from '../../e2e/fuzz/sample-keys.ts';
 import type { CompanionName } from './companions/list.ts';
 import { EVENTS, type EventKind, type EventName } from './events.ts';
-import { drawThresholds } from './thresholds.ts';
+import { drawThresholds, type Thresholds } from './thresholds.ts';
 import { TOPOLOGIES, type TopologyName } from './topologies/list.ts';
 import { APPLICATIONS } from './workload/applications.ts';
 import { withGarbage } from './workload/garbage.ts';
@@ -85,11 +85,11 @@ export interface Plan {
   readonly servers: readonly { readonly settings: Settings; readonly traits: MachineTraits }[];
   readonly pace: Pace;
   readonly network: NetworkTraits;
-  /** The constants of the source that have other values in this run. */
-  readonly thresholds: Readonly<Record<string, number>>;
+  /** The thresholds that have tiny values in this run. */
+  readonly thresholds: Thresholds;
   /** Counters and positions start just below this limit, or at 0. */
   readonly counterLimit: number;
-  /** Replaces GARBAGE_LIMIT_BYTES, which no run would reach. */
+  /** Replaces the product's garbage limit, which no run would reach. */
   readonly garbageLimitBytes: number;
   readonly clients: readonly ClientPlan[];
   readonly rounds: readonly Round[];

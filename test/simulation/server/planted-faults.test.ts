@@ -94,7 +94,7 @@ const GARBAGE_IN_REPLAYS: Plant[] = [
   },
   {
     file: 'src/engine/dispatch/maintenance/shard-maintenance.ts',
-    text: 'const hasMore = ks.freeInBackground(STEPS_PER_SLICE);',
+    text: 'const hasMore = ks.freeInBackground(THRESHOLDS.maintenanceSteps);',
     replacement: 'const hasMore = false;',
   },
 ];

@@ -10,7 +10,6 @@ import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { type Companion, type CompanionName, startCompanions } from './companions/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { History, outcomeOf, type Request, shown, shownCommands } from './history.ts';
-import { knobs } from './knobs.ts';
 import { describeOtherState, findDifference, findStaleIndex } from './oracles/copies.ts';
 import { checkKeyHistories } from './oracles/key-histories.ts';
 import { findLeak, findUsedMemory } from './oracles/leaks.ts';
@@ -33,7 +32,7 @@ import { checkWaits } from './oracles/waits.ts';
 import type { Plan, Round, Settings, Step } from './plan.ts';
 import { Races } from './races.ts';
 import { type Life, Server, type SettingsPeriod } from './server.ts';
-import { applyThresholds } from './thresholds.ts';
+import { applyThresholds, thresholdsOf } from './thresholds.ts';
 import { TOPOLOGIES, type Topology } from './topologies/list.ts';
 import { ipOf } from './topologies/single.ts';
 import { Bursts } from './workload/bursts.ts';
@@ -129,7 +128,6 @@ export class Run {
   /** Runs the plan to its end or to its first failure. It must not be called from a microtask. */
   execute(): void {
     const { scheduler } = this;
-    knobs.garbageLimitBytes = this.plan.garbageLimitBytes;
     let hasFinished = false;
     this.loop.post(async () => {
       await this.runAll();
@@ -509,7 +507,7 @@ export class Run {
       if (history.failure === null) twin.check(request, history, this.probe.values, this.topology.seesAllKeys);
       checkRefusals(this, request);
     }
-    applyThresholds(this.plan.thresholds);
+    applyThresholds(thresholdsOf(this.plan));
     this.checkedRequests = history.requests.length;
     checkOrder(history);
     checkDepartures(history, twin, this.servers);

@@ -12,12 +12,13 @@ import { COMPANION_NAMES, withCompanions } from './companions/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { type Failure, outcomeOf, type TraceLine } from './history.ts';
 import { knobs } from './knobs.ts';
+import { loseLatchesIf } from './lost-latches.ts';
 import { Twin } from './oracles/twin.ts';
 import { drawPlan, type Plan } from './plan.ts';
 import { Run } from './run.ts';
 import './savings.ts';
 import type { Catalog } from './seed-process.ts';
-import { applyThresholds } from './thresholds.ts';
+import { applyThresholds, thresholdsOf } from './thresholds.ts';
 import { TOPOLOGIES } from './topologies/list.ts';
 import { SERVER_FEATURES } from './workload/settings.ts';
 import { CLIENT_FEATURES } from './workload/units.ts';
@@ -141,14 +142,10 @@ function simulateNow(plan: Plan): Result {
     return waits.count > MAX_WAITS_PER_TASK ? abort('a thread waits for a lock') : 'timed-out';
   };
   scheduler.onHang = abort;
-  applyThresholds(plan.thresholds);
-  knobs.journalBlockBytes = Object.keys(plan.thresholds).length > 0 ? 4096 : 256 * 1024;
-  knobs.firstPosition = Math.max(plan.counterLimit - 5000, 0);
-  knobs.firstCount = Math.max(plan.counterLimit - 10, 0);
-  knobs.firstSegment = plan.counterLimit === 0 ? 1 : 32;
+  applyThresholds(thresholdsOf(plan));
   knobs.refusesBuffer = (bytes, isCheck = false) => refusesBuffer(run, bytes, isCheck);
   knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
-  knobs.losesLatch = () => run.races.losesLatch();
+  loseLatchesIf(() => run.races.losesLatch());
   try {
     run.execute();
   } finally {
@@ -157,7 +154,8 @@ function simulateNow(plan: Plan): Result {
     process.nextTick = nextTick;
     Atomics.wait = wait;
     applyThresholds({});
-    knobs.refusesMemory = knobs.refusesBuffer = knobs.losesLatch = () => false;
+    knobs.refusesMemory = knobs.refusesBuffer = () => false;
+    loseLatchesIf(() => false);
     forgetServers();
   }
   return {

@@ -1,76 +1,164 @@
-/**
- * The constants of the source that select the paths for large data, and the tiny values that they may get in a run.
- * source-hooks.ts makes them variables while the simulator loads them, so the product keeps its constants.
- */
+/** The tiny values that a run may give to the product's thresholds, so that small data takes the rare paths. */
+import { SHM_THRESHOLDS } from '../../../native-free-shm/thresholds.ts';
+import { FEATURE_THRESHOLDS } from '../../../src/features/thresholds.ts';
+import { THRESHOLDS } from '../../../src/thresholds.ts';
 import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import type { Plan } from './plan.ts';
 
-/** By file below `src`, without its extension. */
-export const THRESHOLDS: Readonly<Record<string, Readonly<Record<string, number>>>> = {
-  'engine/api/budget': { WORK_PER_STEP: 64 },
-  'engine/api/long-records': { MIN_LONG_BYTES: 2048 },
-  'engine/api/records/stream-sink': { COPIED_BYTES: 512 },
-  'engine/api/records/value-record': { MAX_PAYLOAD_BYTES: 1024 },
-  'engine/dispatch/maintenance/active-defrag': { STEP_BYTES: 1024 },
-  'engine/dispatch/memory/large-writes': { MIN_HUGE_VALUE_BYTES: 65_536 },
-  'engine/dispatch/modes/old-copies': { LARGE_BYTES: 256 },
-  'engine/dispatch/waiting/stepped-copy': { MIN_STEPPED_BYTES: 256, MIN_PARTS_BYTES: 1024, MAX_UNWRITTEN_BYTES: 1024 },
-  'commands/hashes/hash-access': { MAX_EXPIRED_FIELDS: 1 },
-  'commands/sets/set-random': { MEMBERS_PER_RECORD: 2 },
-  'commands/streams/stream-effects': { IDS_PER_RECORD: 2 },
-  'features/cluster/slot-migration/slot-changes': { TURN_BYTES: 256 },
-  'features/cluster/slot-migration/slot-snapshot': { PIPE_BYTES: 1024 },
-  'features/json/text/check-text': { BYTES_PER_STEP: 64 },
-  'features/search/index/key-reader': { LONG_VALUE_BYTES: 64 },
-  'features/search/query/find-hits': { LOADED_BYTES_PER_STEP: 64, SORTED_PER_STEP: 2 },
-  'features/migrate/key-dump': { STEP_BYTES: 64 },
-  'features/migrate/key-moves': { LOCKS_PER_STEP: 1 },
-  'features/raft/long-work': { SLICE_BYTES: 512 },
-  'features/raft/node/node-stores': { MAX_SEGMENT_BYTES: 8192, SMALL_SEGMENT_BYTES: 4096 },
-  'features/raft/node/thread-disk': { SHORT_WRITE_BYTES: 256 },
-  'features/raft/proxy/leader-tunnel': { OUTPUT_PAUSE_BYTES: 512, MAX_UNSENT_REQUEST_BYTES: 256 },
-  'features/raft/failover/receipt-writer': { MAX_RUNS: 2 },
-  'features/replication/master/full-sync': { PIPE_BYTES: 1024 },
-  'features/replication/master/replica-feed': { CHUNK_BYTES: 256 },
-  'features/replication/replica/master-commands': { MIN_PARALLEL_STREAK: 1 },
-  'features/replication/replica/master-socket': { MAX_WAITING_BYTES: 1024 },
-  'features/replication/replica/parallel-apply': { MIN_BYTES_PER_WORKER: 16 },
-  'features/vectors/graph-layout': { MIN_GRAPH_ROWS: 16 },
-  'resp/reply-writer': { FIRST_BYTES: 256, KEPT_BYTES: 512, WORTH_KEEPING_BYTES: 64 },
-  'server/net/connection': { READ_AHEAD_BYTES: 256 },
-  'server/net/outbox': { LONG_OUTPUT_BYTES: 256, MAX_STAGED_BYTES: 1024 },
-  'server/net/outgoing/resp-link': { WRITE_BYTES: 256 },
-  'server/persistence/snapshots': { LARGE_BYTES: 1024, BYTES_PER_HELPER: 4096 },
-  'storage/files/rdb/rdb-file-writer': { BYTES_PER_SYNC: 512 },
-  'storage/files/rdb/rdb-output': { PIECE_BYTES: 128 },
-  'storage/files/restore-output': { PIECE_BYTES: 128 },
-  'storage/journal/commit-log': { MAX_COMMIT_BYTES: 2048, COMMIT_LOG_BYTES: 8192 },
-  'storage/keyspace/dropped-tables': { BUCKETS_PER_STEP: 2 },
-  'storage/keyspace/rdb/payload-build': { LONG_PAYLOAD_BYTES: 64, CHECKED_BYTES_PER_STEP: 64, READ_BYTES_PER_STEP: 64 },
-  'storage/keyspace/rdb/value-parts': { MIN_PART_BYTES: 256, MAX_PART_BYTES: 1024 },
-  'storage/keyspace/value-copy': { BYTES_PER_STEP: 256 },
-};
+const TABLES: readonly Record<string, number>[] = [THRESHOLDS, FEATURE_THRESHOLDS, SHM_THRESHOLDS];
+const USUAL = { ...THRESHOLDS, ...FEATURE_THRESHOLDS, ...SHM_THRESHOLDS };
 
-/** The functions that assign the variables, by `<file> <name>`. `undefined` restores the product's value. */
-const setters = new Map<string, (value: number | undefined) => void>();
-/** The values that were last applied. A module may be loaded only later. */
-let applied: Readonly<Record<string, number>> = {};
+type Name = keyof typeof USUAL;
+export type Thresholds = Readonly<Partial<Record<Name, number>>>;
 
-/** Each rewritten module calls this for each of its thresholds. */
-export function registerThreshold(name: string, set: (value: number | undefined) => void): void {
-  setters.set(name, set);
-  set(applied[name]);
+/** The least values. Those of one entry depend on each other, so they are lowered together. */
+const TINY: readonly Thresholds[] = [
+  { replyBufferBytes: 256, keptReplyBytes: 512, worthKeepingReplyBytes: 64 },
+  { latchedCopyBytes: 4096 },
+  { blocksFreedAtOnce: 2 },
+  { freedPerWriteStep: 1 },
+  { droppedTables: 1 },
+  { droppedBucketsPerStep: 2 },
+  { copiedBytesPerStep: 256 },
+  { copiedElementsPerStep: 2 },
+  { longPayloadBytes: 64 },
+  { checkedPayloadBytesPerStep: 64 },
+  { readPayloadBytesPerStep: 64 },
+  { minPartBytes: 256, maxPartBytes: 1024 },
+  { minRemovedForCopy: 2 },
+  { maxPendingToMove: 1 },
+  { expiredFieldsPerCommand: 1 },
+  { membersPerRecord: 2 },
+  { idsPerRecord: 2 },
+  { longRecordBytes: 2048 },
+  { stagedArgumentBytes: 512 },
+  { recordPayloadBytes: 1024 },
+  { namedKeys: 2 },
+  { keptRecords: 2 },
+  { journalBlockBytes: 4096 },
+  { copiedBatchBytes: 64 },
+  { buffersPerWrite: 1 },
+  { loggedCommitBytes: 2048, commitLogBytes: 8192 },
+  { batchesPerRange: 1 },
+  { scanCheckpointBytes: 256 },
+  { replayedRecordsPerStep: 1 },
+  { surveyedEntriesPerStep: 2 },
+  { loadCostPerStep: 2 },
+  { presizedBucketsPerStep: 1 },
+  { snapshotElementsPerClockRead: 1 },
+  { snapshotBucketsPerClockRead: 1 },
+  { rdbChunkBytes: 128 },
+  { restoreChunkBytes: 128 },
+  { rdbBytesPerSync: 512 },
+  { prefaultedDataBytes: 1024 },
+  { bytesPerSnapshotHelper: 4096 },
+  { pipelineCommands: 5, sortedOutputBytes: 256 },
+  { unbatchedCommands: 2 },
+  { admittedBatchBytes: 128 },
+  { latchedBatchCommands: 3, ownBatchCommands: 2 },
+  { minSplitShards: 2 },
+  { savedArguments: 8 },
+  { firstReplyOffsets: 1 },
+  { workPerStep: 64 },
+  { attemptsBeforePriority: 1 },
+  { latchedWatches: 1 },
+  { waitersPerStep: 1 },
+  { steppedCopyBytes: 256, copyInPartsBytes: 1024, unwrittenPartBytes: 1024 },
+  { copyRestarts: 1 },
+  { hugeValueBytes: 65_536 },
+  { largeOldCopyBytes: 256 },
+  { oldCopyStepsAtOnce: 1 },
+  { collectedVersionsPerStep: 1 },
+  { keysPerStep: 1 },
+  { maintenanceSteps: 1 },
+  { evictedBlocksPerCheck: 1 },
+  { evictionsPerAcquisition: 1 },
+  { defragBlocksPerStep: 4, defragCapturedBlocksPerStep: 2 },
+  { defragStepBytes: 1024 },
+  { commandsPerClockRead: 2 },
+  { readAheadBytes: 256 },
+  { longOutputBytes: 256, stagedOutputBytes: 1024 },
+  { unfinishedWrites: 1 },
+  { linkWriteBytes: 256 },
+  { dumpStepBytes: 64, dumpElementsPerCheck: 1 },
+  { keyLocksPerStep: 1 },
+  { migrateBatchBytes: 256 },
+  { migrateBatchKeys: 2 },
+  { slotSnapshotPipeBytes: 1024 },
+  { slotChangesTurnBytes: 256 },
+  { slotDataBytes: 512 },
+  { markedSlotsPerStep: 2 },
+  { fullSyncPipeBytes: 1024 },
+  { feedChunkBytes: 256 },
+  { feedChunksPerTurn: 1 },
+  { waitingMasterBytes: 1024 },
+  { masterBatchCommands: 3 },
+  { parallelStreak: 1, parallelBytesPerWorker: 16 },
+  { syncFreedPerStep: 2 },
+  { raftBatchBytes: 256 },
+  { raftWindowMessages: 2 },
+  { raftWaitingStamps: 2 },
+  { raftUnstoredBatches: 2 },
+  { raftBatchesPerWrite: 1 },
+  { raftRestoreBytes: 256 },
+  { raftBuffersPerWrite: 2 },
+  { raftSegmentBytes: 8192, raftSmallSegmentBytes: 4096 },
+  { raftShortWriteBytes: 256 },
+  { raftSliceBytes: 512 },
+  { raftFragmentBytes: 512 },
+  { raftBurstFragments: 2 },
+  { raftSnapshotWindow: 1 },
+  { raftSnapshotChunksPerSync: 2 },
+  { relayWindowBytes: 256 },
+  { relayUnusedEntries: 2 },
+  { relayScripts: 1 },
+  { tunnelPauseBytes: 512 },
+  { tunnelUnsentBytes: 256 },
+  { receiptRuns: 2 },
+  { jsonCheckBytesPerStep: 64 },
+  { longIndexedValueBytes: 64 },
+  { loadedHitBytesPerStep: 64 },
+  { sortedHitsPerStep: 2 },
+  { minGraphRows: 16 },
+  { entriesPerBucket: 4 },
+];
+
+/** Lowers a part of the thresholds, because a tiny one can hide the paths of another: a short batch is never sorted. */
+export function drawThresholds(choice: SeededChoice): Thresholds {
+  const share = choice.one([0.25, 0.5, 0.9]);
+  const entries = TINY.filter(() => choice.chance(share)).flatMap((tiny) => {
+    // Some thresholds must be powers of two.
+    const factor = choice.one([1, 1, 1, 2, 4]);
+    return Object.entries(tiny).map(([name, value]) => [name, Math.min(factor * value, USUAL[name as Name])]);
+  });
+  return Object.fromEntries(entries);
 }
 
-export function applyThresholds(values: Readonly<Record<string, number>>): void {
-  applied = values;
-  for (const [name, set] of setters) set(values[name]);
+/** Returns all thresholds that differ from the product's while a plan runs. */
+export function thresholdsOf({ thresholds, counterLimit, garbageLimitBytes }: Plan): Thresholds {
+  return {
+    ...thresholds,
+    ...(counterLimit > 0 && countersBelow(counterLimit)),
+    garbageLimitBytes,
+    garbageCheckBytes: garbageLimitBytes / 32,
+    // A sleeping save stays on the stack, so it could not pass its latch priority to a worker that blocks above it.
+    napsBeforePriority: Number.POSITIVE_INFINITY,
+  };
 }
 
-/** The thresholds of a file are lowered together, because they may depend on each other. */
-export function drawThresholds(choice: SeededChoice): Record<string, number> {
-  const share = choice.one([0.5, 1]);
-  const files = Object.entries(THRESHOLDS).filter(() => choice.chance(share));
-  return Object.fromEntries(
-    files.flatMap(([file, values]) => Object.entries(values).map(([name, value]) => [`${file} ${name}`, value])),
-  );
+/** Starts each counter so close to `limit` that a short run passes it. */
+function countersBelow(limit: number): Thresholds {
+  return {
+    firstPosition: limit - 5000,
+    firstCount: limit - 10,
+    firstEpochCount: limit - 12,
+    firstIndexSerial: limit - 2,
+    firstSegment: 32,
+  };
+}
+
+/** Sets the thresholds of all servers of this process. Those that `values` omits get the product's values. */
+export function applyThresholds(values: Thresholds): void {
+  for (const table of TABLES)
+    for (const name of Object.keys(table) as Name[]) table[name] = values[name] ?? USUAL[name];
 }

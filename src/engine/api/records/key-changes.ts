@@ -7,13 +7,9 @@
  */
 import { type Journal, publishTransaction } from '../../../storage/journal/journal.ts';
 import { POLICY } from '../../../storage/journal/journal-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 
-/**
- * An operation that changes more than this many keys of a shard is treated as changing all of the shard's keys. This
- * bounds memory and the time under the latch.
- */
-export const MAX_NAMED_KEYS = 1024;
-const ALL_KEYS = MAX_NAMED_KEYS + 1;
+const ALL_KEYS = THRESHOLDS.namedKeys + 1;
 
 /** The hashes of the keys that the running operation has changed, by shard. */
 export class KeyChanges {
@@ -47,8 +43,8 @@ export class KeyChanges {
 
   addKey(shard: number, hash: number): void {
     const count = this.counts[shard];
-    if (count >= MAX_NAMED_KEYS) return this.addAll(shard);
-    (this.hashes[shard] ??= new Int32Array(MAX_NAMED_KEYS))[count] = hash;
+    if (count >= THRESHOLDS.namedKeys) return this.addAll(shard);
+    (this.hashes[shard] ??= new Int32Array(THRESHOLDS.namedKeys))[count] = hash;
     this.setCount(shard, count + 1);
   }
 

@@ -3,11 +3,10 @@
 import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 
 const LINE_END = Buffer.from('\r\n');
 const FIRST_BYTES = 16 * 1024;
-/** `clear` frees the per-record arrays after an operation with more records than this. */
-const KEPT_RECORDS = 1024;
 
 /**
  * Buffers the records of the running operation as consecutive RESP frames until they are appended to the replication
@@ -87,7 +86,7 @@ export class StagedRecords {
   }
 
   clear(): void {
-    if (this.count > KEPT_RECORDS) {
+    if (this.count > THRESHOLDS.keptRecords) {
       this.databases = [];
       this.starts = [];
     }

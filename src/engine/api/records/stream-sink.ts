@@ -8,6 +8,7 @@ import type { Args } from '../../../resp/args.ts';
 import { isLasting } from '../../../resp/lasting-buffers.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import { convertToDialect, isModulePayload, isModuleRecord, isStockPayload, mayBeForeign } from './dialect-records.ts';
 import type { Operation } from './operation.ts';
@@ -17,11 +18,6 @@ import { StagedRecords } from './staged-records.ts';
 
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
-/**
- * Arguments longer than this are written to the replication stream directly from their own buffer if possible, without
- * a staged copy.
- */
-const COPIED_BYTES = 2 ** 20;
 /** Up to this many staged bytes, `hasCapacity` does not check the available system memory. */
 const MAX_UNCHECKED_BYTES = 4 * 2 ** 20;
 
@@ -228,7 +224,8 @@ export class StreamSink extends RecordSink implements RecordWriter {
 
   arg(buf: Buffer, start: number, end: number): void {
     this.needsModule ||= isModulePayload(this.name, this.written, buf[start]);
-    if (end - start > COPIED_BYTES && this.mayBorrow(buf, start)) this.staged.borrow(buf.subarray(start, end));
+    if (end - start > THRESHOLDS.stagedArgumentBytes && this.mayBorrow(buf, start))
+      this.staged.borrow(buf.subarray(start, end));
     else this.staged.out.bulk(buf, start, end);
     this.endArgument();
   }

@@ -9,11 +9,9 @@ import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { payloadUpTo } from '../../../storage/keyspace/rdb/rdb-payload.ts';
 import { partsOfKey } from '../../../storage/keyspace/rdb/value-parts.ts';
 import type { RdbWriter } from '../../../storage/types/encodings/rdb-writer.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { SEQUENCE, type StartRecord, writeEnd, writePart } from './part-records.ts';
 import type { RecordWriter } from './record-writer.ts';
-
-/** A value with a longer DUMP payload is journalled in parts. A shorter value gets a RESTORE, which Redis can read. */
-const MAX_PAYLOAD_BYTES = 64 * 2 ** 20;
 
 /**
  * Writes `SET` or `RESTORE … REPLACE` for entry `h`. With `allowsParts`, a large structure is written in parts instead
@@ -26,7 +24,7 @@ export function recordValue(start: StartRecord, ks: Keyspace, h: Handle, allowsP
     const record = start(expiry === NO_EXPIRY ? 3 : 5, ks.vEnd - ks.vStart);
     return recordString(withKey(record, 'SET', ks, h), ks, h, expiry);
   }
-  const payload = payloadUpTo(allowsParts ? MAX_PAYLOAD_BYTES : Number.POSITIVE_INFINITY, ks, h, false);
+  const payload = payloadUpTo(allowsParts ? THRESHOLDS.recordPayloadBytes : Number.POSITIVE_INFINITY, ks, h, false);
   if (payload !== null)
     return recordPayload(withKey(start(expiry === NO_EXPIRY ? 5 : 6, payload.pos), 'RESTORE', ks, h), payload, expiry);
   let count = 0;

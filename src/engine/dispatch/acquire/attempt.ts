@@ -5,9 +5,6 @@ import type { Command } from '../../api/command.ts';
 import type { Prepared } from '../../api/command-steps.ts';
 import type { Transaction } from '../../api/session/transaction.ts';
 
-/** A waiting command requests priority for its latches after this number of failed attempts. */
-export const ATTEMPTS_BEFORE_PRIORITY = 8;
-
 /**
  * A hook that can abort an EXEC after any command and roll back the commands so far. All methods are called under the
  * latches.

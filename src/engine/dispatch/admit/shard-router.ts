@@ -17,6 +17,7 @@ import { Prefetcher } from '../../../storage/keyspace/prefetcher.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import type { ReadonlyShardList, ShardList } from '../../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { ERR } from '../../api/errors.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import { type CommandInfo, REACH } from '../../api/spec/command-info.ts';
@@ -30,8 +31,6 @@ const CROSS_REGION = -3;
 
 /** The number of keys of a multi-key command that are prefetched together. */
 const KEYS_AHEAD = 32;
-/** Limits the arguments of all multi-key commands of a batch, and thus the time for which it holds its latches. */
-export const MAX_SAVED_ARGUMENTS = 384;
 const WORDS_PER_ARGUMENT = 3;
 
 /** Returns the error for an outcome of `route` below SEVERAL_SHARDS. */
@@ -53,7 +52,7 @@ export class ShardRouter {
   private readonly selected: ShardList;
   private readonly needed = new ShardSet();
   private readonly prefetcher = new Prefetcher(KEYS_AHEAD);
-  private readonly saved = new Int32Array(MAX_SAVED_ARGUMENTS * WORDS_PER_ARGUMENT);
+  private readonly saved = new Int32Array(THRESHOLDS.savedArguments * WORDS_PER_ARGUMENT);
   private savedWords = 0;
 
   constructor(ctx: OperationContext, hasher: HalfSipHash) {

@@ -10,13 +10,12 @@ import {
 } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
 import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Operation } from '../../api/records/operation.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { WatchedKey, WatchedKeys } from '../../api/session/waiting.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
 
-/** The maximum number of watches that EXEC removes while it holds its latches. */
-const MAX_LATCHED = 64;
 /**
  * The bytes charged to the session per watch, in addition to its key. Most of this memory is in the interest table, but
  * it is charged anyway so that one client cannot fill that table.
@@ -90,7 +89,7 @@ export class Watches implements WatchedKeys {
   endLatched(session: Session): void {
     const { watched } = session;
     this.forget(session);
-    if (watched.length > MAX_LATCHED) this.cleanup.addDuringOperation(this.remove(watched));
+    if (watched.length > THRESHOLDS.latchedWatches) this.cleanup.addDuringOperation(this.remove(watched));
     else for (const { shard, watch } of watched) this.tables[shard].unwatch(watch);
   }
 

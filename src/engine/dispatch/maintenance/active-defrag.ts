@@ -13,6 +13,7 @@ import { snapshotMemoryBound } from '../../../config/snapshot-bound.ts';
 import { DefragPass } from '../../../storage/keyspace/defrag-pass.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { INTEREST, LOADING_BITS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 
 /** The time budget of a punctual tick. No new step starts after it has elapsed. */
@@ -23,13 +24,6 @@ const TICK_MS = 1;
  */
 const MAX_TICK_MS = 25;
 const MAX_CPU_PERCENT = 50;
-/** The maximum number of blocks per latch acquisition. Processing that many takes some tens of microseconds. */
-const MAX_BLOCKS_PER_STEP = 128;
-/**
- * The limit during a snapshot, when moving a block can take far longer: the move modifies a page of a table or heap,
- * and copy-on-write then copies the whole page.
- */
-const MAX_CAPTURED_BLOCKS_PER_STEP = 16;
 /** A pass has gained little if it has freed less than this share of the waste. */
 const MIN_GAIN = 1 / 8;
 /**
@@ -37,8 +31,6 @@ const MIN_GAIN = 1 / 8;
  * leave the rest for client writes.
  */
 const SNAPSHOT_SHARE = 1 / 4;
-/** A rough estimate of how much one step can add to the memory retained by snapshots. */
-const STEP_BYTES = 2 ** 20;
 const STOP_BITS = LOADING_BITS | STATE.briefLoad | STATE.shuttingDown;
 
 export interface ActiveDefragDeps {
@@ -64,7 +56,7 @@ interface Run {
 
 /** Returns the max number of blocks that the next step in this arena may visit. */
 function maxBlocksPerStep(arena: Arena): number {
-  return arena.capturing() ? MAX_CAPTURED_BLOCKS_PER_STEP : MAX_BLOCKS_PER_STEP;
+  return arena.capturing() ? THRESHOLDS.defragCapturedBlocksPerStep : THRESHOLDS.defragBlocksPerStep;
 }
 
 /**
@@ -184,7 +176,7 @@ export class ActiveDefrag {
     if ((access.stateBits() & STOP_BITS) !== 0 || isLoading(shard)) return false;
     if (access.headers[shard].i32[SHARD.copySourceLock] !== 0) return false;
     if (!access.spaces[shard].arena.capturing()) return true;
-    let keptBytes = access.snapshotMemory.usedBytes() + STEP_BYTES;
+    let keptBytes = access.snapshotMemory.usedBytes() + THRESHOLDS.defragStepBytes;
     for (const { blocks } of access.versions) keptBytes += blocks.neededBytes;
     return keptBytes <= SNAPSHOT_SHARE * snapshotMemoryBound(settings, access.liveBytes());
   }

@@ -21,6 +21,7 @@ import { CHOICE, type EvictionPolicy } from '../../../storage/keyspace/eviction-
 import { LIFECYCLE_EVENT } from '../../../storage/keyspace/key-events.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LOADING_BITS, PROCESS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { FREE_WORK, type MemoryAvailability, type ShardLimits } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
@@ -35,10 +36,6 @@ import { KeySampler, MAX_SAMPLES } from './key-sampler.ts';
 /** Evicting somewhat more than needed frees enough memory for several commands. */
 const MAX_SPARE_BYTES = 1024;
 const SPARE_SHARE = 1024;
-/** The number of blocks freed between two checks of the used memory. */
-const STEPS = 64;
-/** The number of evictions after which the latch is released for other threads and the time limit is checked. */
-const EVICTIONS_PER_ACQUISITION = 8;
 /**
  * How long a write retries the busy latch of a shard whose deleted values it needs to free. After that, the write runs
  * even though the limit is exceeded.
@@ -284,7 +281,7 @@ export class Evictor implements ShardLimits {
       if (outcome === NOTHING && limit.canEvict) outcome = this.evictOne(keys, limit);
       if (outcome === NOTHING) limit.canEvict = false;
       if (outcome === NOTHING) return;
-      const isPause = hasFreed || evictions % EVICTIONS_PER_ACQUISITION === 0;
+      const isPause = hasFreed || evictions % THRESHOLDS.evictionsPerAcquisition === 0;
       if (isPause) this.leave();
       if (outcome === BUSY || (isPause && this.uptimeMs() > endMs)) {
         this.isBehind = true;
@@ -329,7 +326,7 @@ export class Evictor implements ShardLimits {
       if (!ks.hasDropped) continue;
       outcome = BUSY;
       if (!this.enter(ks.shard)) continue;
-      ks.freeDropped(STEPS);
+      ks.freeDropped(THRESHOLDS.evictedBlocksPerCheck);
       return EVICTED;
     }
     return outcome;

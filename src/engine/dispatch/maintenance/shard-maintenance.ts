@@ -12,13 +12,12 @@ import {
   STATE,
   WAIT_BITS,
 } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { removeExpiredFields, removeExpiredKey } from '../../api/records/expired-keys.ts';
 import { writeAbort } from '../../api/records/part-records.ts';
 import type { Executor } from '../run/executor.ts';
 import { MaintenanceDebt } from './maintenance-debt.ts';
 
-/** Entries removed, or buckets rehashed, per acquisition of the latch. */
-const STEPS_PER_SLICE = 32;
 /** The max duration of a tick, in milliseconds. */
 const TICK_BUDGET_MS = 1;
 /**
@@ -146,7 +145,7 @@ export class ShardMaintenance {
     ctx.refreshRules();
     // Only free garbage during a load. Keys must not expire yet, because a later record can remove the expiry time.
     if ((process[PROCESS.state] & STATE.loading) !== 0) {
-      const hasMore = ks.freeInBackground(STEPS_PER_SLICE);
+      const hasMore = ks.freeInBackground(THRESHOLDS.maintenanceSteps);
       this.debt.countSteps(shard, 0, false);
       latched.release();
       return hasMore;
@@ -170,16 +169,16 @@ export class ShardMaintenance {
     if (isAhead) time.advance(shard, nowMs);
     else estimateLifetimes(ks, headers[shard], now);
     const { blocks } = ctx.versions!.shards[shard];
-    const collected = blocks.collect(STEPS_PER_SLICE);
+    const collected = blocks.collect(THRESHOLDS.maintenanceSteps);
     // A lagging journal only interrupts expiry, so the debt remains.
     if (expired || collected || !ctx.records.isBehind(shard, ctx.monotonicMs))
-      this.debt.countSteps(shard, STEPS_PER_SLICE, expired || collected);
-    const freed = ks.freeInBackground(STEPS_PER_SLICE);
+      this.debt.countSteps(shard, THRESHOLDS.maintenanceSteps, expired || collected);
+    const freed = ks.freeInBackground(THRESHOLDS.maintenanceSteps);
     ks.arena.freeOrphans();
     ks.arena.trim();
     this.deps.trimLogs?.(shard);
     // Do not rehash during a load, which has presized the tables for keys that are still to come.
-    const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(STEPS_PER_SLICE);
+    const rehashed = ctx.placement?.isLoading(shard) !== true && ks.rehash(THRESHOLDS.maintenanceSteps);
     const evicted = this.evictTracked(shard);
     latched.release();
     return expired || collected || freed || rehashed || evicted;
@@ -199,18 +198,18 @@ export class ShardMaintenance {
     const { reads } = this.executor.ctx;
     if (reads === null) return false;
     let evicted = 0;
-    while (evicted < STEPS_PER_SLICE && reads.evict(shard)) evicted++;
-    return evicted === STEPS_PER_SLICE;
+    while (evicted < THRESHOLDS.maintenanceSteps && reads.evict(shard)) evicted++;
+    return evicted === THRESHOLDS.maintenanceSteps;
   }
 
-  /** Deletes expired keys and hash fields, earliest first. Returns true if it stopped at STEPS_PER_SLICE. */
+  /** Deletes expired keys and hash fields, earliest first. Returns true if it has used all steps of a slice. */
   private expire(shard: number, now: number): boolean {
     const { ctx } = this.executor;
     const state = this.deps.process[PROCESS.state];
     if ((state & (STATE.loading | STATE.replica | WAIT_BITS)) !== 0) return false;
     const ks = ctx.spaces[shard];
     ctx.beginBackground(0, now, false);
-    let steps = STEPS_PER_SLICE;
+    let steps = THRESHOLDS.maintenanceSteps;
     for (const db of ks.openDatabases) {
       while (steps > 0 && ks.expiries.firstExpiry(db) <= now) {
         const h = ks.expiries.firstEntry(db);

@@ -7,7 +7,8 @@ import { PURGE_STEP_BYTES } from '../../../../native-free-shm/memory/pool-mainta
 import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
-import { MAX_LATCHED_COPY_BYTES, TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { MIN_REFUSED_VALUE_BYTES } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
@@ -30,7 +31,7 @@ export class LargeWrites {
   hasLargeValues(command: Command, args: Args): boolean {
     if (command.firstValue === 0) return false;
     const frame = args.ends[args.count - 1] - args.starts[0];
-    if (frame <= MAX_LATCHED_COPY_BYTES || this.ctx.large.active) return false;
+    if (frame <= THRESHOLDS.latchedCopyBytes || this.ctx.large.active) return false;
     // Do not copy a value that WriteReservation will reject: other threads would evict keys while the copy exists.
     return frame < MIN_REFUSED_VALUE_BYTES || this.ctx.isRecord || frame <= this.ctx.shardLimits.maxBytesOf(-1);
   }
@@ -47,7 +48,7 @@ export class LargeWrites {
     const valueArgs = longValueArgs(command, args);
     const keyArgOf = (arg: number): number => (command.oneKey ? 1 : arg - 1);
     const shardOf = (arg: number): number => (command.oneKey ? ctx.commandShards.ids[0] : ctx.shardOfArg[arg - 1]);
-    const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= MIN_HUGE_VALUE_BYTES);
+    const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= THRESHOLDS.hugeValueBytes);
     if (command.spec.storedValues!.replaces?.(args) === true)
       for (const arg of hugeArgs) huge.announce(args, keyArgOf(arg), shardOf(arg), db);
     // `huge.announce` can exhaust the snapshot memory, which changes the server state.
@@ -66,7 +67,7 @@ function longValueArgs(command: Command, args: Args): number[] {
   const { first, step } = command.spec.storedValues!;
   const found: number[] = [];
   for (let arg = first; arg < args.count; arg += step || args.count)
-    if (args.length(arg) > MAX_LATCHED_COPY_BYTES) found.push(arg);
+    if (args.length(arg) > THRESHOLDS.latchedCopyBytes) found.push(arg);
   return found;
 }
 
@@ -75,9 +76,6 @@ function longValueArgs(command: Command, args: Args): number[] {
 // Limits the write of a huge value to three copies in memory: the request, the new value, and either the old value or,
 // later, the journal record. Without these steps a fourth copy would remain, in free pages that are too fragmented to
 // reuse or in a snapshot.
-
-/** Smaller values get no special handling: an extra copy is negligible compared with the process's base memory. */
-const MIN_HUGE_VALUE_BYTES = 16 * 2 ** 20;
 
 export interface HugeWriteDeps {
   ctx: OperationContext;
@@ -117,7 +115,7 @@ export class HugeWrites {
     // copied.
     if (block === 0 || snapshots[shard].entryOf(block) !== 0) return;
     const bytes = space.arena.blockBytes(block);
-    if (bytes >= MIN_HUGE_VALUE_BYTES) snapshots[shard].requestCapacity(bytes);
+    if (bytes >= THRESHOLDS.hugeValueBytes) snapshots[shard].requestCapacity(bytes);
   }
 
   /**

@@ -20,6 +20,7 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import type { ShardVersions } from '../../../storage/shard/shard-versions.ts';
 import { SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
 import { RdbReader } from '../../../storage/types/encodings/rdb-reader.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { hasEntryBy, NO_KEY, type OldValue, valueInHistory } from '../../api/records/key-history.ts';
 import type { Operation } from '../../api/records/operation.ts';
 import type { LocalSlots } from '../../api/session/placement.ts';
@@ -167,9 +168,6 @@ export class ClientViews implements ReadViewOpener {
 // Invariant 1: a shard's old blocks are read only after `hasEnded` returned false during the same latch acquisition.
 
 export const ENDED = 'SNAPSHOT The snapshot has ended: it exceeded snapshot-memory, or the data set was reloaded';
-/** The number of copy steps that run immediately. A value that needs more steps is copied between commands. */
-const STEPS_AT_ONCE = 8;
-const VERSIONS_PER_STEP = 64;
 
 /**
  * The data as it was when a client ran CLIENT SNAPSHOT ON. It ends early if it needs more than snapshot-memory or the
@@ -256,7 +254,7 @@ export class ClientSnapshot implements ReadView {
     if (this.hasEndedIn(shard) || !this.isMarked(shard, hash)) return true;
     const copy = this.beginCopy(shard, db, hash, key);
     if (copy === null) return true;
-    for (let i = 0; i < STEPS_AT_ONCE; i++) if (this.step(copy, db, key)) return true;
+    for (let i = 0; i < THRESHOLDS.oldCopyStepsAtOnce; i++) if (this.step(copy, db, key)) return true;
     this.isCopying = this.owner.isPreparing = true;
     this.readViews.cleanup.addDuringOperation(this.copyRest(copy, shard, db, Buffer.from(key)));
     return false;
@@ -338,7 +336,7 @@ export class ClientSnapshot implements ReadView {
     const { blocks } = this.versions[shard];
     if (this.readers[shard] !== 0 && !blocks.hasEnded(this.epoch)) blocks.end(this.readers[shard]);
     this.readers[shard] = 0;
-    return blocks.collect(VERSIONS_PER_STEP);
+    return blocks.collect(THRESHOLDS.collectedVersionsPerStep);
   }
 
   private *endLater(shard: number): CleanupSteps {

@@ -9,9 +9,9 @@ import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { hashOfHandle } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { Keyspace, rootsBytes } from '../../../storage/keyspace/keyspace.ts';
 import { type DetachedValue, requireCapacity } from '../../../storage/keyspace/value-copy.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 
-/** Copies smaller than LARGE_BYTES are cheap to recreate, so together they are limited to SMALL_COPIES_BYTES. */
-const LARGE_BYTES = 16 * 1024;
+/** The limit for all small copies together, which are cheap to recreate. */
 const SMALL_COPIES_BYTES = 2 * 2 ** 20;
 /** The JavaScript heap overhead of one copy. */
 const OVERHEAD_BYTES = 256;
@@ -67,7 +67,7 @@ export class OldCopies {
   }
 
   private lruListOf(copy: Copy): LruList {
-    return copy.bytes < LARGE_BYTES ? this.small : this.large;
+    return copy.bytes < THRESHOLDS.largeOldCopyBytes ? this.small : this.large;
   }
 
   /** Returns the entry of the copy in `ks`, or 0. */

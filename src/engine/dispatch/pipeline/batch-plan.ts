@@ -20,6 +20,7 @@ import type { Args } from '../../../resp/args.ts';
 import { ShardList } from '../../../storage/shard/shard-list.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import { INTEREST, PROCESS, SHARD } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Command } from '../../api/command.ts';
 import type { Session } from '../../api/session/session.ts';
 import { passesGate } from '../admit/gate.ts';
@@ -45,12 +46,6 @@ export interface Upstream {
 
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
 const MAX_BYTES = 1024;
-/** The maximum length of a shared or exclusive batch, which must end while other threads still spin for its latches. */
-const MAX_LATCHED_COMMANDS = 32;
-/** This many consecutive reads, or single-shard commands, are worth a latch acquisition of their own. */
-const MIN_OWN_BATCH = 16;
-/** Splitting costs up to a tenth more CPU time, and with two shards a batch would still hold each latch for long. */
-const MIN_SPLIT_SHARDS = 3;
 const WAITERS = INTEREST.waiters;
 
 /** Returns true if a command has one key whose shard is already computed, and at most `maxBytes` of arguments. */
@@ -186,7 +181,7 @@ export class BatchPlan {
    */
   select(pipeline: PipelineReader, from: number, limit: number, mayShare: boolean): boolean {
     if (pipeline.commands[from]!.opensTransaction) return this.selectTransactions(pipeline, from, limit);
-    const latchedEnd = Math.min(limit, from + MAX_LATCHED_COMMANDS);
+    const latchedEnd = Math.min(limit, from + THRESHOLDS.latchedBatchCommands);
     if (mayShare && this.selectReads(pipeline, from, latchedEnd)) return true;
     const to = Math.max(from + 1, this.firstWithWaiters(pipeline, from, limit));
     this.collect(pipeline, from, to, 'queued');
@@ -212,7 +207,7 @@ export class BatchPlan {
   private selectReads(pipeline: PipelineReader, from: number, to: number): boolean {
     let end = from;
     while (end < to && pipeline.commands[end]!.readsOnlyKeys) end++;
-    if (end < to && end - from < MIN_OWN_BATCH) return false;
+    if (end < to && end - from < THRESHOLDS.ownBatchCommands) return false;
     this.collect(pipeline, from, end, 'shared');
     const { ids, count } = this.shards;
     // Reads of one shard wait for its queue to end. With tickets they would keep the queue alive, and never overlap.
@@ -297,7 +292,10 @@ export class BatchPlan {
   private get maySplit(): boolean {
     const { rules, process, shards } = this.executor.ctx;
     return (
-      shards >= MIN_SPLIT_SHARDS && rules === null && process[PROCESS.versioning] === 0 && !this.lastStage.hasEvents
+      shards >= THRESHOLDS.minSplitShards &&
+      rules === null &&
+      process[PROCESS.versioning] === 0 &&
+      !this.lastStage.hasEvents
     );
   }
 
@@ -357,8 +355,8 @@ function endOfSameReach({ args }: PipelineReader, from: number, to: number): num
   let start = from;
   for (let i = from; i < to; i++) {
     if (args[i].keyShard >= 0) {
-      if (start > from && i + 1 - start === MIN_OWN_BATCH) return start;
-    } else if (i - start >= MIN_OWN_BATCH) return i;
+      if (start > from && i + 1 - start === THRESHOLDS.ownBatchCommands) return start;
+    } else if (i - start >= THRESHOLDS.ownBatchCommands) return i;
     else start = i + 1;
   }
   return to;

@@ -15,12 +15,13 @@
  */
 
 import { Args } from '../../../resp/args.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Command } from '../../api/command.ts';
-import { MAX_SAVED_ARGUMENTS, type ShardRouter } from '../admit/shard-router.ts';
-import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import type { ShardRouter } from '../admit/shard-router.ts';
+import type { PipelineReader } from './pipeline-reader.ts';
 
 /** The maximum number of entries of a sorted batch. */
-export const MAX_ENTRIES = MAX_PIPELINE_COMMANDS + MAX_SAVED_ARGUMENTS;
+export const MAX_ENTRIES = THRESHOLDS.pipelineCommands + THRESHOLDS.savedArguments;
 
 /** What the parts of one command have done so far. */
 export interface WholeCommand {
@@ -53,7 +54,7 @@ export class CommandParts {
   readonly indexes = new Int32Array(MAX_ENTRIES);
   /** By the index of the command in the pipeline. */
   private readonly pool: WholeCommand[] = [];
-  private readonly part = new Args(MAX_SAVED_ARGUMENTS);
+  private readonly part = new Args(THRESHOLDS.savedArguments);
   private readonly router: ShardRouter;
 
   constructor(router: ShardRouter) {

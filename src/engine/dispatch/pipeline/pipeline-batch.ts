@@ -27,6 +27,7 @@ import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { INTEREST, SHARD, SHARD_F64 } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Command } from '../../api/command.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
@@ -43,20 +44,13 @@ import type { Executor } from '../run/executor.ts';
 import { BatchPlan, type Order } from './batch-plan.ts';
 import { CommandParts, type WholeCommand } from './command-parts.ts';
 import { LastStage } from './last-stage.ts';
-import { MAX_PIPELINE_COMMANDS, type PipelineReader } from './pipeline-reader.ts';
+import type { PipelineReader } from './pipeline-reader.ts';
 import { SortedRuns } from './sorted-runs.ts';
 
 const WAITERS = INTEREST.waiters;
 const NEEDS_HOLDER = INTEREST.waiters | INTEREST.settling | INTEREST.locks;
 const BATCHED = CALLER.batched;
 const NO_OPEN_CALL = -1;
-/** A sorted batch stops as soon as it can once its replies and its deferred records exceed this size. */
-const MAX_SORTED_OUTPUT_BYTES = 1 << 20;
-/**
- * With a memory limit, a sorted batch stays admitted until it has allocated this much. Only commands such as SETBIT get
- * there, which could otherwise exceed the limit many times over.
- */
-const MAX_ADMITTED_BYTES = 4 << 20;
 /** One in this many batches measures how long it holds its latches. A prime does not resonate with pipeline lengths. */
 const BATCHES_PER_SAMPLE = 7;
 
@@ -159,7 +153,8 @@ export class PipelineBatch {
     // In program order the batch may have stopped early, so extrapolate to a full batch.
     if (mode === 'queued')
       session.hasLongReplies =
-        (reply.pos - this.firstReplyAt) / (next - plan.from) > MAX_SORTED_OUTPUT_BYTES / MAX_PIPELINE_COMMANDS;
+        (reply.pos - this.firstReplyAt) / (next - plan.from) >
+        THRESHOLDS.sortedOutputBytes / THRESHOLDS.pipelineCommands;
     return next;
   }
 
@@ -370,7 +365,11 @@ export class PipelineBatch {
       const outputBytes = this.runInRun(commands[i]!, args[i], i);
       if (memory.isLimited) runs.grownBytes = arena.liveBytes() - liveBefore;
       if (this.plan.upstream !== null) continue;
-      if (outputBytes > MAX_SORTED_OUTPUT_BYTES || runs.grownBytes > MAX_ADMITTED_BYTES || this.mustStop)
+      if (
+        outputBytes > THRESHOLDS.sortedOutputBytes ||
+        runs.grownBytes > THRESHOLDS.admittedBatchBytes ||
+        this.mustStop
+      )
         runs.end = runs.latest + 1;
     }
     if (hasWrittenPart) executor.markTransaction(shard);
@@ -383,7 +382,7 @@ export class PipelineBatch {
     const { runs, plan } = this;
     const start = this.reply.pos;
     const began = this.calls.timing.begin(command.id, this.followsTimed);
-    const admittedBit = runs.grownBytes > MAX_ADMITTED_BYTES ? 0 : IS_ADMITTED;
+    const admittedBit = runs.grownBytes > THRESHOLDS.admittedBatchBytes ? 0 : IS_ADMITTED;
     const replyBytes = runs.addLast(index, this.runCommand(command, args, admittedBit) === WROTE);
     if (!this.endCall(command, args, start, replyBytes, began)) plan.upstream?.checkReply(index, start);
     if (index > runs.latest) runs.latest = index;

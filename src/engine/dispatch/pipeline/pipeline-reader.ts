@@ -9,16 +9,10 @@
 import { Args } from '../../../resp/args.ts';
 import type { RequestReader } from '../../../resp/request-reader.ts';
 import { Prefetcher } from '../../../storage/keyspace/prefetcher.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Command, CommandTable } from '../../api/command.ts';
 import type { Executor } from '../run/executor.ts';
 
-/** The maximum number of commands parsed ahead, and thus of a pipeline batch. */
-export const MAX_PIPELINE_COMMANDS = 128;
-/**
- * Beyond this many commands, parsing stops at a command that cannot join a pipeline batch. Such a command may park the
- * client, and the commands after it are then parsed again.
- */
-const MAX_UNBATCHED_COMMANDS = 32;
 /** The initial capacity of each Args. Arrays of up to 64 bytes are stored inside their objects. */
 const FEW_ARGUMENTS = 16;
 
@@ -43,8 +37,8 @@ export class PipelineReader {
   constructor(
     executor: Executor,
     table: Pick<CommandTable, 'lookup'> = executor.commands,
-    max = MAX_PIPELINE_COMMANDS,
-    maxUnbatched = MAX_UNBATCHED_COMMANDS,
+    max = THRESHOLDS.pipelineCommands,
+    maxUnbatched = THRESHOLDS.unbatchedCommands,
   ) {
     this.maxUnbatched = maxUnbatched;
     this.args = Array.from({ length: max }, () => new Args(FEW_ARGUMENTS));

@@ -7,6 +7,7 @@
 import { LF, MINUS } from '../../../resp/ascii.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import type { ReplyLedger } from './reply-ledger.ts';
 
@@ -90,14 +91,13 @@ export class BatchEffects {
 //
 // Invariant: `add` runs for every write, so it costs only one comparison and one store.
 
-const INITIAL_CAPACITY = 1024;
 const ELEMENTS = -1;
 
 /**
  * The offsets for one reply buffer. Entries are kept until `clear`. `between` copies the entries of finished batches.
  */
 class WrittenReplies {
-  private offsets = new Int32Array(INITIAL_CAPACITY);
+  private offsets = new Int32Array(THRESHOLDS.firstReplyOffsets);
   private count = 0;
   /** The index in `offsets` where the running batch begins. */
   private batch = 0;

@@ -12,13 +12,14 @@ import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 import { PROCESS, SHARD } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import type { ServerContext } from '../../api/session/session.ts';
 import type { SlowLogClient } from '../../stats/slow-log.ts';
 import type { CallStatistics } from '../account/call-statistics.ts';
 import type { Transactions } from '../atomic/transactions.ts';
 import { PipelineBatch } from '../pipeline/pipeline-batch.ts';
-import { MAX_PIPELINE_COMMANDS, PipelineReader } from '../pipeline/pipeline-reader.ts';
+import { PipelineReader } from '../pipeline/pipeline-reader.ts';
 import type { Executor } from '../run/executor.ts';
 import {
   decodeServed,
@@ -34,7 +35,7 @@ import {
 
 /** Replies up to this total size are part of the result message. */
 const MAX_INLINE_BYTES = 64 * 1024;
-const MAX_RESULT_BYTES = RESULT.lengths + 4 * MAX_PIPELINE_COMMANDS + MAX_INLINE_BYTES;
+const MAX_RESULT_BYTES = RESULT.lengths + 4 * THRESHOLDS.pipelineCommands + MAX_INLINE_BYTES;
 
 export interface RunServerDeps {
   server: ServerContext;

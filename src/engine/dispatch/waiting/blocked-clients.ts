@@ -26,6 +26,7 @@ import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { REQUEST_OPTION, type WaiterQueues, type WaiterRequest } from '../../../storage/shard/waiter-queues.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { type Command, withHandlers } from '../../api/command.ts';
 import { areSynced } from '../../api/records/journal-positions.ts';
 import type { Operation } from '../../api/records/operation.ts';
@@ -43,8 +44,6 @@ import { SERVED_KIND, type Served } from '../rings/ring-transport.ts';
 import type { Executor } from '../run/executor.ts';
 
 const UNBLOCKED = 'UNBLOCKED client unblocked via CLIENT UNBLOCK';
-/** The maximum number of waiter queue entries removed per latch acquisition. */
-export const WAITERS_PER_STEP = 8;
 /** How the reply begins if the client's user lost the right to run the command while it waited. */
 const DENIED = Buffer.from('-NOPERM');
 export const ROLE_CHANGED =
@@ -155,7 +154,7 @@ export class BlockedClients implements WaitingClients {
       for (const { shard, request } of requests) this.queues[shard].drop(request);
       return false;
     }
-    this.deps.cleanup.expect(requests.length + Math.floor(keys / WAITERS_PER_STEP));
+    this.deps.cleanup.expect(requests.length + Math.floor(keys / THRESHOLDS.waitersPerStep));
     this.enter(session, ownArgs, ticket, requests, timeoutMs, nothing, null, runsAgain);
     return true;
   }
@@ -373,7 +372,7 @@ export class BlockedClients implements WaitingClients {
       const latch = this.deps.latches[shard];
       for (let isGone = false; !isGone; ) {
         while (!latchFor(latch)) yield false;
-        isGone = this.queues[shard].drop(request, WAITERS_PER_STEP);
+        isGone = this.queues[shard].drop(request, THRESHOLDS.waitersPerStep);
         latch.release();
         yield true;
       }

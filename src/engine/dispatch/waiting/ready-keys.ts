@@ -35,18 +35,18 @@ import {
   type WaiterQueues,
   type WaiterRequest,
 } from '../../../storage/shard/waiter-queues.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Users } from '../../acl/users.ts';
 import type { Command } from '../../api/command.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
 import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
-import { ATTEMPTS_BEFORE_PRIORITY } from '../acquire/attempt.ts';
 import { refuseRemotely } from '../admit/rights.ts';
 import { NO_RECORDS } from '../publish/reply-ledger.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-transport.ts';
 import type { Executor } from '../run/executor.ts';
-import { ROLE_CHANGED, WAITERS_PER_STEP } from './blocked-clients.ts';
+import { ROLE_CHANGED } from './blocked-clients.ts';
 
 const FIRST_REPLY_BYTES = 4096;
 
@@ -275,7 +275,7 @@ export class ReadyKeys {
     const ranMs = this.deps.uptimeMs() - began;
     const own: number[] = [];
     for (let i = 0; i < ctx.commandShards.count; i++) own.push(ctx.commandShards.ids[i]);
-    const isGone = queues.drop(request, WAITERS_PER_STEP);
+    const isGone = queues.drop(request, THRESHOLDS.waitersPerStep);
     this.deps.outgoing.push({
       worker: who.worker,
       sessionId: who.sessionId,
@@ -382,7 +382,7 @@ export class ReadyKeys {
   settle(mayPrioritize: boolean): boolean {
     const { ctx, executor, needed, settling, wanted } = this;
     wanted.select((shard) => needed[shard] !== 0 || settling[shard] !== 0);
-    const priority = mayPrioritize && ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+    const priority = mayPrioritize && ++this.attempts > THRESHOLDS.attemptsBeforePriority;
     if (!executor.latching.acquireWaiting(wanted, priority)) return false;
     this.attempts = 0;
     for (const shard of wanted) executor.batch.touch(shard);

@@ -9,8 +9,9 @@ import type { Latch } from '../../../../native-free-shm/sync/latch.ts';
 import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
+import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import { hasPayloadForm } from '../../../storage/keyspace/rdb/rdb-payload.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Budget } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
 import { CommandError } from '../../api/command-error.ts';
@@ -142,7 +143,7 @@ export class StepRun {
 
 /** Returns true if the command has a payload of the right form that is long enough to be built in steps. */
 export function hasLongPayload({ payloadArg, spec }: Command, args: Args): boolean {
-  if (payloadArg === 0 || args.length(payloadArg) <= LONG_PAYLOAD_BYTES) return false;
+  if (payloadArg === 0 || args.length(payloadArg) <= THRESHOLDS.longPayloadBytes) return false;
   return spec.payloadSource !== undefined || hasPayloadForm(args.buf, args.starts[payloadArg], args.ends[payloadArg]);
 }
 

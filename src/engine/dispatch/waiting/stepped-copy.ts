@@ -27,10 +27,11 @@ import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { isHistoryKey } from '../../../storage/keyspace/own-keys.ts';
 import { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
-import { MAX_PART_BYTES, type Parts } from '../../../storage/keyspace/rdb/value-parts.ts';
+import type { Parts } from '../../../storage/keyspace/rdb/value-parts.ts';
 import type { InterestTable } from '../../../storage/shard/interest-table.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { GENERATION_BITS, OPEN_PARTS, PROCESS, SHARD, STATE } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { SteppedCopy } from '../../api/command-steps.ts';
 import { ERR } from '../../api/errors.ts';
 import type { OperationContext } from '../../api/operation-context.ts';
@@ -42,13 +43,7 @@ import { SLICE_MS } from './stepped-commands.ts';
 
 const SOURCE = 1;
 const DESTINATION = 2;
-/** A value that uses less memory is copied in one step, which takes a few milliseconds at most. */
-const MIN_STEPPED_BYTES = 256 * 1024;
-/** A copy that uses less memory is journalled by the handler as one record, which Redis can also read. */
-const MIN_PARTS_BYTES = 2 ** 20;
 const SIZE_SAMPLES = 8192;
-/** After this many restarts the handler does the remaining work in one step, so that the command always finishes. */
-const MAX_RESTARTS = 3;
 /** The result of a step after which the next step can follow at once. */
 const MORE = -1;
 
@@ -79,7 +74,7 @@ function needsSteps(ctx: OperationContext, call: RoutedCall): boolean {
   if (h === 0) return false;
   const isString = ks.typeOf(h) === TYPE_STRING;
   if (!isString && dataTypeOf(ks.typeOf(h)).copy(ks.encodingOf(h)) === 'block') return false;
-  if ((isString ? ks.valueBytes(h) : ks.memoryOf(h, SIZE_SAMPLES)) < MIN_STEPPED_BYTES) return false;
+  if ((isString ? ks.valueBytes(h) : ks.memoryOf(h, SIZE_SAMPLES)) < THRESHOLDS.steppedCopyBytes) return false;
   // Key locks stop neither the master of a writable replica, nor the server's own writes to a history.
   if ((ctx.process[PROCESS.state] & STATE.replica) !== 0 && !ctx.isRecord) return false;
   if (isHistoryKey(args.buf, args.starts[SOURCE], args.ends[SOURCE])) return false;
@@ -167,7 +162,7 @@ export class CopyRun {
       this.restarts++;
     }
     if (this.build === null) {
-      if (this.restarts > MAX_RESTARTS || !needsSteps(ctx, call)) return false;
+      if (this.restarts > THRESHOLDS.copyRestarts || !needsSteps(ctx, call)) return false;
       this.source = this.describeSource(h);
       this.build = PayloadBuild.copying(this.from, h, this.to);
     }
@@ -192,7 +187,12 @@ export class CopyRun {
   private needsParts(): boolean {
     const { ctx, call } = this;
     const { buf, starts, ends } = call.args;
-    if (!this.build!.hasValue || this.exemptBytes < MIN_PARTS_BYTES || this.restarts > MAX_RESTARTS) return false;
+    if (
+      !this.build!.hasValue ||
+      this.exemptBytes < THRESHOLDS.copyInPartsBytes ||
+      this.restarts > THRESHOLDS.copyRestarts
+    )
+      return false;
     if (ctx.rules?.isNone(destinationDb(ctx, call), buf, starts[DESTINATION], ends[DESTINATION])) return false;
     return this.deps.journals[this.to.shard].enabled;
   }
@@ -273,9 +273,6 @@ export class CopyRun {
 //
 // Writes the value of a stepped copy to the destination's journal (rule "parts count only with their end").
 
-/** No part is added while this many bytes are unwritten, because later writes of other clients wait for them. */
-const MAX_UNWRITTEN_BYTES = 2 ** 20;
-
 /** The parts of one value in one journal file. */
 export class JournalledParts {
   count = 0;
@@ -299,7 +296,7 @@ export class JournalledParts {
   }
 
   get isBehind(): boolean {
-    return this.endPosition - this.journal.written() > MAX_UNWRITTEN_BYTES;
+    return this.endPosition - this.journal.written() > THRESHOLDS.unwrittenPartBytes;
   }
 
   /**
@@ -310,7 +307,10 @@ export class JournalledParts {
     const { shard } = this.journal;
     const { journals } = ctx.records;
     let next!: IteratorResult<Buffer, void>;
-    if (!journals.hasCapacity(shard, 2 * MAX_PART_BYTES, false) || !tryAllocate(() => (next = this.parts.next())))
+    if (
+      !journals.hasCapacity(shard, 2 * THRESHOLDS.maxPartBytes, false) ||
+      !tryAllocate(() => (next = this.parts.next()))
+    )
       return false;
     this.isComplete = next.done === true;
     if (next.done) return true;

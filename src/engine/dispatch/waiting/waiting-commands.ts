@@ -10,6 +10,7 @@ import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Command } from '../../api/command.ts';
 import type { PrivateBlocks } from '../../api/large-values.ts';
 import type { Placement } from '../../api/session/placement.ts';
@@ -30,7 +31,7 @@ import { CLIENT_FLAG } from '../../stats/client-records.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../account/call-statistics.ts';
 import { CALLER } from '../account/command-timing.ts';
-import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, type WaitingRead, waitingAttempt } from '../acquire/attempt.ts';
+import { type Attempt, type WaitingRead, waitingAttempt } from '../acquire/attempt.ts';
 import { checkState, execRefused, type GateFacts, gateFlags, isPostponed, withoutRoleBits } from '../admit/gate.ts';
 import { refuseByRights } from '../admit/rights.ts';
 import type { Evictor } from '../maintenance/evictor.ts';
@@ -311,7 +312,7 @@ export class WaitingCommands {
       return DONE;
     }
     const isFree = this.prioritized === null || this.prioritized === item;
-    const priority = ++item.attempts > ATTEMPTS_BEFORE_PRIORITY && isFree;
+    const priority = ++item.attempts > THRESHOLDS.attemptsBeforePriority && isFree;
     if (priority) this.prioritized = item;
     const began = calls.timing.beginAttempt(command);
     executor.ctx.enter(session, item.tracks);

@@ -5,17 +5,13 @@
 
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { type CommandArguments, RespLink, RespLinkError } from '../../../server/net/outgoing/resp-link.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { NodeRecord } from '../bus/bus-types.ts';
 import { MigrationError } from './migration-job.ts';
 import type { MigrationPlan } from './migration-messages.ts';
 
-/**
- * The payload size of one DATA step. It stays below the minimum values of proto-max-bulk-len and
- * client-query-buffer-limit, even when two chunks wait in the target's query buffer.
- */
-const DATA_BYTES = 256 * 1024;
 const DATA_AT_ONCE = 3;
-export const WINDOW_BYTES = DATA_AT_ONCE * DATA_BYTES;
+export const WINDOW_BYTES = DATA_AT_ONCE * FEATURE_THRESHOLDS.slotDataBytes;
 /** While commands are held, the target must reply within the node timeout or within this time, whichever is longer. */
 const MIN_TIMEOUT_MS = 5000;
 
@@ -55,7 +51,8 @@ export class ImportLink {
   /** Sends the bytes as DATA steps. Resolves when the target has applied all whole records in them. */
   async send(bytes: Buffer): Promise<void> {
     const pieces: CommandArguments[] = [];
-    for (let at = 0; at < bytes.length; at += DATA_BYTES) pieces.push([bytes.subarray(at, at + DATA_BYTES)]);
+    for (let at = 0; at < bytes.length; at += FEATURE_THRESHOLDS.slotDataBytes)
+      pieces.push([bytes.subarray(at, at + FEATURE_THRESHOLDS.slotDataBytes)]);
     while (pieces.length > 0) await this.steps('DATA', pieces.splice(0, DATA_AT_ONCE));
   }
 

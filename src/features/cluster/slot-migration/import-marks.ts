@@ -16,11 +16,11 @@ import { markerKey } from '../../../storage/keyspace/own-keys.ts';
 import { SLOTS } from '../../../storage/keyspace/slot.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
 import { entryOf, slotsWithKeys } from '../../nodes/held-slots.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { intersect, rangesOf, subtract } from '../bus/slot-ranges.ts';
 import { MigrationError } from './migration-job.ts';
 import type { ImportWork, MigrationPlan } from './migration-messages.ts';
 
-const SLOTS_PER_STEP = 256;
 const MAX_INTENT_BYTES = 256 * 1024;
 
 /**
@@ -85,7 +85,7 @@ export async function readMarkers({ access }: Acceptor): Promise<{ slots: SlotRa
   let slots: number[] = [];
   await underAllLatchesSoon(access, () => (slots = slotsWithKeys(access)));
   while (slots.length > 0) {
-    const keys = slots.splice(0, SLOTS_PER_STEP).map((slot) => ({ slot, key: markerKey(slot) }));
+    const keys = slots.splice(0, FEATURE_THRESHOLDS.markedSlotsPerStep).map((slot) => ({ slot, key: markerKey(slot) }));
     await underAllLatchesSoon(access, () => {
       for (const { slot, key } of keys) {
         const ks = spaces[shardOfSlot[slot]];

@@ -15,11 +15,9 @@ import { FeedRecords } from '../../../storage/backlog/feed-records.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { isMarkerKey } from '../../../storage/keyspace/own-keys.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { FLUSHED } from './migration-job.ts';
 import { keysInSlots } from './record-slots.ts';
-
-/** `read` returns after this many bytes of the replication stream, so that the event loop can run. */
-const TURN_BYTES = 512 * 1024;
 
 /** Until `close` is called, the replication stream retains all bytes that `read` has not consumed yet. */
 export class SlotChanges {
@@ -56,7 +54,7 @@ export class SlotChanges {
   private readRecords(): string | null {
     const { stream, out } = this;
     const records = new FeedRecords(stream, { offset: this.offset, db: 0 }, stream.headNow());
-    while (records.offset - this.offset < TURN_BYTES) {
+    while (records.offset - this.offset < FEATURE_THRESHOLDS.slotChangesTurnBytes) {
       const found = records.next();
       if (found === 'end') break;
       if (found === 'gone' || found === 'too large') return `The changes in the replication stream are ${found}`;

@@ -10,10 +10,10 @@ import type { Cut } from '../../../server/persistence/snapshots.ts';
 import type { SaveResult } from '../../../server/threads/background-tasks.ts';
 import { LOADING_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
 import type { SlotRange } from '../../../storage/shard/topology.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { slotsIn } from '../bus/slot-ranges.ts';
 import { MigrationError } from './migration-job.ts';
 
-const PIPE_BYTES = 4 * 2 ** 20;
 const READER = 0;
 const REFUSING_BITS = LOADING_BITS | STATE.shuttingDown | STATE.replica;
 
@@ -48,7 +48,7 @@ export class SlotSnapshot {
 
   private constructor(acceptor: Acceptor, cut: Cut, shards: number[]) {
     const { snapshots, saves, host } = (this.acceptor = acceptor);
-    const pipe = createPipeMemory(1, PIPE_BYTES);
+    const pipe = createPipeMemory(1, FEATURE_THRESHOLDS.slotSnapshotPipeBytes);
     this.pipe = new BroadcastPipe(pipe);
     saves[SAVE.begunMs] = host.clock.monotonicMs();
     const target = { shards, pipe, workers: [], dropsSlowReaders: true, asCommands: true };

@@ -8,6 +8,7 @@ import { isUtf8 } from 'node:buffer';
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { LastView } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, MAX_DEPTH, type Text } from './compact-text.ts';
 import { keepMembers, keptMembers, mayHaveEqualNames } from './equal-names.ts';
@@ -28,7 +29,6 @@ const END = -1;
 /** The upper five bits of the code units 0xd800 to 0xdfff. */
 const SURROGATES = 0x1b;
 const TOP_BITS = 0x80808080 | 0;
-const BYTES_PER_STEP = 32 * 1024;
 /** The value of `firstMembers` for an array. */
 const ARRAY = -1;
 
@@ -82,9 +82,9 @@ export function checkFully(buf: Buffer, start: number, end: number, hasher: Half
  * finishes.
  */
 export function* checkTextInSteps({ buf, start, end }: Text, hasher: HalfSipHash): Generator<void, CheckedText> {
-  if (end - start <= BYTES_PER_STEP) return checkText(buf, start, end, hasher);
+  if (end - start <= FEATURE_THRESHOLDS.jsonCheckBytesPerStep) return checkText(buf, start, end, hasher);
   const check = new TextCheck(buf, start, end, hasher, new OpenValues());
-  while (check.step(BYTES_PER_STEP)) yield;
+  while (check.step(FEATURE_THRESHOLDS.jsonCheckBytesPerStep)) yield;
   return check.result();
 }
 

@@ -1,6 +1,6 @@
 import { newPooledBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
-import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Text } from './compact-text.ts';
 
 const FIRST_BYTES = 256;
@@ -72,7 +72,7 @@ export class ConvertedText extends TextBuffer {
   /** Counts more work, and returns true if the step should end now. */
   endsStep(work: number): boolean {
     this.work += work;
-    return this.work >= WORK_PER_STEP;
+    return this.work >= THRESHOLDS.workPerStep;
   }
 
   /** Returns the work done in the current step, and resets the counter for the next step. */

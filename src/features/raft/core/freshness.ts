@@ -3,9 +3,9 @@
  * clock into its responses. After a majority has confirmed its leadership, the leader echoes the timestamp together
  * with its commit index.
  */
-const MAX_WAITING = 64;
 
 import Denque from 'denque';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 
 /**
  * Tracks a follower's echoed timestamps. All times are in ms of the follower's clock. `at` returns -Infinity while the
@@ -35,7 +35,7 @@ export class Freshness {
   returned(timestamp: number, committed: number, nowMs: number): void {
     if (timestamp <= this.newestTimestamp || timestamp > this.timestamp(nowMs)) return;
     this.newestTimestamp = timestamp;
-    if (this.waiting.length === MAX_WAITING) this.waiting.pop();
+    if (this.waiting.length === FEATURE_THRESHOLDS.raftWaitingStamps) this.waiting.pop();
     this.waiting.push({ atMs: this.startMs + (timestamp - this.firstTimestamp), committed });
   }
 

@@ -3,6 +3,7 @@
  * discarded when the term ends. A *broadcast* is a numbered round of AppendEntries to all followers.
  */
 import Denque from 'denque';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { FollowerProgress } from './follower-progress.ts';
 import { encodeMembers, hasMajority, isVoter, memberOf } from './members.ts';
 import { NO_BYTES, type RaftLog } from './raft-log.ts';
@@ -18,8 +19,6 @@ import {
 } from './raft-types.ts';
 
 const NO_ENTRIES: readonly LogEntry[] = [];
-/** The flow-control window: a follower may have this many full-sized messages unacknowledged. */
-const WINDOW_MESSAGES = 8;
 /**
  * A follower whose election timeout is shorter than the leader's receives at least this many heartbeats per timeout.
  */
@@ -286,7 +285,10 @@ export class Leadership {
     if (this.wantsBroadcast) this.beginBroadcast(nowMs);
     const { messageBytes } = this.options;
     for (const follower of this.followers) {
-      while (this.hasEntriesFor(follower) && follower.bytesInFlight < WINDOW_MESSAGES * messageBytes) {
+      while (
+        this.hasEntriesFor(follower) &&
+        follower.bytesInFlight < FEATURE_THRESHOLDS.raftWindowMessages * messageBytes
+      ) {
         const entries = this.log.read(follower.next, this.log.lastIndex, messageBytes);
         this.sendAppend(follower, entries);
         follower.sent(entries);

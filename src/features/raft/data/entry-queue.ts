@@ -5,12 +5,12 @@
 import type { MessagePort } from 'node:worker_threads';
 import Denque from 'denque';
 import { BUSY, GATE } from '../../../engine/api/session/verdict.ts';
-import { ATTEMPTS_BEFORE_PRIORITY } from '../../../engine/dispatch/acquire/attempt.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/run/record-applier.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { replayExecutor } from '../../../server/worker/worker-loading.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { ADVICE_FOR_BAD_ENTRIES, BadEntryError } from '../data-entry.ts';
 import { MODE } from '../raft-memory.ts';
 import type { ApplyRequest, RegionOutcome } from '../region-messages.ts';
@@ -119,7 +119,7 @@ export class EntryQueue {
       if (host.clock.uptimeMs() > endMs) return doorbell.ring();
       const start = this.next === 0 ? 0 : ends[this.next - 1];
       const entry = Buffer.from(bytes, start, ends[this.next] - start);
-      const priority = ++this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+      const priority = ++this.attempts > THRESHOLDS.attemptsBeforePriority;
       const prepared = this.applier.prepare(entry, shards, priority, mayGoOn);
       if (prepared === GATE) return doorbell.ring();
       if (prepared === BUSY || !this.applier.apply(entry, shards, nowMs, priority)) {

@@ -3,6 +3,8 @@
  * of it. The state machine performs one operation at a time. Meanwhile the node keeps voting and storing log entries,
  * which requires only the log.
  */
+
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { Leadership } from '../core/leadership.ts';
 import type { LogPosition } from '../core/raft-types.ts';
 import { childOfSplit } from '../region-layout.ts';
@@ -13,11 +15,6 @@ import type { LogWriter } from './log-writer.ts';
 
 /** While this many log entries are uncommitted, new writes are batched into the next log entry. */
 const MAX_OPEN_ENTRIES = 2;
-/**
- * The followers can commit without the leader's disk. This limit bounds the memory for log entries that the leader has
- * not persisted yet.
- */
-const MAX_UNSTORED_BATCHES = 64;
 
 type Operation = 'load' | 'apply' | 'lead' | 'pause' | 'depose' | 'save';
 
@@ -74,7 +71,7 @@ export class DataDriver {
   get mayCut(): boolean {
     const { log } = this.region.core;
     if (!this.serves || this.operation === 'save' || this.isCutAfterPause) return false;
-    if (log.recentBytes > MAX_UNSTORED_BATCHES * this.region.batchBytes) return false;
+    if (log.recentBytes > FEATURE_THRESHOLDS.raftUnstoredBatches * this.region.batchBytes) return false;
     return log.lastIndex - log.committed < MAX_OPEN_ENTRIES;
   }
 

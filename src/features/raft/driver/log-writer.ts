@@ -2,6 +2,8 @@
  * Persists the vote and the log, and tracks the state of the disk. Each write batches the log entries that were
  * appended during the previous write.
  */
+
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { sizeOfEntry } from '../core/raft-log.ts';
 import { type LogEntry, NOBODY } from '../core/raft-types.ts';
 import { childOfSplit } from '../region-layout.ts';
@@ -9,7 +11,6 @@ import type { DiskState } from '../region-ports.ts';
 import { lacksSpace } from '../store/store-disk.ts';
 import type { DriverContext } from './driver-context.ts';
 
-const BATCHES_PER_WRITE = 16;
 /** A write counts as hanging when it takes longer than this many election timeouts. */
 const HANG_ELECTIONS = 10;
 /**
@@ -135,7 +136,7 @@ export class LogWriter {
   }
 
   private get maxWriteBytes(): number {
-    return (this.region.host.space.isLow ? 1 : BATCHES_PER_WRITE) * this.region.batchBytes;
+    return (this.region.host.space.isLow ? 1 : FEATURE_THRESHOLDS.raftBatchesPerWrite) * this.region.batchBytes;
   }
 
   private mayTry(): boolean {

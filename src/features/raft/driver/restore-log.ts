@@ -1,9 +1,8 @@
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { RaftLog } from '../core/raft-log.ts';
 import type { LogEntry, LogPosition, SnapshotHead } from '../core/raft-types.ts';
 import { childOfSplit, firstShardOf } from '../region-layout.ts';
 import type { RegionStore } from '../region-ports.ts';
-
-const READ_BYTES = 1 << 20;
 
 /** Builds the RaftLog by reading the stored log once, and calls `visit` for each log entry after the snapshot. */
 export function restoreLog(store: RegionStore, visit: (entry: LogEntry) => void): RaftLog {
@@ -18,7 +17,7 @@ export function restoreLog(store: RegionStore, visit: (entry: LogEntry) => void)
     log.reset(head, store.firstIndex > head.index ? head : positionAt(store, store.firstIndex));
   }
   while (log.lastIndex < store.lastIndex) {
-    for (const entry of store.read(log.lastIndex + 1, store.lastIndex, READ_BYTES)) {
+    for (const entry of store.read(log.lastIndex + 1, store.lastIndex, FEATURE_THRESHOLDS.raftRestoreBytes)) {
       log.restore(entry);
       if (entry.index > snapshotIndex) visit(entry);
     }

@@ -11,6 +11,7 @@ import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { OperationContext } from '../../../engine/api/operation-context.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { NodeId } from '../core/raft-types.ts';
 import { MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { tagOfLink } from './fatal-requests.ts';
@@ -21,7 +22,6 @@ const MAX_WRITE_REPLY_BYTES = 16 << 20;
 /** The limits for the replies of requests without records: of one reply, and of all that one link keeps. */
 const MAX_READ_REPLY_BYTES = 64 << 10;
 const MAX_UNLOGGED_BYTES = 1 << 20;
-const MAX_RUNS = 1024;
 /** A receipt up to this size fits into the space that a journal always keeps free. */
 const UNRESERVED_BYTES = 256;
 const RUN_OVERHEAD_BYTES = 40;
@@ -181,7 +181,7 @@ export class ReceiptWriter {
     if (end <= start || !canAllocateBuffers(end - start)) return;
     this.runBytes += end - start;
     this.runs.push({ first, end: this.nextReply, bytes: copyOf(buf, start, end), hasWrites: false });
-    while (this.runBytes > MAX_UNLOGGED_BYTES || this.runs.length > MAX_RUNS) this.dropRun();
+    while (this.runBytes > MAX_UNLOGGED_BYTES || this.runs.length > FEATURE_THRESHOLDS.receiptRuns) this.dropRun();
   }
 
   private dropRun(): void {

@@ -3,6 +3,7 @@ import { promisify } from 'node:util';
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host } from '../../../env/host.ts';
 import type { DiskWaits } from '../../../storage/journal/disk-waits.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { Members } from '../core/raft-types.ts';
 import { foundGroup } from '../found-group.ts';
 import type { OnSlice } from '../long-work.ts';
@@ -11,9 +12,6 @@ import { FileStore, type StoreDeps } from '../store/file-store.ts';
 import { type NodeIdentity, storedRegions, writeIdentity } from '../store/node-identity.ts';
 import { ThreadDisk } from './thread-disk.ts';
 
-const MAX_SEGMENT_BYTES = 16 * 2 ** 20;
-/** While space is low, segments are small, so that a snapshot frees nearly all of the log. */
-const SMALL_SEGMENT_BYTES = 2 ** 18;
 /**
  * The log between two snapshots is split into at least this many segments, because disk space is freed only in whole
  * segments.
@@ -72,7 +70,7 @@ export class NodeStores implements StoreDeps, RegionLimits {
   }
 
   segmentBytes(): number {
-    const max = this.isSpaceLow() ? SMALL_SEGMENT_BYTES : MAX_SEGMENT_BYTES;
+    const max = this.isSpaceLow() ? FEATURE_THRESHOLDS.raftSmallSegmentBytes : FEATURE_THRESHOLDS.raftSegmentBytes;
     return Math.min(Math.ceil(this.snapshotAfterBytes / SEGMENTS_PER_SNAPSHOT), max);
   }
 

@@ -8,13 +8,13 @@ import { type FileSystem, removeInBackground, writeAllInPool } from '../../../en
 import { type Files, OPEN } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
 import type { DiskWaits } from '../../../storage/journal/disk-waits.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { Done } from '../region-ports.ts';
 import { blockingDisk, errorOf, type StoreDisk } from '../store/store-disk.ts';
 
 const FAST_SYNC_MS = 3;
 /** If a sync takes this long, even a write into the page cache may wait. */
 const SLOW_SYNC_MS = 50;
-const SHORT_WRITE_BYTES = 2 ** 20;
 
 async function writeInBackground(
   files: FileSystem,
@@ -72,7 +72,7 @@ export class ThreadDisk implements StoreDisk {
 
   write(fd: number, parts: Uint8Array[], bytes: number, position: number, done: Done): void {
     const written = this.measured(done);
-    this.isShort = bytes <= SHORT_WRITE_BYTES;
+    this.isShort = bytes <= FEATURE_THRESHOLDS.raftShortWriteBytes;
     if (this.isShort && this.lastSyncMs < SLOW_SYNC_MS) this.blocking.write(fd, parts, bytes, position, written);
     else writeInBackground(this.host.files, fd, parts, bytes, position).then(() => written(null), written);
   }

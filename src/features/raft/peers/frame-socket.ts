@@ -18,7 +18,7 @@ import { BadMessageError } from '../message-codec.ts';
  * side: a random id of its process.
  */
 export const FRAME = { ping: 0, json: 1, message: 2, long: 3, piece: 4, fatal: 5, incarnation: 6 } as const;
-export const MAX_FRAME_BYTES = 256 * 1024;
+const MAX_FRAME_BYTES = 256 * 1024;
 const HEADER_BYTES = 5;
 const CHECK_MS = 250;
 

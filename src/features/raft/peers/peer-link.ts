@@ -6,17 +6,16 @@
  */
 import Denque from 'denque';
 import { newPooledBuffer, requireMemory } from '../../../../native-free-shm/available-memory.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { Append, Message, NodeId } from '../core/raft-types.ts';
 import { BadMessageError, decodeMessage, encodeMessage, regionOfMessage } from '../message-codec.ts';
-import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
+import { FRAME, type FrameSocket } from './frame-socket.ts';
 
 /**
  * If more bytes than this are queued, further log entries are dropped. The leader detects the gap with its next
  * heartbeat.
  */
 const MAX_WAITING_BYTES = 64 * 2 ** 20;
-/** The thread yields to the event loop after sending this many fragments. */
-const BURST_FRAGMENTS = 8;
 const LENGTH_BYTES = 6;
 const TAG_BYTES = 6;
 export const INCARNATION_BYTES = 8;
@@ -43,10 +42,10 @@ function* fragmentMessage(region: number, parts: Uint8Array[], bytes: number): G
   let piece: WaitingFrame = { region, type: FRAME.piece, parts: [], bytes: 0 };
   for (const part of parts) {
     for (let at = 0; at < part.length; ) {
-      const some = part.subarray(at, at + MAX_FRAME_BYTES - piece.bytes);
+      const some = part.subarray(at, at + FEATURE_THRESHOLDS.raftFragmentBytes - piece.bytes);
       at += some.length;
       piece.parts.push(some);
-      if ((piece.bytes += some.length) < MAX_FRAME_BYTES) continue;
+      if ((piece.bytes += some.length) < FEATURE_THRESHOLDS.raftFragmentBytes) continue;
       yield piece;
       piece = { ...piece, parts: [], bytes: 0 };
     }
@@ -106,7 +105,7 @@ export class PeerLink {
     let bytes = 0;
     for (const part of parts) bytes += part.length;
     const wasIdle = waiting.length === 0;
-    if (!hasEntries || (wasIdle && bytes <= MAX_FRAME_BYTES && !frames.socket.writableNeedDrain))
+    if (!hasEntries || (wasIdle && bytes <= FEATURE_THRESHOLDS.raftFragmentBytes && !frames.socket.writableNeedDrain))
       return frames.send(FRAME.message, parts, bytes);
     // Send a separate heartbeat now: the leader counts this message as a heartbeat, but it may take long to arrive.
     this.send(region, heartbeatOf(message as Append));
@@ -125,7 +124,7 @@ export class PeerLink {
     for (let sent = 0; waiting.length > 0 && frames.reason === null; sent++) {
       if (frames.socket.writableNeedDrain)
         return void frames.socket.once('drain', () => frames.host.soon(() => this.sendWaiting()));
-      if (sent === BURST_FRAGMENTS) return void frames.host.soon(() => this.sendWaiting());
+      if (sent === FEATURE_THRESHOLDS.raftBurstFragments) return void frames.host.soon(() => this.sendWaiting());
       const { type, parts, bytes } = waiting.shift()!;
       this.waitingBytes -= bytes;
       frames.send(type, parts, bytes);

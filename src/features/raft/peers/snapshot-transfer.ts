@@ -9,16 +9,10 @@ import { type FileSystem, writeAllInPool } from '../../../env/file-system.ts';
 import { OPEN } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
 import { Crc64 } from '../../../storage/types/encodings/crc64.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { SnapshotOffer } from '../core/raft-types.ts';
-import { FRAME, type FrameSocket, MAX_FRAME_BYTES } from './frame-socket.ts';
+import { FRAME, type FrameSocket } from './frame-socket.ts';
 
-/**
- * The maximum number of unacknowledged chunks. This bounds the receiver's memory, and the network queues that
- * heartbeats share.
- */
-const WINDOW = 16;
-/** The receiver syncs periodically, because a single sync of the whole file would delay the syncs of the logs. */
-const SYNC_EVERY_CHUNKS = 64;
 const RDB_SUM_BYTES = 8;
 
 export interface SnapshotNotice {
@@ -29,7 +23,7 @@ export interface SnapshotNotice {
 
 /** Yields the chunks of an open file. They share one buffer, so each is valid only until the next is requested. */
 async function* chunksOf({ inPool }: FileSystem, fd: number): AsyncGenerator<Buffer> {
-  const buffer = Buffer.allocUnsafe(MAX_FRAME_BYTES);
+  const buffer = Buffer.allocUnsafe(FEATURE_THRESHOLDS.raftFragmentBytes);
   for (let position = 0; ; ) {
     const length = await inPool.readAt(fd, buffer, 0, buffer.length, position);
     if (length === 0) return;
@@ -75,7 +69,7 @@ export async function sendSnapshot(
     for await (const piece of verifiedChunks(chunksOf(files, fd), path)) {
       sum = crc32(piece, sum);
       frames.send(FRAME.piece, [piece], piece.length);
-      if (unconfirmed < WINDOW) unconfirmed++;
+      if (unconfirmed < FEATURE_THRESHOLDS.raftSnapshotWindow) unconfirmed++;
       else await frames.nextJson();
     }
     frames.sendJson({ sum });
@@ -105,7 +99,7 @@ export async function receiveSnapshotFile(
       const piece = await frames.next(FRAME.piece);
       sum = crc32(piece, sum);
       await writeAllInPool(files, fd, piece, written);
-      if (pieces % SYNC_EVERY_CHUNKS === 0) await inPool.syncData(fd);
+      if (pieces % FEATURE_THRESHOLDS.raftSnapshotChunksPerSync === 0) await inPool.syncData(fd);
       frames.sendJson({ written: (written += piece.length) });
     }
     if ((await frames.nextJson<{ sum: number }>()).sum !== sum)

@@ -10,17 +10,12 @@ import type { Session } from '../../../engine/api/session/session.ts';
 import { LF, MINUS } from '../../../resp/ascii.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { Member } from '../core/raft-types.ts';
 import { isReachable, leaderOf } from '../group-view.ts';
 import { stateOf } from './link-protocol.ts';
 import { BROKEN, type LinkEnd, type LinkEvents, MemberLink } from './member-link.ts';
 
-/**
- * Reading from the link pauses while the client has more unsent output than this. So a slow replica lags in the
- * leader's backlog, where the leader's limits apply.
- */
-const OUTPUT_PAUSE_BYTES = 256 * 1024;
-const MAX_UNSENT_REQUEST_BYTES = 64 * 1024;
 const EMPTY_LINE = Buffer.from('\n');
 
 /**
@@ -47,14 +42,14 @@ export class LeaderTunnel implements StreamTunnel, LinkEvents {
   // ---- StreamTunnel
 
   send(words: readonly string[]): void {
-    if (this.phase !== 'answered' || this.link.unsentBytes > MAX_UNSENT_REQUEST_BYTES) return;
+    if (this.phase !== 'answered' || this.link.unsentBytes > FEATURE_THRESHOLDS.tunnelUnsentBytes) return;
     this.link.send(words.length === 0 ? EMPTY_LINE : frameOf(words));
   }
 
   continue(): void {
     const unsentBytes = this.session.peer?.unsentBytes;
     if (unsentBytes === undefined) return;
-    if (this.phase === 'answered') this.link.setPaused(unsentBytes > OUTPUT_PAUSE_BYTES);
+    if (this.phase === 'answered') this.link.setPaused(unsentBytes > FEATURE_THRESHOLDS.tunnelPauseBytes);
     else if (this.phase === 'ready' && unsentBytes === 0) this.askNext();
   }
 

@@ -7,6 +7,7 @@ import { isPostponed } from '../../../engine/dispatch/admit/gate.ts';
 import type { Timer } from '../../../env/host.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { ReceiptInbox } from '../failover/receipt-inbox.ts';
 import { hasOutageSince } from '../group-view.ts';
 import { raftClient } from '../raft-client.ts';
@@ -16,8 +17,6 @@ import type { OutputRecovery } from './output-recovery.ts';
 import { RequestWriter } from './request-writer.ts';
 import { SubscriptionLinks } from './subscription-links.ts';
 
-/** The next command waits while this many request bytes or more are outstanding. */
-const WINDOW_BYTES = 1 << 20;
 /** The maximum time that SUBSCRIBE waits for confirmation from members that are not leaders. */
 const FOLLOWERS_MS = 250;
 
@@ -208,6 +207,6 @@ export class RelayedClient implements Relayed {
   /** True if another request may be pipelined after the outstanding requests. */
   get hasCapacity(): boolean {
     const { bytes, callbacks } = this.requests.queue;
-    return bytes < WINDOW_BYTES && callbacks === 0 && this.recovery === null;
+    return bytes < FEATURE_THRESHOLDS.relayWindowBytes && callbacks === 0 && this.recovery === null;
   }
 }

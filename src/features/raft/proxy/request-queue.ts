@@ -10,6 +10,7 @@ import { frameOf } from '../../../resp/request-frame.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 import type { InputBuffers } from '../../../server/net/input-buffers.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 
 /** Bits that describe a request. */
 export const REQUEST = {
@@ -43,7 +44,6 @@ export interface RequestExtras {
 }
 
 const KEPT_BYTES = 4096;
-const MAX_UNUSED_ENTRIES = 1024;
 
 /** Keeps a copy of each request until `shift`, so that it can be resent on a new link after `markUnsent`. */
 export class RequestQueue {
@@ -203,7 +203,7 @@ export class RequestQueue {
       this.sent--;
       this.sentBytes -= length;
     }
-    if (this.first > MAX_UNUSED_ENTRIES && this.first > this.count) {
+    if (this.first > FEATURE_THRESHOLDS.relayUnusedEntries && this.first > this.count) {
       lengths.splice(0, this.first);
       this.bits.splice(0, this.first);
       this.extras.splice(0, this.first);

@@ -1,6 +1,7 @@
 /** The disk as the store of a region uses it. Tests replace it. */
 import { errnoOf, type Files, isNoSpace, writeAllParts } from '../../../env/files.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { Done } from '../region-ports.ts';
 
 export interface StoreDisk {
@@ -12,9 +13,6 @@ export interface StoreDisk {
   /** Syncs a file, and then `directory` unless it is null. */
   sync(fd: number, directory: string | null, done: Done): void;
 }
-
-/** The maximum number of buffers in one writev call (IOV_MAX). */
-const MAX_PARTS = 1024;
 
 /** Returns a StoreDisk that performs all I/O synchronously on the calling thread. */
 export function blockingDisk(files: Files, link: StoreDisk['link']): StoreDisk {
@@ -33,8 +31,8 @@ export function blockingDisk(files: Files, link: StoreDisk['link']): StoreDisk {
 }
 
 function writeManyParts(files: Files, fd: number, parts: Uint8Array[], position: number): void {
-  for (let first = 0; first < parts.length; first += MAX_PARTS) {
-    const some = parts.slice(first, first + MAX_PARTS);
+  for (let first = 0; first < parts.length; first += FEATURE_THRESHOLDS.raftBuffersPerWrite) {
+    const some = parts.slice(first, first + FEATURE_THRESHOLDS.raftBuffersPerWrite);
     const bytes = some.reduce((sum, part) => sum + part.length, 0);
     writeAllParts(files, fd, some, position);
     position += bytes;

@@ -30,11 +30,11 @@ import { isDefinitionText } from '../../../storage/keyspace/definitions.ts';
 import type { DialectName } from '../../../storage/keyspace/rdb/dialects.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { LOADING_BITS, NOTIFY, PROCESS } from '../../../storage/shard/shared-memory.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { isForeignReplica } from '../replica-options.ts';
 import type { SyncStep, WaitingReplica } from '../sync-messages.ts';
 import { DIALECT_NEEDED, isGuessedDialect, requireDialect } from './stream-dialect.ts';
 
-const PIPE_BYTES = 4 * 2 ** 20;
 const PROOF_POLL_MS = 1;
 /**
  * How long to wait for Raft to commit the snapshot point. The timeout is short, because Raft cannot take its own
@@ -252,7 +252,7 @@ export class FullSync {
   private async throughPipe(cut: Cut, shards: number[]): Promise<string> {
     const { settings, access, log } = this.deps;
     const { replicas } = this;
-    const pipe = createPipeMemory(replicas.length, PIPE_BYTES);
+    const pipe = createPipeMemory(replicas.length, FEATURE_THRESHOLDS.fullSyncPipeBytes);
     for (const [reader, one] of replicas.entries()) this.send(one, { kind: 'pipe', pipe, reader });
     const workers = [...new Set(replicas.map(({ worker }) => worker))];
     const dropsSlowReaders = settings.number('repl-lag-limit') === 0;

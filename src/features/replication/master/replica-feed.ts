@@ -19,16 +19,13 @@ import { type ConnectionLimits, OUTPUT_CLASS } from '../../../server/net/connect
 import type { WorkerControl } from '../../../server/worker/worker-control.ts';
 import { REPLICA_STATE } from '../../../storage/backlog/replica-table.ts';
 import type { PeerDialectName } from '../../../storage/keyspace/rdb/dialects.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { ReplicaFeedLink } from '../replica-client.ts';
 import type { ReplicaOptions, SyncRequest } from '../replica-options.ts';
 import type { SyncStep } from '../sync-messages.ts';
 import { DurableHead, type DurableHeadDeps } from './durable-head.ts';
 import { PipeSource, type SnapshotSource } from './snapshot-sources.ts';
 import { DIALECT_NEEDED, requireDialect, wouldLackNewerData } from './stream-dialect.ts';
-
-const CHUNK_BYTES = 256 * 1024;
-/** After this many chunks, the feed yields to the event loop so that other clients are served. */
-const CHUNKS_PER_TURN = 16;
 
 export interface ReplicaFeedDeps extends DurableHeadDeps {
   readonly host: Pick<Host, 'soon' | 'clock'>;
@@ -60,7 +57,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   private readonly replica: Replica;
   private readonly head: DurableHead;
   /** A single buffer is enough, because it is refilled only when the connection has no unsent bytes. */
-  private readonly buf = Buffer.allocUnsafeSlow(CHUNK_BYTES);
+  private readonly buf = Buffer.allocUnsafeSlow(FEATURE_THRESHOLDS.feedChunkBytes);
   private phase: 'waiting' | 'snapshot' | 'sent' | 'stream' = 'waiting';
   /** Pending protocol lines, such as +FULLRESYNC. They are sent before any snapshot or stream data. */
   private lines = '';
@@ -165,7 +162,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
   continue(): void {
     const { session, options } = this.replica;
     for (let chunks = 0; session.peer?.unsentBytes === 0; chunks++) {
-      if (chunks === CHUNKS_PER_TURN) return this.continueSoon();
+      if (chunks === FEATURE_THRESHOLDS.feedChunksPerTurn) return this.continueSoon();
       if (this.phase === 'sent' && options.isRdbOnly) return session.peer.close();
       if (!this.sendChunk(session.peer)) break;
     }
@@ -190,7 +187,7 @@ export class ReplicaFeed implements ReplicaFeedLink {
     peer.stream(this.buf, 0, bytes);
     // Stop after a partial chunk of the stream; a thread that appends more wakes this thread. Otherwise the loop would
     // keep sending tiny writes.
-    return !isStream || bytes === CHUNK_BYTES;
+    return !isStream || bytes === FEATURE_THRESHOLDS.feedChunkBytes;
   }
 
   private readLines(): number {

@@ -15,8 +15,8 @@
 import type { SpinLimits } from '../../../../native-free-shm/sync/spin-limits.ts';
 import { spinPause } from '../../../../native-free-shm/sync/spin-pause.ts';
 import { lockWord, unlockWord } from '../../../../native-free-shm/sync/word-lock.ts';
-import { MAX_PIPELINE_COMMANDS } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
 import { ReplyScanner } from '../../../resp/reply-end.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 
 /** A round of this size occupies the workers for a few milliseconds at most, during which their clients wait. */
 const MAX_ROUND_BYTES = 256 * 1024;
@@ -123,7 +123,7 @@ export class ChunkQueue {
     lockWord(words, WORD.lock);
     const limit = words[WORD.limit];
     let end = (this.start = words[WORD.cursor]);
-    for (let count = 0; count < MAX_PIPELINE_COMMANDS && end < limit; count++) {
+    for (let count = 0; count < THRESHOLDS.pipelineCommands && end < limit; count++) {
       const next = scanner.scan(input, end, limit);
       if (next < 0) {
         words[WORD.limit] = end;

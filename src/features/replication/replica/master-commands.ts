@@ -20,7 +20,7 @@ import { newTransaction } from '../../../engine/api/session/transaction.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../../engine/api/session/verdict.ts';
 import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
 import type { CallStatistics } from '../../../engine/dispatch/account/call-statistics.ts';
-import { ATTEMPTS_BEFORE_PRIORITY, type Attempt, waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
+import { type Attempt, waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
 import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
 import type { Evictor } from '../../../engine/dispatch/maintenance/evictor.ts';
 import type { PipelineBatch } from '../../../engine/dispatch/pipeline/pipeline-batch.ts';
@@ -49,6 +49,8 @@ import type { MasterClientState } from '../../../storage/backlog/pending-master-
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { NEWER_RECORDS } from '../../../storage/keyspace/rdb/dialects.ts';
 import { INTEREST } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
 import { MasterUndo } from './master-undo.ts';
 import { isBatchable, isMultiKeyWithOneKey, mayApply, type ParallelApply } from './parallel-apply.ts';
@@ -60,10 +62,6 @@ import { isBatchable, isMultiKeyWithOneKey, mayApply, type ParallelApply } from 
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
-/** Larger than a client's batch under exclusive latches, because the stream has the writes of all workers. */
-const BATCH_COMMANDS = 64;
-/** After this many consecutive commands that were batched, the next ones probably are batchable as well. */
-const MIN_PARALLEL_STREAK = 256;
 const QUEUE_BYTES = 64 * 1024;
 /** Represents any argument of SELECT that is not a valid database number. */
 const MAX_DATABASE = 2 ** 31 - 1;
@@ -150,7 +148,7 @@ export class MasterCommands implements MasterClientState {
     this.pipeline = new PipelineReader(
       deps.executor,
       { lookup: (args) => commands.lookupForeign(args) },
-      BATCH_COMMANDS,
+      FEATURE_THRESHOLDS.masterBatchCommands,
     );
     this.errors = new MasterErrors(deps.reply);
     this.undo = new MasterUndo(deps, this.errors);
@@ -173,7 +171,12 @@ export class MasterCommands implements MasterClientState {
 
   private get mayRunInParallel(): boolean {
     const { deps, errors } = this;
-    return this.streak >= MIN_PARALLEL_STREAK && !errors.areIgnored && deps.calls.allowsBatches && deps.isReadOnly();
+    return (
+      this.streak >= FEATURE_THRESHOLDS.parallelStreak &&
+      !errors.areIgnored &&
+      deps.calls.allowsBatches &&
+      deps.isReadOnly()
+    );
   }
 
   get hasFailed(): boolean {
@@ -391,7 +394,7 @@ export class MasterCommands implements MasterClientState {
   }
 
   private get wantsPriority(): boolean {
-    return this.attempts > ATTEMPTS_BEFORE_PRIORITY;
+    return this.attempts > THRESHOLDS.attemptsBeforePriority;
   }
 
   private call(command: Command, args: Args, bits: number): ExecutionResult {

@@ -8,15 +8,11 @@ import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 
-/**
- * When more than this much input is waiting to be processed, the socket is paused and further data stays in the
- * kernel's buffer.
- */
-const MAX_WAITING_BYTES = 2 ** 20;
 const READ_BYTES = 256 * 1024;
 /** An input buffer that has grown beyond this size for a large command is released once it is empty. */
-const KEPT_BYTES = 4 * MAX_WAITING_BYTES;
+const KEPT_BYTES = 4 * FEATURE_THRESHOLDS.waitingMasterBytes;
 const MAX_LINE_BYTES = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
@@ -114,7 +110,7 @@ export class MasterSocket {
    * true if the buffered input cannot be processed until more arrives.
    */
   applyBackpressure(needsMore: boolean): void {
-    if (!needsMore && this.bytes > MAX_WAITING_BYTES) this.socket.pause();
+    if (!needsMore && this.bytes > FEATURE_THRESHOLDS.waitingMasterBytes) this.socket.pause();
     else if (this.socket.isPaused()) this.socket.resume();
   }
 

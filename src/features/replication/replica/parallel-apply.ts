@@ -15,7 +15,7 @@ import type { Command } from '../../../engine/api/command.ts';
 import { FROM_SERVER } from '../../../engine/api/origin.ts';
 import { Session } from '../../../engine/api/session/session.ts';
 import { fitsBatch, type Upstream } from '../../../engine/dispatch/pipeline/batch-plan.ts';
-import { MAX_PIPELINE_COMMANDS, PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
+import { PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
 import { RecordApplier } from '../../../engine/dispatch/run/record-applier.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
@@ -26,13 +26,13 @@ import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import { LINK } from '../../../storage/backlog/replication-memory.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { ChunkQueue } from './chunk-queue.ts';
 import { errorAt, type MasterErrors } from './master-errors.ts';
 
 /** Commands with longer arguments are not batched, because they hold the latches longer. */
 const MAX_BATCHED_BYTES = 4096;
-/** Less input is applied before another worker has woken up. One worker takes part for each such amount. */
-const MIN_BYTES_PER_WORKER = 16 * 1024;
 
 /** Returns true if a command of the master may run in a pipeline batch. */
 export function isBatchable(command: Command | null, args: Args): boolean {
@@ -70,7 +70,7 @@ export class ParallelApply implements Upstream {
     this.session = new Session(server, 0);
     this.session.user = server.users.server;
     const table = { lookup: (args: Args) => executor.commands.lookupForeign(args) };
-    this.pipeline = new PipelineReader(executor, table, MAX_PIPELINE_COMMANDS, MAX_PIPELINE_COMMANDS);
+    this.pipeline = new PipelineReader(executor, table, THRESHOLDS.pipelineCommands, THRESHOLDS.pipelineCommands);
   }
 
   /**
@@ -97,7 +97,7 @@ export class ParallelApply implements Upstream {
   /** Returns false if there is too little input from `pos` on, or no other worker. */
   private openRound(input: Buffer, pos: number, db: number): boolean {
     const { access, executor } = this.worker;
-    const worthwhile = Math.floor((input.length - pos) / MIN_BYTES_PER_WORKER);
+    const worthwhile = Math.floor((input.length - pos) / FEATURE_THRESHOLDS.parallelBytesPerWorker);
     const workers = Math.min(worthwhile, access.owners.inService, executor.ctx.shards);
     if (workers < 2) return false;
     this.queue.open(input, pos, db);

@@ -22,9 +22,8 @@ import {
   PipeCutError,
   RdbPipeReader,
 } from '../../../storage/files/rdb/rdb-pipe-reader.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import type { SyncFailure, SyncLoaded, SyncSource } from '../sync-messages.ts';
-
-const FREED_PER_STEP = 256;
 
 export interface SyncLoadDeps extends RdbLoadDeps {
   sumShare: SumShare;
@@ -74,7 +73,7 @@ function* freeDropped({ spaces, latches, owns }: RdbLoadDeps): LoadSteps<void> {
   for (const [shard, latch] of latches.entries()) {
     for (let more = owns(shard); more; yield) {
       if (!latch.tryAcquire()) continue;
-      more = spaces[shard].freeInBackground(FREED_PER_STEP);
+      more = spaces[shard].freeInBackground(FEATURE_THRESHOLDS.syncFreedPerStep);
       latch.release();
     }
   }

@@ -13,6 +13,7 @@ import { allMatches } from '../../json/path/select-values.ts';
 import { TYPE_JSON } from '../../json/store/documents.ts';
 import { ByteCount, type JsonValue } from '../../json/store/json-value.ts';
 import { openDocument } from '../../json/stored-documents.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { NUMBER_BYTES, readVector, roundToType } from '../../vectors/distances.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
 import { SearchError } from '../search-error.ts';
@@ -25,7 +26,6 @@ const MAX_INDEXED_BYTES = 4 * 2 ** 20;
 export const MAX_LOADED_BYTES = 256 * 2 ** 20;
 /** The overhead that each JSON value adds when counting towards MAX_INDEXED_BYTES. */
 const VALUE_BYTES = 16;
-const LONG_VALUE_BYTES = 16 * 1024;
 const WORK_PER_LOOK_UP = 64;
 
 /** Thrown for a field value that prevents its document from being indexed. */
@@ -191,7 +191,7 @@ export class KeyReader {
 
   private checkCopy(bytes: number): void {
     if (bytes > MAX_LOADED_BYTES) throw new SearchError('ERR a value is too long for the reply to a query');
-    if (bytes > LONG_VALUE_BYTES) this.beforeLongCopy?.(bytes);
+    if (bytes > FEATURE_THRESHOLDS.longIndexedValueBytes) this.beforeLongCopy?.(bytes);
   }
 
   private spend(bytes: number): void {
@@ -217,7 +217,8 @@ export class KeyReader {
     hashes.loadValue(location);
     // Raise the work limit for a long value. The value's location is the key, so each field is credited only once.
     const bytes = hashes.vEnd - hashes.vStart;
-    if (bytes > LONG_VALUE_BYTES) this.budget.allowFor(2 ** 32 * (1 + this.ks.shard) + (location >>> 0), bytes);
+    if (bytes > FEATURE_THRESHOLDS.longIndexedValueBytes)
+      this.budget.allowFor(2 ** 32 * (1 + this.ks.shard) + (location >>> 0), bytes);
     this.budget.spend(bytes + name.length + WORK_PER_LOOK_UP);
     return hashes;
   }

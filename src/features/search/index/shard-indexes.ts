@@ -14,6 +14,7 @@ import type { CommandContext } from '../../../engine/api/command-context.ts';
 import type { ScriptStore } from '../../../engine/scripting/script-store.ts';
 import type { KeyIndex } from '../../../storage/keyspace/key-index.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { type Catalog, catalogOf } from '../definitions/catalog.ts';
 import { Blocks } from './blocks.ts';
 import type { Key } from './documents.ts';
@@ -175,7 +176,7 @@ export class ShardIndexes {
   }
 
   private nextSerial(): number {
-    const serial = this.tools.double(this.keys.root, LAST_SERIAL) + 1;
+    const serial = (this.tools.double(this.keys.root, LAST_SERIAL) || FEATURE_THRESHOLDS.firstIndexSerial) + 1;
     this.tools.setDouble(this.keys.root, LAST_SERIAL, serial);
     return serial;
   }

@@ -4,6 +4,7 @@
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { isSingular } from '../../json/path/path-syntax.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { Nearest } from '../../vectors/nearest.ts';
 import { numberOf } from '../argument-cursor.ts';
 import { type Field, jsonPathOf, lowerCase } from '../definitions/schema.ts';
@@ -22,10 +23,7 @@ const FIELD_BYTES = 96;
  * so it is deferred to the end of the step only if few fields with singular paths are requested.
  */
 const LOADS_PER_STEP = 64;
-/** In `eachHit`, a step ends once it has loaded this many bytes. */
-const LOADED_BYTES_PER_STEP = 2 ** 20;
 const FEW_FIELDS = 16;
-const SORTED_PER_STEP = 1024;
 const WHOLE_DOCUMENT = jsonPathOf('$', null);
 
 export interface HitContents {
@@ -145,7 +143,7 @@ export function* eachHit(
     );
     for (const [i, hit] of hits.entries()) {
       take(hit);
-      if (i % SORTED_PER_STEP === SORTED_PER_STEP - 1) yield NO_LATCH;
+      if (i % FEATURE_THRESHOLDS.sortedHitsPerStep === FEATURE_THRESHOLDS.sortedHitsPerStep - 1) yield NO_LATCH;
     }
     return;
   }
@@ -153,7 +151,7 @@ export function* eachHit(
   const sink: MatchSink = {
     limit: Number.POSITIVE_INFINITY,
     get isFull() {
-      return stepBytes >= LOADED_BYTES_PER_STEP;
+      return stepBytes >= FEATURE_THRESHOLDS.loadedHitBytesPerStep;
     },
     add(walk, doc) {
       const hit = { key: walk.part.tools.docs.keyText(doc), score: walk.scoreOf(doc), fields: new Map() };
@@ -196,7 +194,7 @@ export function* bestHits(
     for (const [i, hit] of hits.entries()) {
       hit.distance = rankOf(hit.sortKey, order);
       heap.add(hit);
-      if (i % SORTED_PER_STEP === SORTED_PER_STEP - 1) yield NO_LATCH;
+      if (i % FEATURE_THRESHOLDS.sortedHitsPerStep === FEATURE_THRESHOLDS.sortedHitsPerStep - 1) yield NO_LATCH;
     }
     hits = yield* drain(heap);
   }
@@ -211,7 +209,7 @@ function* drain(heap: Nearest<Candidate>): Steps<Candidate[]> {
   const hits: Candidate[] = [];
   const keys = new Set<string>();
   while (heap.size > 0) {
-    if (hits.length % SORTED_PER_STEP === 0) yield NO_LATCH;
+    if (hits.length % FEATURE_THRESHOLDS.sortedHitsPerStep === 0) yield NO_LATCH;
     const hit = heap.takeFarthest()!;
     if (keys.size < keys.add(hit.key).size) hits.push(hit);
   }

@@ -7,8 +7,8 @@
  */
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
-import { WORK_PER_STEP } from '../../../engine/api/budget.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { TimeSlice } from '../../vectors/time-slice.ts';
 import { VectorSearch } from '../../vectors/vector-search.ts';
 import { PHASE } from '../index/draft.ts';
@@ -194,7 +194,7 @@ export class ShardWalk {
     const endMs = call.uptimeMs() + STEP_MS;
     // Allow a full step of work from here on. Binding alone can cost a whole step, and under concurrent writes every
     // step must bind again.
-    const endWork = call.budget.work + WORK_PER_STEP;
+    const endWork = call.budget.work + THRESHOLDS.workPerStep;
     let to = end;
     let candidates: Int32Array | null = null;
     if (matcher.size * 2 < end) {

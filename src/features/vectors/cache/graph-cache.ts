@@ -18,7 +18,8 @@ import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LOADING_BITS } from '../../../storage/shard/shared-memory.ts';
-import { GRAPH, MIN_GRAPH_ROWS, PHASE } from '../graph-layout.ts';
+import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
+import { GRAPH, PHASE } from '../graph-layout.ts';
 import { graphsOf, type OpenGraph } from '../open-graph.ts';
 import { VectorRows } from '../vector-rows.ts';
 import { CacheDirectory, NoSpaceError, type SavedGraph } from './cache-directory.ts';
@@ -306,7 +307,7 @@ export class GraphCache {
   private unsavedGraphs(): { graph: LiveGraph; entry: CacheEntry | undefined; unsaved: number }[] {
     const entries = new Map(this.entries.values().map((entry) => [entry.graph, entry]));
     return [...this.graphs.values()]
-      .filter(({ linked }) => linked >= MIN_GRAPH_ROWS)
+      .filter(({ linked }) => linked >= FEATURE_THRESHOLDS.minGraphRows)
       .map((graph) => {
         const entry = entries.get(graph.identity);
         return { graph, entry, unsaved: entry === undefined ? graph.linked : (graph.changes - entry.changes) >>> 0 };

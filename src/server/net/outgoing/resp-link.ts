@@ -9,6 +9,7 @@ import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Host, Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { type Reply, ReplyDecoder } from '../../../resp/reply-decoder.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { keepAlive, LINK_IDLE_SECONDS } from '../keep-alive.ts';
 import { dial } from './dial.ts';
 
@@ -17,8 +18,6 @@ import { dial } from './dial.ts';
  */
 export type CommandArguments = readonly (string | number | Buffer | Buffer[])[];
 
-/** The maximum size of one write, which bounds the time spent on encryption. The timeout restarts after each write. */
-const WRITE_BYTES = 256 * 1024;
 /** Buffers below this size are copied and coalesced into one write. */
 const SHORT_BYTES = 16 * 1024;
 /** The maximum reply size: a string of 64 KiB plus its RESP framing. */
@@ -218,7 +217,7 @@ function lineOf({ kind, text, items }: Reply, allowsBulk: boolean): string {
   return mark + text;
 }
 
-/** Encodes the commands as RESP, and yields the bytes in chunks of about WRITE_BYTES. */
+/** Encodes the commands as RESP, and yields the bytes in chunks of about THRESHOLDS.linkWriteBytes. */
 function* encodeInChunks(commands: readonly CommandArguments[]): Generator<Buffer> {
   let text = '';
   for (const words of commands) {
@@ -227,13 +226,14 @@ function* encodeInChunks(commands: readonly CommandArguments[]): Generator<Buffe
       const parts = Array.isArray(word) ? word : [typeof word === 'number' ? String(word) : word];
       text += `$${parts.reduce((bytes, part) => bytes + part.length, 0)}\r\n`;
       for (const part of parts) {
-        if (typeof part === 'string' || (part.length < SHORT_BYTES && text.length < WRITE_BYTES)) {
+        if (typeof part === 'string' || (part.length < SHORT_BYTES && text.length < THRESHOLDS.linkWriteBytes)) {
           text += typeof part === 'string' ? part : part.toString('latin1');
           continue;
         }
         if (text !== '') yield Buffer.from(text, 'latin1');
         text = '';
-        for (let at = 0; at < part.length; at += WRITE_BYTES) yield part.subarray(at, at + WRITE_BYTES);
+        for (let at = 0; at < part.length; at += THRESHOLDS.linkWriteBytes)
+          yield part.subarray(at, at + THRESHOLDS.linkWriteBytes);
       }
       text += '\r\n';
     }

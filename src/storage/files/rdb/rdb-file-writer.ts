@@ -6,13 +6,8 @@
 
 import { closeQuietly, type Files, OPEN, type Rights, removeQuietly, writeAllParts } from '../../../env/files.ts';
 import { replaceOpenFile } from '../../../env/windows-files.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { RdbSink } from './rdb-output.ts';
-
-/**
- * The bytes between two incremental syncs, as in Redis. A single sync of a large file occupies the disk for seconds,
- * and writes to the AOF can block meanwhile.
- */
-const BYTES_PER_SYNC = 4 * 1024 * 1024;
 
 /** An RdbSink that writes to a file. The caller must call either `finish` or `abandon`. */
 export class RdbFileWriter implements RdbSink {
@@ -37,7 +32,7 @@ export class RdbFileWriter implements RdbSink {
   write(bytes: Buffer): void {
     writeAllParts(this.files, this.fd, [bytes], this.bytes);
     this.bytes += bytes.length;
-    if (this.bytes - this.syncedBytes < BYTES_PER_SYNC || !this.maySync()) return;
+    if (this.bytes - this.syncedBytes < THRESHOLDS.rdbBytesPerSync || !this.maySync()) return;
     this.files.syncData(this.fd);
     this.syncedBytes = this.bytes;
   }

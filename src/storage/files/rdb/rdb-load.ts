@@ -8,6 +8,7 @@ import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { acquireAllOrBusy, type Latch, releaseAll } from '../../../../native-free-shm/sync/latch.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import type { Files } from '../../../env/files.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { skipRdbValue } from '../../keyspace/data-type-table.ts';
 import { MAX_EXPIRY_MS, NO_EXPIRY, TYPE_STREAM, TYPE_STRING } from '../../keyspace/entry.ts';
 import { setUsage } from '../../keyspace/key-usage.ts';
@@ -25,8 +26,6 @@ import { RdbFileReader } from './rdb-file-reader.ts';
 import { NOT_YET, type RdbInput, type ShareSum, type SumShare } from './rdb-input.ts';
 import { MAX_SKIPPED_KEY_BYTES, RdbWalk, type SkippedKey } from './rdb-walk.ts';
 
-/** The work budget of one step. A plain string costs 1, and any other entry COST_OF_OTHERS. */
-const COST_PER_STEP = 512;
 const COST_OF_OTHERS = 8;
 /** A step also ends after this many bytes. */
 const BYTES_PER_STEP = 1 << 20;
@@ -236,7 +235,7 @@ class RdbLoad extends RdbWalk {
     if (this.plan.step()) return false;
     let done = false;
     const { reader } = this;
-    for (let left = COST_PER_STEP; left > 0 && !done; left -= COST_OF_OTHERS) {
+    for (let left = THRESHOLDS.loadCostPerStep; left > 0 && !done; left -= COST_OF_OTHERS) {
       if (reader.version !== 0) left -= this.strings(left);
       const outcome = left > 0 && this.nextWhole();
       if (outcome === null) break;

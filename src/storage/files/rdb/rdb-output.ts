@@ -4,6 +4,7 @@
  *   signature | aux fields | (select db | resize | entries …) … | eof | CRC-64
  */
 
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { DEFINITION_AUX, isDefinitionText } from '../../keyspace/definitions.ts';
 import { type Dialect, OWN_DIALECT } from '../../keyspace/rdb/dialects.ts';
 import { RDB_OPCODE } from '../../keyspace/rdb/rdb-types.ts';
@@ -11,11 +12,6 @@ import { CompressionBackoff } from '../../types/encodings/compression-backoff.ts
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 
-/**
- * The chunk size. It is small enough that checksumming and writing a chunk take about 0.1 ms, so other threads soon get
- * the core.
- */
-const PIECE_BYTES = 64 * 1024;
 const CHECKSUM_BYTES = 8;
 
 /** Where the bytes of an RDB file go. */
@@ -71,7 +67,7 @@ export class RdbOutput {
   }
 
   flushIfLarge(): void {
-    if (this.out.pos >= PIECE_BYTES) this.flush();
+    if (this.out.pos >= THRESHOLDS.rdbChunkBytes) this.flush();
   }
 
   private flush(): void {

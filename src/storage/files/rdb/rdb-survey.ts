@@ -1,13 +1,12 @@
 /** Reads an RDB file entry by entry and reports its contents, for `skein check`. */
 
 import type { Files } from '../../../env/files.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { NO_EXPIRY } from '../../keyspace/entry.ts';
 import type { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { DamagedRdbError } from '../../types/encodings/rdb-reader.ts';
 import { RdbFileReader } from './rdb-file-reader.ts';
 import { RdbWalk } from './rdb-walk.ts';
-
-const ENTRIES_PER_STEP = 64;
 
 export interface RdbSurveyed {
   version: number;
@@ -42,7 +41,7 @@ export function* surveyRdb(
   try {
     const survey = new Survey(reader, validator, nowMs);
     for (let entries = 1; !survey.next(); entries++) {
-      if (entries % ENTRIES_PER_STEP !== 0) continue;
+      if (entries % THRESHOLDS.surveyedEntriesPerStep !== 0) continue;
       progress(reader.offset);
       yield;
     }

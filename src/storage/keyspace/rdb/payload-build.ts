@@ -4,6 +4,7 @@
  */
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbReader } from '../../types/encodings/rdb-reader.ts';
 import type { ValueSink } from '../data-type.ts';
@@ -15,10 +16,6 @@ import { hasNoChecksum, PAYLOAD_TAIL_BYTES, payloadType } from './rdb-payload.ts
 import { RdbValueReader, READ } from './rdb-value-reader.ts';
 import { type Parts, PartsReader, partsOfKey, partsOfString, partsOfStructure } from './value-parts.ts';
 
-/** Payloads shorter than this are deserialized in one step. */
-export const LONG_PAYLOAD_BYTES = 64 * 1024;
-const CHECKED_BYTES_PER_STEP = 64 * 1024;
-const READ_BYTES_PER_STEP = 8 * 1024;
 const CHECKSUM_BYTES = 8;
 
 /** Prepares the command's journal record for bytes [start, end) of the payload. Called under the latch. */
@@ -95,8 +92,8 @@ export class PayloadBuild {
   private *run(payload: Buffer, onPart: OnPart): Generator<void, number> {
     const crc = new Crc64();
     const end = payload.length - CHECKSUM_BYTES;
-    for (let at = 0; at < end; at += CHECKED_BYTES_PER_STEP) {
-      const partEnd = Math.min(at + CHECKED_BYTES_PER_STEP, end);
+    for (let at = 0; at < end; at += THRESHOLDS.checkedPayloadBytesPerStep) {
+      const partEnd = Math.min(at + THRESHOLDS.checkedPayloadBytesPerStep, end);
       crc.update(payload, at, partEnd);
       onPart(at, partEnd);
       yield;
@@ -104,16 +101,16 @@ export class PayloadBuild {
     this.isChecksumValid = crc.equals(payload, end) || hasNoChecksum(payload, payload.length);
     if (!this.isChecksumValid) return READ.damaged;
     const type = payloadType(payload, 0, payload.length);
-    return yield* this.value.readInSteps(type, this.reader, READ_BYTES_PER_STEP);
+    return yield* this.value.readInSteps(type, this.reader, THRESHOLDS.readPayloadBytesPerStep);
   }
 
   private *runParts(): Generator<void, number> {
-    return yield* this.value.readInSteps(this.reader.byte(), this.reader, READ_BYTES_PER_STEP);
+    return yield* this.value.readInSteps(this.reader.byte(), this.reader, THRESHOLDS.readPayloadBytesPerStep);
   }
 
   private *runSource(source: ValueSource, bytes: number, onPart: OnPart): Generator<void, number> {
-    for (let at = 0; at < bytes; at += CHECKED_BYTES_PER_STEP) {
-      onPart(at, Math.min(at + CHECKED_BYTES_PER_STEP, bytes));
+    for (let at = 0; at < bytes; at += THRESHOLDS.checkedPayloadBytesPerStep) {
+      onPart(at, Math.min(at + THRESHOLDS.checkedPayloadBytesPerStep, bytes));
       yield;
     }
     return yield* this.value.buildInSteps(source.type, source.build(this.value));

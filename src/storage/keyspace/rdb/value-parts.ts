@@ -5,6 +5,7 @@
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { DamagedRdbError, RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { Structure, StructureWriter } from '../data-type.ts';
@@ -14,9 +15,6 @@ import type { Keyspace } from '../keyspace.ts';
 import { EXACT_DIALECT } from './dialects.ts';
 import { RDB_TYPE } from './rdb-types.ts';
 
-/** A part ends after the element that takes it to MIN_PART_BYTES. A long element is split at MAX_PART_BYTES. */
-const MIN_PART_BYTES = 64 * 1024;
-export const MAX_PART_BYTES = 256 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
 /**
@@ -60,12 +58,13 @@ export function* partsOfStructure(ks: Keyspace, type: number, { root, encoding }
 
 /** Writes the elements of one part. Returns true if more remain. */
 function fillPart(writer: StructureWriter, out: RdbWriter): boolean {
-  while (out.pos < MIN_PART_BYTES) if (!writer.step(1)) return false;
+  while (out.pos < THRESHOLDS.minPartBytes) if (!writer.step(1)) return false;
   return true;
 }
 
 function* slices(buf: Buffer, end: number): Parts {
-  for (let at = 0; at < end; at += MAX_PART_BYTES) yield buf.subarray(at, Math.min(at + MAX_PART_BYTES, end));
+  for (let at = 0; at < end; at += THRESHOLDS.maxPartBytes)
+    yield buf.subarray(at, Math.min(at + THRESHOLDS.maxPartBytes, end));
 }
 
 /** An RdbReader that requests parts as it needs them. It trusts lengths, so the parts must not come from a client. */

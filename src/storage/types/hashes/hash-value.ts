@@ -21,6 +21,7 @@ import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, type HandleField, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
@@ -85,7 +86,7 @@ export class Hashes implements ValueKind {
    * contains `freshVersion` (rule "counters outlast 32 bits").
    */
   private isFresh = false;
-  private freshVersion = 0;
+  private freshVersion = THRESHOLDS.firstCount;
   private readonly filter = new Float64Array(FILTER_SLOTS);
 
   constructor(arena: Arena, hasher: HalfSipHash, limits: SizeLimits) {

@@ -13,6 +13,7 @@
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
 import type { ScoreCollector } from './score-collector.ts';
@@ -27,10 +28,6 @@ const MAX_LIST_BYTES = 2 ** 30;
 const LIST_PAIR_BYTES = 48;
 const MAX_INITIAL_LIST_BYTES = 16 * 1024;
 
-/**
- * The minimum number of removed elements for which `removeRangeByCopy` is used. Fewer are always removed one by one.
- */
-const MIN_REMOVED_FOR_COPY = 1024;
 /** Copying an element takes this many times as long as removing one. */
 const COPY_COST = 2;
 /** An upper bound on the size of one block of a large set, whose members can be up to 16 MiB long. */
@@ -319,7 +316,7 @@ export class SortedSets implements ValueKind {
    */
   removeRangeByCopy(root: Handle, encoding: number, rank: number, count: number): boolean {
     const rest = this.count(root, encoding) - count;
-    if (encoding === LIST || count < MIN_REMOVED_FOR_COPY || rest * COPY_COST > count) return false;
+    if (encoding === LIST || count < THRESHOLDS.minRemovedForCopy || rest * COPY_COST > count) return false;
     const { index, arena } = this;
     const end = rank + count;
     const bytes = this.memberBytesOf(root, 0, rank) + this.memberBytesOf(root, end, rest - rank);

@@ -24,6 +24,7 @@ import { byteIndex, doubleIndex, segmentOf, wordIndex } from '../../../../native
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../../native-free-shm/tables/hash-table.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { StreamId } from './stream-id.ts';
 import { GROUP_BY_TIME, GROUP_NACKED, GROUP_PENDING, StreamPending } from './stream-pending.ts';
 
@@ -46,11 +47,6 @@ const MAX_WORD = 0xffffffff;
 const MAX_HIGH = 0x7fffffff;
 /** The approximate number of blocks of a group, excluding its consumers and pending entries. */
 const GROUP_EFFORT = 6;
-/**
- * Defragmentation does not move a consumer with more pending entries than this, because every entry refers to the
- * consumer and all would have to be updated in one step.
- */
-const MAX_PENDING_TO_MOVE = 64;
 
 /**
  * Reads and modifies the consumer groups and consumers of a shard's streams. Groups and consumers are identified by
@@ -428,7 +424,7 @@ export class StreamGroups {
 
   private moveConsumer(old: Handle, mover: BlockMover): Handle {
     const count = this.ownCount(old);
-    const consumer = count > MAX_PENDING_TO_MOVE ? old : mover.move(old);
+    const consumer = count > THRESHOLDS.maxPendingToMove ? old : mover.move(old);
     if (consumer === old) return old;
     const { own, entries } = this.pending;
     for (let more = own.first(this.ownOf(consumer)); more; more = own.next()) {

@@ -1,6 +1,6 @@
 /** Tests the limits on the time and memory that indexes and queries may use in a shard. */
 import { expect, test } from 'vitest';
-import { FREE_WORK, TOO_MUCH_WORK, WORK_PER_STEP } from '../../../../src/engine/api/budget.ts';
+import { FREE_WORK, TOO_MUCH_WORK } from '../../../../src/engine/api/budget.ts';
 import { runToCompletion } from '../../../../src/engine/api/command-steps.ts';
 import { ArgumentCursor } from '../../../../src/features/search/argument-cursor.ts';
 import { ftSearch } from '../../../../src/features/search/commands/ft-search.ts';
@@ -9,6 +9,7 @@ import { PrefixTable } from '../../../../src/features/search/definitions/prefix-
 import { indexesOf, ShardIndexes } from '../../../../src/features/search/index/shard-indexes.ts';
 import { SearchCall } from '../../../../src/features/search/search-call.ts';
 import { countByRules } from '../../../../src/server/persistence/memory-rule-switch.ts';
+import { THRESHOLDS } from '../../../../src/thresholds.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { seedOf } from '../../../support/property-seed.ts';
 import type { Reply } from '../../../support/reply-reader.ts';
@@ -54,7 +55,7 @@ test('all fields of an index share one work budget per document, and a step ends
   const works: number[] = [];
   for (let hasMore = true; hasMore; works.push(ctx.budget.work)) hasMore = step();
   expect(works.filter((work) => work > FREE_WORK)).toHaveLength(4);
-  expect(Math.max(...works)).toBeLessThan(FREE_WORK + 4 * WORK_PER_STEP);
+  expect(Math.max(...works)).toBeLessThan(FREE_WORK + 4 * THRESHOLDS.workPerStep);
   expect(info('i3', 'Index Errors')).toContain(TOO_MUCH_WORK);
 });
 

@@ -1,7 +1,8 @@
 /** Compares HNSW searches over row tables with a brute-force search. */
 import { afterEach, describe, expect, test } from 'vitest';
+import { FEATURE_THRESHOLDS } from '../../../../src/features/thresholds.ts';
 import { distance, METRICS, type Metric } from '../../../../src/features/vectors/distances.ts';
-import { defaultLevelOf, GRAPH, MIN_GRAPH_ROWS, rowInLayer } from '../../../../src/features/vectors/graph-layout.ts';
+import { defaultLevelOf, GRAPH, rowInLayer } from '../../../../src/features/vectors/graph-layout.ts';
 import { HnswBuilder } from '../../../../src/features/vectors/hnsw-builder.ts';
 import { Kernel, SLOT, threadKernel } from '../../../../src/features/vectors/kernel.ts';
 import { RowDistances } from '../../../../src/features/vectors/row-distances.ts';
@@ -99,9 +100,9 @@ describe('a graph', () => {
   });
 
   test('allocates about growthBytes at most, even for high row numbers, and nothing while it links', () => {
-    const table = new Table('L2', undefined, MIN_GRAPH_ROWS);
+    const table = new Table('L2', undefined, FEATURE_THRESHOLDS.minGraphRows);
     expect(rows.openGraph(table.root)).toBeNull();
-    for (const row of [100_000, MIN_GRAPH_ROWS, 199_999, 200_500, 5]) {
+    for (const row of [100_000, FEATURE_THRESHOLDS.minGraphRows, 199_999, 200_500, 5]) {
       const [before, growth] = [arena.liveBytes(), rows.growthBytes(table.root, DIMENSIONS, 12, row)];
       table.put(row);
       expect(arena.liveBytes() - before).toBeLessThanOrEqual(growth * 1.25);
@@ -109,7 +110,7 @@ describe('a graph', () => {
     const [bytes, { mutations }] = [arena.liveBytes(), arena];
     linkAll(arena);
     expect([arena.liveBytes(), arena.mutations]).toEqual([bytes, mutations]);
-    expect(checkGraphs(arena)).toMatchObject([{ linked: MIN_GRAPH_ROWS + 4, reached: 1 }]);
+    expect(checkGraphs(arena)).toMatchObject([{ linked: FEATURE_THRESHOLDS.minGraphRows + 4, reached: 1 }]);
     for (const row of [...table.vectors.keys()]) table.delete(row);
     expect(arena.liveBlocks()).toBe(4);
   });
@@ -218,7 +219,7 @@ describe('changes', () => {
       found.push(table.search(table.vectors.get(row)!, { between }).includes(row));
       if (round % 30 === 0) checkGraphs(arena);
     }
-    expect(table.graph.linked).toBeGreaterThan(MIN_GRAPH_ROWS);
+    expect(table.graph.linked).toBeGreaterThan(FEATURE_THRESHOLDS.minGraphRows);
     expect(found.filter((isFound) => !isFound).length).toBeLessThan(2);
     while (link());
     expect([table.graph.backlog, other.graph.backlog]).toEqual([0, 0]);

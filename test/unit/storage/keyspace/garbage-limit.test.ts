@@ -4,17 +4,17 @@
  */
 import { describe, expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
-import { GARBAGE_LIMIT_BYTES } from '../../../../src/storage/keyspace/garbage-limit.ts';
 import { STATE } from '../../../../src/storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../../../src/thresholds.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 const MIB = 2 ** 20;
 const LIST_BYTES = 4 * MIB;
 const ELEMENT = 'x'.repeat(4000);
 /** Enough rounds to make five times as much garbage as the limit allows. */
-const ROUNDS = (5 * GARBAGE_LIMIT_BYTES) / LIST_BYTES;
+const ROUNDS = (5 * THRESHOLDS.garbageLimitBytes) / LIST_BYTES;
 /** The source, the destination, the first dropped value, and a spare MiB. */
-const MAX_BYTES = GARBAGE_LIMIT_BYTES + 3 * LIST_BYTES + MIB;
+const MAX_BYTES = THRESHOLDS.garbageLimitBytes + 3 * LIST_BYTES + MIB;
 
 /** Returns a server with 16 shards, in which `{b}source` is a list of about LIST_BYTES. */
 function serverWithList(options = {}): InProcess {
@@ -104,7 +104,7 @@ describe('memory stops growing', () => {
       const before = server.access.liveBytes();
       server.run('FLUSHALL', 'ASYNC');
       expect(server.access.liveBytes()).toBeGreaterThan(before - 4 * MIB);
-      expect(peakOf(server, fill, 40)).toBeLessThan(dataBytes + GARBAGE_LIMIT_BYTES + 2 * MIB);
+      expect(peakOf(server, fill, 40)).toBeLessThan(dataBytes + THRESHOLDS.garbageLimitBytes + 2 * MIB);
     }
   });
 
@@ -118,7 +118,7 @@ describe('memory stops growing', () => {
       server.run('FT.DROPINDEX', 'index');
     };
     const oneBytes = peakOf(server, round, 1);
-    expect(peakOf(server, round, 25)).toBeLessThan(2 * oneBytes + GARBAGE_LIMIT_BYTES);
+    expect(peakOf(server, round, 25)).toBeLessThan(2 * oneBytes + THRESHOLDS.garbageLimitBytes);
   });
 });
 

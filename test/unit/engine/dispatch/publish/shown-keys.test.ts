@@ -4,7 +4,6 @@
  */
 import fc from 'fast-check';
 import { expect, test } from 'vitest';
-import { MAX_NAMED_KEYS } from '../../../../../src/engine/api/records/key-changes.ts';
 import { ShardMaintenance } from '../../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { OPEN } from '../../../../../src/env/files.ts';
 import { Journal } from '../../../../../src/storage/journal/journal.ts';
@@ -12,6 +11,7 @@ import { JournalControl } from '../../../../../src/storage/journal/journal-contr
 import { createJournalMemory, openJournal, POLICY } from '../../../../../src/storage/journal/journal-memory.ts';
 import { payloadOf } from '../../../../../src/storage/keyspace/rdb/rdb-payload.ts';
 import { DURABILITY_RULES, setRulesText } from '../../../../../src/storage/shard/rules-text.ts';
+import { THRESHOLDS } from '../../../../../src/thresholds.ts';
 import { COMMANDS_OF_FAMILIES } from '../../../../e2e/differential/command-arbitraries.ts';
 import { seedOf } from '../../../../support/property-seed.ts';
 import { MemoryFiles } from '../../../storage/journal/memory-files.ts';
@@ -156,12 +156,15 @@ test('expiry advances the journal position of only the expired key, whether main
   expect([kept, read, unread].map((key) => world.send('GET', key))).toEqual([written, removed, [head, 0]]);
 });
 
-test.each([MAX_NAMED_KEYS, MAX_NAMED_KEYS + 2])('reads report the journal position of an MSET of %i keys', (count) => {
-  const world = new World();
-  const keys = Array.from({ length: count }, (_, n) => `{t}${n}`);
-  const written = world.send('MSET', ...keys.flatMap((key) => [key, 'v']));
-  expect([world.send('GET', keys[0]), world.send('GET', keys[count - 1])]).toEqual([written, written]);
-});
+test.each([THRESHOLDS.namedKeys, THRESHOLDS.namedKeys + 2])(
+  'reads report the journal position of an MSET of %i keys',
+  (count) => {
+    const world = new World();
+    const keys = Array.from({ length: count }, (_, n) => `{t}${n}`);
+    const written = world.send('MSET', ...keys.flatMap((key) => [key, 'v']));
+    expect([world.send('GET', keys[0]), world.send('GET', keys[count - 1])]).toEqual([written, written]);
+  },
+);
 
 test('a sorted batch advances the journal position of exactly the keys that it changes', () => {
   const world = new World();

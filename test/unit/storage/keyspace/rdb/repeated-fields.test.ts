@@ -3,9 +3,10 @@ import { describe, expect, test } from 'vitest';
 import { RdbFileReader } from '../../../../../src/storage/files/rdb/rdb-file-reader.ts';
 import { RdbFileWriter } from '../../../../../src/storage/files/rdb/rdb-file-writer.ts';
 import { RdbOutput } from '../../../../../src/storage/files/rdb/rdb-output.ts';
-import { LONG_PAYLOAD_BYTES, PayloadBuild } from '../../../../../src/storage/keyspace/rdb/payload-build.ts';
+import { PayloadBuild } from '../../../../../src/storage/keyspace/rdb/payload-build.ts';
 import { PAYLOAD_TAIL_BYTES } from '../../../../../src/storage/keyspace/rdb/rdb-payload.ts';
 import { RdbValueReader, READ } from '../../../../../src/storage/keyspace/rdb/rdb-value-reader.ts';
+import { THRESHOLDS } from '../../../../../src/thresholds.ts';
 import { InProcess } from '../../../commands/in-process.ts';
 import { MemoryFiles } from '../../journal/memory-files.ts';
 
@@ -16,7 +17,7 @@ function* partsOf(payload: Buffer) {
 describe.each([
   ['a listpack', 1],
   ['a hash table', 100],
-  ['a long payload', LONG_PAYLOAD_BYTES],
+  ['a long payload', THRESHOLDS.longPayloadBytes],
 ])('a repeated field in %s', (_, otherBytes) => {
   function oldPayload(): Buffer {
     const old = new InProcess({ shards: 1, settings: { rdbcompression: 'no' } });
