@@ -2,6 +2,9 @@
  * Resets module-level state when an embedded server stops. To avoid allocations, commands reuse module-level objects
  * such as cursors. After a command, these still reference its shard, and would keep all memory of a stopped server
  * alive. test/unit/embedded/closed-servers detects such objects that are not registered here.
+ *
+ * Scratch buffers that grow are registered too. Their memory is then freed, and the allocations of a simulated server
+ * do not depend on the servers before it, which `npm run simulate -- --twice` checks.
  */
 
 const resets: (() => void)[] = [];

@@ -2,6 +2,7 @@
 
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { typeName } from '../../storage/keyspace/data-type-table.ts';
@@ -11,6 +12,7 @@ import { GENERIC_EVENT } from '../../storage/keyspace/key-events.ts';
  * For each argument of the running DEL, 1 if the key existed. Used to build the per-shard records of a cross-shard DEL.
  */
 let removedArgs = new Uint8Array(64);
+afterEachServer(() => (removedArgs = new Uint8Array(64)));
 
 /** Journals one DEL per shard, containing only the keys deleted from that shard (rule "closed records"). */
 function effectRemovals(ctx: CommandContext, args: Args): void {

@@ -10,6 +10,7 @@ import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { HASH_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -83,7 +84,7 @@ export class FieldOutcomes {
   }
 }
 
-const outcomes = new FieldOutcomes();
+const outcomes = reused(new FieldOutcomes());
 
 /** Returns NX, XX, GT or LT if argument `at` names that condition, otherwise 0. */
 function conditionAt(args: Args, at: number): number {

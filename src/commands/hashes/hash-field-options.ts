@@ -3,6 +3,7 @@
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { GENERIC_EVENT, HASH_EVENT, LIFECYCLE_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -36,7 +37,7 @@ const EXPIRED = -3;
  */
 const EXPIRED_ON_CREATION_EVENTS = [LIFECYCLE_EVENT.new, HASH_EVENT.hset, HASH_EVENT.hdel, GENERIC_EVENT.del];
 
-const outcomes = new FieldOutcomes();
+const outcomes = reused(new FieldOutcomes());
 
 /** The arguments of HGETEX and HSETEX: options in any order, and FIELDS. */
 class FieldOptions {

@@ -6,6 +6,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { reserveRecord } from '../../engine/api/long-records.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
@@ -18,6 +19,7 @@ const MOVE_CAPACITY_BYTES = 512 * 1024;
 
 /** A copy of the element being moved. A copy is needed because both lists change. */
 let movedElement = Buffer.alloc(256);
+afterEachServer(() => (movedElement = Buffer.alloc(256)));
 
 /**
  * Moves an element from key argument `from` to key argument `to`, and replies with it. Returns false if nothing has

@@ -5,6 +5,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import { formatDouble, parseFloatStrict } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -29,6 +30,7 @@ const MEMBER_TOO_LONG = `ERR member is too long: ${MAX_MEMBER_BYTES} bytes at mo
 
 /** The parsed scores of the running command, one per score-member pair. */
 let scores = new Float64Array(256);
+afterEachServer(() => (scores = new Float64Array(256)));
 
 /** Returns the flag for the option in argument `i`, or 0 if the argument is not an option. */
 function optionAt(args: Args, i: number): number {

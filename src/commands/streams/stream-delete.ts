@@ -62,7 +62,7 @@ class DeleteRequest {
   }
 }
 
-const request = new DeleteRequest();
+const request = reused(new DeleteRequest());
 
 function replyMissing(reply: ReplyWriter): void {
   reply.array(request.ids);

@@ -7,6 +7,7 @@ import { isUint8Array } from 'node:util/types';
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { Command } from '../../engine/api/command.ts';
+import { afterEachServer } from '../../env/module-state.ts';
 import { Args } from '../../resp/args.ts';
 import { CR, DOLLAR, LF, STAR, ZERO } from '../../resp/ascii.ts';
 import { writeInteger } from '../../resp/numbers.ts';
@@ -237,6 +238,7 @@ function numberText(number: number | bigint): string {
 }
 
 let spare: Request | null = null;
+afterEachServer(() => (spare = null));
 
 /**
  * Returns a request for the caller's exclusive use. A single shared request would not be safe, because a getter on an

@@ -3,6 +3,7 @@
  * messages on the channels `__keyspace@<db>__:<key>` and `__keyevent@<db>__:<event>`.
  */
 
+import { reused } from '../../env/module-state.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { EVENT_CLASS, KEY_EVENTS, type KeyEvent } from '../../storage/keyspace/key-events.ts';
 import type { NodeShare } from '../../storage/shard/topology.ts';
@@ -61,7 +62,7 @@ export function appendKeyEvent(
   registry.publishKeyEvent(log, channels.buf, middle, channels.pos, shard, db, extra, bytes, start, end);
 }
 
-const channels = new ReplyWriter(1024);
+const channels = reused(new ReplyWriter(1024));
 /** The cached channel name prefixes for keyspace and keyevent notifications, indexed by database. */
 const keyspacePrefixes: Buffer[] = [];
 const keyeventPrefixes: Buffer[] = [];

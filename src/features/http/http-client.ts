@@ -14,6 +14,7 @@ import type { User } from '../../engine/acl/user.ts';
 import { authenticate, WRONG_PASSWORD } from '../../engine/api/session/authentication.ts';
 import { REPLY_MODE } from '../../engine/api/session/reply-mode.ts';
 import type { ServerContext, Session } from '../../engine/api/session/session.ts';
+import { reused } from '../../env/module-state.ts';
 import { setImmediate } from '../../env/real-time.ts';
 import { isError } from '../../env/thrown.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -23,7 +24,7 @@ import { type CommandWords, writeFrames } from './command-frames.ts';
 import type { Credentials } from './credentials.ts';
 import type { HttpExchange } from './http-exchange.ts';
 
-const frames = new ReplyWriter(64 * 1024);
+const frames = reused(new ReplyWriter(64 * 1024));
 
 /** The maximum number of queued (pipelined) requests per connection. A client that exceeds it is disconnected. */
 const MAX_WAITING = 1000;

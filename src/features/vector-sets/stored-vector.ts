@@ -8,6 +8,8 @@
  *   int8   a byte per dimension (scalar quantization); 127 represents `range`, the greatest magnitude
  *   bin    a bit per dimension that is set for a positive component, in words of 64 bits
  */
+
+import { afterEachServer } from '../../env/module-state.ts';
 import { largestMagnitude, normalize, product, readVector } from '../vectors/distances.ts';
 
 /** The names that VINFO reports. Files store the index in this array. */
@@ -152,6 +154,7 @@ export function project(vector: Float64Array, dimensions: number): Float64Array 
 }
 
 let scratch = new Float64Array(0);
+afterEachServer(() => (scratch = new Float64Array(0)));
 
 /** Returns a reused array, whose contents are valid until the next call of this function or of `encode`. */
 export function scratchVector(dimensions: number): Float64Array {

@@ -1,4 +1,6 @@
 /** Unquantized vectors: conversion from and to bytes, and exact distances in double precision. */
+
+import { afterEachServer } from '../../env/module-state.ts';
 import { decodeBfloat16, decodeFloat16, encodeBfloat16, encodeFloat16 } from './half-floats.ts';
 
 /**
@@ -39,6 +41,7 @@ const MAX_SAFE_SQUARES = 1e120;
  * loop over the components does.
  */
 let copied = Buffer.allocUnsafeSlow(0);
+afterEachServer(() => (copied = Buffer.allocUnsafeSlow(0)));
 
 /**
  * Fills `vector` with the components that start at buf[start], which need not be aligned. Returns false if a component

@@ -5,12 +5,13 @@
 
 import { DONE } from '../../engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT } from '../../engine/dispatch/acquire/attempt.ts';
+import { reused } from '../../env/module-state.ts';
 import type { Args } from '../../resp/args.ts';
 import { decodeReplies, type Reply } from '../../resp/reply-decoder.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
-const reply = new ReplyWriter(256);
+const reply = reused(new ReplyWriter(256));
 
 /**
  * Makes one attempt to run a data command without a client and without admission checks. The command is looked up by

@@ -5,6 +5,7 @@
  */
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
+import { reused } from '../../../env/module-state.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
@@ -30,11 +31,11 @@ const PAYLOAD = 3;
 const ENTRY_ID = 4;
 const NO_BYTES = Buffer.alloc(0);
 
-const reader = new RequestReader();
+const reader = reused(new RequestReader());
 reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
-const args = new Args();
+const args = reused(new Args());
 const entryId = new StreamId();
-const inner = new ReplyWriter(1024);
+const inner = reused(new ReplyWriter(1024));
 
 /** Registers a record name that must be wrapped in every dialect that lacks it (CommandSpec.isWrapped). */
 export function addWrappedRecord(name: string): void {

@@ -3,13 +3,15 @@
  * argument is WRAP_PREFIX followed by the record's RESP frame. A Redis or Valkey replica ignores the PING, and a Skein
  * replica executes the record. Both count the same bytes, so their replication offsets agree.
  */
+
+import { reused } from '../../../env/module-state.ts';
 import type { Args } from '../../../resp/args.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 
 export const WRAP_PREFIX = Buffer.from('skein:');
 const WRAPPED_RESTORE = /^skein:\*\d+\r\n\$7\r\nRESTORE\r/;
 
-const reader = new RequestReader();
+const reader = reused(new RequestReader());
 reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
 
 /** If `args` is a wrapped record, parses the record into `record` and returns true. */

@@ -8,6 +8,7 @@ import { isUtf8 } from 'node:buffer';
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { LastView } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { afterEachServer } from '../../../env/module-state.ts';
 import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { JsonError } from '../json-error.ts';
 import { ESCAPED, encodeString, MAX_DEPTH, type Text } from './compact-text.ts';
@@ -55,6 +56,7 @@ class OpenValues {
 
 const views = new LastView();
 let reused: OpenValues | null = null;
+afterEachServer(() => (reused = null));
 
 /**
  * Validates buf[start, end) and returns it as compact text, which may alias the input. Throws JsonError with the line

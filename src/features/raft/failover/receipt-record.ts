@@ -8,6 +8,8 @@
  * the receipt, or empty if that request has no reply yet. The other pairs are earlier replies: the number of the first,
  * and their concatenated bytes.
  */
+
+import { reused } from '../../../env/module-state.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
@@ -21,8 +23,8 @@ export const UNCOUNTED = -1;
 
 const NO_BYTES = Buffer.alloc(0);
 // These are reused, because V8 discards code that was optimized for a class once its last instance is collected.
-const reader = new RequestReader();
-const parsed = new Args();
+const reader = reused(new RequestReader());
+const parsed = reused(new Args());
 reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
 
 /** Returns how the ids of a member's links begin. */

@@ -1,5 +1,6 @@
 /** Extracts the indexed field values of one document from its key. */
 import { createHash } from 'node:crypto';
+import { afterEachServer } from '../../../env/module-state.ts';
 import { isValidPoint } from '../../../storage/types/geo/geo-hash.ts';
 import { numberOf } from '../argument-cursor.ts';
 import type { Field, IndexDefinition } from '../definitions/schema.ts';
@@ -112,3 +113,4 @@ export class Contents {
 
 /** A reused buffer that contains the vectors of the most recently read document. */
 let vectorNumbers = new Float64Array(0);
+afterEachServer(() => (vectorNumbers = new Float64Array(0)));

@@ -6,6 +6,7 @@
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
+import { afterEachServer } from '../../../env/module-state.ts';
 import { degreesOf, distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { distance, NUMBER_BYTES, readVector } from '../../vectors/distances.ts';
 import type { Field } from '../definitions/schema.ts';
@@ -428,6 +429,7 @@ export class Binder {
 }
 
 let scratch = new Float64Array(0);
+afterEachServer(() => (scratch = new Float64Array(0)));
 
 function isIn(scope: Scope, field: number): boolean {
   return scope === null || scope.has(field);

@@ -3,6 +3,7 @@
 import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { type BlockView, LiveView } from '../../../../native-free-shm/snapshots/block-view.ts';
+import { reused } from '../../../env/module-state.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { Keyspace } from '../keyspace.ts';
@@ -14,7 +15,7 @@ import { RdbValueWriter } from './rdb-value-writer.ts';
 export const PAYLOAD_TAIL_BYTES = 10;
 
 const crc = new Crc64();
-const out = new RdbWriter(newBuffer);
+const out = reused(new RdbWriter(newBuffer));
 const writers = new WeakMap<Keyspace, RdbValueWriter>();
 
 function writerAt(ks: Keyspace, h: Handle, dialect: Dialect): RdbValueWriter {
