@@ -222,7 +222,7 @@ export const THRESHOLDS = {
   oldCopyStepsAtOnce: 8,
   /** The number of old block versions that one step frees after a read view has ended. */
   collectedVersionsPerStep: 64,
-  /** Background work on the keys of a shard handles this many per latch acquisition. */
+  /** Background work on the keys of a shard handles this many per latch acquisition. It must be at least 2. */
   keysPerStep: 64,
 
   // ---- maintenance

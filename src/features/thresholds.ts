@@ -59,7 +59,7 @@ export const FEATURE_THRESHOLDS = {
   raftWaitingStamps: 64,
   /**
    * The followers can commit without the leader's disk. This limit bounds the memory for log entries that the leader
-   * has not persisted yet.
+   * has not persisted yet. It must exceed CACHED_BATCHES, because cached log entries count too.
    */
   raftUnstoredBatches: 64,
   /** One write of the log has up to this many batches, unless disk space is low. */
@@ -93,8 +93,6 @@ export const FEATURE_THRESHOLDS = {
   relayWindowBytes: 1 << 20,
   /** The queue of forwarded requests is compacted only after this many have left it, to amortize the copy. */
   relayUnusedEntries: 1024,
-  /** The scripts that a link sends must not evict each other from the leader's cache of 500. */
-  relayScripts: 256,
   /**
    * Reading from a tunnel to the leader pauses while the client has more unsent output. So a slow replica lags in the
    * leader's backlog, where the leader's limits apply.

@@ -7,10 +7,11 @@ import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { scriptSha, shaOfArgument } from '../../../engine/scripting/script-sha.ts';
 import type { Args } from '../../../resp/args.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
-import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { STEP } from './link-protocol.ts';
 import type { MemberLink } from './member-link.ts';
 
+/** The scripts that a link sends must not evict each other from the leader's cache of 500. */
+const MAX_SCRIPTS = 256;
 const MAX_SOURCE_BYTES = 1 << 20;
 
 /** Caches the script in argument `i` as EVAL does. The leader's EVAL reports it if the script does not compile. */
@@ -33,9 +34,9 @@ export class LinkScripts {
     if (!fullName.startsWith('evalsha')) return cacheScript(session, args, 1);
     const sha = shaOfArgument(args, 1);
     if (this.used.has(sha)) return;
-    if (this.used.size === FEATURE_THRESHOLDS.relayScripts) this.used.delete(this.used.values().next().value!);
+    if (this.used.size === MAX_SCRIPTS) this.used.delete(this.used.values().next().value!);
     this.used.add(sha);
-    if (this.unsent.length < FEATURE_THRESHOLDS.relayScripts) this.unsent.push(sha);
+    if (this.unsent.length < MAX_SCRIPTS) this.unsent.push(sha);
   }
 
   /** Sends the scripts that the link has not carried yet, as far as this node has them. */
