@@ -61,6 +61,8 @@ export function wordsOf({ deniedCommands, mayWrite, keys, hasChannels }: Rules):
 /** Returns 'RW', 'R' or ''. A history has the permissions of its key (docs/guide/transactions.md). */
 export function accessTo({ keys }: Rules, name: string): string {
   const key = keyOfHistory(name) ?? name;
+  // As in Redis, no pattern matches the empty name, which only `~*` grants.
+  if (key === '') return keys[''] === 'RW' ? 'RW' : '';
   const granted = Object.keys(keys).flatMap((prefix) => (key.startsWith(prefix) ? keys[prefix] : []));
   return granted.includes('RW') ? 'RW' : (granted[0] ?? '');
 }

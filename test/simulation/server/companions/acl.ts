@@ -60,8 +60,13 @@ export class AclChanges implements Companion {
     const names = [QUEUED, ...units.flatMap(({ commands, lines }) => [...commands, ...lines])].map(([name]) => name);
     this.names = names.flatMap((name) => (NEVER_DENIED.test(name) ? [] : (COMMANDS.byName(name)?.fullName ?? [])));
     run.probe.beforeHandler.push(({ session }, execution, command, keys) => {
-      if (isRestricted(execution.request))
-        this.calls.push({ execution, command, keys, hasUser: session?.user.name === USER });
+      const { request } = execution;
+      if (!isRestricted(request)) return;
+      this.calls.push({ execution, command, keys, hasUser: session?.user.name === USER });
+      // Each user has its own sessions of CLIENT ONCE, so a retry does not find that of an attempt after a failed AUTH.
+      if (!request!.unit.isOnce || session?.user.name !== 'default') return;
+      request!.mayRepeat = true;
+      run.history.reach('a request under CLIENT ONCE may run twice: its AUTH has failed');
     });
   }
 
