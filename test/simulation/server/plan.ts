@@ -59,8 +59,7 @@ export type Departure = 'close' | 'half-close' | 'reset' | 'vanish';
 
 export type Step = {
   readonly atMs: number;
-} & // With `awaitsWork`, the units are sent only when a server next begins background work (workload/bursts.ts).
-(
+} & ( // With `awaitsWork`, the units are sent only when a server next begins background work (workload/bursts.ts).
   | { readonly kind: 'send'; readonly client: number; readonly units: readonly Unit[]; readonly awaitsWork?: true }
   | { readonly kind: 'consume'; readonly client: number; readonly unit: Unit }
   | { readonly kind: 'call'; readonly unit: Unit; readonly rollsBack: boolean }
@@ -181,7 +180,7 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
     clients: [...clients, ...consumers],
     rounds: Array.from({ length: choice.between(1, 2) }, () => ({
       steps: [...drawConsumerSteps(), ...drawSteps(choice, units, clients, events)],
-      tailMs: choice.chance(topology === 'raft' ? 0.7 : 0.1) ? 2200 : 50,
+      tailMs: !isHealthy && choice.chance(topology === 'raft' ? 0.7 : 0.1) ? 2200 : 50,
     })),
   });
 }
@@ -221,7 +220,7 @@ function drawSteps(
   clients: readonly ClientPlan[],
   events: EventName[],
 ): Step[] {
-  const durationMs = choice.one([300, 300, 1500, 1500, 4000]);
+  const durationMs = choice.one(units.isHealthy ? [300, 700, 1500] : [300, 300, 1500, 1500, 4000]);
   const steps: Step[] = [{ atMs: 0, kind: 'send', client: 0, units: units.prologue(clients[0]) }];
   const bursts = Array.from({ length: choice.between(4, 12) }, () => durationMs * choice.fraction());
   const inBurst = (): number => choice.one(bursts) + 30 * choice.fraction() ** 2;
@@ -285,10 +284,12 @@ function drawClientSteps(
       units: [unit],
     }));
   }
-  const send: Step = { atMs, kind: 'send', client, units: units.pipeline(client, clients[client]) };
+  const send = { atMs, kind: 'send', client, units: units.pipeline(client, clients[client]) } as const;
   if (!units.draws('departures', units.isHealthy ? 0.01 : 0.08)) return [send];
   const how = choice.one<Departure>(['close', 'close', 'half-close', 'reset', 'vanish']);
-  return [send, { atMs: atMs + (choice.chance(0.5) ? 0 : onAnyScale(choice, 0.1, 300)), kind: 'leave', client, how }];
+  // The outcome of the last pipeline often stays unknown, so it is mostly short.
+  const last = choice.chance(0.25) ? send : { ...send, units: send.units.slice(-3) };
+  return [last, { atMs: atMs + (choice.chance(0.5) ? 0 : onAnyScale(choice, 0.1, 300)), kind: 'leave', client, how }];
 }
 
 /** Draws a number whose logarithm is uniformly distributed. */

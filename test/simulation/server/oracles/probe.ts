@@ -149,6 +149,7 @@ export class Probe {
     for (const [id, value] of before) {
       const access = this.access(execution, id, value);
       access.isNamed ||= isNamed(id);
+      if (access.isNamed && value.expiresAt === ctx.nowMs) this.history.reach('a command meets an expiry time');
       access.isLinked = followsLinks && !isWide && !access.isNamed;
     }
     const start = reply.pos;
@@ -167,6 +168,7 @@ export class Probe {
     for (const id of new Set([...before.keys(), ...after.keys()]))
       this.access(execution, id, ABSENT).after = after.get(id) ?? ABSENT;
     if (ctx.dirty === 0) return;
+    if (ctx.ks.arena.capturing()) this.history.reach('a write meets a snapshot');
     for (const id of [...before.keys(), ...after.keys()]) execution.accesses.get(id)!.isWritten = true;
     // As in Redis, PFCOUNT updates its cache without counting as the first write of a script.
     if (command.fullName !== 'pfcount') execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);

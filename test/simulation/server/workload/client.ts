@@ -111,9 +111,11 @@ export class Client {
 
   /** Returns true if a unit would probably be answered. Otherwise the client turns to another server or connection. */
   private isReadyFor(unit: Unit): boolean {
-    const { servers, scheduler } = this.run;
+    const { servers, scheduler, plan } = this.run;
     const ip = this.serverFor(unit);
-    if (!servers.some((server) => server.ip === ip && server.isServing)) {
+    const server = servers.find((one) => one.ip === ip);
+    const needsMaster = plan.topology === 'replicas' && !this.plan.prefersReplica;
+    if (!server?.isServing || (needsMaster && server.life.acceptor!.stream.follows)) {
       this.failures++;
       this.slots.clear();
       return false;

@@ -203,7 +203,7 @@ export class UnitGenerator {
   /** Returns units that a client sends at once. */
   pipeline(number: number, client: ClientPlan): Unit[] {
     const length = Math.ceil(this.maxPipeline * this.choice.fraction() ** 2) || 1;
-    const reads = client.prefersReplica && this.layout.hasReadOnlyServers && this.choice.chance(0.9);
+    const reads = client.prefersReplica && this.layout.hasReadOnlyServers && this.choice.chance(0.95);
     this.targets.db = client.db;
     return Array.from({ length }, () => {
       if (this.choice.chance(0.06)) this.switchType();
