@@ -23,7 +23,7 @@ export const THRESHOLDS = {
 
   /**
    * Copies of more bytes are performed outside the latch where possible (rule "nothing fails under a latch"). It must
-   * be at least MAX_EMBEDDED_BYTES.
+   * be at least MAX_SMALL_BYTES, because only a long block of an arena can be pinned.
    */
   latchedCopyBytes: 1 << 16,
   /** Values with more blocks are freed in steps, smaller ones at once. */

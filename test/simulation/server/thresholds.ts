@@ -14,7 +14,7 @@ export type Thresholds = Readonly<Partial<Record<Name, number>>>;
 /** The least values. Those of one entry depend on each other, so they are lowered together. */
 const TINY: readonly Thresholds[] = [
   { replyBufferBytes: 256, keptReplyBytes: 512, worthKeepingReplyBytes: 64 },
-  { latchedCopyBytes: 4096 },
+  { latchedCopyBytes: 16_384 },
   { blocksFreedAtOnce: 2 },
   { freedPerWriteStep: 1 },
   { droppedTables: 1 },
