@@ -234,6 +234,16 @@ async function reload(run: Run, server: Server): Promise<void> {
   else history.lossWindows.splice(history.lossWindows.indexOf(window), 1);
 }
 
+/** An AOF that is turned off is often turned on again, so that faults meet a data set that was written at run time. */
+async function toggleAof(run: Run, server: Server, choice: SeededChoice): Promise<boolean> {
+  if (server.settings['appendonly'] === 'yes') {
+    const isOff = await run.configure(server, { appendonly: 'no' });
+    if (!isOff || choice.chance(0.3)) return isOff;
+    await run.sleep(choice.one([1, 20, 300]));
+  }
+  return run.configure(server, { appendonly: 'yes' });
+}
+
 export const EVENTS = {
   // ---- faults
   kill: fault(crashFault(false, (_, server) => [server])),
@@ -306,10 +316,7 @@ export const EVENTS = {
     return run.call(server, 'CLIENT', 'PAUSE', String(ms), mode);
   }),
   'CONFIG SET': operation((run, server, choice) => run.configure(server, drawChange(choice, run.plan.features))),
-  'toggle the AOF': operation(
-    (run, server) => run.configure(server, { appendonly: server.settings['appendonly'] === 'yes' ? 'no' : 'yes' }),
-    ['single', 'replicas'],
-  ),
+  'toggle the AOF': operation(toggleAof, ['single', 'replicas']),
   failover: operation((run, _, choice) => run.topology.failOver!(choice), GROUPS),
   'forced failover': operation((run, _, choice) => run.topology.forceFailOver!(choice), ['replicas']),
   'replace a member': {

@@ -9,7 +9,8 @@ import { Acceptor } from '../../../src/server/main/acceptor.ts';
 import { prepareFeatures } from '../../../src/server/main/feature.ts';
 import { backgroundTaskRunner } from '../../../src/server/persistence/background-save.ts';
 import type { TaskRequest } from '../../../src/server/threads/background-tasks.ts';
-import { JOURNAL_THREAD_LIMITS, startWorkerThread } from '../../../src/server/threads/supervisor.ts';
+import { startWorkerThread } from '../../../src/server/threads/supervisor.ts';
+import { ThreadBudget } from '../../../src/server/threads/thread-budget.ts';
 import type { ThreadStart, ToWorker } from '../../../src/server/threads/thread-messages.ts';
 import { maxWorkers, workerRange } from '../../../src/server/threads/worker-count.ts';
 import { WorkerThread } from '../../../src/server/worker/worker-thread.ts';
@@ -45,8 +46,12 @@ const OTHER_THREADS: Omit<Program, 'main'> = {
   },
   pools: { background: backgroundTaskRunner },
   mayBlock: ({ name }: TaskRequest) => name === 'runSave',
-  // Sync lanes block in a loop.
-  mayStart: (_, limits) => limits !== JOURNAL_THREAD_LIMITS,
+};
+
+// Sync lanes block in a loop, so none may start.
+const { allows } = ThreadBudget.prototype;
+ThreadBudget.prototype.allows = function (this: ThreadBudget, kind, ...rest) {
+  return kind === 'lane' ? 0 : allows.call(this, kind, ...rest);
 };
 
 /** Waits for the doorbell in the event loop, where the real thread blocks. */

@@ -9,7 +9,7 @@ import { MINUS } from '../../../../src/resp/ascii.ts';
 import { POLICY, type Policy } from '../../../../src/storage/journal/journal-memory.ts';
 import { type Execution, fateOf, type History, type Request } from '../history.ts';
 import type { Settings } from '../plan.ts';
-import type { Life } from '../server.ts';
+import type { Life, SettingsPeriod } from '../server.ts';
 import type { Twin } from './twin.ts';
 import { ABSENT, isServersOwn, parseKeyId, type Value } from './values.ts';
 
@@ -48,6 +48,16 @@ export function mayLose(life: Life, id: string): boolean {
   return life.ending?.how === 'power loss' && earlier.some((policy) => policy !== POLICY.always);
 }
 
+/**
+ * Returns the periods of a process since it last turned its AOF on, or all periods if it was always on. Returns none if
+ * the AOF may have been off at the end, or if a request to turn it off was refused, perhaps after it had begun.
+ */
+function periodsWithAof({ periods }: Life): SettingsPeriod[] {
+  const without = periods.filter(({ settings }) => settings['appendonly'] !== 'yes');
+  const later = periods.filter(({ toSeq }) => without.every((off) => toSeq > off.toSeq));
+  return later.every(({ fromSeq }) => without.every((off) => fromSeq > off.fromSeq)) ? later : [];
+}
+
 /** Compares the data that `next` has loaded with the history of the process that served before it. */
 export function checkRecovery(next: Life, history: History, twin: Twin): void {
   const between: Life[] = [];
@@ -55,12 +65,13 @@ export function checkRecovery(next: Life, history: History, twin: Twin): void {
   for (; life !== null && life.loaded === null; life = life.previous) between.push(life);
   if (life === null || life.hasReceivedData || next.hasReceivedData || between.some((one) => one.hasReceivedData))
     return;
-  const modes = new Set(
-    [life, ...between, next].flatMap(({ periods }) => periods.map(({ settings }) => settings['appendonly'])),
-  );
-  if (modes.size > 1) return;
+  const withAof = periodsWithAof(life);
+  const periods = withAof.length > 0 ? withAof : life.periods;
+  const starts = [...between, next].map((one) => one.periods[0]);
+  if (new Set([...periods, ...starts].map(({ settings }) => settings['appendonly'])).size > 1) return;
+  if (periods[0] !== life.periods[0]) history.reach('a restart loads an AOF that was turned on at run time');
   const hasLostPower = [life, ...between].some(({ ending }) => ending?.how === 'power loss');
-  const text = new Recovery(life, next, hasLostPower, history, twin).check();
+  const text = new Recovery(life, periods, next, hasLostPower, history, twin).check();
   if (text !== null)
     history.fail('recovery', `${next.server.name} after its ${life.ending?.how}: ${text.text}`, text.keys);
 }
@@ -73,6 +84,8 @@ type Violation = { text: string; keys: string[] };
 
 class Recovery {
   private readonly life: Life;
+  /** The settings under which the files were written. */
+  private readonly periods: readonly SettingsPeriod[];
   private readonly next: Life;
   private readonly hasLostPower: boolean;
   private readonly twin: Twin;
@@ -81,12 +94,20 @@ class Recovery {
   /** The changes of all shards, in order. */
   private readonly changes: Change[] = [];
 
-  constructor(life: Life, next: Life, hasLostPower: boolean, history: History, twin: Twin) {
+  constructor(
+    life: Life,
+    periods: readonly SettingsPeriod[],
+    next: Life,
+    hasLostPower: boolean,
+    history: History,
+    twin: Twin,
+  ) {
     this.life = life;
+    this.periods = periods;
     this.next = next;
     this.hasLostPower = hasLostPower;
     this.twin = twin;
-    this.hasAof = life.periods[0].settings['appendonly'] === 'yes';
+    this.hasAof = periods[0].settings['appendonly'] === 'yes';
     this.executions = history.executions.filter((execution) => execution.life === life && !execution.isUndone);
     for (const execution of this.executions)
       for (const [id, { seq, before, after }] of execution.accesses)
@@ -107,14 +128,15 @@ class Recovery {
 
   private isChecked(id: string): boolean {
     if (isServersOwn(id)) return false;
-    return !this.hasAof || this.life.periods.every(({ settings }) => policyOf(settings, id) !== POLICY.none);
+    return !this.hasAof || this.periods.every(({ settings }) => policyOf(settings, id) !== POLICY.none);
   }
 
   /** Returns how many of the changes must have survived. */
   private floor(): number {
     const { life } = this;
     const isSaved = life.ending?.how === 'exit' && life.ending.code === 0 && !this.hasLostPower;
-    let floor = 0;
+    // Turning the AOF on writes and syncs all data.
+    let floor = 1 + this.changes.findLastIndex(({ seq }) => seq < this.periods[0].fromSeq);
     if (!this.hasAof && !(isSaved && life.periods.every(({ settings }) => settings['save'] !== ''))) return floor;
     for (const execution of this.executions) {
       if (fateOf(execution) !== 'lasts') continue;
@@ -141,7 +163,7 @@ class Recovery {
       .map((settings) => policyOf(settings, id));
     if (policies.every((policy) => policy === POLICY.always)) return true;
     const isOld = request!.answeredMs < life.endMs - EVERYSEC_MS && !life.hadDiskFault;
-    return isOld && life.periods.every(({ settings }) => policyOf(settings, id) !== POLICY.no);
+    return isOld && this.periods.every(({ settings }) => policyOf(settings, id) !== POLICY.no);
   }
 
   /** Returns the numbers of changes, from `floor` on, after which the data equals the recovered data. */

@@ -35,8 +35,6 @@ export interface Program {
   readonly pools: Readonly<Record<string, (host: Host) => (task: never) => unknown>>;
   /** Returns true for a task of a pool that may wait for other threads. */
   mayBlock(task: never): boolean;
-  /** Returns false for threads that the machine must have no memory for, because they cannot be simulated. */
-  mayStart: Threads['hasMemoryFor'];
 }
 
 export class Machine {
@@ -344,7 +342,7 @@ export class Thread {
   private createThreads(): Threads {
     const { process, loop } = this;
     return {
-      hasMemoryFor: process.program.mayStart,
+      hasMemoryFor: () => true,
       channel() {
         const [port1, port2] = Port.pair(loop, loop);
         return { port1, port2 } as unknown as MessageChannel;
