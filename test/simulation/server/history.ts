@@ -1,5 +1,6 @@
 /** What has happened in a run. The clients, the probe and the faults write it, and the oracles read it. */
 import { createHash } from 'node:crypto';
+import { SerialOrder } from './oracles/isolation.ts';
 import type { Value } from './oracles/values.ts';
 import type { Sighting } from './oracles/waits.ts';
 import type { Unit } from './plan.ts';
@@ -106,6 +107,7 @@ export interface TraceLine {
 export class History {
   readonly requests: Request[] = [];
   readonly executions: Execution[] = [];
+  readonly serialOrder = new SerialOrder();
   readonly lossWindows: LossWindow[] = [];
   /** The times in which a fault has delayed messages or threads. */
   readonly delays: [fromMs: number, toMs: number][] = [];

@@ -90,6 +90,8 @@ export interface Plan {
   readonly counterLimit: number;
   /** Replaces the product's garbage limit, which no run would reach. */
   readonly garbageLimitBytes: number;
+  /** Set for the repetition of a run in which the next overlap could not end (overlaps.ts). */
+  readonly maxOverlaps?: number;
   readonly clients: readonly ClientPlan[];
   readonly rounds: readonly Round[];
 }
@@ -103,12 +105,13 @@ const AFTER_EVENT_MS = [
   [1500, 3000],
 ];
 
-/** These features displace no setting and no command, so they hide nothing, and half of the seeds have each. */
+/** These features displace no command and hardly a setting, so they hide little, and half of the seeds have each. */
 const FREE_FEATURES: readonly Feature[] = [
   'tiny thresholds',
   'old counters',
   'preemption',
   'contention',
+  'overlap',
   'queue workers',
 ];
 

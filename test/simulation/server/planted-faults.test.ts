@@ -77,6 +77,20 @@ const REPLICA_FORGETS: Plant = {
   replacement: "if (ctx.origin.obeysUpstream) ctx.ks.flush(ctx.db); if (!pairsComplete(args, reply, 'mset') ||",
 };
 
+/** Only workers that overlap reveal the next two faults. */
+const READS_IGNORE_HOLDER: Plant[] = [
+  ['if (words[index] !== 0 || this.isSharing ||', 'if (this.isSharing ||'],
+  ['while (Atomics.load(words, index) === 0) {', 'for (;;) {'],
+].map(([text, replacement]) => ({ file: 'native-free-shm/sync/latch.ts', text, replacement }));
+const WATCH_CHECKED_BEFORE_LATCHES: Plant[] = [
+  { ...WATCH_ALWAYS_BROKEN, replacement: 'const broken = wasBroken;' },
+  {
+    file: WATCH_ALWAYS_BROKEN.file,
+    text: 'this.collect(session, transaction);',
+    replacement: 'this.collect(session, transaction); const wasBroken = watches.broken(session, executor.ctx.nowMs);',
+  },
+];
+
 /** Returns the plants with which nobody frees garbage while `condition` holds, except for maintenance. */
 const leavingGarbage = (condition: string): Plant[] => [
   {
@@ -143,6 +157,8 @@ test.each([
   ['WATCH', 4, WATCH_NEVER_BROKEN],
   ['WAIT', 5, WAIT_WITHOUT_ACK],
   ['replica', 5, REPLICA_FORGETS],
+  ['isolation', 4, READS_IGNORE_HOLDER],
+  ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],
   ['memory', 0, GARBAGE_IN_REPLAYS],
   ['memory', 0, GARBAGE_IN_SNAPSHOTS],
   ['memory', 0, GARBAGE_OF_CLIENTS],

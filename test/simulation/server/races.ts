@@ -1,4 +1,4 @@
-/** Imitates two effects of threads that overlap: a latch that another thread holds, and a preempted operation. */
+/** Lets first attempts to acquire a latch fail, and preempts operations for long. overlaps.ts has the short races. */
 import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Run } from './run.ts';
 import type { Life } from './server.ts';

@@ -11,6 +11,7 @@ import { type Companion, type CompanionName, startCompanions } from './companion
 import { EVENTS, type EventKind } from './events.ts';
 import { History, outcomeOf, type Request, shown, shownCommands } from './history.ts';
 import { describeOtherState, findDifference, findStaleIndex } from './oracles/copies.ts';
+import { checkIsolation } from './oracles/isolation.ts';
 import { checkKeyHistories } from './oracles/key-histories.ts';
 import { findLeak, findUsedMemory } from './oracles/leaks.ts';
 import { MemoryWatch } from './oracles/memory.ts';
@@ -29,7 +30,8 @@ import type { Twin } from './oracles/twin.ts';
 import { isServersOwn, parseKeyId } from './oracles/values.ts';
 import { WaiterWatch } from './oracles/waiters.ts';
 import { checkWaits } from './oracles/waits.ts';
-import type { Plan, Round, Settings, Step } from './plan.ts';
+import { Overlaps } from './overlaps.ts';
+import type { ClientPlan, Plan, Round, Settings, Step } from './plan.ts';
 import { Races } from './races.ts';
 import { type Life, Server, type SettingsPeriod } from './server.ts';
 import { applyThresholds, thresholdsOf } from './thresholds.ts';
@@ -73,6 +75,9 @@ export class Run {
   readonly servers: Server[];
   readonly topology: Topology;
   readonly races: Races;
+  readonly overlaps: Overlaps;
+  /** The servers whose CONFIG SET has not been answered. */
+  readonly configuring = new Set<Server>();
   /** False while the faults are being repaired, and clients repeat no lost request. */
   isUnderLoad = true;
   /** The keys that the next failure of `until` concerns. */
@@ -86,7 +91,6 @@ export class Run {
   private readonly sleepers = new Set<() => void>();
   private readonly settledListeners: (() => void)[] = [];
   private readonly replyListeners: (() => void)[] = [];
-  private readonly configuring = new Set<Server>();
   private readonly checkedLives = new Set<Life>();
   private checkedRequests = 0;
 
@@ -122,6 +126,7 @@ export class Run {
     this.bursts = new Bursts(this);
     const raceChoice = new SeededChoice(fork());
     this.races = new Races(this, raceChoice, plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0);
+    this.overlaps = new Overlaps(this, new SeededChoice(fork()));
     if (plan.features.includes('preemption')) this.probe.afterWriteInBatch = (life) => this.races.preempt(life);
   }
 
@@ -134,7 +139,9 @@ export class Run {
       hasFinished = true;
       scheduler.stop();
     });
-    this.probe.during(() => new MemoryWatch(this).during(() => this.bursts.during(() => scheduler.run())));
+    this.probe.during(() =>
+      new MemoryWatch(this).during(() => this.bursts.during(() => this.overlaps.during(() => scheduler.run()))),
+    );
     if (!hasFinished) this.history.fail('hang', 'no thread has anything to do, but the run has not finished');
     for (const { machine } of this.servers)
       for (const [path, file] of machine.disk.files()) this.history.hash.update(path).update(file.content.view());
@@ -155,6 +162,13 @@ export class Run {
   /** Returns true if the client of a request waits for the reply as long as the run lasts. */
   isPatient({ client }: Request): boolean {
     return this.clients.find(({ name }) => name === client)?.plan.timeoutMs === PATIENT_MS;
+  }
+
+  /** Adds a client that the plan does not have. Like the others, it must be answered, and leaves after each round. */
+  addClient(name: string, plan: ClientPlan): Client {
+    const client = new Client(this, name, plan);
+    this.clients.push(client);
+    return client;
   }
 
   nameOf(ip: string): string {
@@ -496,6 +510,7 @@ export class Run {
 
   private checkHistory(): void {
     const { history, twin } = this;
+    checkIsolation(history);
     for (const life of this.servers.flatMap(({ lives }) => lives)) {
       if (life.loaded === null || this.checkedLives.has(life) || this.plan.topology === 'raft') continue;
       this.checkedLives.add(life);

@@ -158,6 +158,7 @@ function simulateNow(plan: Plan): Result {
     loseLatchesIf(() => false);
     forgetServers();
   }
+  if (run.overlaps.stuckAfter !== null) return simulateNow({ ...plan, maxOverlaps: run.overlaps.stuckAfter });
   return {
     failure: history.failure,
     hash: history.hash.digest('hex').slice(0, 16),

@@ -23,7 +23,7 @@ import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import type { Access, Execution, History, Request } from '../history.ts';
 import { LIVES, type Life } from '../server.ts';
 import { EPOCH_MS, THREADS } from '../world/machine.ts';
-import type { Scheduler } from '../world/scheduler.ts';
+import type { EventLoop, Scheduler } from '../world/scheduler.ts';
 import { ABSENT, keyId, type State, type Value, ValueReader } from './values.ts';
 
 /** The start of the DUMP payload of a hash without fields. */
@@ -59,6 +59,7 @@ export class Probe {
   /** Called before each handler that runs for a client, with the keys that the command names. */
   readonly beforeHandler: ((ctx: OperationContext, execution: Execution, command: Command, keys: string[]) => void)[] =
     [];
+  isInHandler = false;
   private readonly history: History;
   private readonly scheduler: Scheduler;
   private readonly choice: SeededChoice;
@@ -66,9 +67,8 @@ export class Probe {
   private readonly routers = new WeakMap<OperationContext, ShardRouter>();
   /** The indexes of the commands that each execution has run. */
   private readonly indexes = new WeakMap<Execution, Set<number>>();
-  /** The executions of the running operation. */
-  private unpublished: Execution[] = [];
-  private isInHandler = false;
+  /** For each thread, the executions of its running operation. */
+  private readonly unpublishedOf = new Map<EventLoop | null, Execution[]>();
 
   constructor(history: History, scheduler: Scheduler, choice: SeededChoice) {
     this.history = history;
@@ -205,6 +205,12 @@ export class Probe {
   /** Returns the request of a command that a server holds. */
   requestOf(command: CommandInfo, args: Args): Request | undefined {
     return this.partOf(command, args)?.request;
+  }
+
+  private get unpublished(): Execution[] {
+    const { current } = this.scheduler;
+    if (!this.unpublishedOf.has(current)) this.unpublishedOf.set(current, []);
+    return this.unpublishedOf.get(current)!;
   }
 
   /** Ends the running process, and unwinds the stack of its thread. */

@@ -91,7 +91,7 @@ class Recovery {
   private readonly twin: Twin;
   private readonly hasAof: boolean;
   private readonly executions: Execution[];
-  /** The changes of all shards, in order. */
+  /** The changes of all shards, in their serial order. */
   private readonly changes: Change[] = [];
 
   constructor(
@@ -112,7 +112,8 @@ class Recovery {
     for (const execution of this.executions)
       for (const [id, { seq, before, after }] of execution.accesses)
         if (before !== after && this.isChecked(id)) this.changes.push({ seq, id, value: after, execution });
-    this.changes.sort((a, b) => a.seq - b.seq);
+    const placeOf = (change: Change): number => history.serialOrder.seqOf(change.execution, change);
+    this.changes.sort((a, b) => placeOf(a) - placeOf(b) || a.seq - b.seq);
   }
 
   check(): Violation | null {

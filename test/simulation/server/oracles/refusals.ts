@@ -101,7 +101,8 @@ function findBrokenWatch(history: History, watch: Request, { answeredSeq }: Requ
   const id = keyId(watch.db, watch.unit.commands[0][1]);
   const uses = history.executions.filter(({ seq, accesses }) => seq < answeredSeq && accesses.has(id));
   // A replica or a follower applies a write some time after its execution.
-  const isRecent = ({ seq }: Execution): boolean => seq > watch.sentSeq || watch.acceptsStale === true;
+  const isRecent = ({ accesses }: Execution): boolean =>
+    accesses.get(id)!.seq > watch.sentSeq || watch.acceptsStale === true;
   if (uses.some((use) => isRecent(use) && use.accesses.get(id)!.isWritten)) return 'a write';
   const values = uses.filter(isRecent).map(({ accesses }) => accesses.get(id)!.before);
   if (values.some((value) => value !== ABSENT && (value.expiresAt !== Infinity || id.includes('hash'))))

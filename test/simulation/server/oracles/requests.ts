@@ -72,7 +72,7 @@ export function checkOrder(history: History): void {
 }
 
 /** A sorted batch runs the commands of different shards in any order, but within one task. */
-function hasOvertaken({ task, accesses }: Execution, earlier: Execution): boolean {
+function hasOvertaken({ task, seq, accesses }: Execution, earlier: Execution): boolean {
   // A command such as TS.ALTER neither reads nor latches the series that are linked to its key.
   const isUsed = (access: Access | undefined): access is Access =>
     access !== undefined && !(access.isLinked && access.before === access.after);
@@ -80,7 +80,7 @@ function hasOvertaken({ task, accesses }: Execution, earlier: Execution): boolea
     const other = earlier.accesses.get(id);
     return isUsed(access) && isUsed(other) && access.seq < other.seq;
   };
-  return task < earlier.task || accesses.entries().some(isEarlier);
+  return (task !== earlier.task && seq < earlier.seq) || accesses.entries().some(isEarlier);
 }
 
 /**
@@ -188,12 +188,9 @@ export function checkWatches(history: History, twin: Twin): void {
       continue;
     const [id] = from.accesses.keys();
     const changes = (other: Execution): boolean => {
-      const { before, after } = other.accesses.get(id) ?? { before: ABSENT, after: ABSENT };
+      const { seq, before, after } = other.accesses.get(id) ?? { seq: 0, before: ABSENT, after: ABSENT };
       return (
-        other.seq > from.seq &&
-        other.seq < to.seq &&
-        fateOf(other) === 'lasts' &&
-        !twin.isSame(before, after, other.horizonMs)
+        seq > from.seq && seq < to.seq && fateOf(other) === 'lasts' && !twin.isSame(before, after, other.horizonMs)
       );
     };
     history.reach('a watched transaction runs');

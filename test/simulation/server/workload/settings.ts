@@ -65,6 +65,7 @@ const FEATURE_SETTINGS = {
   'old counters': {},
   preemption: {},
   contention: {},
+  overlap: { workers: ['2', '4'] },
 } satisfies Record<string, Alternatives>;
 
 export const SERVER_FEATURES = Object.keys(FEATURE_SETTINGS) as (keyof typeof FEATURE_SETTINGS)[];
@@ -79,7 +80,12 @@ export function draw(choice: SeededChoice, alternatives: Alternatives): Settings
 export function drawServerSettings(choice: SeededChoice, features: readonly Feature[]): Settings {
   const ofFeatures = SERVER_FEATURES.filter((name) => features.includes(name)).map((name) => FEATURE_SETTINGS[name]);
   const fixed = { 'protected-mode': 'no', 'io-backend': 'node', maxclients: '200', ...COMMON_SETTINGS };
-  return Object.assign(fixed, ...[ALWAYS_DRAWN, ...ofFeatures].map((alternatives) => draw(choice, alternatives)));
+  // With the routing `slot`, one worker would serve all clients, because their load is light.
+  const routing: Alternatives = features.includes('overlap') ? { 'connection-routing': ['even'] } : {};
+  return Object.assign(
+    fixed,
+    ...[ALWAYS_DRAWN, routing, ...ofFeatures].map((alternatives) => draw(choice, alternatives)),
+  );
 }
 
 /** Draws what an operator changes on a running server. */

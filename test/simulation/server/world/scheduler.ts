@@ -7,6 +7,7 @@
  * A thread that blocks (`block`) stays on the stack while the other threads run above it. So of two blocked threads,
  * the later one must continue first. Threads that run the same code share the state of its modules, such as the read
  * buffer, so while one of them is blocked in the middle of a task, an `isExclusive` thread keeps the others waiting.
+ * Only the caller of `preempt` can let them run.
  */
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 
@@ -104,8 +105,7 @@ export class EventLoop {
     const { scheduler } = this;
     if (this.hasEnded) return;
     if (this.busyUntilMs > scheduler.nowMs) return void scheduler.at(this.busyUntilMs, this.turn);
-    const isHeld = this.isExclusive || (scheduler.isPreempted && !this.takesNoLatch);
-    if (isHeld && scheduler.heldTurns !== null) return void scheduler.heldTurns.push(this.turn);
+    if (scheduler.heldTurns !== null && !scheduler.mayRun(this)) return void scheduler.heldTurns.push(this.turn);
     // `hasTurn` stays set while the task runs, so a blocked thread gets no second turn.
     this.tasks++;
     this.taskBeganMs = scheduler.nowMs;
@@ -127,7 +127,13 @@ export class Scheduler {
   current: EventLoop | null = null;
   /** The turns that wait for a blocked exclusive thread, or null if none is blocked. */
   heldTurns: (() => void)[] | null = null;
+  /** Decides which threads run while `heldTurns` is not null. */
+  mayRun = (_loop: EventLoop): boolean => true;
   isPreempted = false;
+  /** True while the microtasks of a task run, also if they have blocked. */
+  isInMicrotasks = false;
+  /** Called on a thread that is about to block. */
+  beforeBlock = (): void => {};
   /** Called in a task if the task or the run seems to be endless. It must throw. */
   onHang = (_text: string): void => {};
   readonly pace: Pace;
@@ -180,30 +186,56 @@ export class Scheduler {
   /** Blocks the current thread, and runs the others until `isOver` returns true or `ms` have passed. */
   block(ms: number, isOver: () => boolean): void {
     const loop = this.current!;
+    const { mayRun } = this;
+    this.beforeBlock();
     const endMs = this.nowMs + ms;
     if (ms !== Number.POSITIVE_INFINITY) this.at(endMs, () => {});
     // A thread that has synced a file continues when it has paid for that, even if nothing else happens then.
     if (loop.busyUntilMs > this.nowMs) this.at(loop.busyUntilMs, () => {});
-    // The thread may have changed shared memory, for which other threads wait.
-    loop.afterTask();
-    if (loop.isExclusive) this.heldTurns = [];
-    this.blockedThreads++;
-    while (!loop.hasEnded && (this.nowMs < loop.busyUntilMs || (this.nowMs < endMs && !isOver())))
-      if (!this.step()) loop.end();
-    this.blockedThreads--;
-    if (!loop.isExclusive) return;
-    for (const turn of this.heldTurns!) this.at(this.nowMs, turn);
-    this.heldTurns = null;
+    const waits = (): boolean => this.nowMs < loop.busyUntilMs || (this.nowMs < endMs && !isOver());
+    if (loop.isExclusive) this.runOnly((other) => !other.isExclusive && mayRun(other), waits);
+    else this.runOthers(waits);
   }
 
   /**
-   * Takes the core from the current thread, which must be exclusive and may hold latches. A thread that waited for such
-   * a latch would block above the holder forever, so only threads that take no latch run meanwhile.
+   * Takes the core from the current thread, which must be exclusive and may hold latches. A thread that waited in place
+   * for such a latch would block above the holder forever, so by default only threads that take no latch run meanwhile.
    */
-  preempt(ms: number): void {
+  preempt(ms: number, mayRun = (loop: EventLoop) => loop.takesNoLatch, isOver = () => false): void {
+    const endMs = this.nowMs + ms;
+    this.at(endMs, () => {});
     this.isPreempted = true;
-    this.block(ms, () => false);
+    this.runOnly(mayRun, () => this.nowMs < endMs && !isOver());
     this.isPreempted = false;
+  }
+
+  /** Runs `work` as a part of the task of a thread that is lower on the stack. */
+  runAs(loop: EventLoop, task: number, work: () => void): void {
+    const [above, taskAbove] = [this.current, this.task];
+    [this.current, this.task] = [loop, task];
+    try {
+      work();
+    } finally {
+      [this.current, this.task] = [above, taskAbove];
+    }
+  }
+
+  private runOnly(mayRun: (loop: EventLoop) => boolean, waits: () => boolean): void {
+    const outer = { heldTurns: this.heldTurns, mayRun: this.mayRun };
+    this.heldTurns = [];
+    this.mayRun = mayRun;
+    this.runOthers(waits);
+    for (const turn of this.heldTurns) this.at(this.nowMs, turn);
+    Object.assign(this, outer);
+  }
+
+  private runOthers(waits: () => boolean): void {
+    const loop = this.current!;
+    // The thread may have changed shared memory, for which other threads wait.
+    loop.afterTask();
+    this.blockedThreads++;
+    while (!loop.hasEnded && waits()) if (!this.step()) loop.end();
+    this.blockedThreads--;
   }
 
   runTask(loop: EventLoop, task: () => void): void {
@@ -218,7 +250,10 @@ export class Scheduler {
     } catch (error) {
       loop.onError(error);
     }
+    const { isInMicrotasks } = this;
+    this.isInMicrotasks = true;
     runMicrotasks();
+    this.isInMicrotasks = isInMicrotasks;
     loop.afterTask();
     this.current = below;
     this.task = taskBelow;

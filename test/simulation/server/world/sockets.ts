@@ -188,9 +188,12 @@ export class SimulatedSocket extends Duplex {
     const buffer = typeof onread?.buffer === 'function' ? onread.buffer() : onread?.buffer;
     const bytes = handle.read(buffer?.length ?? READ_BYTES);
     this.bytesRead += bytes.length;
+    // The links of all threads read into one buffer, which a preempted thread may still be parsing.
+    const overwritten = this.network.scheduler.isPreempted ? Buffer.from(buffer?.subarray(0, bytes.length) ?? []) : [];
     buffer?.set(bytes);
     if ((onread === undefined ? this.push(bytes) : onread.callback(bytes.length, buffer!)) === false)
       this.isReading = false;
+    buffer?.set(overwritten);
   }
 }
 
