@@ -49,7 +49,7 @@ export class AclChanges implements Companion {
   private readonly changes = new Map<Server | null, Change[]>();
   private readonly calls: Call[] = [];
   private readonly names: string[];
-  private action: Promise<void> | null = null;
+  private actions = Promise.resolve();
   private checkedRequests = 0;
 
   constructor(run: Run) {
@@ -82,14 +82,15 @@ export class AclChanges implements Companion {
 
   act(choice: SeededChoice): void {
     const rules = drawRules(choice, this.names);
-    const server = choice.one(this.run.servers);
-    this.action ??= (choice.chance(0.3) ? this.changeInMulti(rules, server) : this.change(rules, server)).then(
-      () => void (this.action = null),
-    );
+    const server = choice.chance(0.5) ? this.run.topology.leader(choice) : choice.one(this.run.servers);
+    const isInMulti = choice.chance(0.4);
+    this.actions = this.actions.then(async () => {
+      if (this.run.isUnderLoad) await (isInMulti ? this.changeInMulti(rules, server) : this.change(rules, server));
+    });
   }
 
   async endRound(): Promise<void> {
-    await this.action;
+    await this.actions;
   }
 
   check(): void {
@@ -148,6 +149,7 @@ export class AclChanges implements Companion {
     const sentSeq = history.nextSeq();
     if (isQueued && !connection.endpoint.isClosed) await exchange(['EXEC']);
     connection.close();
+    history.note('operator', `gets for its transaction: ${shown(replies.join(''), 200)}`);
     const isDenied = isQueued && DENIAL.test(replies[3]);
     if (!isDenied && !(isQueued && replies[3] === '*1\r\n+OK\r\n')) return;
     const possible = this.rulesAt(server, isDenied && this.mayLag ? 0 : sentSeq, history.nextSeq());

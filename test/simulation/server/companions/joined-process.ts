@@ -145,9 +145,9 @@ export class JoinedProcess implements Companion {
       for (const unit of units) this.call(application, unit);
     });
     if (choice.chance(0.04)) run.loop.after(run.network.drawLatencyMs(), () => run.isUnderLoad && this.kill());
-    else if (isHealthy(run.plan) || choice.chance(0.88)) return;
+    else if (isHealthy(run.plan) || choice.chance(0.8)) return;
     else if (choice.chance(0.3)) this.stopOwner('restart');
-    else this.killDelayMs = run.network.traits.latencyMs * choice.fraction();
+    else this.killDelayMs = run.network.drawLatencyMs() * choice.fraction();
   }
 
   async endRound(): Promise<void> {
