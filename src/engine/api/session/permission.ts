@@ -1,6 +1,5 @@
 /** Decides whether a user may run a command with given arguments. */
 
-import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { type Args, MAX_TEXT_BYTES } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { CATEGORIES } from '../../acl/categories.ts';
@@ -10,7 +9,7 @@ import { KEY_USE, type Selector } from '../../acl/selector.ts';
 import type { User } from '../../acl/user.ts';
 import { TOPIC } from '../../pubsub/subscription-registry.ts';
 import { type CommandDirectory, type CommandInfo, keyUseOf } from '../spec/command-info.ts';
-import { INVALID_KEYS, keysWithSpecs, specPositions } from '../spec/command-keys.ts';
+import { keysWithSpecs, specRange } from '../spec/command-keys.ts';
 import { FLAG, type KeySpec } from '../spec/spec.ts';
 import type { Session } from './session.ts';
 
@@ -206,17 +205,16 @@ function deniedKey(user: User, selector: Selector, command: CommandInfo, args: A
   if (spec.findKeys !== undefined && spec.keys.some(({ flags }) => flags.includes('incomplete')))
     return deniedUnspecified(user, selector, command, args);
   const variable = spec.keyUse?.(args);
-  const positions = newArray(Int32Array, args.count);
   let denied = 0;
   for (const own of spec.keys) {
     // These arguments are names of shard channels.
     if (own.flags.includes('not_key')) continue;
     const use = keyUseOf(variable ?? own.flags);
-    const count = specPositions(own, args, positions, 0);
+    const range = specRange(own, args);
     // Deny nothing if the key arguments are malformed: the command will fail with its own error without running.
-    if (count === INVALID_KEYS) return 0;
-    for (let i = 0; i < count && denied === 0; i++)
-      if (!isKeyAllowed(user, selector, args, positions[i], use)) denied = positions[i];
+    if (range === null) return 0;
+    for (let at = range.first; at <= range.last && denied === 0; at += range.step)
+      if (!isKeyAllowed(user, selector, args, at, use)) denied = at;
   }
   return denied !== 0 || spec.findKeys === undefined ? denied : deniedUnspecified(user, selector, command, args);
 }

@@ -30,11 +30,25 @@ export function keyPositions(command: CommandInfo, args: Args, out: Int32Array):
  * of positions, or INVALID_KEYS.
  */
 export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found: number): number {
-  if (spec.find.kind === 'unknown') return found;
+  const range = specRange(spec, args);
+  if (range === null) return INVALID_KEYS;
+  for (let i = range.first; i <= range.last; i += range.step) out[found++] = i;
+  return found;
+}
+
+const NO_KEYS = { first: 1, last: 0, step: 1 };
+const lastRange = { ...NO_KEYS };
+
+/**
+ * Returns the indexes of the arguments that one key spec describes, or null if the arguments are not valid. The result
+ * is valid until the next call.
+ */
+export function specRange(spec: KeySpec, args: Args): Readonly<typeof NO_KEYS> | null {
+  if (spec.find.kind === 'unknown') return NO_KEYS;
   let first = spec.begin;
   if (spec.keyword !== undefined) {
     first = indexAfterKeyword(args, first, spec.keyword.toLowerCase());
-    if (first < 0) return found;
+    if (first < 0) return NO_KEYS;
   }
   let last: number;
   const find = spec.find;
@@ -44,15 +58,17 @@ export function specPositions(spec: KeySpec, args: Args, out: Int32Array, found:
     if (find.last < 0 && find.limit > 1) last = first + Math.floor((args.count - first) / find.limit) + find.last;
   } else {
     const at = first + find.keynumIndex;
-    if (at >= args.count) return INVALID_KEYS;
+    if (at >= args.count) return null;
     const keys = parseInteger(args.buf, args.starts[at], args.ends[at]);
-    if (!(keys >= 0)) return INVALID_KEYS;
+    if (!(keys >= 0)) return null;
     first += find.firstKey;
     last = first + (keys - 1) * find.step;
   }
-  if (last >= args.count) return INVALID_KEYS;
-  for (let i = first; i <= last; i += find.step) out[found++] = i;
-  return found;
+  if (last >= args.count) return null;
+  lastRange.first = first;
+  lastRange.last = last;
+  lastRange.step = find.step;
+  return lastRange;
 }
 
 /**
