@@ -7,6 +7,7 @@ import { DamageError } from '../../storage/files/damage.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
 import { MigrateError, Peer } from '../migrate/peer.ts';
 import { BackupError, type SyncLink } from '../transfer/sync-link.ts';
+import { makeSyncedDirectory } from '../transfer/verified-file.ts';
 import { timeText } from './archive-files.ts';
 import { ArchiveSession, type Probe } from './archive-session.ts';
 import { ArchiveWriter } from './archive-writer.ts';
@@ -37,7 +38,7 @@ export async function keepArchive(
   options: FollowOptions,
   stop: AbortSignal,
 ): Promise<void> {
-  host.files.makeDirectory(directory);
+  makeSyncedDirectory(host.files, directory);
   const claims = new Claims(host.files);
   const inUse = claims.take('archive', directory, 'archive', `Another archiver writes to ${directory}.`);
   if (inUse !== null) throw new BackupError(inUse);

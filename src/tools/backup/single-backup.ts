@@ -8,7 +8,7 @@ import { counted } from '../migrate/migrate-screen.ts';
 import { Peer } from '../migrate/peer.ts';
 import { describeShrinking, keepLargerBackup, keptError, SMALLER_SUFFIX } from '../transfer/snapshot-weight.ts';
 import { BackupError } from '../transfer/sync-link.ts';
-import { replaceWith } from '../transfer/verified-file.ts';
+import { makeSyncedDirectory, replaceWith } from '../transfer/verified-file.ts';
 import {
   contentText,
   isMaster,
@@ -102,7 +102,7 @@ async function backUpCluster(host: ToolHost, source: Peer, directory: string, re
   const missing = SLOTS - masters.reduce((sum, master) => sum + slotCount(master), 0);
   if (missing > 0) throw new BackupError(`The cluster has no master for ${counted(missing, 'slots')}.`);
   const epochs = await checkSlots();
-  host.files.makeDirectory(directory);
+  makeSyncedDirectory(host.files, directory);
   const run = host.random.hex(4);
   const backups = masters.map(({ id, ranges }) => ({
     file: `slot-${ranges[0][0]}-${run}.rdb`,

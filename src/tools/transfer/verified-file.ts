@@ -2,7 +2,7 @@
 
 import { dirname, join } from 'node:path';
 import { statusIfExists } from '../../env/file-system.ts';
-import { removeQuietly } from '../../env/files.ts';
+import { type Files, hasCode, removeQuietly } from '../../env/files.ts';
 import type { Platform } from '../../env/host.ts';
 import { BackupError } from './sync-link.ts';
 import type { TransferHost } from './transfer-host.ts';
@@ -33,6 +33,20 @@ export async function replaceWith<Result>(
   } finally {
     cancelRemoval();
     remove();
+  }
+}
+
+/** Creates the directory `path` and its parents, such that a power loss cannot take them. Throws system errors. */
+export function makeSyncedDirectory(files: Files, path: string): void {
+  const parent = dirname(path);
+  if (!files.exists(parent)) makeSyncedDirectory(files, parent);
+  files.makeDirectory(path);
+  try {
+    // An earlier process may have ended between the two calls, so an existing directory needs the sync too.
+    files.syncDirectory(parent);
+  } catch (error) {
+    // The directory may be a volume, or the only one in its parent that this user may read.
+    if (!hasCode(error, 'EACCES', 'EPERM', 'EROFS')) throw error;
   }
 }
 

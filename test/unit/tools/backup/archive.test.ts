@@ -12,10 +12,12 @@ import { filesOf, snapshotPath, timelinesOf, timeText } from '../../../../src/to
 import { listArchive } from '../../../../src/tools/backup/archive-list.ts';
 import { countKeys } from '../../../../src/tools/backup/archive-replay.ts';
 import { ArchiveWriter } from '../../../../src/tools/backup/archive-writer.ts';
+import { keepArchive } from '../../../../src/tools/backup/archiver.ts';
 import { parseBackupOptions } from '../../../../src/tools/backup/backup-options.ts';
 import { showHistory } from '../../../../src/tools/backup/key-history.ts';
 import { parseRestoreOptions } from '../../../../src/tools/backup/restore-options.ts';
 import { StreamBatches } from '../../../../src/tools/backup/stream-batches.ts';
+import { systemToolHost } from '../../../../src/tools/backup/tool-host.ts';
 import { OfflineData } from '../../../../src/tools/check/offline-data.ts';
 import { frame } from '../../../support/resp-client.ts';
 
@@ -120,6 +122,14 @@ test('a segment has the documented bytes', () => {
   expect(readFileSync(segments()[0], 'latin1').replaceAll('\r\n', '|')).toMatchInlineSnapshot(
     `"#SKEIN-ARCHIVE 1 aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa 0 0 0 573181f6|*2|$6|SELECT|$1|0|#TS:1798761601|#SKEIN-AT 1798761601000 1798761600900 35 0 - 79a09f0f|*3|$3|SET|$5|key:1|$5|value|"`,
   );
+});
+
+test('the archiver syncs the entry of each directory that it creates, and that of an existing archive', async () => {
+  const syncDirectory = vi.fn();
+  const host = { ...systemToolHost, files: { ...systemToolHost.files, syncDirectory }, say() {} };
+  const { sources, path, follow } = parseBackupOptions(['--follow', join(directory, 'a', 'b')], {});
+  for (const _ of ['new', 'existing']) await keepArchive(host, sources, path, follow!, AbortSignal.abort());
+  expect(syncDirectory.mock.calls.flat()).toEqual([directory, join(directory, 'a'), join(directory, 'a')]);
 });
 
 describe('a restore', () => {
