@@ -26,6 +26,7 @@ test.each([
   ['HRANDFIELD k 1 WITHVALUES', ['b', '1'], ['a', '1'], false],
   ['ZSCAN k 0', ['4', ['b', 'inf']], ['0', ['a', '1.5', 'b', 'inf']], true],
   ['ZSCAN k 0', ['4', ['b', '1.5']], ['0', ['a', '1.5', 'b', 'inf']], false],
+  ['ZSCAN k 0 NOSCORES', ['0', ['b', 'a']], ['0', ['a', 'b']], true],
   ['LPOP k', 'b', 'a', false],
 ])('%s may reply %j if the twin replies %j: %s', (line, real, twin, isValid) => {
   const words = line.split(' ');

@@ -63,7 +63,7 @@ function isValidResult(real: Reply, twin: Reply, words: Words, knowsMembers: boo
   if (!knowsMembers) return true;
   const all = leavesOf(judge.read(ALL_MEMBERS[name](key)));
   const hasValues = isScan
-    ? name !== 'SSCAN' && !words.slice(3).includes('NOVALUES')
+    ? name !== 'SSCAN' && !words.slice(3).some((word) => /^NO(VALUES|SCORES)$/.test(word))
     : words.slice(3).some((word) => word.startsWith('WITH'));
   const isPaired = /^[HZ]/.test(name);
   // A score is a number in RESP3, and otherwise text.
