@@ -4,6 +4,7 @@
  * overcommit.
  */
 import { readFileSync } from 'node:fs';
+import { performance } from 'node:perf_hooks';
 
 const MIB = 2 ** 20;
 /** Address space that Node.js itself uses with two workers, the journal thread and the snapshot thread. */
@@ -20,8 +21,37 @@ const MIN_CHECKED_BYTES = 8 * MIB;
  * cannot grow.
  */
 export const HEAP_HEADROOM_BYTES = 64 * MIB;
+/**
+ * After a failed commit, further attempts on the same buffer fail immediately for this long. Each attempt costs system
+ * calls, and every command might trigger one.
+ */
+const COMMIT_RETRY_MS = 100;
 
+const refusedAtMs = new WeakMap<SharedArrayBuffer, number>();
 let addressLimit: number | undefined;
+
+/** The two ways in which the OS is asked for memory that it may refuse. A simulation replaces these functions. */
+export const systemMemory = {
+  /**
+   * Returns true if the OS would grant private buffers of `bytes` in total. `isAhead` means that they are allocated
+   * later, and perhaps in parts.
+   */
+  hasBuffers(bytes: number, _isAhead: boolean): boolean {
+    const neededBytes = bytes + HEAP_HEADROOM_BYTES;
+    return canCommit(neededBytes) && neededBytes <= freeAddressBytes();
+  },
+
+  /** Grows a shared buffer to `bytes`. See `commitBytes`. */
+  grow(buffer: SharedArrayBuffer, bytes: number, headroomBytes: number): boolean {
+    if (performance.now() < (refusedAtMs.get(buffer) ?? Number.NEGATIVE_INFINITY) + COMMIT_RETRY_MS) return false;
+    if (headroomBytes === 0 || canCommit(bytes - buffer.byteLength + headroomBytes))
+      tryAllocate(() => buffer.grow(bytes));
+    // Check the length instead of the result: `grow` also fails if another thread has already grown the buffer further.
+    if (buffer.byteLength >= bytes) return true;
+    refusedAtMs.set(buffer, performance.now());
+    return false;
+  },
+};
 
 /**
  * Returns how many bytes of a `ulimit -v` limit remain for shared memory and additional threads after Node.js's own
@@ -78,7 +108,8 @@ export function joinBuffers(parts: readonly Uint8Array[], totalBytes?: number): 
  * checked.
  */
 export function requireMemory(bytes: number): void {
-  if (bytes >= MIN_CHECKED_BYTES && !canAllocateBuffers(bytes)) throw new RangeError('Array buffer allocation failed');
+  if (bytes >= MIN_CHECKED_BYTES && !systemMemory.hasBuffers(bytes, false))
+    throw new RangeError('Array buffer allocation failed');
 }
 
 /**
@@ -95,8 +126,7 @@ export function requireMemoryToGrow(heldBytes: number, addedBytes: number): void
  * allocation may still fail.
  */
 export function canAllocateBuffers(bytes: number): boolean {
-  const neededBytes = bytes + HEAP_HEADROOM_BYTES;
-  return bytes < MIN_CHECKED_BYTES || (canCommit(neededBytes) && neededBytes <= freeAddressBytes());
+  return bytes < MIN_CHECKED_BYTES || systemMemory.hasBuffers(bytes, true);
 }
 
 /**

@@ -10,8 +10,7 @@
  * spawns a child. Length-tracking views of a growable buffer are forty times slower, so every view of shared memory is
  * created with an explicit length.
  */
-import { performance } from 'node:perf_hooks';
-import { canCommit, tryAllocate } from './available-memory.ts';
+import { systemMemory } from './available-memory.ts';
 
 /** Buffers below this size are allocated as fixed-size buffers, because zeroing them takes negligible time. */
 const MIN_BYTES = 100 * 1024;
@@ -25,13 +24,6 @@ const GAP_BYTES = 64 * 1024;
  * thread.
  */
 export const PROCESS_HEADROOM_BYTES = 256 * 2 ** 20;
-/**
- * After a failed commit, further attempts on the same buffer fail immediately for this long. Each attempt costs system
- * calls, and every command might trigger one.
- */
-const COMMIT_RETRY_MS = 100;
-
-const refusedAtMs = new WeakMap<SharedArrayBuffer, number>();
 
 /** Allocates zeroed shared memory, all of it committed. For more than 1 MiB use GrowingMemory. */
 export function sparseBytes(bytes: number): SharedArrayBuffer {
@@ -48,14 +40,7 @@ export function reserveBytes(maxBytes: number, bytes: number): SharedArrayBuffer
  * `headroomBytes` would remain for the rest of the process. Any thread may call it at any time.
  */
 export function commitBytes(buffer: SharedArrayBuffer, bytes: number, headroomBytes: number): boolean {
-  const addedBytes = bytes - buffer.byteLength;
-  if (addedBytes <= 0) return true;
-  if (performance.now() < (refusedAtMs.get(buffer) ?? Number.NEGATIVE_INFINITY) + COMMIT_RETRY_MS) return false;
-  if (headroomBytes === 0 || canCommit(addedBytes + headroomBytes)) tryAllocate(() => buffer.grow(bytes));
-  // Check the length instead of the result: `grow` also fails if another thread has already grown the buffer further.
-  if (buffer.byteLength >= bytes) return true;
-  refusedAtMs.set(buffer, performance.now());
-  return false;
+  return bytes <= buffer.byteLength || systemMemory.grow(buffer, bytes, headroomBytes);
 }
 
 /** Returns a Buffer over the memory from byte `from` to the end. */

@@ -336,9 +336,10 @@ export abstract class ChainAppender {
     const firstKept = this.firstKeptBlock();
     releaseBlocks(this.pool, this.shape, this.chain, this.pool.isTight ? firstKept : firstKept - 1);
     if (f64[floorBlock] < firstKept) return i32[blockTable + (f64[floorBlock]++ % this.blocks)];
-    const isFull = f64[topBlock] + 1 - f64[floorBlock] >= this.blocks;
-    const page = isFull ? 0 : this.takeNewBlock();
-    if (page === 0) throw new Error('the log is full: more was appended than reserved');
+    if (f64[topBlock] + 1 - f64[floorBlock] >= this.blocks)
+      throw new Error('the log is full: more was appended than reserved');
+    const page = this.takeNewBlock();
+    if (page === 0) throw new RangeError('block allocation failed: the pool has no spare pages');
     return page;
   }
 

@@ -28,3 +28,42 @@ export function isRangeError(thrown: unknown): thrown is RangeError {
 export function isAllocationFailure(thrown: unknown): thrown is RangeError {
   return isRangeError(thrown) && thrown.message.includes('allocation failed');
 }
+
+// ---- the exit for lack of memory (rule "refuse or exit")
+
+/** The start of the log line with which a process exits for lack of memory. */
+export const OUT_OF_MEMORY = 'Out of memory, exiting: ';
+
+/** The failure of an allocation that the server cannot do without. No code may handle it or turn it into a reply. */
+export class FatalAllocationError extends Error {}
+
+/**
+ * Returns a FatalAllocationError if `thrown` is an allocation failure, and otherwise `thrown` itself. `purpose` tells
+ * the operator what the memory was for.
+ */
+export function fatalIfRefused(purpose: string, thrown: unknown): unknown {
+  if (!isAllocationFailure(thrown)) return thrown;
+  return new FatalAllocationError(`${OUT_OF_MEMORY}the system refused an allocation for ${purpose}`, { cause: thrown });
+}
+
+/** Runs `allocate`, whose memory the server cannot do without. See `fatalIfRefused`. */
+export function mustAllocate<T>(purpose: string, allocate: () => T): T {
+  try {
+    return allocate();
+  } catch (error) {
+    throw fatalIfRefused(purpose, error);
+  }
+}
+
+/**
+ * Returns the log line for the exit if `thread` has failed for lack of memory, and otherwise null. `thrown` may be the
+ * copy of an error of another thread.
+ */
+export function outOfMemoryLine(thread: string, thrown: unknown): string | null {
+  if (!isError(thrown)) return null;
+  if (thrown.message.startsWith(OUT_OF_MEMORY)) return thrown.message;
+  // Node.js terminates a worker thread with this code both if its heap is full and if V8 cannot allocate a buffer.
+  if ('code' in thrown && thrown.code === 'ERR_WORKER_OUT_OF_MEMORY')
+    return `${OUT_OF_MEMORY}the heap of ${thread} is full, or the system refused it an allocation`;
+  return isAllocationFailure(thrown) ? `${OUT_OF_MEMORY}the system refused an allocation in ${thread}` : null;
+}

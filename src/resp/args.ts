@@ -13,11 +13,11 @@
  *              ends other than CR LF, and renamed commands (rename-command).
  */
 
-import { newArray, newPooledBuffer } from '../../native-free-shm/available-memory.ts';
+import { newArray, newPooledBuffer, requireMemory } from '../../native-free-shm/available-memory.ts';
 import { copyOf, LONG_BUFFER_BYTES } from '../../native-free-shm/bytes.ts';
 import { keptBytes } from './lasting-buffers.ts';
 
-const FIRST_CAPACITY = 64;
+export const FIRST_CAPACITY = 64;
 const KEPT_CAPACITY = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
 
@@ -56,8 +56,9 @@ export class Args {
 
   /** `capacity` is the number of arguments that fit without growing. */
   constructor(capacity: number = FIRST_CAPACITY) {
-    this.starts = newArray(Int32Array, capacity);
-    this.ends = newArray(Int32Array, capacity);
+    if (capacity > FIRST_CAPACITY) requireMemory(2 * capacity * Int32Array.BYTES_PER_ELEMENT);
+    this.starts = new Int32Array(capacity);
+    this.ends = new Int32Array(capacity);
   }
 
   /**

@@ -90,9 +90,12 @@ export class ReplyWriter {
   private limit: number;
   /** A view of all of `buf`. */
   view: DataView;
+  private readonly allocate: (bytes: number) => Buffer;
 
-  constructor(firstBytes: number = THRESHOLDS.replyBufferBytes) {
-    this.buf = newBuffer(firstBytes);
+  /** `firstBytes` is not checked, so it must be small. `allocate` returns the larger buffers, or throws. */
+  constructor(firstBytes: number = THRESHOLDS.replyBufferBytes, allocate: (bytes: number) => Buffer = newBuffer) {
+    this.allocate = allocate;
+    this.buf = Buffer.allocUnsafeSlow(firstBytes);
     this.view = new DataView(this.buf.buffer, this.buf.byteOffset, firstBytes);
     this.limit = firstBytes;
   }
@@ -436,7 +439,7 @@ export class ReplyWriter {
       return;
     }
     this.pos = this.floor;
-    if (this.limit > THRESHOLDS.keptReplyBytes) this.replace(THRESHOLDS.replyBufferBytes);
+    if (this.limit > THRESHOLDS.keptReplyBytes) this.replace(Buffer.allocUnsafeSlow(THRESHOLDS.replyBufferBytes));
   }
 
   /**
@@ -447,7 +450,7 @@ export class ReplyWriter {
     const given = this.buf;
     if (this.limit - this.pos >= THRESHOLDS.worthKeepingReplyBytes && this.limit <= THRESHOLDS.keptReplyBytes)
       this.floor = this.pos;
-    else this.replace(THRESHOLDS.replyBufferBytes);
+    else this.replace(Buffer.allocUnsafeSlow(THRESHOLDS.replyBufferBytes));
     return given;
   }
 
@@ -472,12 +475,17 @@ export class ReplyWriter {
    */
   rawOrTruncate(bytes: Buffer, start = 0, end = bytes.length): void {
     const length = end - start;
-    if (this.pos + length <= this.limit || this.tryGrow(length)) this.raw(bytes, start, end);
+    if (this.tryReserve(length)) this.raw(bytes, start, end);
     else this.truncate(length);
   }
 
+  /** Works like `reserve`, but returns false if there is no memory, whatever `allocate` would throw. */
+  tryReserve(bytes: number): boolean {
+    return this.pos + bytes <= this.limit || this.tryGrow(bytes);
+  }
+
   private tryGrow(bytes: number): boolean {
-    return tryAllocate(() => this.grow(bytes));
+    return tryAllocate(() => this.grow(bytes, newBuffer));
   }
 
   /** Marks the output as truncated and advances `pos`, as if a write of `bytes` (at least 1) had not fitted. */
@@ -518,7 +526,7 @@ export class ReplyWriter {
     return this.pos + bytes <= this.limit || this.grow(bytes);
   }
 
-  private grow(bytes: number): boolean {
+  private grow(bytes: number, allocate = this.allocate): boolean {
     // `bytes` is an estimate that includes space for up to two headers.
     const maxSize = this.max + 2 * HEADER_BYTES;
     if (this.isTruncated || this.pos + bytes > maxSize) {
@@ -532,8 +540,8 @@ export class ReplyWriter {
     const from = this.buf;
     const floor = this.floor;
     const pos = this.pos;
-    if (this.mustFinish?.() !== true) this.replace(size);
-    else if (!tryAllocate(() => this.replace(size))) {
+    if (this.mustFinish?.() !== true) this.replace(allocate(size));
+    else if (!tryAllocate(() => this.replace(allocate(size)))) {
       this.truncate(Math.max(bytes, 1));
       return false;
     }
@@ -542,8 +550,8 @@ export class ReplyWriter {
     return true;
   }
 
-  private replace(size: number): void {
-    this.use(newBuffer(size));
+  private replace(buf: Buffer): void {
+    this.use(buf);
     this.floor = 0;
     this.pos = 0;
   }

@@ -21,17 +21,24 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/features/raft/message-codec.ts': 1,
   'src/features/raft/peers/snapshot-transfer.ts': 1,
   'src/features/raft/store/vote-file.ts': 1,
+  'src/resp/reply-writer.ts': 1,
   'src/server/threads/periodic-tasks.ts': 1,
+  'src/storage/files/rdb/rdb-check.ts': 1,
+  'src/storage/files/rdb/rdb-file-reader.ts': 1,
   'src/storage/files/redis-guard.ts': 1,
+  'src/storage/files/replay.ts': 1,
   'src/storage/keyspace/prefetcher.ts': 2,
   'src/storage/keyspace/undoable-words.ts': 1,
+  'src/storage/shard/latch-set.ts': 1,
   // A limit keeps the size small: one read, frame, message, name or hash bucket.
   'native-free-shm/tables/bucket-chains.ts': 1,
   'src/embedded/join/ipc-messages.ts': 1,
   'src/engine/dispatch/modes/once-record.ts': 1,
+  'src/engine/scripting/recent-names.ts': 1,
   'src/env/tls/openssl.ts': 2,
   'src/features/raft/node/waiting-ports.ts': 1,
   'src/features/raft/peers/frame-socket.ts': 1,
+  'src/features/sketches/sketch.ts': 1,
   'src/resp/inline-request.ts': 1,
   'src/server/net/node-internals/tls-reading.ts': 1,
   'src/server/net/node-transport.ts': 1,
@@ -41,6 +48,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/server/net/uring/uring-queue.ts': 2,
   'src/storage/files/commit-log-file.ts': 1,
   'src/storage/keyspace/rdb/rdb-stream-reader.ts': 1,
+  'src/storage/keyspace/slot-index.ts': 1,
   'src/storage/types/sets/set-value.ts': 1,
   'src/storage/types/sorted-sets/sorted-set-list.ts': 1,
   // The size is one vector of at most MAX_DIMENSIONS numbers, or two bits for each stored vector.
@@ -64,12 +72,12 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/engine/pubsub/monitor-lines.ts': 1,
   'src/features/cluster/bus-messages.ts': 2,
   'src/features/cluster/bus/packet-codec.ts': 1,
+  'src/resp/args.ts': 2,
   'src/server/net/outbox.ts': 2,
   'src/server/net/unparsed-input.ts': 2,
-  // Known gap: the allocation happens during loading, and the server cannot start without the memory.
+  // The allocation happens during loading, and the server cannot start without the memory.
   'src/server/persistence/loading/recorded-scripts.ts': 1,
-  // Known gap: it is too late to reject the operation, so a check would only terminate the server sooner
-  // (docs/guide/memory.md).
+  // It is too late to reject the operation, so a check would only terminate the server sooner (rule "refuse or exit").
   'native-free-shm/snapshots/undo-log.ts': 10,
   'src/engine/api/records/dialect-records.ts': 1,
   'src/engine/api/records/durability-filter.ts': 3,

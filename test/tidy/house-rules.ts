@@ -137,7 +137,7 @@ export const HOST_EXEMPTIONS: readonly { path: RegExp; uses?: readonly string[];
   { path: /^src\/server\/main\/(start-options|daemon|service-manager)\./, reason: 'the start of a real process' },
   { path: /^(native-free-shm\/layout-doc|src\/lua\/compiler\/print-code)\./, reason: 'programs for developers' },
   {
-    path: /^(native-free-shm\/(available-memory|shared-bytes|heap-budget)|src\/lua\/(runtime\/limits|library\/base-library))\./,
+    path: /^(native-free-shm\/(available-memory|heap-budget)|src\/lua\/(runtime\/limits|library\/base-library))\./,
     uses: ['readFileSync', 'performance', 'getHeapStatistics', 'resourceLimits'],
     reason: 'memory is real under every host, so its limits must be real too',
   },

@@ -1,6 +1,6 @@
 /** Error replies shared by several command families, worded as in Redis 7.2. The first word is the error code. */
 
-import { isAllocationFailure, isError, stackOf } from '../../env/thrown.ts';
+import { FatalAllocationError, isAllocationFailure, isError, stackOf } from '../../env/thrown.ts';
 import { type Args, ArgumentTooLongError } from '../../resp/args.ts';
 import { RUNS } from '../scripting/script-store.ts';
 import { CommandError } from './command-error.ts';
@@ -42,8 +42,12 @@ export function invalidExpireTime(commandName: string): string {
   return `ERR invalid expire time in '${commandName}' command`;
 }
 
-/** Returns the error reply for an exception in the command `name`, which has changed no data. */
+/**
+ * Returns the error reply for an exception in the command `name`, which has changed no data. Rethrows a
+ * FatalAllocationError.
+ */
 export function exceptionError(name: string, error: unknown): string {
+  if (error instanceof FatalAllocationError) throw error;
   if (error instanceof CommandError) return error.message;
   if (error instanceof ArgumentTooLongError) return `ERR ${error.message}`;
   if (isAllocationFailure(error)) return ERR.NO_BUFFER;

@@ -17,6 +17,7 @@
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
+import { mustAllocate } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EPOCH } from '../../storage/journal/epochs.ts';
@@ -41,7 +42,7 @@ import { KeyChanges } from './records/key-changes.ts';
 import { KeyVersions } from './records/key-versions.ts';
 import { ModifiedKeys } from './records/modified-keys.ts';
 import type { RecordSink } from './records/record-sink.ts';
-import type { RecordWriter } from './records/record-writer.ts';
+import { type RecordWriter, STARTED_WRITE } from './records/record-writer.ts';
 import { type RecordingOperation, Records } from './records/records.ts';
 import type { StreamSink } from './records/stream-sink.ts';
 import { recordDeletion } from './records/value-record.ts';
@@ -803,6 +804,6 @@ export class OperationContext implements RecordingOperation {
     const ks = this.spaces[this.shardOfArg[arg]];
     const h = ks.find(db, this.hashes[arg], buf, starts[arg], ends[arg]);
     if (h === 0) recordDeletion(records.start(this, ks, db, 2), buf, starts[arg], ends[arg]);
-    else records.takeValue(this, ks, db, h);
+    else mustAllocate(STARTED_WRITE, () => records.takeValue(this, ks, db, h));
   }
 }

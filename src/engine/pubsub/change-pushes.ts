@@ -6,7 +6,6 @@
  *
  * Invariant: a record that no client wants is not appended.
  */
-import { tryAllocate } from '../../../native-free-shm/available-memory.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { EVENT_CLASS, type KeyEvent } from '../../storage/keyspace/key-events.ts';
 import { ALL_SHARDS, EVENT, type EventLog, WANT } from './event-log.ts';
@@ -120,7 +119,7 @@ export class ChangePushes {
 
   /** Reserves space for `bytes` of deferred keys. Returns false if there is no memory. */
   reserve(bytes: number): boolean {
-    return tryAllocate(() => this.keys.reserve(bytes));
+    return this.keys.tryReserve(bytes);
   }
 
   /** Defers the changes of the following commands until `appendDeferred`. */

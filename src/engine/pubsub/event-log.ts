@@ -395,7 +395,7 @@ export class EventLog {
     const have = this.copyEnd - this.copyStart;
     const capacity = Math.max(bytes, SLICE_BYTES * 2);
     const isRight = this.copy.length >= capacity && (this.copy.length <= KEPT_BYTES || capacity > KEPT_BYTES);
-    if (!isRight && !canAllocateBuffers(COPIES_PER_RECORD * capacity)) return false;
+    if (!isRight && bytes > SLICE_BYTES * 2 && !canAllocateBuffers(COPIES_PER_RECORD * capacity)) return false;
     const into = isRight ? this.copy : Buffer.allocUnsafeSlow(capacity);
     this.copy.copy(into, 0, this.copyStart, this.copyEnd);
     this.copy = into;

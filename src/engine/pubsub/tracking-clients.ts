@@ -10,8 +10,10 @@
  *              of all clients that have read keys.
  */
 
+import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { runAllSteps } from '../../../native-free-shm/sync/deferred-cleanup.ts';
+import { mustAllocate } from '../../env/thrown.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { ALL_SHARDS, EVENT, type EventLog, type LogRecord, WANT } from './event-log.ts';
 import { type KeyChange, type Prefix, PrefixTable } from './prefix-table.ts';
@@ -89,8 +91,8 @@ export class TrackingClients {
   private readonly prefixes = new PrefixTable();
   /** Prefixes with changed keys since the last endOfRecords(). */
   private changedPrefixes: Prefix[] = [];
-  private readonly out = new ReplyWriter(1024);
-  private readonly list = new ReplyWriter(1024);
+  private readonly out = new ReplyWriter(1024, invalidationBuffer);
+  private readonly list = new ReplyWriter(1024, invalidationBuffer);
 
   constructor(parts: {
     memory: TrackingMemory;
@@ -403,4 +405,9 @@ export class TrackingClients {
     else out.raw(bytes, start, end);
     this.send(target, out.buf, 0, out.pos, shard);
   }
+}
+
+/** Only a long key name makes an invalidation large, because it covers one slice of the event log. */
+function invalidationBuffer(bytes: number): Buffer {
+  return mustAllocate('the key names of an invalidation', () => newBuffer(bytes));
 }

@@ -35,7 +35,7 @@ export class RecentNames {
     const index = Math.imul(sample, 0x9e3779b1) >>> (32 - INDEX_BITS);
     const known = this.entries[index];
     if (known?.bytes.length === length && this.isAt(known, buf, start)) return known.name;
-    const bytes = args.bytes(i);
+    const bytes = Buffer.from(buf.subarray(start, start + length));
     const name = this.nameOf(bytes);
     this.entries[index] = { bytes, view: new DataView(bytes.buffer, bytes.byteOffset, length), name };
     return name;

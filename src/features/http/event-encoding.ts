@@ -4,6 +4,7 @@
  * The format continues an event on a further `data:` line. But `@upstash/redis` takes each line that starts with `data:
  * ` for a whole event, so it gets each event on one line.
  */
+import { requireMemory } from '../../../native-free-shm/available-memory.ts';
 import { CR, LF, SPACE } from '../../resp/ascii.ts';
 import type { Reply } from '../../resp/reply-decoder.ts';
 import { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -20,6 +21,7 @@ const MAX_UPSTASH_LINE = 2 ** 20;
 /** Encodes a reply for a client that follows the standard, such as EventSource. */
 export function standardEvent(reply: Reply): Buffer {
   const bytes = Buffer.from(fieldsOf(reply).join(','));
+  requireMemory(bytes.length);
   // This works on bytes, because replacing millions of line ends in a string would fill the heap.
   const event = new ReplyWriter(bytes.length + 2 * NEXT_LINE.length);
   event.raw(FIRST_LINE, 0, FIRST_LINE.length);

@@ -78,7 +78,8 @@ export class SketchView {
 
   /** Returns a copy of the bytes [start, end) that is aligned for any typed array. */
   copy(start: number, end: number): Buffer {
-    const copy = newBuffer(end - start);
+    const bytes = end - start;
+    const copy = bytes <= PAGE_BYTES ? Buffer.allocUnsafeSlow(bytes) : newBuffer(bytes);
     for (let at = start; at < end; ) at += this.part(at, end).copy(copy, at - start);
     return copy;
   }

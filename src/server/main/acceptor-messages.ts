@@ -24,6 +24,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       acceptor.answer(asker, reply);
   const own: MessageHandlers<CoreFromWorker> = {
     'load-failed': ({ message }) => startup.fatal(`${CANNOT_LOAD}: ${message}`),
+    'out-of-memory': ({ line }) => shutdown.die(line),
     log: ({ level, text }) => log.line(level, text),
     claim: (request) => answerClaim(claimsOf(acceptor.host), request),
     'load-report': ({ worker, report }) => acceptor.router.recordReport(worker, report),

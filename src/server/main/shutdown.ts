@@ -22,7 +22,7 @@ import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShutdownRequest } from '../../engine/api/session/acceptor-requests.ts';
 import type { Log } from '../../engine/stats/log.ts';
 import type { Host } from '../../env/host.ts';
-import { isSystemError, stackOf } from '../../env/thrown.ts';
+import { isSystemError, OUT_OF_MEMORY, outOfMemoryLine, stackOf } from '../../env/thrown.ts';
 import { recordFinalSnapshot } from '../../storage/files/final-snapshot.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
@@ -138,7 +138,7 @@ export class Shutdown {
     this.deps.host.follow({
       onSignal: (name) => this.onSignal(name),
       onAbort: () => this.onAbort(),
-      onError: (error) => this.die(stackOf(error)),
+      onError: (error) => this.die(outOfMemoryLine('the main thread', error) ?? stackOf(error)),
     });
   }
 
@@ -442,15 +442,27 @@ export class Shutdown {
 
   /**
    * Logs a crash report, writes the published journal records, and exits with code 1. Called after a thread has died or
-   * a bug was detected.
+   * a bug was detected. A lack of memory is no bug, so a `text` from `outOfMemoryLine` is logged without a report.
    */
   die(text: string): never {
+    const shown = text.startsWith(OUT_OF_MEMORY) ? this.reportOutOfMemory(text) : this.reportBug(text);
+    writeOutJournals(this.deps.host, this.deps.journal);
+    this.deps.host.exit(1, shown);
+  }
+
+  private reportOutOfMemory(line: string): string {
+    const { log, settings, host } = this.deps;
+    log.line('warning', line);
+    if (settings.path('logfile') !== '') host.printError(line);
+    return line;
+  }
+
+  private reportBug(text: string): string {
     const shard = this.poisoned();
     const shown = `SKEIN BUG: ${shard < 0 ? '' : `(shard ${shard} was left partially modified) `}${this.deps.log.shown(text)}`;
     this.report(shown);
     this.deps.host.printError(`=== ${shown}`);
-    writeOutJournals(this.deps.host, this.deps.journal);
-    this.deps.host.exit(1, shown);
+    return shown;
   }
 
   private report(error: string): void {

@@ -4,7 +4,7 @@
  */
 import type { Worker } from 'node:worker_threads';
 import type { Threads } from '../../env/host.ts';
-import { stackOf } from '../../env/thrown.ts';
+import { outOfMemoryLine, stackOf } from '../../env/thrown.ts';
 import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
 
 type Kind = FromWorker['kind'];
@@ -132,7 +132,9 @@ export class Supervisor {
    * returns true is tolerated.
    */
   watch(worker: WorkerLink, name: string, mayEnd: () => boolean): void {
-    worker.on('error', (error: unknown) => this.deps.onDeath(`${name} failed: ${stackOf(error)}`));
+    worker.on('error', (error: unknown) =>
+      this.deps.onDeath(outOfMemoryLine(name, error) ?? `${name} failed: ${stackOf(error)}`),
+    );
     worker.on('exit', (code) => {
       if (code !== 0 || !mayEnd()) this.deps.onDeath(`${name} ended with code ${code}`);
     });

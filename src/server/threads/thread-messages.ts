@@ -156,6 +156,8 @@ export type CoreFromWorker =
   | { kind: 'records-loaded'; loaded: RecordsLoaded }
   /** The data files are corrupt, so the process must exit. */
   | { kind: 'load-failed'; message: string }
+  /** The worker cannot continue without memory, so the process must exit. `line` comes from `outOfMemoryLine`. */
+  | { kind: 'out-of-memory'; line: string }
   | { kind: 'listening' }
   | { kind: 'listen-failed'; message: string }
   | (CoreRequest & Requester)

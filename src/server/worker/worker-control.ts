@@ -16,7 +16,7 @@ import { SAVE } from '../../engine/stats/save-state.ts';
 import { COUNTER_NAMES } from '../../engine/stats/server-counters.ts';
 import { shownText } from '../../engine/stats/user-data.ts';
 import type { Host } from '../../env/host.ts';
-import { stackOf } from '../../env/thrown.ts';
+import { outOfMemoryLine, stackOf } from '../../env/thrown.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
@@ -208,10 +208,16 @@ export class WorkerControl implements ServerControl {
   }
 
   /**
-   * Terminates the whole server with a crash report, because it cannot continue without one of its threads
-   * (rule "half a change ends the process").
+   * Terminates the whole server, because it cannot continue without one of its threads
+   * (rule "half a change ends the process"). Logs a crash report, unless the cause is a lack of memory.
    */
   die(error: unknown): never {
+    const line = outOfMemoryLine(`worker ${this.start.worker}`, error);
+    if (line !== null) {
+      // This message reaches the acceptor before the thread's exit event.
+      this.send({ kind: 'out-of-memory', line });
+      this.host.exit(1, line);
+    }
     const text = shownText(this.settings, stackOf(error));
     this.report(text);
     this.host.printError(`worker ${this.start.worker} failed, terminating the process: ${text}`);

@@ -80,7 +80,7 @@ class FileReplay {
     this.path = path;
     this.size = end;
     this.base = this.reported = from;
-    this.buf = newBuffer(Math.min(files.readAheadBytes(), end));
+    this.buf = Buffer.allocUnsafeSlow(Math.min(files.readAheadBytes(), end));
     this.handler = handler;
     this.reader.maxBulkBytes = MAX_BULK_BYTES;
   }

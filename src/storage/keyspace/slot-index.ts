@@ -26,6 +26,8 @@ const FREED_SLOTS = SLOTS + 1;
 const DIRECTORY_BYTES = (SLOTS + 2) * 4;
 /** The bytes of a table with its first bucket, or of an overflow bucket. */
 const SMALL_GROWTH_BYTES = 256;
+/** A list of up to this many entries, such as one step of a slot's deletion, is allocated without a check. */
+const FEW_ENTRIES = 64;
 /** The number of root words in addition to the one per database. One of them may be padding to align the Float64. */
 export const SLOT_INDEX_WORDS = 4;
 
@@ -90,7 +92,8 @@ export class SlotIndex {
    * first bucket, a caller that repeatedly removes the returned entries would scan more and more empty buckets.
    */
   entries(db: number, slot: number, max: number, random: number): HandleArray {
-    const entries = newArray(Int32Array, Math.min(max, this.count(db, slot))) as HandleArray;
+    const length = Math.min(max, this.count(db, slot));
+    const entries = (length <= FEW_ENTRIES ? new Int32Array(length) : newArray(Int32Array, length)) as HandleArray;
     if (entries.length > 0) this.table.sampleEntries(this.root(db, slot), random, entries, entries.length);
     return entries;
   }

@@ -12,7 +12,6 @@
  * ASSERTS_LATCHES is set, as it is in the tests.
  */
 
-import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { Latch } from '../../../native-free-shm/sync/latch.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
@@ -36,7 +35,7 @@ export class LatchSet {
   constructor(latches: readonly Latch[]) {
     this.latches = latches;
     this.shards = this.list = new ShardList(latches.length);
-    this.flags = newArray(Uint8Array, latches.length);
+    this.flags = new Uint8Array(latches.length);
   }
 
   has(shard: number): boolean {

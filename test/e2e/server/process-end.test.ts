@@ -172,3 +172,36 @@ describeSkein('with a disk that rejects writes', () => {
     });
   });
 });
+
+const REFUSED = "throw new RangeError('Array buffer allocation failed');";
+
+describeSkein('an exit for lack of memory', () => {
+  test.each<[string, string, RegExp]>([
+    ['in a command that has changed data', REFUSED, /the system refused an allocation in worker \d/],
+    ['between commands', `setImmediate(() => { ${REFUSED} });`, /the system refused an allocation in worker \d/],
+    [
+      'when the heap is full',
+      'for (const all = []; ; ) all.push(new Array(1e5).fill(0.5));',
+      /the heap of worker \d is full/,
+    ],
+  ])('%s logs one line, and keeps the acknowledged writes', async (_, code, cause) => {
+    const text = "if (!pairsComplete(args, reply, 'mset') ||";
+    const change = 'ctx.hasExplicitEffects = true;';
+    const plant = {
+      file: 'src/commands/strings/string-multi.ts',
+      text,
+      replacement: `${code === REFUSED ? change : ''} ${code} ${text}`,
+    };
+    const options = planted([plant]);
+    const nodeOptions = [...(options.nodeOptions ?? []), '--max-old-space-size=128'];
+    const server = await servers.start({ ...START, ...options, nodeOptions });
+    const client = await server.connect();
+    await client.must('SET', '{a}kept', 'yes');
+    await Promise.allSettled([client.call('MSET', '{a}other', 1)]);
+    expect(await server.exit()).toEqual(LOUD);
+    expect(server.log().match(/Out of memory, exiting: .*/g)).toEqual([expect.stringMatching(cause)]);
+    expect(server.log()).not.toMatch(/BUG|===|\n\s+at /);
+    const again = servers.add(await server.restart(planted([])));
+    expect(await (await again.connect()).call('GET', '{a}kept')).toBe('yes');
+  });
+});

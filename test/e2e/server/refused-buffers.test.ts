@@ -1,6 +1,6 @@
 /**
  * Checks that a failed buffer allocation visibly fails one command or closes one connection, and never silently drops
- * bytes from a stream.
+ * bytes from a stream. If it is for anything else, the server must exit cleanly.
  */
 import { afterEach, expect, onTestFailed, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
@@ -169,6 +169,31 @@ describeWith(['prlimit'], 'when memory allocations fail', () => {
     expect(await client.call('CONFIG', 'SET', 'durability-rule', '')).toEqual(errorLike(/not enough memory/));
     allowMore(server, Infinity);
     await client.must('CONFIG', 'SET', 'durability-rule', '');
+  });
+
+  test('PUBLISH gets OOM before its delivery if there is no memory for its record', async () => {
+    const master = await start();
+    await start({ replicaof: ['127.0.0.1', master.server.port] });
+    await master.client.must('SET', 'n', 1);
+    await master.client.must('WAIT', 1, 0);
+    // The request fits, but its copy does not.
+    allowMore(master.server, 125 * MIB);
+    expect(await master.client.call('PUBLISH', 'channel', Buffer.alloc(30 * MIB))).toEqual(OOM);
+    await master.client.must('SET', 'n', 2);
+    expect(await master.client.must('WAIT', 1, 0)).toBe(1);
+  });
+
+  test('without memory for the record of a write that has started, the server exits with one line', async () => {
+    const { server, client } = await start({ appendonly: 'yes', 'durability-rule': ['cache*', 'none'] });
+    await client.must('SET', 'acknowledged', 'yes');
+    await client.must('RPUSH', 'cache{a}', HOSTILE);
+    allowMore(server, ROOM_BYTES);
+    await expect(client.call('RENAME', 'cache{a}', 'kept{a}')).rejects.toThrow();
+    expect(await server.exit()).toEqual({ code: 1, signal: null });
+    expect(server.log()).toMatch(/# Out of memory, exiting: .* for the record of a write that has started\n$/);
+    expect(server.log()).not.toMatch(/BUG|\n\s+at /);
+    const again = await servers.add(await server.restart()).connect();
+    expect(await again.must('MGET', 'acknowledged', 'kept{a}')).toEqual(['yes', null]);
   });
 
   test('a MONITOR client is disconnected if there is no memory for one of its lines', async () => {

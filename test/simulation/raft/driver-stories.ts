@@ -592,6 +592,18 @@ export const STORIES = {
     assert.equal(group.ask(1, get(0)), 5);
   },
 
+  'nodes that have lacked memory exit if no leader repairs them, and then apply the log entry'(group) {
+    group.applyError = 'SET "k" in database 0: OOM not enough memory is left in the shard of this key';
+    group.holdSnapshots();
+    group.writeBadEntry(5);
+    group.untilDiscarded(2, 3);
+    group.node(1).crash();
+    group.until('the exits', () => !group.node(2).isUp && !group.node(3).isUp);
+    group.isBadEntry = () => false;
+    for (const id of [1, 2, 3]) group.restart(id);
+    group.converge();
+  },
+
   'a node without data passes on a log that is longer than that of the node with data'(group) {
     group.ask(1, set(0, 1));
     group.converge();

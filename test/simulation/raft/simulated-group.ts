@@ -34,6 +34,8 @@ export class SimulatedGroup {
   wantedRegions = 1;
   /** Returns true for log entries that no node can apply, even after a restart. */
   isBadEntry: (entry: LogEntry) => boolean = () => false;
+  /** The error of the log entries that cannot be applied. */
+  applyError = 'a bad record';
 
   constructor(time: VirtualTime, conditions: Conditions, parts: NodeDeps) {
     this.time = time;

@@ -1,5 +1,6 @@
 /** One run of a node from start to crash: the production `Regions` with its own clock. */
 
+import { FatalAllocationError } from '../../../src/env/thrown.ts';
 import type { LogEntry, NodeId } from '../../../src/features/raft/core/raft-types.ts';
 import { NodeTiming } from '../../../src/features/raft/node-timing.ts';
 import type { ApplyFailure, RegionHost, RegionLimits, RegionPorts } from '../../../src/features/raft/region-ports.ts';
@@ -91,7 +92,7 @@ export class SimulatedProcess implements RegionHost {
   splitAtFailure(entries: readonly LogEntry[]): { applied: readonly LogEntry[]; failure: ApplyFailure | null } {
     const position = entries.findIndex(this.cannotApply);
     if (position < 0) return { applied: entries, failure: null };
-    const failure = { index: entries[position].index, offset: 0, message: 'a bad record' };
+    const failure = { index: entries[position].index, offset: 0, message: this.group.applyError };
     return { applied: entries.slice(0, position), failure };
   }
 
@@ -156,12 +157,12 @@ export class SimulatedProcess implements RegionHost {
   }
 
   /**
-   * Handles a fatal error. A node may exit only because its disk is full or has failed, or because it is the only voter
-   * and cannot apply a log entry. Any other error is a violation.
+   * Handles a fatal error. A node may exit only because its disk is full or has failed, or because it cannot apply a
+   * log entry and is the only voter or has lacked memory. Any other error is a violation.
    */
   fatal(error: NodeJS.ErrnoException): void {
     if (this.disk.state !== 'ok' && /ENOSPC|EIO/.test(error.message)) this.crash();
-    else if (error instanceof BadRecordError) this.crash();
+    else if (error instanceof BadRecordError || error instanceof FatalAllocationError) this.crash();
     else this.violation(error);
   }
 

@@ -7,13 +7,14 @@
  */
 
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
+import { mustAllocate } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import type { CommandDirectory, CommandInfo } from '../spec/command-info.ts';
 import { keyPositions } from '../spec/command-keys.ts';
 import type { Operation } from './operation.ts';
 import type { RecordSink } from './record-sink.ts';
-import type { RecordWriter } from './record-writer.ts';
+import { type RecordWriter, STARTED_WRITE } from './record-writer.ts';
 import { recordDeletion, recordValue } from './value-record.ts';
 
 const FIRST_BYTES = 4096;
@@ -70,11 +71,15 @@ export class DurabilityFilter implements RecordWriter {
     this.ctx = ctx;
     this.ks = ks;
     this.db = db;
-    this.args.grow(argc);
+    if (argc > this.args.starts.length) this.growArgs(argc);
     this.args.count = 0;
     this.bytes = 0;
     this.missingArgs = argc;
     return this;
+  }
+
+  private growArgs(count: number): void {
+    mustAllocate(STARTED_WRITE, () => this.args.grow(count));
   }
 
   arg(buf: Buffer, start: number, end: number): void {
@@ -185,7 +190,7 @@ export class DurabilityFilter implements RecordWriter {
   /** Records the value of entry `h`, unless its key is not journalled. */
   takeValue(ctx: Operation, ks: Keyspace, db: number, h: Handle): void {
     if (ctx.rules?.hasNone && !isJournalled(ctx, ks, db, h)) return;
-    recordValue((argc) => this.to.start(ctx, ks, db, argc), ks, h, true);
+    mustAllocate(STARTED_WRITE, () => recordValue((argc) => this.to.start(ctx, ks, db, argc), ks, h, true));
   }
 
   /** Re-records the stored definitions, because replaying FLUSHDB removes them although SWAPDB kept them. */

@@ -28,3 +28,6 @@ export function copyArgPair(writer: RecordWriter, args: Args, first: number, sec
   writer.arg(buf, starts[first], ends[first]);
   writer.arg(buf, starts[second], ends[second]);
 }
+
+/** The purpose of the buffers of a record, for `mustAllocate`: it is too late to reject the write. */
+export const STARTED_WRITE = 'the record of a write that has started';

@@ -1,9 +1,11 @@
 /** Holds the records of one operation until it publishes them. */
 
-import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+import { mustAllocate } from '../../../env/thrown.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import { THRESHOLDS } from '../../../thresholds.ts';
+import { STARTED_WRITE } from './record-writer.ts';
 
 const LINE_END = Buffer.from('\r\n');
 const FIRST_BYTES = 16 * 1024;
@@ -13,7 +15,7 @@ const FIRST_BYTES = 16 * 1024;
  * stream. Records are numbered from 0, and `clear` resets the numbering.
  */
 export class StagedRecords {
-  readonly out = new ReplyWriter(FIRST_BYTES);
+  readonly out = new ReplyWriter(FIRST_BYTES, (bytes) => mustAllocate(STARTED_WRITE, () => newBuffer(bytes)));
   count = 0;
   /** How many of the records are wrapped (wrapped-records.ts). */
   wrapped = 0;
@@ -37,7 +39,7 @@ export class StagedRecords {
 
   /** Reserves buffer space for `bytes` more bytes. Returns false if the allocation fails. */
   reserve(bytes: number): boolean {
-    return tryAllocate(() => this.out.reserve(bytes));
+    return this.out.tryReserve(bytes);
   }
 
   /**

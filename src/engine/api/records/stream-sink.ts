@@ -4,6 +4,7 @@
  */
 
 import { canAllocateBuffers } from '../../../../native-free-shm/available-memory.ts';
+import { mustAllocate } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import { isLasting } from '../../../resp/lasting-buffers.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -13,7 +14,7 @@ import type { CommandInfo } from '../spec/command-info.ts';
 import { convertToDialect, isModulePayload, isModuleRecord, isStockPayload, mayBeForeign } from './dialect-records.ts';
 import type { Operation } from './operation.ts';
 import { RecordSink, writeCommand } from './record-sink.ts';
-import type { RecordWriter } from './record-writer.ts';
+import { type RecordWriter, STARTED_WRITE } from './record-writer.ts';
 import { StagedRecords } from './staged-records.ts';
 
 const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
@@ -259,6 +260,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
   }
 
   private endArgument(): void {
-    if (++this.written === this.argc && this.mayBeForeign) convertToDialect(this.staged, this.ks!, this.log.dialect);
+    if (++this.written === this.argc && this.mayBeForeign)
+      mustAllocate(STARTED_WRITE, () => convertToDialect(this.staged, this.ks!, this.log.dialect));
   }
 }

@@ -13,7 +13,7 @@
 
 import { newArray, newBuffer, requireMemoryToGrow } from '../../../../native-free-shm/available-memory.ts';
 import { copyByView, LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
-import { Args } from '../../../resp/args.ts';
+import { Args, FIRST_CAPACITY } from '../../../resp/args.ts';
 import { ShardSet } from '../../../storage/shard/shard-set.ts';
 import type { CommandInfo } from '../spec/command-info.ts';
 import { FLAG } from '../spec/spec.ts';
@@ -81,6 +81,11 @@ export class Transaction {
    */
   private lackedFlags = 0;
   runsScripts = false;
+  /**
+   * Space for the arguments of the widest command, or null if any Args has enough. It is allocated when that command is
+   * queued, because EXEC holds latches and can no longer be refused.
+   */
+  wideArgs: Args | null = null;
 
   /**
    * Queues a copy of a command. `flags` combines the command's flags with the flags of the script that it runs, if any.
@@ -92,6 +97,7 @@ export class Transaction {
     const base = frameStart >= 0 ? frameStart : args.starts[0];
     const length = (frameStart >= 0 ? args.frameEnd : args.ends[count - 1]) - base;
     requireMemoryToGrow(this.bytes, length + QUEUED_BYTES);
+    if (count > FIRST_CAPACITY) (this.wideArgs ??= new Args()).grow(count);
     const at = this.allocate(length);
     const chunk = this.chunks[this.chunks.length - 1];
     if (length > MAX_VIEW_COPY) args.buf.copy(chunk, at, base, base + length);
@@ -159,7 +165,7 @@ export class Transaction {
 
   /**
    * Loads the command whose descriptor starts at `words[at]` (0 for the first command) into `args`. Returns the index
-   * of the next descriptor.
+   * of the next descriptor. It allocates nothing if `args` is `wideArgs`, or if that is null.
    */
   load(at: number, args: Args): number {
     const { words } = this;
@@ -182,7 +188,7 @@ export class Transaction {
 
   /** Yields the queued commands. Their arguments are valid until the next one is yielded. */
   *calls(): Generator<[CommandInfo, Args]> {
-    const args = new Args();
+    const args = this.wideArgs ?? new Args();
     let at = 0;
     for (const command of this.commands) {
       at = this.load(at, args);

@@ -1,5 +1,6 @@
 /** Finds and shortens the timeout of a blocking command, so that a command that is run again keeps its deadline. */
 
+import { mustAllocate } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { CommandInfo } from './command-info.ts';
 
@@ -25,4 +26,9 @@ export function afterWaiting(command: CommandInfo, args: Args, waitedMs: number)
   if (text !== text.trim() || !(timeoutMs > 0 && timeoutMs <= MAX_SHORTENED_MS)) return args;
   const leftMs = Math.max(Math.ceil(timeoutMs - waitedMs), 1);
   return leftMs === timeoutMs ? args : args.replaced(index, String(leftMs / unitMs));
+}
+
+/** Works like `afterWaiting`, for a caller that has no way to fail the command if memory is refused. */
+export function resumedAfter(command: CommandInfo, args: Args, waitedMs: number): Args {
+  return mustAllocate('a blocked command that runs again', () => afterWaiting(command, args, waitedMs));
 }

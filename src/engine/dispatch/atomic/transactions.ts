@@ -316,7 +316,7 @@ export class Transactions {
     for (let i = first; i < end && isAccepted; i++) {
       session.parked = false;
       const start = reply.pos;
-      const args = parsed === null ? this.args : parsed[i];
+      const args = parsed === null ? (queue!.wideArgs ?? this.args) : parsed[i];
       if (parsed === null) at = queue!.load(at, args);
       const command = withHandlers(commands[i]!);
       const rejection = queue?.rejected?.get(i);
@@ -337,9 +337,8 @@ export class Transactions {
     else guard!.undo();
     session.parked = parked;
     session.isExecuting = false;
-    // Drop the references, so that large arguments can be garbage-collected.
+    // Drop the reference, so that large arguments can be garbage-collected.
     this.args.buf = NO_BYTES;
-    this.args.shrink(0);
     return isAccepted;
   }
 

@@ -13,13 +13,14 @@ import type { Session } from '../../api/session/session.ts';
 /**
  * Converts an exception from a command that changed no data into an error reply, and logs it if it is a bug or a failed
  * allocation. `command` is null for an unknown command. Rethrows ServerEndedError, which signals that an embedded
- * server has shut down.
+ * server has shut down, and FatalAllocationError.
  */
 export function reportFailure(session: Session, command: Command | null, error: unknown): string {
   if (error instanceof ServerEndedError) throw error;
   const name = command?.fullName ?? 'an unknown command';
+  const text = exceptionError(name, error);
   if (!(error instanceof ArgumentTooLongError)) session.server.control.log(exceptionLogText(name, error));
-  return exceptionError(name, error);
+  return text;
 }
 
 /**

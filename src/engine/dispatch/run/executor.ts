@@ -17,6 +17,7 @@ import { READ_ONLY_ARENA } from '../../../../native-free-shm/memory/arena.ts';
 import { heldByMe } from '../../../../native-free-shm/sync/latch-watch.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
+import { FatalAllocationError, outOfMemoryLine } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { enterEpoch, leaveEpoch, NO_EPOCH } from '../../../storage/journal/epochs.ts';
@@ -347,7 +348,7 @@ export class Executor {
       ctx.stageEffects(command, isPart);
       this.mutationsBefore = -1;
     } catch (error) {
-      if (this.hasHandlerChanged || isPart) this.poison(error);
+      if (this.hasHandlerChanged || isPart || error instanceof FatalAllocationError) this.poison(error);
       this.mutationsBefore = -1;
       // An error such as "the key does not exist" also shows the state of the keys.
       if (changes !== null && error instanceof CommandError) this.shown.record(command, args, changes, additions);
@@ -500,9 +501,10 @@ export class Executor {
    */
   poison(error: unknown): never {
     const ctx = this.ctx;
-    // During a replay, the caller terminates the process with a message that names the record. If the shards were
-    // marked, the acceptor could terminate it first, without that message.
-    if (!ctx.origin.replaysRecords) for (const shard of this.latched.shards) ctx.headerWords[shard][SHARD.poisoned] = 1;
+    // During a replay, the caller terminates the process with a message that names the record, and a lack of memory has
+    // its own message too. If the shards were marked, the acceptor could terminate the process first, as for a bug.
+    const isBug = !ctx.origin.replaysRecords && outOfMemoryLine('', error) === null;
+    if (isBug) for (const shard of this.latched.shards) ctx.headerWords[shard][SHARD.poisoned] = 1;
     this.fail(error);
   }
 

@@ -6,7 +6,7 @@
  * The caller reads the records, interprets error replies, and decides when to retry.
  */
 
-import { isError } from '../../../env/thrown.ts';
+import { isError, outOfMemoryLine } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -114,7 +114,7 @@ export const NO_SUCH_DATABASE = 'DB index is out of range';
 
 /**
  * Thrown when a record fails after its first change. Its latches remain held, and the data in memory is unusable
- * (rule "half a change ends the process").
+ * (rule "half a change ends the process"). It has a `cause` only if memory was refused.
  */
 export class HalfAppliedError extends Error {}
 
@@ -123,6 +123,7 @@ export class HalfAppliedError extends Error {}
  * so that the caller can report which record failed.
  */
 export function failHalfApplied(cause: unknown): never {
+  if (outOfMemoryLine('', cause) !== null) throw new HalfAppliedError('out of memory', { cause });
   const error = new HalfAppliedError(`internal error: ${isError(cause) ? cause.message : String(cause)}`);
   // Keep the original stack trace, so that the crash report shows where the bug is.
   throw isError(cause) ? Object.assign(error, { stack: cause.stack }) : error;

@@ -32,7 +32,7 @@ import { areSynced } from '../../api/records/journal-positions.ts';
 import type { Operation } from '../../api/records/operation.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { AwaitedJournals, BlockedCommand, ShardRequest, WaitingClients } from '../../api/session/waiting.ts';
-import { afterWaiting } from '../../api/spec/blocking-timeout.ts';
+import { resumedAfter } from '../../api/spec/blocking-timeout.ts';
 import { CLIENT_FLAG, type ClientRecords } from '../../stats/client-records.ts';
 import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../account/call-statistics.ts';
@@ -295,7 +295,7 @@ export class BlockedClients implements WaitingClients {
     this.answers!.runAgain(
       session,
       withHandlers(command),
-      afterWaiting(command, args, this.deps.nowMs() - blocked.sinceMs),
+      resumedAfter(command, args, this.deps.nowMs() - blocked.sinceMs),
     );
   }
 

@@ -19,6 +19,7 @@ import {
   type DeferredCleanup,
   latchFor,
 } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
+import { mustAllocate } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
@@ -384,7 +385,8 @@ export class SteppedCopies {
       const hasTurn = this.requestTurn();
       progress.copyStarts = restarts + Number(hasTurn);
       if (!hasTurn) return BUSY;
-      this.current = new CopyRun(this.deps, { command, args: args.copyOwned(), db, noTouch }, restarts);
+      const own = mustAllocate('the key names of a long copy', () => args.copyOwned());
+      this.current = new CopyRun(this.deps, { command, args: own, db, noTouch }, restarts);
       this.client = client;
     }
     const outcome = this.current!.advance(gateBits, attempt);

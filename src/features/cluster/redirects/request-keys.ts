@@ -86,9 +86,10 @@ export class RequestKeys {
     const { multi } = session;
     if (command.runsTransaction && multi !== null) {
       let at = 0;
+      const queued = multi.wideArgs ?? this.queued;
       for (const one of multi.commands) {
-        at = multi.load(at, this.queued);
-        this.visitCommand(one, this.queued, visit);
+        at = multi.load(at, queued);
+        this.visitCommand(one, queued, visit);
       }
       this.queued.buf = NO_BYTES;
     } else this.visitCommand(command, args, visit);

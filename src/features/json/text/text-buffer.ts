@@ -24,7 +24,7 @@ export class TextBuffer implements TextSink, Text {
   /** `allow` is called with the required length before the buffer grows, and may throw. */
   constructor(capacity: number = FIRST_BYTES, allow?: (bytes: number) => void) {
     this.allow = allow;
-    this.buf = newPooledBuffer(capacity);
+    this.buf = capacity === FIRST_BYTES ? Buffer.allocUnsafe(FIRST_BYTES) : newPooledBuffer(capacity);
   }
 
   raw(buf: Buffer, start: number, end: number): void {

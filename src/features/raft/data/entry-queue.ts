@@ -7,6 +7,7 @@ import Denque from 'denque';
 import { BUSY, GATE } from '../../../engine/api/session/verdict.ts';
 import { HalfAppliedError } from '../../../engine/dispatch/run/record-applier.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
+import { fatalIfRefused } from '../../../env/thrown.ts';
 import { replayExecutor } from '../../../server/worker/worker-loading.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { STATE } from '../../../storage/shard/shared-memory.ts';
@@ -17,6 +18,7 @@ import type { ApplyRequest, RegionOutcome } from '../region-messages.ts';
 import { EntryApplier } from './entry-applier.ts';
 
 const SLICE_MS = 4;
+const LOG_ENTRY = 'a Raft log entry';
 
 /**
  * Queues the ApplyRequests that arrive on `port`, and responds to each after all its log entries are applied or one has
@@ -65,10 +67,11 @@ export class EntryQueue {
       this.applySlice(worker.executor.time.batchClockMs);
     } catch (error) {
       if (error instanceof HalfAppliedError) {
+        if (error.cause !== undefined) worker.control.die(fatalIfRefused(LOG_ENTRY, error.cause));
         const advice = `Replace this member. If no member can apply the log entry: ${ADVICE_FOR_BAD_ENTRIES}`;
         worker.control.die(new Error(`A log entry cannot be applied: ${error.message}. ${advice}\n${error.stack}`));
       }
-      if (!(error instanceof BadEntryError)) throw error;
+      if (!(error instanceof BadEntryError)) throw fatalIfRefused(LOG_ENTRY, error);
       this.abandonRequest(error);
     }
     changes.eventBits = eventBits;

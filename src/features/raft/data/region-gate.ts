@@ -116,9 +116,10 @@ export class RegionGate {
     let region = NO_KEYS;
     for (const { shard } of watched) region = this.addShard(region, shard);
     let at = 0;
+    const queued = multi!.wideArgs ?? this.queued;
     for (const command of multi!.commands) {
-      at = multi!.load(at, this.queued);
-      if (command.usesData) region = this.addKeys(region, command, this.queued);
+      at = multi!.load(at, queued);
+      if (command.usesData) region = this.addKeys(region, command, queued);
     }
     return region;
   }

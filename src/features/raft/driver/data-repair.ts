@@ -5,6 +5,7 @@
  *   apply fails ─► data is discarded ─► responses notify the leader ─► leader saves and sends a snapshot ─► data is reloaded
  */
 
+import { FatalAllocationError, OUT_OF_MEMORY } from '../../../env/thrown.ts';
 import { BadRecordError } from '../../../storage/files/damage.ts';
 import { votersOf } from '../core/members.ts';
 import { NOBODY } from '../core/raft-types.ts';
@@ -17,6 +18,8 @@ import type { DriverContext } from './driver-context.ts';
  */
 const STUCK_ELECTIONS = 5;
 const REMINDER_MS = 60_000;
+/** Matches the message of a failure for which memory was lacking. */
+const NO_MEMORY = /: OOM |not enough memory/;
 
 /**
  * The repair state of one region, on the Raft thread. A repair lasts from `begin` until a snapshot covers the failed
@@ -55,7 +58,7 @@ export class DataRepair {
 
   /**
    * Logs the failure and periodic reminders. Terminates the node if it is the only voter, because no other node could
-   * send a snapshot.
+   * send a snapshot, or if it has lacked memory and no leader comes, because a restart applies the log entry again.
    */
   step(nowMs: number): void {
     const { failure, region } = this;
@@ -75,10 +78,15 @@ export class DataRepair {
     if (core.role === 'follower' && core.leader !== NOBODY) this.postponeReminder(nowMs);
     if (nowMs < this.remindAtMs) return;
     this.remindAtMs = nowMs + REMINDER_MS;
+    if (NO_MEMORY.test(failure.message)) {
+      const cause = `no memory was left for Raft log entry ${failure.index}, and no leader can send a snapshot`;
+      return region.fail(
+        new FatalAllocationError(`${OUT_OF_MEMORY}${cause}. If this recurs: ${ADVICE_FOR_BAD_ENTRIES}`),
+      );
+    }
     region.warn(
       `there is no leader that could repair this node, which cannot apply log entry ${failure.index}. ` +
-        'Start the members that are down: one may have a snapshot. Restart the members that have lacked memory. ' +
-        `If neither helps: ${ADVICE_FOR_BAD_ENTRIES}`,
+        `Start the members that are down: one may have a snapshot. If that does not help: ${ADVICE_FOR_BAD_ENTRIES}`,
     );
   }
 

@@ -5,9 +5,11 @@
  *   request   Float64: length of the frames │ begin in monotonic ms │ user │ database │ protocol │ watched keys
  *             the frame of a command, or the frames of queued commands and their EXEC │ padding to 8 bytes
  */
+
 import { canAllocateBuffers } from '../../../../native-free-shm/available-memory.ts';
 import { copyInto, copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
+import { mustAllocate } from '../../../env/thrown.ts';
 import { Args } from '../../../resp/args.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
 
@@ -54,8 +56,9 @@ export class RequestRing {
     this.offset += HEADER_BYTES;
     let fits = true;
     for (let i = 0, at = 0; multi !== null && fits && i < multi.count; i++) {
-      at = multi.load(at, this.queued);
-      fits = this.append(this.queued, limit);
+      const queued = multi.wideArgs ?? this.queued;
+      at = multi.load(at, queued);
+      fits = this.append(queued, limit);
     }
     fits &&= this.append(args, limit);
     const word = start >>> 3;
@@ -82,7 +85,7 @@ export class RequestRing {
     const commands: Args[] = [];
     for (let at = 0; at < length; ) {
       commands.push(new Args(8));
-      at = reader.read(frames, at, length, commands.at(-1)!);
+      at = mustAllocate('a request that is sent again', () => reader.read(frames, at, length, commands.at(-1)!));
       if (at < 0) throw new Error('a kept request is malformed');
     }
     return { commands, beganMs, hasWatch: watched > 0 };

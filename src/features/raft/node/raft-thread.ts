@@ -5,7 +5,7 @@ import { SettingsStore } from '../../../config/settings-store.ts';
 import { RUNS, ScriptStore } from '../../../engine/scripting/script-store.ts';
 import { ERRNO } from '../../../env/files.ts';
 import { type Host, repeat, type Timer } from '../../../env/host.ts';
-import { stackOf } from '../../../env/thrown.ts';
+import { outOfMemoryLine, stackOf } from '../../../env/thrown.ts';
 import { TlsSettingsError } from '../../../server/net/tls/tls-material.ts';
 import { StuckThreads } from '../../../server/worker/stuck-threads.ts';
 import { DamageError } from '../../../storage/files/damage.ts';
@@ -291,7 +291,8 @@ export class RaftThread implements RegionHost {
   fatal(error: Error): void {
     const isExpected = error instanceof DamageError || error instanceof TlsSettingsError || 'syscall' in error;
     this.regions.stop();
-    this.post({ kind: 'fatal', text: `Raft cannot go on: ${isExpected ? error.message : stackOf(error)}` });
+    const line = outOfMemoryLine('the Raft thread', error);
+    this.post({ kind: 'fatal', text: line ?? `Raft cannot go on: ${isExpected ? error.message : stackOf(error)}` });
   }
 
   post(message: FromRaftThread): void {

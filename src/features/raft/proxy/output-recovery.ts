@@ -7,7 +7,7 @@
  * A resent blocking command may wait for ever, so the replies before it are released first.
  */
 import type { Session } from '../../../engine/api/session/session.ts';
-import { afterWaiting, timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
+import { resumedAfter, timeoutIndex } from '../../../engine/api/spec/blocking-timeout.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Args } from '../../../resp/args.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
@@ -309,7 +309,7 @@ export class OutputRecovery {
     const isPortable =
       routeOf(last) === ROUTE.data && calls.every(([one]) => mayForwardInTransaction(one, routeOf(one)));
     if (!isPortable || LastIdQuery.before(last, args) !== null) return false;
-    calls.push([last, afterWaiting(last, args, worker.server.monotonicMs() - request.beganMs)]);
+    calls.push([last, resumedAfter(last, args, worker.server.monotonicMs() - request.beganMs)]);
     worker.counters[COUNTER.resentRequests]++;
     raftClient(session).hasUsedOtherNode = true;
     this.resent.add(mark);

@@ -1,7 +1,7 @@
 /** A worker's state for a client that is waiting for a leader or has relay links to other members. */
 import type { Session } from '../../../engine/api/session/session.ts';
 import { PARKED } from '../../../engine/api/session/verdict.ts';
-import { afterWaiting } from '../../../engine/api/spec/blocking-timeout.ts';
+import { resumedAfter } from '../../../engine/api/spec/blocking-timeout.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { isPostponed } from '../../../engine/dispatch/admit/gate.ts';
 import type { Timer } from '../../../env/host.ts';
@@ -175,7 +175,7 @@ export class RelayedClient implements Relayed {
     this.timer?.close();
     this.leaderWait = null;
     if (leaderWait !== null)
-      this.parked = afterWaiting(leaderWait.command, this.parked!, server.uptimeMs() - leaderWait.sinceMs);
+      this.parked = resumedAfter(leaderWait.command, this.parked!, server.uptimeMs() - leaderWait.sinceMs);
     this.isParked = this.session.parked = false;
     dispatcher.dispatchAgain(this.session, this.parked!);
     if (!this.isParked) this.parked = null;

@@ -1,6 +1,5 @@
 /** Verifies the EOF opcode and the checksum of an RDB file, without parsing its entries. */
 
-import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully } from '../../../env/files.ts';
 import { Crc64 } from '../../types/encodings/crc64.ts';
 import { DamageError } from '../damage.ts';
@@ -16,7 +15,7 @@ export function* checkRdbFile(files: Files, path: string): Generator<void, void,
   const fd = files.open(path, OPEN.read);
   try {
     const size = files.size(fd);
-    const buf = newBuffer(Math.max(files.readAheadBytes(), SIGNATURE_BYTES));
+    const buf = Buffer.allocUnsafeSlow(Math.max(files.readAheadBytes(), SIGNATURE_BYTES));
     const signature = rdbSignature(buf.subarray(0, readFully(files, fd, buf, SIGNATURE_BYTES, 0)));
     const tail = signature !== null && signature.version >= CHECKSUM_SINCE ? CHECKSUM_BYTES : 0;
     if (signature === null || size < SIGNATURE_BYTES + 1 + tail)

@@ -14,7 +14,7 @@ export class RdbFileReader extends RdbInput {
 
   /** Opens the file and reads its signature. Throws DamageError and system errors. */
   constructor(files: Files, path: string, share: SumShare = WHOLE) {
-    super(path, newBuffer(files.readAheadBytes()), share);
+    super(path, Buffer.allocUnsafeSlow(files.readAheadBytes()), share);
     this.files = files;
     this.fd = files.open(path, OPEN.read);
     try {

@@ -12,6 +12,7 @@
 import { newArray, newBuffer } from '../../../../native-free-shm/available-memory.ts';
 import { copyInto } from '../../../../native-free-shm/bytes.ts';
 import type { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
+import { afterEachServer } from '../../../env/module-state.ts';
 import { type CompareTied, sortIndexes } from './index-sort.ts';
 import { compareBytes } from './score-range.ts';
 
@@ -44,24 +45,29 @@ export class ScoreCollector {
   private indexed = 0;
   private hash = 0;
 
+  /** A collector lasts as long as its module. */
+  constructor() {
+    afterEachServer(() => this.release());
+  }
+
   /** Removes all elements. */
   clear(): void {
     const { indexed } = this;
     const isOversized =
       this.scores.length > Math.max(KEPT_ELEMENTS, 4 * this.count) ||
       this.bytes.length > Math.max(KEPT_BYTES, 4 * this.memberBytes);
-    this.orderCount = 0;
-    this.indexed = 0;
-    this.count = 0;
-    this.memberBytes = 0;
-    if (isOversized) {
-      this.resize(FIRST_ELEMENTS);
-      this.resizeIndex(FIRST_ELEMENTS);
-      this.bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
-      this.order = new Uint32Array(0);
-    } else {
-      this.freeSlots(indexed);
-    }
+    if (isOversized) return this.release();
+    this.orderCount = this.indexed = this.count = this.memberBytes = 0;
+    this.freeSlots(indexed);
+  }
+
+  /** Removes all elements, and returns the arrays and the buffer to their first sizes. */
+  private release(): void {
+    this.orderCount = this.indexed = this.count = this.memberBytes = 0;
+    this.resize(FIRST_ELEMENTS);
+    this.resizeIndex(FIRST_ELEMENTS);
+    this.bytes = Buffer.allocUnsafeSlow(FIRST_BYTES);
+    this.order = new Uint32Array(0);
   }
 
   /**

@@ -1,5 +1,5 @@
 /** Tests how MULTI stores queued commands: their bytes in chunks, and the offsets of their arguments. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { endTransaction, newTransaction, type Transaction } from '../../../../../src/engine/api/session/transaction.ts';
 import { COMMANDS } from '../../../../../src/features/list.ts';
 import { Args } from '../../../../../src/resp/args.ts';
@@ -119,4 +119,18 @@ test('the transaction of a client that disconnects during its own EXEC is not re
   worker.send(other, 'MULTI');
   expect(other.session.multi).not.toBe(multi);
   expect(multi!.count).toBe(1);
+});
+
+test('EXEC allocates no argument list, because a command that gets none is refused when it is queued', () => {
+  const [worker] = new WorkerRig({ shards: 2 }).workers;
+  const client = worker.connect();
+  const wide = ['RPUSH', 'list', ...new Array(100).fill('x')];
+  for (const words of [['MULTI'], ['INCR', 'n'], wide]) worker.send(client, ...words);
+  const { grow } = Args.prototype;
+  const spy = vi.spyOn(Args.prototype, 'grow').mockImplementation(function (this: Args, count) {
+    if (count > this.starts.length && client.session.multi !== null) throw new RangeError('allocation failed');
+    grow.call(this, count);
+  });
+  onTestFinished(() => spy.mockRestore());
+  expect(worker.send(client, 'EXEC')).toBe('*2\r\n:1\r\n:100\r\n');
 });
