@@ -8,7 +8,8 @@ const LIMIT = 0;
 const NEEDED = 1;
 const EVICT_ABOVE = 2;
 const REFUSE_ABOVE = 3;
-const WORDS = 4;
+const STREAM_ROOM = 4;
+const WORDS = 5;
 
 /** Thresholds for the data size, as measured by MemoryBudget.dataBytes. */
 export interface DataBounds {
@@ -42,6 +43,15 @@ export class ContainerLimit implements DataBounds {
 
   get refuseAbove(): number {
     return this.f64[REFUSE_ABOVE];
+  }
+
+  /** The bytes that slow readers of the change stream may retain beyond its backlog. */
+  get streamRoomBytes(): number {
+    return this.limitBytes === 0 ? Number.POSITIVE_INFINITY : this.f64[STREAM_ROOM];
+  }
+
+  set streamRoomBytes(bytes: number) {
+    this.f64[STREAM_ROOM] = bytes;
   }
 
   /**

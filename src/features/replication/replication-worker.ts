@@ -36,6 +36,7 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
     worker: start.worker,
     access: worker.access,
     limits,
+    container: worker.server.samples.container,
     settings,
     control,
     durability,

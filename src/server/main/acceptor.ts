@@ -188,6 +188,7 @@ export class Acceptor {
       log,
       readLimit: host.memoryLimit,
       measure,
+      streamBytes: () => this.stream.retainedBytes,
       returnPages: (bytes) => this.freePages.returnNow(bytes),
       limitSnapshot: (bytes) => access.snapshotMemory.lowerBound(bytes),
       maxmemory: () => settings.number('maxmemory'),

@@ -15,6 +15,7 @@
  *              kernel cannot use them.
  * Invariant 4: the memory of a snapshot causes no eviction, which could not free it, and no OOM error. Instead, writes
  *              wait for the snapshot before it takes the process to the hard mark.
+ * Invariant 5: neither does the change stream that a slow reader retains. Instead, the reader is disconnected.
  */
 
 import { reserveBytes } from '../../config/sizing-rule.ts';
@@ -27,8 +28,11 @@ import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 
 const MIB = 2 ** 20;
 const KEPT_SHARE = 0.75;
-/** The share of the reserve that a snapshot may use. The hard mark, at one half, leaves room for the data to grow. */
-const SNAPSHOT_RESERVE_SHARE = 0.4;
+/**
+ * The share of the reserve that a snapshot and the retained stream may use together. The hard mark, at one half, leaves
+ * room for the data to grow.
+ */
+const TRANSIENT_RESERVE_SHARE = 0.4;
 /**
  * Above the hard mark, this many bytes may still be written between two measurements, as long as they fit into the
  * holes left by deleted keys.
@@ -79,6 +83,8 @@ export interface ContainerWatchDeps {
   /** See Host.memoryLimit. */
   readLimit(): number;
   measure(): ProcessUse;
+  /** See StreamLog.retainedBytes. */
+  streamBytes(): number;
   /** See FreePages.returnNow. */
   returnPages(bytes: number): void;
   /** See SnapshotMemoryGauge.lowerBound. */
@@ -123,10 +129,13 @@ export class ContainerWatch {
     const reserve = reserveBytes(limitBytes);
     const soft = limitBytes - reserve;
     const use = deps.measure();
-    const bounds = this.boundsFor(use, soft, limitBytes - reserve / 2);
-    deps.shared.set(limitBytes, use.neededBytes, bounds);
-    const lastingBytes = use.neededBytes - use.snapshotBytes;
-    deps.limitSnapshot(Math.max(soft + reserve * SNAPSHOT_RESERVE_SHARE - lastingBytes, MIN_SNAPSHOT_BYTES));
+    const streamBytes = deps.streamBytes();
+    const lastingBytes = use.neededBytes - use.snapshotBytes - streamBytes;
+    const transientRoomBytes = soft + reserve * TRANSIENT_RESERVE_SHARE - lastingBytes;
+    // A snapshot makes way for the stream, down to its minimum: writes only wait for it, whereas a reader starts over.
+    deps.limitSnapshot(Math.max(transientRoomBytes - streamBytes, MIN_SNAPSHOT_BYTES));
+    deps.shared.streamRoomBytes = Math.max(transientRoomBytes - Math.min(use.snapshotBytes, MIN_SNAPSHOT_BYTES), 0);
+    deps.shared.set(limitBytes, use.neededBytes, this.boundsFor(use, soft - lastingBytes, limitBytes - reserve / 2));
     const excessBytes = Math.min(use.neededBytes + use.reusableBytes - soft, use.reusableBytes);
     if (excessBytes > 0) deps.returnPages(excessBytes);
     this.isNear = soft - use.neededBytes < NEAR_BYTES;
@@ -147,9 +156,8 @@ export class ContainerWatch {
     this.isNear = false;
   }
 
-  private boundsFor(use: ProcessUse, soft: number, hard: number): DataBounds {
-    const { neededBytes, snapshotBytes, pageBytes, dataBytes } = use;
-    const softRoomBytes = soft - (neededBytes - snapshotBytes);
+  private boundsFor(use: ProcessUse, softRoomBytes: number, hard: number): DataBounds {
+    const { neededBytes, pageBytes, dataBytes } = use;
     const holeBytes = Math.max(0, pageBytes - dataBytes);
     const grownBytes = Math.max(0, pageBytes - this.lastPageBytes);
     this.lastPageBytes = pageBytes;

@@ -604,6 +604,13 @@ export class StreamLog extends ChainAppender {
     return { backlog, replicas: all - backlog };
   }
 
+  /** The size of the blocks that slow readers retain beyond the backlog. It reads without the lock. */
+  get retainedBytes(): number {
+    const { f64, floorBlock, topBlock } = this.words;
+    const allBytes = (f64[topBlock] + 1 - f64[floorBlock]) * this.memory.blockBytes;
+    return Math.max(allBytes - Math.max(this.backlogBytes, this.marks.feedBytes), 0);
+  }
+
   /**
    * Attempts a partial resync for a replica that has the history `id` up to `position`. On success it returns true,
    * marks the replica online and sets its cursor, which retains the bytes that it needs.

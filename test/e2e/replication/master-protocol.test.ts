@@ -181,6 +181,26 @@ describe('a replica', () => {
     await waitUntil('it has all', () => replica.unread.length === offset);
   });
 
+  test('is disconnected if the container has no room for its output buffer, and no key is evicted', async () => {
+    master = await servers.start({
+      command: SKEIN,
+      nodeOptions: ['--import', new URL('../server/small-container.ts', import.meta.url).href],
+      env: { CONTAINER_BYTES: String(400 * 2 ** 20) },
+      options: { maxmemory: '100mb', 'maxmemory-policy': 'allkeys-lru', 'repl-diskless-sync-delay': 0, workers: 1 },
+    });
+    client = await master.connect();
+    const value = MEGABYTE.slice(0, 10_000);
+    const write = (batch: number) =>
+      client.pipeline(Array.from({ length: 500 }, (_, i): Command => ['SET', `${batch % 16}:${i}`, value]));
+    for (let batch = 0; batch < 16; batch++) await write(batch);
+    // The replica takes its snapshot and never acknowledges it, as if it were loading.
+    await new FakeReplica(master.port).takeSnapshot();
+    // These 240 MB are below client-output-buffer-limit.
+    for (let batch = 0; batch < 48; batch++) expect(new Set(await write(batch))).toEqual(new Set(['OK']));
+    expect([await field('evicted_keys'), await field('connected_slaves')]).toEqual(['0', '0']);
+    expect(master.log()).toMatch(/is disconnected: it is \d+ bytes behind, and the container's memory limit leaves no/);
+  });
+
   test('survives CLIENT KILL TYPE normal, acknowledges during CLIENT PAUSE, and may not access keys', async () => {
     await start();
     const replica = await onlineReplica('ip-address', 'replica.example', 'listening-port', '7000');

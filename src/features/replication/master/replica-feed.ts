@@ -13,6 +13,7 @@
 
 import type { SettingsStore } from '../../../config/settings-store.ts';
 import type { Peer, Session } from '../../../engine/api/session/session.ts';
+import type { ContainerLimit } from '../../../engine/stats/container-limit.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import type { Host } from '../../../env/host.ts';
 import { type ConnectionLimits, OUTPUT_CLASS } from '../../../server/net/connection-limits.ts';
@@ -27,10 +28,14 @@ import { DurableHead, type DurableHeadDeps } from './durable-head.ts';
 import { PipeSource, type SnapshotSource } from './snapshot-sources.ts';
 import { DIALECT_NEEDED, requireDialect, wouldLackNewerData } from './stream-dialect.ts';
 
+const NO_ROOM =
+  ", and the container's memory limit leaves no room for its output buffer. Raise the limit, or lower maxmemory";
+
 export interface ReplicaFeedDeps extends DurableHeadDeps {
   readonly host: Pick<Host, 'soon' | 'clock'>;
   readonly settings: SettingsStore;
   readonly limits: ConnectionLimits;
+  readonly container: ContainerLimit;
   /** The counters of this thread. */
   readonly counters: Float64Array;
   readonly control: Pick<WorkerControl, 'log' | 'logAt' | 'send'>;
@@ -254,20 +259,21 @@ export class ReplicaFeed implements ReplicaFeedLink {
   }
 
   /**
-   * Enforces client-output-buffer-limit for replicas. As in Redis, the effective hard limit is at least the backlog
-   * size, because that much is retained anyway.
+   * Enforces client-output-buffer-limit for replicas, and the memory limit of the container. As in Redis, the effective
+   * hard limit is at least the backlog size, because that much is retained anyway.
    */
   private checkLag(): void {
-    const { log, limits, host, counters } = this.deps;
+    const { log, limits, container, host, counters } = this.deps;
     const { hardBytes, softBytes, softMs } = limits.output[OUTPUT_CLASS.replica];
     const bytes = log.headNow() - log.replicas.cursor(this.replica.index);
     const nowMs = host.clock.monotonicMs();
     if (bytes <= softBytes) this.behindSinceMs = 0;
     else if (this.behindSinceMs === 0) this.behindSinceMs = nowMs;
     const isLate = this.behindSinceMs !== 0 && nowMs - this.behindSinceMs > softMs;
-    if (bytes <= Math.max(hardBytes, log.backlogBytes) && !isLate) return;
+    const fits = bytes <= Math.max(log.backlogBytes, log.marks.feedBytes) + container.streamRoomBytes;
+    if (bytes <= Math.max(hardBytes, log.backlogBytes) && !isLate && fits) return;
     counters[COUNTER.outputLimitDisconnections]++;
-    this.drop(`it is ${bytes} bytes behind (client-output-buffer-limit replica)`);
+    this.drop(`it is ${bytes} bytes behind${fits ? ' (client-output-buffer-limit replica)' : NO_ROOM}`);
   }
 
   /**

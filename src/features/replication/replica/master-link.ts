@@ -66,7 +66,7 @@ export class MasterLink {
   private phase: Phase = { name: 'down' };
   private retry: Timer | undefined;
   private quickRetries = 0;
-  /** The number of full syncs started since this replica last synchronized successfully with this master. */
+  /** The number of full syncs started since this replica was last online with this master. */
   private fullSyncs = 0;
   /** True if the most recent connection started a full sync. */
   private startedFullSync = false;
@@ -296,7 +296,6 @@ export class MasterLink {
     if (failure === null) {
       this.worker.control.log('MASTER <-> REPLICA sync: Finished with success');
       this.applyErrors.end('a full sync has succeeded');
-      this.fullSyncs = 0;
     } else if (failure.cause === 'unsupported' && this.worker.replication.follows) {
       this.applyErrors.report(`the snapshot of the master cannot be loaded: ${failure.errorText}`);
     }

@@ -18,6 +18,7 @@ function contained(policy: string) {
   memory.container = server.server.samples.container;
   const system = { limitBytes: LIMIT, otherBytes: 896 * MIB, reusableBytes: 0, maxmemory: 0, nowMs: 0 };
   const snapshot = { bytes: 0, boundBytes: Infinity };
+  const stream = { bytes: 0 };
   const lines: string[] = [];
   const pageBytes = (): number => ctx.spaces.reduce((sum, { arena }) => sum + arena.usedPageBytes(), 0);
   const watch = new ContainerWatch({
@@ -25,12 +26,13 @@ function contained(policy: string) {
     log: { line: (_level, text) => void lines.push(text) },
     readLimit: () => system.limitBytes,
     measure: () => ({
-      neededBytes: system.otherBytes + snapshot.bytes + pageBytes(),
+      neededBytes: system.otherBytes + snapshot.bytes + stream.bytes + pageBytes(),
       snapshotBytes: snapshot.bytes,
       reusableBytes: system.reusableBytes,
       pageBytes: pageBytes(),
       dataBytes: memory.dataBytes(),
     }),
+    streamBytes: () => stream.bytes,
     returnPages: (bytes) => void (system.reusableBytes -= bytes),
     limitSnapshot: (bytes) => void (snapshot.boundBytes = bytes),
     maxmemory: () => system.maxmemory,
@@ -47,7 +49,7 @@ function contained(policy: string) {
     Array.from({ length: count }, (_, i) => server.run('SET', prefix + i, VALUE)).filter((one) => one[0] === '+')
       .length;
   measure();
-  return { server, system, snapshot, lines, measure, write, keys: () => Number(server.run('DBSIZE').slice(1)) };
+  return { server, system, snapshot, stream, lines, measure, write, keys: () => Number(server.run('DBSIZE').slice(1)) };
 }
 
 test('writes get OOM near the container limit, and succeed after deletes even if no page becomes free', () => {
@@ -119,6 +121,29 @@ test.each(['noeviction', 'allkeys-random'])(
     system.otherBytes = 960 * MIB;
     measure();
     expect(snapshot.boundBytes).toBe(16 * MIB);
+  },
+);
+
+test.each(['noeviction', 'allkeys-random'])(
+  '%s: the stream of a slow replica costs neither writes nor keys',
+  (policy) => {
+    const { server, system, snapshot, stream, measure, write, keys } = contained(policy);
+    const { container } = server.server.samples;
+    system.otherBytes = 800 * MIB;
+    measure();
+    write('a', 2000);
+    snapshot.bytes = 50 * MIB;
+    measure();
+    // The snapshot can be held at its minimum.
+    expect(container.streamRoomBytes).toBe(snapshot.boundBytes - 16 * MIB);
+    [stream.bytes, snapshot.bytes] = [container.streamRoomBytes, 16 * MIB];
+    measure(50);
+    expect(container.streamRoomBytes).toBe(stream.bytes);
+    expect(snapshot.boundBytes).toBe(16 * MIB);
+    expect(write('b', 2000)).toBe(2000);
+    measure(50);
+    expect(keys()).toBe(4000);
+    expect(container.streamRoomBytes).toBeLessThan(stream.bytes);
   },
 );
 
