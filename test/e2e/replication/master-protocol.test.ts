@@ -201,6 +201,21 @@ describe('a replica', () => {
     expect(master.log()).toMatch(/is disconnected: it is \d+ bytes behind, and the container's memory limit leaves no/);
   });
 
+  test('is refused as the 65th, logs the cause, retries once a second, and takes the next free place', async () => {
+    await start({ 'repl-diskless-sync-delay': 0 });
+    const others = Array.from({ length: 64 }, () => new FakeReplica(master.port));
+    await untilField('connected_slaves', /64/);
+    const startMs = performance.now();
+    const replica = await servers.start({ command: SKEIN, options: { replicaof: ['127.0.0.1', master.port] } });
+    // Only after this error code does Redis pause too.
+    const refusals = () => replica.log().match(/failed: PSYNC: -NOMASTERLINK .*too many replicas/g)?.length ?? 0;
+    await waitUntil('three refusals', () => refusals() >= 3, 30_000);
+    expect(refusals()).toBeLessThanOrEqual(1 + (performance.now() - startMs) / 1000);
+    expect(master.log()).toMatch(/is refused: there are too many replicas/);
+    others[0].socket.destroy();
+    await waitUntil('the sync', () => replica.log().includes('Finished with success'), 30_000);
+  });
+
   test('survives CLIENT KILL TYPE normal, acknowledges during CLIENT PAUSE, and may not access keys', async () => {
     await start();
     const replica = await onlineReplica('ip-address', 'replica.example', 'listening-port', '7000');

@@ -5,6 +5,7 @@ import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { hostOf } from '../../../env/addresses.ts';
 import type { Files } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
+import { MAX_REPLICAS } from '../../../storage/backlog/replication-memory.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { attachFeed, replicaClient } from '../replica-client.ts';
 import { isForeignReplica, type ReplicaOptions, type SyncRequest } from '../replica-options.ts';
@@ -16,7 +17,7 @@ import { adaptDialect, dialectRefusal, dialectWarning, wouldLackNewerData } from
 
 /** The replication ID that a replica sends in PSYNC when it has no data to continue from. */
 const NO_HISTORY = '?';
-const TOO_MANY = 'ERR there are too many replicas';
+const TOO_MANY = `there are too many replicas (at most ${MAX_REPLICAS})`;
 const NO_LEADER = "NOMASTERLINK Can't SYNC: this member cannot reach the Raft leader. Try again";
 /** A refused replica asks again every second, so the same reason is logged only once in this time. */
 const REFUSAL_LOG_MS = 60_000;
@@ -101,23 +102,29 @@ export class ReplicaFeeds {
       isForeign,
       isArchiver: options.isArchiver,
     });
-    if (index < 0) return TOO_MANY;
+    if (index < 0) return this.refuse(`${ip}:${options.port}`, TOO_MANY);
     if (!isForeign) return index;
     // Check the dialect after registering: once this replica is in the table, no other replica can change the dialect.
     const nowMs = this.deps.host.clock.monotonicMs();
     const reason = dialectRefusal(this.deps.settings, log, options, nowMs);
     if (reason !== null) {
       log.removeReplica(index);
-      if (reason !== this.loggedRefusal.reason || nowMs - this.loggedRefusal.atMs >= REFUSAL_LOG_MS) {
-        this.loggedRefusal = { reason, atMs: nowMs };
-        control.logAt('warning', `Replica ${ip}:${options.port} is refused: ${reason}`);
-      }
-      // After this error code Redis waits a second. After ERR it tries SYNC, and then reconnects without a pause.
-      return `NOMASTERLINK Can't SYNC: ${reason}`;
+      return this.refuse(`${ip}:${options.port}`, reason);
     }
     const warning = dialectWarning(log, options);
     if (warning !== null) control.logAt('warning', `Replica ${ip}:${options.port} ${warning}`);
     return index;
+  }
+
+  /** Logs why a replica is refused, and returns the error reply. */
+  private refuse(name: string, reason: string): string {
+    const nowMs = this.deps.host.clock.monotonicMs();
+    if (reason !== this.loggedRefusal.reason || nowMs - this.loggedRefusal.atMs >= REFUSAL_LOG_MS) {
+      this.loggedRefusal = { reason, atMs: nowMs };
+      this.deps.control.logAt('warning', `Replica ${name} is refused: ${reason}`);
+    }
+    // After this error code Redis waits a second. After ERR it tries SYNC, and then reconnects without a pause.
+    return `NOMASTERLINK Can't SYNC: ${reason}`;
   }
 
   private forget(session: Session, index: number, name: string): void {
