@@ -3,8 +3,10 @@
  * strict overcommit accounting, and on Windows at the commit limit (RAM plus page file). Other systems always
  * overcommit.
  */
+
 import { readFileSync } from 'node:fs';
 import { performance } from 'node:perf_hooks';
+import { SHM_THRESHOLDS } from './thresholds.ts';
 
 const MIB = 2 ** 20;
 /** Address space that Node.js itself uses with two workers, the journal thread and the snapshot thread. */
@@ -12,10 +14,6 @@ const RUNTIME_ADDRESS_BYTES = 2816 * MIB;
 const MIN_OWN_ADDRESS_BYTES = 256 * MIB;
 /** Minimum capacity of a table: enough for the pages that an arena sets aside. */
 const MIN_TABLE_BYTES = 8 * MIB;
-/**
- * Allocations below this size are not checked. From this size on, the check is cheap compared with filling the buffer.
- */
-const MIN_CHECKED_BYTES = 8 * MIB;
 /**
  * Memory that is kept available for the JavaScript heap and small buffers, because V8 aborts the process if its heap
  * cannot grow.
@@ -108,7 +106,7 @@ export function joinBuffers(parts: readonly Uint8Array[], totalBytes?: number): 
  * checked.
  */
 export function requireMemory(bytes: number): void {
-  if (bytes >= MIN_CHECKED_BYTES && !systemMemory.hasBuffers(bytes, false))
+  if (bytes >= SHM_THRESHOLDS.checkedBufferBytes && !systemMemory.hasBuffers(bytes, false))
     throw new RangeError('Array buffer allocation failed');
 }
 
@@ -117,8 +115,8 @@ export function requireMemory(bytes: number): void {
  * MiB of growth. `heldBytes` is the list's current size.
  */
 export function requireMemoryToGrow(heldBytes: number, addedBytes: number): void {
-  if ((heldBytes % MIN_CHECKED_BYTES) + addedBytes >= MIN_CHECKED_BYTES)
-    requireMemory(Math.max(addedBytes, MIN_CHECKED_BYTES));
+  const stepBytes = SHM_THRESHOLDS.checkedBufferBytes;
+  if ((heldBytes % stepBytes) + addedBytes >= stepBytes) requireMemory(Math.max(addedBytes, stepBytes));
 }
 
 /**
@@ -126,7 +124,7 @@ export function requireMemoryToGrow(heldBytes: number, addedBytes: number): void
  * allocation may still fail.
  */
 export function canAllocateBuffers(bytes: number): boolean {
-  return bytes < MIN_CHECKED_BYTES || systemMemory.hasBuffers(bytes, true);
+  return bytes < SHM_THRESHOLDS.checkedBufferBytes || systemMemory.hasBuffers(bytes, true);
 }
 
 /**

@@ -4,4 +4,6 @@ export const SHM_THRESHOLDS = {
   entriesPerBucket: 9,
   /** The number of a pool's first segment with data. From 32 on, handles are negative. */
   firstSegment: 1,
+  /** Smaller buffers are allocated without a check. From this size on, the check is cheap compared with filling one. */
+  checkedBufferBytes: 8 * 2 ** 20,
 };

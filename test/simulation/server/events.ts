@@ -146,12 +146,12 @@ async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Pr
   let hasRefused = false;
   // Code may check for the sum of its buffers, and then allocate them in the same task.
   let promised = { task: 0, bytes: 0 };
-  const refuses = (bytes: number, isCheck: boolean): boolean => {
+  const refuses = (bytes: number, isAhead: boolean): boolean => {
     if (promised.task !== run.scheduler.task) promised = { task: run.scheduler.task, bytes: 0 };
     // No draw depends on an earlier one, because a module's scratch buffer may have grown in an earlier run.
     const isDrawn = new SeededChoice(salt + 65_537 * run.scheduler.task + bytes).chance(chance);
     if (bytes > promised.bytes && bytes >= minBytes && isDrawn) return (hasRefused = true);
-    promised.bytes = isCheck ? Math.max(promised.bytes, bytes) : Math.max(promised.bytes - bytes, 0);
+    promised.bytes = isAhead ? Math.max(promised.bytes, bytes) : Math.max(promised.bytes - bytes, 0);
     return false;
   };
   for (const life of lives) {
@@ -160,6 +160,8 @@ async function refuseBuffers(run: Run, server: Server, choice: SeededChoice): Pr
   }
   await run.sleep(choice.chance(0.7) ? Infinity : drawDurationMs(choice));
   for (const life of lives) if (life.refusesBuffer === refuses) life.refusesBuffer = null;
+  for (const { lastRefusal, ending } of lives)
+    if (lastRefusal !== null && ending === null) run.history.reach('a server survives refused buffers');
   return hasRefused;
 }
 

@@ -8,7 +8,6 @@ import { type ESTree, parseSync, Visitor } from 'rolldown/utils';
 import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Plant } from '../../support/planted-server.ts';
 import { PROJECT_DIRECTORY } from '../../support/server-command.ts';
-import { KNOB_PLANTS } from './knobs.ts';
 
 const AREAS = {
   storage: 'src/storage/**/*.ts',
@@ -46,14 +45,8 @@ export function* drawMutants(seed: number): Generator<Mutant> {
 /** Returns all mutants of a file. */
 export function mutantsOf(area: string, file: string, source: string): Mutant[] {
   const mutants: Mutant[] = [];
-  // A knob that finds its text changed stops the simulator, which would count as a find.
-  const knobs = KNOB_PLANTS.filter((knob) => knob.file === file).map(({ text }) => {
-    const start = source.indexOf(text);
-    return { start, end: start + text.length };
-  });
   const codeOf = ({ start, end }: ESTree.Span): string => source.slice(start, end);
   const add = (kind: Mutant['kind'], node: ESTree.Span, code: string): void => {
-    if (knobs.some(({ start, end }) => start < node.end && end > node.start)) return;
     // All that precedes the change makes the text unique.
     const before = source.slice(0, node.start);
     mutants.push({

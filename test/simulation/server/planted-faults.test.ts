@@ -90,6 +90,11 @@ const WATCH_CHECKED_BEFORE_LATCHES: Plant[] = [
     replacement: 'this.collect(session, transaction); const wasBroken = watches.broken(session, executor.ctx.nowMs);',
   },
 ];
+const EXIT_INSTEAD_OF_OOM: Plant = {
+  file: 'src/engine/api/errors.ts',
+  text: 'return ERR.NO_BUFFER;',
+  replacement: 'throw error;',
+};
 
 /** Returns the plants with which nobody frees garbage while `condition` holds, except for maintenance. */
 const leavingGarbage = (condition: string): Plant[] => [
@@ -159,6 +164,7 @@ test.each([
   ['replica', 5, REPLICA_FORGETS],
   ['isolation', 4, READS_IGNORE_HOLDER],
   ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],
+  ['allocation', 0, EXIT_INSTEAD_OF_OOM],
   ['memory', 0, GARBAGE_IN_REPLAYS],
   ['memory', 0, GARBAGE_IN_SNAPSHOTS],
   ['memory', 0, GARBAGE_OF_CLIENTS],

@@ -417,7 +417,7 @@ export class Run {
 
   /**
    * As the guides say, a failed sync needs a restart under the policy `always` or during a renewal of the AOF, and so
-   * does a replica or a whole group that had no memory. As in Redis, a server whose last save fails ignores SIGTERM.
+   * does a replica that had no memory. As in Redis, a server whose last save fails ignores SIGTERM.
    */
   private restartAfterSystemErrors(): void {
     const syncsAlways = ({ settings }: SettingsPeriod): boolean =>
@@ -426,7 +426,7 @@ export class Run {
       if (
         (life.process.hadFailedSync && (life.hasGivenUpDisk || life.periods.some(syncsAlways))) ||
         (life.hadSystemError && life.isStopping) ||
-        (life.hadMemoryError && (life.hasGivenUpRepair || life.acceptor!.stream.applyError.exists))
+        (life.hadMemoryError && life.acceptor!.stream.applyError.exists)
       )
         machine.process?.end({ how: 'kill' });
   }

@@ -1,4 +1,5 @@
 /** A Skein server on a simulated machine, and the processes that it has had. */
+
 import { loadSettings } from '../../../src/config/settings-parser.ts';
 import type { SettingName } from '../../../src/config/settings-table.ts';
 import type { Host } from '../../../src/env/host.ts';
@@ -19,6 +20,7 @@ import { type JournalThreadData, journalThread } from '../../../src/storage/jour
 import type { History } from './history.ts';
 import type { State } from './oracles/values.ts';
 import type { Settings } from './plan.ts';
+import { isMemoryExit } from './refused-memory.ts';
 import { Disk } from './world/disk.ts';
 import { type Ending, type Machine, type Process, type Program, THREADS } from './world/machine.ts';
 import type { Port } from './world/ports.ts';
@@ -87,7 +89,9 @@ export class Life {
   isReady = false;
   isOutOfMemory = false;
   /** Decides on each buffer while the system refuses some. */
-  refusesBuffer: ((bytes: number, isCheck: boolean) => boolean) | null = null;
+  refusesBuffer: ((bytes: number, isAhead: boolean) => boolean) | null = null;
+  /** Shows in the report of a failure where a buffer was last refused. */
+  lastRefusal: Error | null = null;
   readonly startMs: number;
   endSeq = Number.POSITIVE_INFINITY;
   endMs = Number.POSITIVE_INFINITY;
@@ -97,8 +101,6 @@ export class Life {
   hadMemoryError = false;
   /** True once the log has said that the disk has failed. */
   hasGivenUpDisk = false;
-  /** True once the log has said that no leader can repair the member's data. */
-  hasGivenUpRepair = false;
   /** True once the process was told to shut down. */
   isStopping = false;
   /** The data that the process has loaded, and when it was read. */
@@ -234,7 +236,6 @@ export class Server {
       this.life.loadSeq = this.history.nextSeq();
     }
     if (line.includes('The disk has failed')) this.life.hasGivenUpDisk = true;
-    if (line.includes('no leader that could repair')) this.life.hasGivenUpRepair = true;
     // A replica that cannot apply a record says so, and tries again.
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF|not enough memory)/.test(line);
     if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);
@@ -245,7 +246,7 @@ export class Server {
     life.endSeq = history.nextSeq();
     life.endMs = machine.scheduler.nowMs;
     history.note(this.name, ending.how === 'exit' ? `exits with ${ending.code}` : `ends: ${ending.how}`);
-    if (ending.how === 'exit' && !mayExit(life, ending))
+    if (ending.how === 'exit' && !mayExit(life, ending) && !isMemoryExit(life, ending.cause, history))
       history.fail('exit', `${this.name} has exited with code ${ending.code}: ${ending.cause}`);
     this.listener.onEnd(life);
     machine.scheduler.at(machine.scheduler.nowMs + this.downMs, () => this.life === life && this.start());
@@ -253,12 +254,10 @@ export class Server {
   }
 }
 
-/** Returns true for the exits that the guides describe. */
+/** Returns true for the exits that the guides describe, other than those for lack of memory. */
 function mayExit(life: Life, { code, cause }: { code: number; cause: string }): boolean {
-  const { isStopping, isReady, hadDiskError, hadMemoryError } = life;
+  const { isStopping, isReady, hadDiskError } = life;
   if (isStopping && code === 0) return true;
-  const cannotLoad = /^The data cannot be loaded: .*(out of memory|Not enough memory|allocation failed|OOM)/;
-  if (hadMemoryError && cannotLoad.test(cause)) return true;
   if (hadDiskError && cause.startsWith("Fatal: can't update cluster config file")) return true;
   const hasRegions = Number(life.server.settings['raft-regions']) > 1;
   if (hasRegions && life.process.hadFailedSync && cause.startsWith('Raft cannot go on: EIO')) return true;

@@ -40,6 +40,8 @@ const RARE_STATES = [
   'a restart loads an AOF that was turned on at run time',
   'OOM because of a memory limit',
   'OOM because of refused memory',
+  'a server survives refused buffers',
+  'a server exits for lack of memory',
   'MISCONF because of a disk error',
   'CLUSTERDOWN because of an event in a group',
   'LOADING because of an event',

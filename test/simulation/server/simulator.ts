@@ -11,10 +11,10 @@ import { InProcess } from '../../unit/commands/in-process.ts';
 import { COMPANION_NAMES, withCompanions } from './companions/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { type Failure, outcomeOf, type TraceLine } from './history.ts';
-import { knobs } from './knobs.ts';
 import { loseLatchesIf } from './lost-latches.ts';
 import { Twin } from './oracles/twin.ts';
 import { drawPlan, type Plan } from './plan.ts';
+import { simulateSystemMemory } from './refused-memory.ts';
 import { Run } from './run.ts';
 import './savings.ts';
 import type { Catalog } from './seed-process.ts';
@@ -49,45 +49,7 @@ export const CATALOG: Catalog = {
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 
-const MIN_LONG_WRITE_BYTES = 500;
-/** Matches the allocations that are never refused, by their size and stack trace. */
-const FATAL_ALLOCATIONS = [
-  // Raft log entries and undo logs may terminate the server (docs/guide/memory.md).
-  /raft\/(entry-cutter|store\/|peers\/|data\/data-link)|undo-log|PartCollector\.add .*\n.*EntryApplier/,
-  // So may the argument list of a queued command.
-  /Args\.grow .*\n.*Transaction\.load /,
-  // So may the copy of a key name. Only such a name makes an invalidation large, since it covers one slice of events.
-  /ReplyWriter\.\w+ .*\n.*TrackingClients\./,
-  / at (afterWaiting|SteppedCopies\.execute) /,
-  // Staged replication records are checked before the write from 4 MiB on, and one of unknown size may be fatal.
-  /(ReplyWriter\.\w+|Args\.grow) .*StreamSink\./s,
-  // The same holds for the durability filter's copy of a record.
-  /Args\.grow .*\n.*DurabilityFilter\.start /,
-  // The record of a command that spans keys with and without the durability rule `none` may be fatal too.
-  / at DurabilityFilter\.takeValue /,
-  // Only short requests are parsed ahead.
-  / at PipelineReader\.expect /,
-  // The first buffer of a ReplyWriter has a fixed size far below 8 MiB, except for the text of a server-sent event.
-  /new ReplyWriter .*\n(?!.*event-streams)/,
-  // A ReplyWriter replaces a buffer that it gives away or drops with one of 256 KiB.
-  /ReplyWriter\.replace .*\n.*ReplyWriter\.(takeOver|rewind) /,
-  // The event log's smallest read buffer, which is checked as three copies of 128 KiB. A reader cannot do without it.
-  /^Error: 393216 bytes\n.*EventLog\.reserveFor/s,
-  // Args and TextBuffer begin with space for a few items, and a LatchSet has one byte for each shard.
-  /^Error: (\d{1,2}|256) bytes\n.*new (Args|TextBuffer|LatchSet) /s,
-  // A leader keeps only requests of up to 1 MiB for a resend.
-  /Args\.grow .*\n.*\n.*RequestRing\.read /,
-  // The cache of script names keeps at most 32 KiB for each.
-  /Args\.bytes .*\n.*RecentNames\.of /,
-  // A range of a sketch is copied for its payload only if it is no longer than a page of 16 KiB.
-  /SketchView\.copy .*\n.* at writeRange /,
-  // One step of a slot's deletion or migration has few keys.
-  /SlotIndex\.entries .*\n.*features\/(migrate|cluster\/slot-migration)/,
-  // The first buffer of a file reader has at most 1 MiB.
-  /new (RdbFileReader|FileReplay) |newBuffer .*\n.*checkRdbFile /,
-];
-
-// FATAL_ALLOCATIONS needs the callers of an allocation.
+// The report of a failure shows the callers.
 Error.stackTraceLimit = 16;
 await importLazyModules();
 const payloads = await collectPayloads(callerOf(new InProcess({ journalled: false })));
@@ -143,8 +105,7 @@ function simulateNow(plan: Plan): Result {
   };
   scheduler.onHang = abort;
   applyThresholds(thresholdsOf(plan));
-  knobs.refusesBuffer = (bytes, isCheck = false) => refusesBuffer(run, bytes, isCheck);
-  knobs.refusesMemory = () => run.probe.currentLife()?.isOutOfMemory === true;
+  const restoreMemory = simulateSystemMemory(run);
   loseLatchesIf(() => run.races.losesLatch());
   try {
     run.execute();
@@ -154,7 +115,7 @@ function simulateNow(plan: Plan): Result {
     process.nextTick = nextTick;
     Atomics.wait = wait;
     applyThresholds({});
-    knobs.refusesMemory = knobs.refusesBuffer = () => false;
+    restoreMemory();
     loseLatchesIf(() => false);
     forgetServers();
   }
@@ -192,23 +153,6 @@ function watchRejections({ scheduler, loop: ownLoop }: Run, onError: (error: unk
   };
   process.on('unhandledRejection', onRejection).on('rejectionHandled', onHandled);
   return () => void process.off('unhandledRejection', onRejection).off('rejectionHandled', onHandled);
-}
-
-/** Spares the allocations that may terminate the server, or that are too small for the product to check. */
-function refusesBuffer({ probe, history }: Run, bytes: number, isCheck: boolean): boolean {
-  const life = probe.currentLife();
-  if (!life?.refusesBuffer) return false;
-  // V8 omits the "new" of a constructor that it has inlined.
-  const stack = new Error(`${bytes} bytes`).stack!.replace(/ at (?=[A-Z]\w* \()/g, ' at new ');
-  // A ScoreCollector cannot be reset between runs, so its growth depends on earlier seeds.
-  if (stack.includes('ScoreCollector.') || !life.refusesBuffer(bytes, isCheck)) return false;
-  // Short writes end a batch long before its buffer is large.
-  if (stack.includes('ReplyWriter.grow') && knobs.grownForBytes < MIN_LONG_WRITE_BYTES) return false;
-  if (FATAL_ALLOCATIONS.some((pattern) => pattern.test(stack))) return false;
-  const callers = () =>
-    [...stack.matchAll(/ at (\S+) \((?!.*(?:simulation\/|available-memory))/g)].map(([, name]) => name);
-  history.note(life.server.name, () => `is refused ${bytes} bytes in ${callers().join(' < ')}`, 'data');
-  return true;
 }
 
 function callerOf(server: InProcess) {

@@ -1,11 +1,9 @@
-/** Changes the server's modules while they are loaded: it adds the knobs, and plants past defects. */
+/** Changes the server's modules while they are loaded: it plants faults and past defects. */
 import { readFileSync } from 'node:fs';
 import { registerHooks, stripTypeScriptTypes } from 'node:module';
 import type { Plant } from '../../support/planted-server.ts';
-import { KNOB_PLANTS } from './knobs.ts';
 
 const PROJECT = new URL('../../../', import.meta.url);
-const KNOBS_URL = new URL('./knobs.ts', import.meta.url).href;
 
 /** Must be called before any module of the server is imported. */
 export function installSourceHooks(plants: readonly Plant[]): void {
@@ -15,10 +13,6 @@ export function installSourceHooks(plants: readonly Plant[]): void {
     sources.set(url.href, change(sources.get(url.href) ?? readFileSync(url, 'utf8')));
   };
   for (const { file, text, replacement } of plants) edit(file, (source) => replaced(source, file, text, replacement));
-  for (const { file, text, replacement } of KNOB_PLANTS)
-    edit(file, (source) => replaced(source, file, text, replacement));
-  for (const file of new Set(KNOB_PLANTS.map((plant) => plant.file)))
-    edit(file, (source) => `${source}import { knobs } from '${KNOBS_URL}';\n`);
   registerHooks({
     load(url, context, nextLoad) {
       const source = sources.get(url);

@@ -140,6 +140,8 @@ export function thresholdsOf({ thresholds, counterLimit, garbageLimitBytes }: Pl
     ...(counterLimit > 0 && countersBelow(counterLimit)),
     garbageLimitBytes,
     garbageCheckBytes: garbageLimitBytes / 32,
+    // Any buffer can be refused, because a small one stands for the same one at a large size.
+    checkedBufferBytes: 1,
     // A sleeping save stays on the stack, so it could not pass its latch priority to a worker that blocks above it.
     napsBeforePriority: Number.POSITIVE_INFINITY,
   };

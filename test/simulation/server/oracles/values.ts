@@ -1,10 +1,11 @@
 /** The values of keys, as the oracles read and compare them. */
+
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { NO_EXPIRY } from '../../../../src/storage/keyspace/entry.ts';
 import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { isHistoryKey } from '../../../../src/storage/keyspace/own-keys.ts';
 import { payloadOf } from '../../../../src/storage/keyspace/rdb/rdb-payload.ts';
-import { knobs } from '../knobs.ts';
+import { sparing } from '../refused-memory.ts';
 
 /** What a value means, whatever its encoding is. */
 export interface Meaning {
@@ -77,10 +78,7 @@ export class ValueReader {
 
   private valueOf(ks: Keyspace, entry: Handle): Value {
     // This buffer is the oracle's and not the server's, so it is never refused.
-    const { refusesBuffer } = knobs;
-    knobs.refusesBuffer = () => false;
-    const { buf, pos } = payloadOf(ks, entry, false);
-    knobs.refusesBuffer = refusesBuffer;
+    const { buf, pos } = sparing(() => payloadOf(ks, entry, false));
     const expiresAt = ks.expiryOf(entry) === NO_EXPIRY ? Number.POSITIVE_INFINITY : ks.expiryOf(entry);
     // The CRC-64 of a payload cannot stand for its bytes: a history contains payloads, whose own checksums cancel out.
     const payload = buf.toString('latin1', 0, pos);
