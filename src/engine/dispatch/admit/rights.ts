@@ -1,8 +1,10 @@
 /** Checks commands against the ACL permissions of the client's user. Not needed if `User.isUnrestricted` is true. */
 
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MAX_OBJECT_BYTES } from '../../acl/acl-log.ts';
 import type { User } from '../../acl/user.ts';
+import { ERR } from '../../api/errors.ts';
 import {
   ALLOWED,
   DENIED,
@@ -88,7 +90,14 @@ function refuse(
   scriptReports: DeferredReports | null = null,
   user = session.user,
 ): string | null {
-  const denial = findDenial(user, command, args, db);
+  let denial: number;
+  try {
+    denial = findDenial(user, command, args, db);
+  } catch (error) {
+    // Inside EXEC or a script, an exception would end the process (rule "refuse or exit").
+    if (isAllocationFailure(error)) return ERR.NO_BUFFER;
+    throw error;
+  }
   if (denial === ALLOWED) return null;
   const ownError = unnamedKeysError(command, args, denial);
   if (ownError !== null) return ownError;

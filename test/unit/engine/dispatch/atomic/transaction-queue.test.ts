@@ -1,5 +1,8 @@
 /** Tests how MULTI stores queued commands: their bytes in chunks, and the offsets of their arguments. */
+
 import { expect, onTestFinished, test, vi } from 'vitest';
+import { systemMemory } from '../../../../../native-free-shm/available-memory.ts';
+import { SHM_THRESHOLDS } from '../../../../../native-free-shm/thresholds.ts';
 import { endTransaction, newTransaction, type Transaction } from '../../../../../src/engine/api/session/transaction.ts';
 import { COMMANDS } from '../../../../../src/features/list.ts';
 import { Args } from '../../../../../src/resp/args.ts';
@@ -133,4 +136,20 @@ test('EXEC allocates no argument list, because a command that gets none is refus
   });
   onTestFinished(() => spy.mockRestore());
   expect(worker.send(client, 'EXEC')).toBe('*2\r\n:1\r\n:100\r\n');
+});
+
+test('a command of EXEC gets OOM if there is no memory to check the permissions of its keys', () => {
+  const [worker] = new WorkerRig({ shards: 2 }).workers;
+  const client = worker.connect();
+  worker.send(client, 'ACL', 'SETUSER', 'app', 'on', 'nopass', '~app:*', '+@all');
+  for (const line of ['AUTH app x', 'MULTI', 'INCR app:n', 'DEL app:n app:other'])
+    worker.send(client, ...line.split(' '));
+  const { checkedBufferBytes } = SHM_THRESHOLDS;
+  SHM_THRESHOLDS.checkedBufferBytes = 1;
+  const spy = vi.spyOn(systemMemory, 'hasBuffers').mockReturnValue(false);
+  onTestFinished(() => {
+    SHM_THRESHOLDS.checkedBufferBytes = checkedBufferBytes;
+    spy.mockRestore();
+  });
+  expect(worker.send(client, 'EXEC')).toMatch(/^\*2\r\n:1\r\n-OOM /);
 });
