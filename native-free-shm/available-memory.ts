@@ -70,7 +70,7 @@ export function tableCapacity(wantedBytes: number, count = 1): number {
 }
 
 /** Returns true if the OS would currently commit `bytes` more. The check makes no page resident. */
-export function canCommit(bytes: number): boolean {
+function canCommit(bytes: number): boolean {
   return process.platform === 'win32' ? tryToCommit(bytes) : bytes <= committableBytes();
 }
 
