@@ -71,6 +71,11 @@ const WAIT_WITHOUT_ACK: Plant = {
   text: 'this.words.f64[this.doubleAt(index) + word] >= offset &&',
   replacement: '',
 };
+const STRING_NOT_PRESERVED: Plant = {
+  file: 'src/storage/keyspace/entry-blocks.ts',
+  text: 'arena.willChange(old);\n    writeValueBytes(',
+  replacement: 'arena.mutations++;\n    writeValueBytes(',
+};
 const REPLICA_FORGETS: Plant = {
   file: 'src/commands/strings/string-multi.ts',
   text: "if (!pairsComplete(args, reply, 'mset') ||",
@@ -161,6 +166,7 @@ test.each([
   ['refusal', 4, WATCH_ALWAYS_BROKEN],
   ['WATCH', 4, WATCH_NEVER_BROKEN],
   ['WAIT', 5, WAIT_WITHOUT_ACK],
+  ['snapshot', 4, STRING_NOT_PRESERVED],
   ['replica', 5, REPLICA_FORGETS],
   ['isolation', 4, READS_IGNORE_HOLDER],
   ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],

@@ -26,6 +26,7 @@ import {
   checkWholeTransactions,
 } from './oracles/requests.ts';
 import { findPendingRewrite, recordKeys } from './oracles/restart.ts';
+import { SnapshotReader } from './oracles/snapshots.ts';
 import type { Twin } from './oracles/twin.ts';
 import { isServersOwn, parseKeyId } from './oracles/values.ts';
 import { WaiterWatch } from './oracles/waiters.ts';
@@ -85,6 +86,7 @@ export class Run {
   private readonly companions: ReadonlyMap<CompanionName, Companion>;
   private readonly clients: Client[];
   private readonly bursts: Bursts;
+  private readonly snapshots: SnapshotReader;
   private readonly library = new LibraryClient(this);
   /** The events that have not ended, and the functions that end their `sleep`. */
   private readonly events = new Set<Promise<unknown>>();
@@ -124,6 +126,7 @@ export class Run {
     this.companions = startCompanions(this);
     this.clients = plan.clients.map((client, i) => new Client(this, `client ${i + 1}`, client));
     this.bursts = new Bursts(this);
+    this.snapshots = new SnapshotReader(this);
     const raceChoice = new SeededChoice(fork());
     this.races = new Races(this, raceChoice, plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0);
     this.overlaps = new Overlaps(this, new SeededChoice(fork()));
@@ -140,7 +143,9 @@ export class Run {
       scheduler.stop();
     });
     this.probe.during(() =>
-      new MemoryWatch(this).during(() => this.bursts.during(() => this.overlaps.during(() => scheduler.run()))),
+      new MemoryWatch(this).during(() =>
+        this.bursts.during(() => this.overlaps.during(() => this.snapshots.during(() => scheduler.run()))),
+      ),
     );
     if (!hasFinished) this.history.fail('hang', 'no thread has anything to do, but the run has not finished');
     for (const { machine } of this.servers)
@@ -322,6 +327,7 @@ export class Run {
     const beganMs = this.scheduler.nowMs;
     this.isUnderLoad = true;
     void this.watchWaiters();
+    if (this.plan.features.includes('CLIENT SNAPSHOT')) void this.snapshots.readDuringLoad();
     for (const companion of this.companions.values()) companion.beginRound?.();
     for (const step of steps) {
       const leftMs = beganMs + step.atMs - this.scheduler.nowMs;

@@ -1,6 +1,7 @@
 /** Fixed seeds of the simulator, and faults that its oracles must find. `.ci/full` runs new seeds. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { Plant } from '../../support/planted-server.ts';
+import { copyOnWriteStates } from './copy-on-write-sites.ts';
 import type { SeedOrder } from './seed-process.ts';
 import { SeedRunner } from './seed-runner.ts';
 
@@ -75,6 +76,19 @@ test('the fixed seeds pass, replay byte for byte, and reach every topology, feat
   }
   expect(missing()).toEqual([]);
 }, 900_000);
+
+test('each copy-on-write site runs during a snapshot', async () => {
+  const runner = newRunner();
+  let missing = copyOnWriteStates();
+  expect(missing.length).toBeGreaterThan(100);
+  // These seeds have all lives of workload/large-structures.ts. The background work depends on chance.
+  for (let seed = 252; seed < 8 * 256 && missing.length > 0; seed += 256) {
+    const { failure, states } = await runner.run({ ...ONCE, seed });
+    expect(failure?.text, `npm run simulate -- --seed ${seed}`).toBeUndefined();
+    missing = missing.filter((name) => !(name in states));
+  }
+  expect(missing).toEqual([]);
+});
 
 test('a seed gives the same bytes in a new process as after other seeds', async () => {
   const [used, fresh] = [newRunner(), newRunner()];

@@ -20,6 +20,7 @@ import './savings.ts';
 import type { Catalog } from './seed-process.ts';
 import { applyThresholds, thresholdsOf } from './thresholds.ts';
 import { TOPOLOGIES } from './topologies/list.ts';
+import { withLargeStructures } from './workload/large-structures.ts';
 import { SERVER_FEATURES } from './workload/settings.ts';
 import { CLIENT_FEATURES } from './workload/units.ts';
 
@@ -58,7 +59,7 @@ const twin = new Twin();
 forgetServers();
 
 export function planOf(seed: number): Plan {
-  return withCompanions(drawPlan(seed, payloads));
+  return withLargeStructures(withCompanions(drawPlan(seed, payloads)));
 }
 
 export function simulate(plan: Plan): Promise<Result> {

@@ -15,7 +15,7 @@ import { AclLog, createAclLog } from '../../../src/engine/acl/acl-log.ts';
 import { createUsers } from '../../../src/engine/acl/users.ts';
 import { CommandSettings } from '../../../src/engine/api/command-settings.ts';
 import { healthChecks, infoSections } from '../../../src/engine/api/feature-declarations.ts';
-import { FROM_FILE } from '../../../src/engine/api/origin.ts';
+import { FROM_FILE, type Origin } from '../../../src/engine/api/origin.ts';
 import { HotKeys } from '../../../src/engine/api/session/hot-keys.ts';
 import type { ServerControl } from '../../../src/engine/api/session/server-control.ts';
 import { type ServerContext, Session } from '../../../src/engine/api/session/session.ts';
@@ -83,6 +83,8 @@ export interface InProcessOptions {
   journalled?: boolean;
   /** If true, commands run like journal records that are replayed at startup. */
   replays?: boolean;
+  /** With `replays`: where the records come from, if not from a file. */
+  origin?: Origin;
   /** If true, commands also write to the replication stream while NOTIFY.stream is set. */
   replicates?: boolean;
   settings?: Record<string, string>;
@@ -445,7 +447,7 @@ export class InProcess {
     });
     const { ctx } = worker;
     if (options.replays) {
-      ctx.dedicateTo(FROM_FILE);
+      ctx.dedicateTo(options.origin ?? FROM_FILE);
       ctx.loadedMs = this.nowMs;
       access.usage.advance(this.nowMs);
     }

@@ -3,6 +3,7 @@
  * copy that applies its changes must equal the master at each *checkpoint*: the master's data at a known position.
  * The consumer starts over only after an error that has its cause.
  */
+import { FROM_SERVER } from '../../../../src/engine/api/origin.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { ReplyError } from '../../../support/reply-reader.ts';
@@ -188,7 +189,7 @@ export class FeedConsumer implements Companion {
   private checkSession({ start, replies }: Session): void {
     const { run } = this;
     const { history, probe } = run;
-    const copy = new InProcess({ replays: true });
+    const copy = new InProcess({ replays: true, origin: FROM_SERVER });
     // Nothing expires in the copy, as on a replica.
     copy.nowMs = 1;
     const apply = (db: number, words: Words): void => {
