@@ -95,7 +95,8 @@ function describe(plan: Plan, { trace }: Result, failure: Failure | null, isComp
     const isNoise = (kind === 'log' && !text.startsWith('#')) || checks.has(request) || ROUTINE.test(text);
     return isNoise && !isComplete ? [] : `${atMs.toFixed(1).padStart(9)} ms  ${who.padEnd(9)} ${text}`;
   });
-  const thresholds = Object.keys(plan.thresholds).length > 0 ? ['with tiny thresholds'] : [];
+  const tiny = Object.entries(plan.thresholds).map(([name, value]) => `${name} ${value}`);
+  const thresholds = tiny.length > 0 ? [`thresholds: ${tiny.join(', ')}`] : [];
   const isCut = !isComplete && lines.length > MAX_SHOWN_LINES;
   return [...settings, ...thresholds, ...(isCut ? ['…', ...lines.slice(-MAX_SHOWN_LINES)] : lines)].join('\n');
 }

@@ -1,5 +1,9 @@
-/** Reduces a failing plan to one with few steps that the same oracle rejects, by delta debugging (Zeller, 2002). */
+/**
+ * Reduces a failing plan to one with few steps and few tiny thresholds that the same oracle rejects, by delta debugging
+ * (Zeller, 2002).
+ */
 import type { Plan, Step } from './plan.ts';
+import { groupsOf, type Thresholds } from './thresholds.ts';
 
 /** One unit of a `send` step, or a whole step of another kind. */
 interface Piece {
@@ -14,22 +18,34 @@ export async function shrink(
   stillFails: (plan: Plan) => Promise<boolean>,
   isOutOfTime: () => boolean,
 ): Promise<Plan> {
-  let pieces = plan.rounds.flatMap(({ steps }, round) =>
+  const pieces = plan.rounds.flatMap(({ steps }, round) =>
     steps.flatMap((step) => (step.kind === 'send' ? step.units : [null]).map((_, unit) => ({ round, step, unit }))),
   );
   let base = plan;
   for (const simpler of [{ thresholds: {} }, { network: { ...plan.network, splitChance: 0 } }])
     if (await stillFails({ ...base, ...simpler })) base = { ...base, ...simpler };
-  for (let size = Math.ceil(pieces.length / 2), before = Infinity; pieces.length < before || size > 1; ) {
-    before = pieces.length;
-    for (let end = pieces.length; end > 0 && !isOutOfTime(); end -= size) {
-      const rest = pieces.toSpliced(Math.max(end - size, 0), Math.min(size, end));
-      if (await stillFails(assemble(base, rest))) pieces = rest;
+  const few = await minimize(pieces, (rest) => stillFails(assemble(base, rest)), isOutOfTime);
+  const short = assemble(base, few);
+  const lowering = (groups: readonly Thresholds[]): Plan => ({ ...short, thresholds: Object.assign({}, ...groups) });
+  return lowering(await minimize(groupsOf(short.thresholds), (rest) => stillFails(lowering(rest)), isOutOfTime));
+}
+
+/** Removes ever shorter runs of `items`, as long as the rest still fails. */
+async function minimize<T>(
+  items: readonly T[],
+  stillFails: (rest: readonly T[]) => Promise<boolean>,
+  isOutOfTime: () => boolean,
+): Promise<readonly T[]> {
+  for (let size = Math.ceil(items.length / 2), before = Infinity; items.length < before || size > 1; ) {
+    before = items.length;
+    for (let end = items.length; end > 0 && !isOutOfTime(); end -= size) {
+      const rest = items.toSpliced(Math.max(end - size, 0), Math.min(size, end));
+      if (await stillFails(rest)) items = rest;
     }
     if (size > 1) before = Infinity;
-    size = Math.ceil(Math.min(size, pieces.length) / 2) || 1;
+    size = Math.ceil(Math.min(size, items.length) / 2) || 1;
   }
-  return assemble(base, pieces);
+  return items;
 }
 
 function assemble(plan: Plan, pieces: readonly Piece[]): Plan {

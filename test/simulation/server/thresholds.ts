@@ -133,6 +133,12 @@ export function drawThresholds(choice: SeededChoice): Thresholds {
   return Object.fromEntries(entries);
 }
 
+/** Splits drawn thresholds into the groups that are lowered together. */
+export function groupsOf(thresholds: Thresholds): Thresholds[] {
+  const groups = TINY.map((tiny) => Object.entries(thresholds).filter(([name]) => name in tiny));
+  return groups.filter(({ length }) => length > 0).map((entries) => Object.fromEntries(entries));
+}
+
 /** Returns all thresholds that differ from the product's while a plan runs. */
 export function thresholdsOf({ thresholds, counterLimit, garbageLimitBytes }: Plan): Thresholds {
   return {
