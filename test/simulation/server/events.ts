@@ -10,6 +10,7 @@ import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Request } from './history.ts';
 import { policyOf } from './oracles/recovery.ts';
 import { isBlocking } from './oracles/requests.ts';
+import { writeOneMark } from './oracles/synced-files.ts';
 import type { Feature } from './plan.ts';
 import type { Run } from './run.ts';
 import type { Server } from './server.ts';
@@ -68,6 +69,11 @@ function crashFault(losesPower: boolean, victims: (run: Run, server: Server) => 
       await run.nextReply(REPLY_WAIT_MS);
     return run.isUnderLoad && victims(run, server).filter((victim) => crash(victim, choice, losesPower)).length > 0;
   };
+}
+
+async function losePowerAfterWaitaof(run: Run, _: Server, choice: SeededChoice): Promise<boolean> {
+  const server = await writeOneMark(run, choice);
+  return server !== null && run.isUnderLoad && crash(server, choice, true);
 }
 
 /** Crashes the server between two of its next system calls on files, which an operator's command may cause. */
@@ -224,7 +230,7 @@ async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Pr
 /** DEBUG RELOAD loads the AOF (docs/guide/differences.md), which lacks the keys whose durability rule is `none`. */
 async function reload(run: Run, server: Server): Promise<void> {
   const { history } = run;
-  const window = history.allowLoss((id) =>
+  const window = history.allowLoss('DEBUG RELOAD', (id) =>
     server.lives
       .flatMap((life) => life.settingsDuring(window.fromSeq, window.toSeq))
       .some((settings) => policyOf({ ...settings, appendonly: 'yes' }, id) === POLICY.none),
@@ -254,6 +260,7 @@ export const EVENTS = {
     crashFault(true, ({ servers }) => servers),
     GROUPS,
   ),
+  'power loss after WAITAOF': fault(losePowerAfterWaitaof),
   'lost disk': fault((run, server) => run.topology.loseDisk!(server), ['replicas', 'raft']),
   'fatal request': fault(sendFatalRequest, ['raft']),
   'crash in file I/O': fault(crashInFiles),

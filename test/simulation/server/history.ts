@@ -90,8 +90,28 @@ export interface Execution {
   isUndone: boolean;
 }
 
+/** After these events, a server may have older data than another one had. A process that keeps its data loses none. */
+const LOSSES_BETWEEN_PROCESSES = [
+  'a crash',
+  'a power loss right after a promotion',
+  'a forced failover',
+  'an unfinished failover',
+  'an election of the cluster',
+] as const;
+
+export type LossCause =
+  | (typeof LOSSES_BETWEEN_PROCESSES)[number]
+  | 'DEBUG RELOAD'
+  | 'a durability rule of a group'
+  | 'a failed MIGRATE';
+
+export function isBetweenProcesses({ cause }: LossWindow): boolean {
+  return LOSSES_BETWEEN_PROCESSES.some((one) => one === cause);
+}
+
 /** A range of sequence numbers in which the guarantees allow acknowledged writes to be lost. */
 export interface LossWindow {
+  readonly cause: LossCause;
   readonly fromSeq: number;
   toSeq: number;
   readonly includes: (keyId: string) => boolean;
@@ -182,15 +202,15 @@ export class History {
   }
 
   /** Opens a loss window, by default from now on. The caller must set its end. */
-  allowLoss(includes: LossWindow['includes'] = () => true, fromSeq = this.nextSeq()): LossWindow {
-    const window = { fromSeq, toSeq: Number.POSITIVE_INFINITY, includes };
+  allowLoss(cause: LossCause, includes: LossWindow['includes'] = () => true, fromSeq = this.nextSeq()): LossWindow {
+    const window = { cause, fromSeq, toSeq: Number.POSITIVE_INFINITY, includes };
     this.lossWindows.push(window);
     return window;
   }
 
-  /** Returns true if a loss window of a key overlaps a range of sequence numbers. */
-  mayHaveLost(id: string, fromSeq: number, toSeq: number): boolean {
-    return this.lossWindows.some((one) => one.fromSeq <= toSeq && one.toSeq >= fromSeq && one.includes(id));
+  /** Returns a loss window of a key that overlaps a range of sequence numbers. */
+  findLoss(id: string, fromSeq: number, toSeq: number): LossWindow | undefined {
+    return this.lossWindows.find((one) => one.fromSeq <= toSeq && one.toSeq >= fromSeq && one.includes(id));
   }
 
   /** Records the first failure, and stops the run. */

@@ -101,6 +101,36 @@ const EXIT_INSTEAD_OF_OOM: Plant = {
   replacement: 'throw error;',
 };
 
+const STREAM_WITHOUT_MULTI: Plant = {
+  file: 'src/engine/api/records/stream-sink.ts',
+  text: 'return this.staged.count - this.staged.first > 1 &&',
+  replacement: 'return false &&',
+};
+const WAITAOF_WITHOUT_SYNC: Plant = {
+  file: 'src/features/replication/wait.ts',
+  text: 'const positions = endPositions(journals);',
+  replacement: 'const positions = endPositions(journals).map((n, i) => (i % 2 === 0 ? n : 0));',
+};
+const REPLICA_ACKS_WITHOUT_SYNC: Plant = {
+  file: 'src/features/replication/replica/master-client.ts',
+  text: 'this.synced.update(applied, journals)',
+  replacement: 'applied',
+};
+/** Only REPLICAOF NO ONE loses data, and a forced failover may return any key to an older value. */
+const FORCED_PROMOTION_FORGETS: Plant[] = [
+  {
+    file: 'src/features/replication/replication.ts',
+    text: 'const port = isMaster ? 0 :',
+    replacement: 'globalThis.isForced ||= isMaster && session.server.replication.follows; const port = isMaster ? 0 :',
+  },
+  {
+    file: 'src/features/replication/replica/role-switch.ts',
+    text: 'if (isReplica && !stream.follows)',
+    replacement:
+      'if (!isReplica && globalThis.isForced) { globalThis.isForced = false; for (const ks of access.spaces) ks.flush(0); } if (isReplica && !stream.follows)',
+  },
+];
+
 /** Returns the plants with which nobody frees garbage while `condition` holds, except for maintenance. */
 const leavingGarbage = (condition: string): Plant[] => [
   {
@@ -171,6 +201,10 @@ test.each([
   ['isolation', 4, READS_IGNORE_HOLDER],
   ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],
   ['allocation', 0, EXIT_INSTEAD_OF_OOM],
+  ['prefix', 5, STREAM_WITHOUT_MULTI],
+  ['WAITAOF', 4, WAITAOF_WITHOUT_SYNC],
+  ['WAITAOF', 5, REPLICA_ACKS_WITHOUT_SYNC],
+  ['promotion', 1, FORCED_PROMOTION_FORGETS],
   ['memory', 0, GARBAGE_IN_REPLAYS],
   ['memory', 0, GARBAGE_IN_SNAPSHOTS],
   ['memory', 0, GARBAGE_OF_CLIENTS],

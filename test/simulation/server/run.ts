@@ -15,6 +15,7 @@ import { checkIsolation } from './oracles/isolation.ts';
 import { checkKeyHistories } from './oracles/key-histories.ts';
 import { findLeak, findUsedMemory } from './oracles/leaks.ts';
 import { MemoryWatch } from './oracles/memory.ts';
+import { checkPrefixes } from './oracles/prefixes.ts';
 import { Probe } from './oracles/probe.ts';
 import { checkRecovery } from './oracles/recovery.ts';
 import { checkRefusals } from './oracles/refusals.ts';
@@ -27,6 +28,7 @@ import {
 } from './oracles/requests.ts';
 import { findPendingRewrite, recordKeys } from './oracles/restart.ts';
 import { SnapshotReader } from './oracles/snapshots.ts';
+import { writeMarks } from './oracles/synced-files.ts';
 import type { Twin } from './oracles/twin.ts';
 import { isServersOwn, parseKeyId } from './oracles/values.ts';
 import { WaiterWatch } from './oracles/waiters.ts';
@@ -42,6 +44,7 @@ import { Bursts } from './workload/bursts.ts';
 import { Client } from './workload/client.ts';
 import { callAll } from './workload/connection.ts';
 import { LibraryClient } from './workload/library-client.ts';
+import { readAtReplicas } from './workload/replica-readers.ts';
 import { QUIET_SETTINGS } from './workload/settings.ts';
 import { PATIENT_MS, single } from './workload/units.ts';
 import { Machine } from './world/machine.ts';
@@ -117,6 +120,7 @@ export class Run {
         },
         onLog: (line) => this.topology.onLog?.(line),
         onEnd: (life) => {
+          this.probe.recordPromotion(life);
           this.topology.onEnd(life);
           for (const companion of this.companions.values()) companion.onEnd?.(life);
         },
@@ -327,6 +331,8 @@ export class Run {
     const beganMs = this.scheduler.nowMs;
     this.isUnderLoad = true;
     void this.watchWaiters();
+    void readAtReplicas(this);
+    void writeMarks(this);
     if (this.plan.features.includes('CLIENT SNAPSHOT')) void this.snapshots.readDuringLoad();
     for (const companion of this.companions.values()) companion.beginRound?.();
     for (const step of steps) {
@@ -522,7 +528,7 @@ export class Run {
       this.checkedLives.add(life);
       checkRecovery(life, history, twin);
     }
-    checkKeyHistories(history, twin);
+    checkPrefixes(this, checkKeyHistories(history, twin));
     applyThresholds({});
     for (const request of history.requests.slice(this.checkedRequests)) {
       if (history.failure === null) twin.check(request, history, this.probe.values, this.topology.seesAllKeys);

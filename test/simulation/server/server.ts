@@ -107,7 +107,11 @@ export class Life {
   loaded: { readonly state: State; readonly seq: number; readonly horizonMs: number } | null = null;
   /** True if the process has received data from another server, so that its executions do not explain its data. */
   hasReceivedData = false;
-  /** The sequence number of the start, or of the last full synchronization. */
+  /** True from the time at which it has received data as a replica, until its promotion is recorded. */
+  hasFollowed = false;
+  /** The data with which it became a master. Its later executions explain its data, until it receives more. */
+  promoted: { readonly state: State; readonly seq: number } | null = null;
+  /** The sequence number of the start, or of the last full synchronization. It is Infinity during a load. */
   loadSeq: number;
 
   constructor(server: Server, previous: Life | null, seq: number) {
@@ -125,6 +129,12 @@ export class Life {
 
   get ending(): Ending | null {
     return this.process.ending;
+  }
+
+  recordReceivedData(): void {
+    this.hasReceivedData = true;
+    this.hasFollowed = this.acceptor?.stream.follows === true && this.server.settings['raft-peers'] === undefined;
+    this.promoted = null;
   }
 
   /** Returns the settings that may have been in effect at some time in a range of sequence numbers. */
@@ -197,7 +207,7 @@ export class Server {
   loseDisk(): void {
     this.machine.losePower();
     this.machine.disk = new Disk();
-    this.life.hasReceivedData = true;
+    this.life.recordReceivedData();
   }
 
   stop(): void {
@@ -232,8 +242,8 @@ export class Server {
     this.listener.onLog(line);
     // A full synchronization runs no handler that the probe would see.
     if (/REPLICA sync: (Flushing old data|Loading DB in memory|Finished with success)/.test(line)) {
-      this.life.hasReceivedData = true;
-      this.life.loadSeq = this.history.nextSeq();
+      this.life.recordReceivedData();
+      this.life.loadSeq = line.includes('Finished') ? this.history.nextSeq() : Number.POSITIVE_INFINITY;
     }
     if (line.includes('The disk has failed')) this.life.hasGivenUpDisk = true;
     // A replica that cannot apply a record says so, and tries again.

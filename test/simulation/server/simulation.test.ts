@@ -49,6 +49,12 @@ const RARE_STATES = [
   'aborted EXEC because of a write',
   'a watched transaction runs',
   'WAIT counts a replica with a write',
+  'WAITAOF confirms a local write',
+  'WAITAOF confirms a write on the disk of a replica',
+  'WAIT confirms a write on the disk of a follower',
+  'a replica lacks an acknowledged write',
+  'a promoted replica uses a key that it has shown',
+  'the recovery of a promoted replica is checked',
 ];
 const ONCE: Omit<SeedOrder, 'seed'> = { twice: false, traces: false, shrinkSeconds: 0 };
 

@@ -196,7 +196,7 @@ export class AclChanges implements Companion {
     const changed = [...accesses].filter(([, { before, after }]) => !twin.isSameCopy(before, after, horizonMs));
     // A member that can commit a change has applied all earlier changes of the users.
     const isCommitted =
-      fateOf(execution) === 'lasts' && changed.some(([id]) => !history.mayHaveLost(id, seq, seq)) && !execution.isStale;
+      fateOf(execution) === 'lasts' && changed.some(([id]) => !history.findLoss(id, seq, seq)) && !execution.isStale;
     const isLagging = this.mayLag && !isCommitted;
     if (isLagging) history.reach('the ACL oracle allows earlier rules: a Raft member may lag');
     const possible = this.rulesAt(life.server, isLagging ? 0 : seq, seq);

@@ -2,7 +2,7 @@
  * Checks that each key has one history, on whichever servers its requests ran: an acknowledged request finds the value
  * that the last acknowledged write left, or one that a request with an unknown outcome made of it. A lost write, a
  * write that runs twice or in spite of an error, a stale read, and a key that a migration drops all break this chain.
- * A replica may be behind, but never returns to an older value.
+ * A replica may be behind. But no process returns to an older value, not even in a forced failover that promotes it.
  */
 import {
   type Access,
@@ -10,11 +10,13 @@ import {
   fateOf,
   finalExecution,
   type History,
+  isBetweenProcesses,
   isRaftWatch,
   type LossWindow,
   outcomeOf,
 } from '../history.ts';
 import type { Life } from '../server.ts';
+import type { Observation } from './prefixes.ts';
 import type { Twin } from './twin.ts';
 import { ABSENT, isServersOwn, type Value } from './values.ts';
 
@@ -28,7 +30,9 @@ interface Version {
 
 const MAX_SHOWN = 400;
 
-export function checkKeyHistories(history: History, twin: Twin): void {
+/** Returns what the stale reads have found. */
+export function checkKeyHistories(history: History, twin: Twin): Observation[] {
+  const observations: Observation[] = [];
   const uses = new Map<string, [Execution, Access][]>();
   for (const execution of history.executions) {
     const isVoid = fateOf(execution) === 'is void' && !isLostAttempt(execution, history);
@@ -42,19 +46,19 @@ export function checkKeyHistories(history: History, twin: Twin): void {
   let first: { seq: number; id: string; text: string; oracle: string } | null = null;
   for (const [id, list] of uses) {
     if (isServersOwn(id)) continue;
-    const key = new KeyHistory(
-      twin,
-      history.lossWindows.filter((window) => window.includes(id)),
-    );
+    const key = new KeyHistory(id, history, twin, observations);
     for (const [execution, access] of list.sort(([, a], [, b]) => a.seq - b.seq)) {
       const text = key.add(execution, access);
-      const oracle = execution.isStale ? 'replica' : 'key history';
+      const oracle = execution.isStale ? 'replica' : isPromoted(execution) ? 'promotion' : 'key history';
       if (text !== null && access.seq < (first?.seq ?? Infinity)) first = { seq: access.seq, id, text, oracle };
       if (text !== null) break;
     }
   }
   if (first !== null) history.fail(first.oracle, `${first.id}: ${first.text}`, [first.id]);
+  return observations;
 }
+
+const isPromoted = ({ life, seq }: Execution): boolean => life.promoted !== null && life.promoted.seq < seq;
 
 /**
  * Returns true for an attempt whose changes may have been lost, so that the request has rightly run again or been
@@ -72,6 +76,9 @@ function isLostAttempt(execution: Execution, history: History): boolean {
 }
 
 class KeyHistory {
+  private readonly id: string;
+  private readonly history: History;
+  private readonly observations: Observation[];
   private readonly twin: Twin;
   private readonly windows: readonly LossWindow[];
   private readonly versions: Version[] = [{ value: ABSENT, origin: null, visibleUntil: Infinity }];
@@ -79,12 +86,15 @@ class KeyHistory {
   private current = [...this.versions];
   /** The sequence number of the last execution that has ruled out versions. */
   private confirmedSeq = 0;
-  /** For each replica, its last read, and the index of the oldest version that the read can have found. */
-  private readonly staleReads = new Map<Life, { execution: Execution; index: number }>();
+  /** For each process, its last use of the key, and the index of the oldest version that it can have had afterwards. */
+  private readonly lastUses = new Map<Life, { execution: Execution; index: number }>();
 
-  constructor(twin: Twin, windows: readonly LossWindow[]) {
+  constructor(id: string, history: History, twin: Twin, observations: Observation[]) {
+    this.id = id;
+    this.history = history;
     this.twin = twin;
-    this.windows = windows;
+    this.observations = observations;
+    this.windows = history.lossWindows.filter((window) => window.includes(id));
   }
 
   /** Adds the next use of the key. Returns the violation, or null. */
@@ -94,8 +104,8 @@ class KeyHistory {
     const lasts = fateOf(execution) === 'lasts' && (isNamed || life.server.settings['cluster-enabled'] !== 'yes');
     const writes = !this.twin.isSame(before, after, execution.serverMs);
     const isFound = ({ value }: Version): boolean => this.twin.isSameCopy(value, before, horizonMs);
-    const mayBeOld =
-      execution.isStale || this.windows.some((one) => one.fromSeq <= seq && one.toSeq >= this.confirmedSeq);
+    const loss = this.windows.find((one) => one.fromSeq <= seq && one.toSeq >= this.confirmedSeq);
+    const mayBeOld = execution.isStale || loss !== undefined;
     const found = this.current.find(isFound);
     const isOwn = ({ origin }: Version): boolean => origin?.request === request && fateOf(origin) === 'is void';
     if (lasts && writes && found !== undefined && isOwn(found) && this.versions.filter(isFound).every(isOwn))
@@ -104,9 +114,12 @@ class KeyHistory {
       const sinceSeq = mayBeOld ? 0 : writes || request === null ? Infinity : request.sentSeq;
       const isExplained = this.versions.findLast((one) => one.visibleUntil >= sinceSeq && isFound(one)) !== undefined;
       if (!isExplained) return lasts ? this.describe(execution, before) : null;
+      if (lasts && !execution.isStale && loss !== undefined) this.history.reach(`a write is lost in ${loss.cause}`);
     }
-    const regression = lasts && execution.isStale ? this.addStaleRead(execution, before, isFound) : null;
+    const regression = lasts ? this.addUse(execution, before, isFound) : null;
     if (regression !== null) return regression;
+    if (lasts && execution.isStale && isNamed) this.observe(execution, isFound);
+    if (lasts && before !== after) this.lastUses.set(life, { execution, index: this.versions.length });
     const made = { value: after, origin: execution, visibleUntil: Infinity };
     const isConfirmed =
       lasts && !execution.isStale && !this.windows.some((one) => one.fromSeq <= seq && seq <= one.toSeq);
@@ -123,18 +136,29 @@ class KeyHistory {
     return null;
   }
 
-  /** Returns the violation if a replica shows an older version than before, although it has not loaded other data. */
-  private addStaleRead(execution: Execution, found: Value, isFound: (version: Version) => boolean): string | null {
+  /** Returns the violation if a process has an older version than before, although it has not loaded other data. */
+  private addUse(execution: Execution, found: Value, isFound: (version: Version) => boolean): string | null {
     const { life, loadSeq, seq, request, horizonMs } = execution;
-    const last = this.staleReads.get(life);
-    const isBound =
-      last?.execution.loadSeq === loadSeq &&
-      !this.windows.some((one) => one.fromSeq <= seq && one.toSeq >= last.execution.seq);
+    const last = this.lastUses.get(life);
+    // A slot can return with what another process has left of it.
+    const mayImport = life.server.settings['cluster-enabled'] === 'yes' && this.history.events.has('change the shape');
+    const mayLose = (window: LossWindow): boolean =>
+      window.fromSeq <= seq && window.toSeq >= last!.execution.seq && (mayImport || !isBetweenProcesses(window));
+    const isBound = last?.execution.loadSeq === loadSeq && loadSeq !== Infinity && !this.windows.some(mayLose);
+    if (isBound && last.execution.isStale && !execution.isStale)
+      this.history.reach('a promoted replica uses a key that it has shown');
     const index = this.versions.findIndex((version, i) => (!isBound || i >= last.index) && isFound(version));
-    this.staleReads.set(life, { execution, index });
+    this.lastUses.set(life, { execution, index });
     if (index >= 0 || !isBound) return null;
     const value = this.twin.visibleAt(found, horizonMs).slice(0, MAX_SHOWN);
-    return `request #${request!.id} at ${life.server.name} found\n  ${value}\nwhich is older than what #${last.execution.request!.id} found there`;
+    return `request #${request!.id} at ${life.server.name} found\n  ${value}\nwhich is older than what #${last.execution.request!.id} left there`;
+  }
+
+  private observe(read: Execution, isFound: (version: Version) => boolean): void {
+    const { id, versions } = this;
+    const newer = versions.slice(versions.findLastIndex(isFound) + 1);
+    const missed = newer.flatMap(({ origin }) => (origin !== null && fateOf(origin) === 'lasts' ? origin : []));
+    this.observations.push({ read, id, shown: versions[this.lastUses.get(read.life)!.index].origin, missed });
   }
 
   /** As in Redis, MIGRATE sends a relative TTL, so the expiry time shifts by the delay and by the clocks' offset. */

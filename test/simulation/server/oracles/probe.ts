@@ -113,6 +113,14 @@ export class Probe {
   /** Records the data that a process has loaded, unless that is known. */
   recordLoaded(life: Life): void {
     life.loaded ??= { state: this.readAll(life), seq: this.history.nextSeq(), horizonMs: this.horizonMs };
+    this.recordPromotion(life);
+  }
+
+  /** Records the data of a replica that has become a master, unless that is known. */
+  recordPromotion(life: Life): void {
+    if (!life.hasFollowed || life.acceptor!.stream.follows) return;
+    life.hasFollowed = false;
+    life.promoted = { state: this.readAll(life), seq: this.history.nextSeq() };
   }
 
   // ---- called by the hooks
@@ -120,7 +128,7 @@ export class Probe {
   runHandler(command: Command, run: DataHandler, ...call: Parameters<DataHandler>): void {
     const [ctx, args, reply] = call as unknown as [OperationContext, Args, Parameters<DataHandler>[2]];
     const life = this.currentLife();
-    if (life !== null && ctx.origin.obeysUpstream) life.hasReceivedData = true;
+    if (life !== null && ctx.origin.obeysUpstream) life.recordReceivedData();
     if (life === null || ctx.isRecord || this.isInHandler) return run(...call);
     this.recordLoaded(life);
     this.commands.add(command.fullName);

@@ -11,7 +11,7 @@ import { type Execution, fateOf, type History, type Request } from '../history.t
 import type { Settings } from '../plan.ts';
 import type { Life, SettingsPeriod } from '../server.ts';
 import type { Twin } from './twin.ts';
-import { ABSENT, isServersOwn, parseKeyId, type Value } from './values.ts';
+import { ABSENT, isServersOwn, parseKeyId, type State, type Value } from './values.ts';
 
 /** With `everysec` and a healthy disk, a power loss takes no write that was acknowledged this long before it. */
 const EVERYSEC_MS = 3000;
@@ -58,44 +58,68 @@ function periodsWithAof({ periods }: Life): SettingsPeriod[] {
   return later.every(({ fromSeq }) => without.every((off) => fromSeq > off.fromSeq)) ? later : [];
 }
 
+/**
+ * Returns true if a power loss may take what a promoted replica has received. A replica does not wait for its syncs, so
+ * that data is certain only once a later write is, which no data survives without.
+ */
+export function mayLoseReceivedData(life: Life, { executions }: History): boolean {
+  const hasSyncedWrite = (execution: Execution): boolean =>
+    execution.life === life &&
+    execution.seq > life.promoted!.seq &&
+    fateOf(execution) === 'lasts' &&
+    execution.accesses.entries().some(([id, { before, after }]) => before !== after && !mayLose(life, id));
+  return !executions.some(hasSyncedWrite);
+}
+
 /** Compares the data that `next` has loaded with the history of the process that served before it. */
 export function checkRecovery(next: Life, history: History, twin: Twin): void {
   const between: Life[] = [];
   let life = next.previous;
   for (; life !== null && life.loaded === null; life = life.previous) between.push(life);
-  if (life === null || life.hasReceivedData || next.hasReceivedData || between.some((one) => one.hasReceivedData))
-    return;
+  if (life === null) return;
+  const base = life.hasReceivedData ? life.promoted : life.loaded;
+  if (base === null || next.hasReceivedData || between.some((one) => one.hasReceivedData))
+    return history.reach("a recovery is not checked: the data is another server's");
   const withAof = periodsWithAof(life);
   const periods = withAof.length > 0 ? withAof : life.periods;
   const starts = [...between, next].map((one) => one.periods[0]);
-  if (new Set([...periods, ...starts].map(({ settings }) => settings['appendonly'])).size > 1) return;
+  if (new Set([...periods, ...starts].map(({ settings }) => settings['appendonly'])).size > 1)
+    return history.reach('a recovery is not checked: the AOF was turned off');
   if (periods[0] !== life.periods[0]) history.reach('a restart loads an AOF that was turned on at run time');
   const hasLostPower = [life, ...between].some(({ ending }) => ending?.how === 'power loss');
-  const text = new Recovery(life, periods, next, hasLostPower, history, twin).check();
-  if (text !== null)
-    history.fail('recovery', `${next.server.name} after its ${life.ending?.how}: ${text.text}`, text.keys);
+  const text = new Recovery(life, base, periods, next, hasLostPower, history, twin).check();
+  const oracle = base === life.promoted ? 'promotion' : 'recovery';
+  history.reach(`the recovery of a ${base === life.promoted ? 'promoted replica' : 'server'} is checked`);
+  if (text !== null) history.fail(oracle, `${next.server.name} after its ${life.ending?.how}: ${text.text}`, text.keys);
 }
 
 function handsOut([name]: readonly string[]): boolean {
   return COMMANDS.byName(name)?.handsOut === true;
 }
 
+/** The data with which the checked part of a life begins. */
+type Base = { readonly state: State; readonly seq: number };
 type Violation = { text: string; keys: string[] };
 
 class Recovery {
   private readonly life: Life;
   /** The settings under which the files were written. */
   private readonly periods: readonly SettingsPeriod[];
+  private readonly base: Base;
   private readonly next: Life;
+  private readonly history: History;
   private readonly hasLostPower: boolean;
   private readonly twin: Twin;
   private readonly hasAof: boolean;
   private readonly executions: Execution[];
+  /** WAITAOF has confirmed the writes that were acknowledged before this sequence number. */
+  private readonly syncedSeq: number;
   /** The changes of all shards, in their serial order. */
   private readonly changes: Change[] = [];
 
   constructor(
     life: Life,
+    base: Base,
     periods: readonly SettingsPeriod[],
     next: Life,
     hasLostPower: boolean,
@@ -104,11 +128,14 @@ class Recovery {
   ) {
     this.life = life;
     this.periods = periods;
+    this.base = base;
     this.next = next;
+    this.history = history;
     this.hasLostPower = hasLostPower;
     this.twin = twin;
     this.hasAof = periods[0].settings['appendonly'] === 'yes';
-    this.executions = history.executions.filter((execution) => execution.life === life && !execution.isUndone);
+    this.executions = history.executions.filter((one) => one.life === life && one.seq > base.seq && !one.isUndone);
+    this.syncedSeq = history.requests.findLast((request) => confirmsSync(request, life))?.sentSeq ?? 0;
     for (const execution of this.executions)
       for (const [id, { seq, before, after }] of execution.accesses)
         if (before !== after && this.isChecked(id)) this.changes.push({ seq, id, value: after, execution });
@@ -117,14 +144,22 @@ class Recovery {
   }
 
   check(): Violation | null {
-    // What the process has loaded may itself not have been synced.
-    const mayPrecedeLoad =
-      this.hasLostPower && this.life.previous !== null && this.life.previous.ending?.how !== 'power loss';
     const floor = this.floor();
     const cuts = this.possibleCuts(floor);
-    if (!Array.isArray(cuts)) return floor > 0 || !mayPrecedeLoad ? cuts : null;
+    if (!Array.isArray(cuts)) {
+      if (floor > 0 || !this.mayPrecedeBase()) return cuts;
+      this.history.reach('a recovery may lack unsynced data that the process has loaded or received');
+      return null;
+    }
     const violations = cuts.map((cut) => this.findSplit(cut));
     return violations.includes(null) ? null : violations.at(-1)!;
+  }
+
+  /** Returns true if the files need not contain the data that the process has begun with. */
+  private mayPrecedeBase(): boolean {
+    const { life, hasLostPower } = this;
+    if (this.base === life.promoted) return hasLostPower || !this.hasAof || life.hadSystemError;
+    return hasLostPower && life.previous !== null && life.previous.ending?.how !== 'power loss';
   }
 
   private isChecked(id: string): boolean {
@@ -163,6 +198,7 @@ class Recovery {
       .settingsDuring(request!.sentSeq, request!.answeredSeq)
       .map((settings) => policyOf(settings, id));
     if (policies.every((policy) => policy === POLICY.always)) return true;
+    if (request!.answeredSeq < this.syncedSeq) return true;
     const isOld = request!.answeredMs < life.endMs - EVERYSEC_MS && !life.hadDiskFault;
     return isOld && this.periods.every(({ settings }) => policyOf(settings, id) !== POLICY.no);
   }
@@ -170,7 +206,7 @@ class Recovery {
   /** Returns the numbers of changes, from `floor` on, after which the data equals the recovered data. */
   private possibleCuts(floor: number): number[] | Violation {
     const { state: recovered, horizonMs } = this.next.loaded!;
-    const state = new Map(this.life.loaded!.state);
+    const state = new Map(this.base.state);
     const matches = (id: string): boolean =>
       this.twin.isSame(state.get(id) ?? ABSENT, recovered.get(id) ?? ABSENT, horizonMs);
     const ids = [...state.keys(), ...recovered.keys()].filter((id) => this.isChecked(id));
@@ -219,8 +255,15 @@ class Recovery {
   }
 }
 
-/** A request that was sent again has left its place in the pipeline. */
-function follows(request: Request, other: Request | null): boolean {
+/** Returns true for a WAITAOF with which a process has confirmed its own files. It covers the writes of all clients. */
+function confirmsSync({ unit, replies, endpoint, sentSeq, answeredSeq }: Request, life: Life): boolean {
+  const isAtLife = sentSeq > life.periods[0].fromSeq && answeredSeq < life.endSeq;
+  if (!isAtLife || unit.commands[0][0] !== 'WAITAOF' || endpoint?.peer.machine !== life.server.ip) return false;
+  return String(replies![0]).startsWith('*2\r\n:1');
+}
+
+/** Returns true if a request is after another in a pipeline. One that was sent again has left its place. */
+export function follows(request: Request, other: Request | null): boolean {
   if (other === null || request.attempts > 1 || other.attempts > 1) return false;
   return request.endpoint === other.endpoint && request.id > other.id;
 }

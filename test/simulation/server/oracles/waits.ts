@@ -1,14 +1,14 @@
-/** Checks that the replicas which WAIT counts have the earlier writes of its connection. */
-import { fateOf, finalExecution, type History, type Request } from '../history.ts';
+/** Checks that the replicas which WAIT counts have the earlier writes of its connection, and keep them if promoted. */
+import { type Execution, fateOf, finalExecution, type History, isBetweenProcesses, type Request } from '../history.ts';
 import type { Run } from '../run.ts';
 import type { Twin } from './twin.ts';
-import { ABSENT, isServersOwn, type State } from './values.ts';
+import { ABSENT, isServersOwn, type State, type Value } from './values.ts';
 
 /** What the servers held when a client received the reply to WAIT. */
 export interface Sighting {
   readonly request: Request;
   readonly copies: number;
-  readonly states: readonly State[];
+  readonly replicas: readonly { readonly state: State; readonly loadSeq: number }[];
   readonly horizonMs: number;
 }
 
@@ -19,31 +19,58 @@ export function recordWait({ plan, servers, probe, history }: Run, request: Requ
   const replicas = servers.filter(({ ip }) => ip !== request.endpoint!.peer.machine);
   // A replica that has restarted or begun a full synchronization since it was counted may have less.
   const isSteady = replicas.every(({ isServing, life }) => isServing && life.loadSeq < request.sentSeq);
-  if (copies === 0 || !isSteady) return;
+  if (copies === 0) return;
+  if (!isSteady) return history.reach('WAIT is not checked: a replica has loaded other data');
   history.waits.push({
     request,
     copies,
-    states: replicas.map(({ life }) => probe.readAll(life)),
+    replicas: replicas.map(({ life }) => ({ state: probe.readAll(life), loadSeq: life.loadSeq })),
     horizonMs: probe.horizonMs,
   });
 }
 
 export function checkWaits(history: History, twin: Twin): void {
-  for (const { request, copies, states, horizonMs } of history.waits.splice(0)) {
+  for (const { request, copies, replicas, horizonMs } of history.waits.splice(0)) {
     const earlier = history.requests.filter(({ id, endpoint }) => id < request.id && endpoint === request.endpoint);
     for (const write of earlier.flatMap((one) => finalExecution(one) ?? [])) {
       for (const [id, { seq, before, after }] of fateOf(write) === 'lasts' ? write.accesses : []) {
-        if (before === after || isServersOwn(id) || history.mayHaveLost(id, seq, request.answeredSeq)) continue;
+        if (before === after || isServersOwn(id)) continue;
+        const loss = history.findLoss(id, seq, request.answeredSeq);
+        if (loss !== undefined) {
+          history.reach(`WAIT may count a replica without a write because of ${loss.cause}`);
+          continue;
+        }
         const versions = history.executions
           .flatMap(({ accesses }) => accesses.get(id) ?? [])
           .filter((one) => one.seq >= seq);
-        const hasWrite = (state: State): boolean =>
-          versions.some((version) => twin.isSameCopy(version.after, state.get(id) ?? ABSENT, horizonMs));
+        const hasWrite = (value: Value, nowMs: number): boolean =>
+          versions.some((version) => twin.isSameCopy(version.after, value, nowMs));
+        const holders = replicas.filter(({ state }) => hasWrite(state.get(id) ?? ABSENT, horizonMs));
         history.reach('WAIT counts a replica with a write');
-        if (states.filter(hasWrite).length >= copies) continue;
-        const text = `request #${request.id} has counted ${copies}, but fewer have the write of #${write.request!.id}`;
-        return history.fail('WAIT', text, [id]);
+        const counted = `request #${request.id} has counted ${copies}`;
+        const theWrite = `the write of #${write.request!.id}`;
+        if (holders.length < copies) return history.fail('WAIT', `${counted}, but fewer have ${theWrite}`, [id]);
+        // A replica that was not counted may have an equal value by chance.
+        for (const { loadSeq } of holders.length === copies ? holders : []) {
+          const use = findUseAsMaster(history, id, loadSeq, request.answeredSeq);
+          if (use === undefined) continue;
+          history.reach('a promoted replica uses a key that WAIT has confirmed');
+          if (hasWrite(use.accesses.get(id)!.before, use.horizonMs)) continue;
+          const text = `${counted}, but #${use.request!.id} at ${use.life.server.name} does not find ${theWrite}`;
+          return history.fail('promotion', text, [id]);
+        }
       }
     }
   }
+}
+
+/** Returns the first use of a key, after `fromSeq`, by the master that a replica has become with the same data. */
+function findUseAsMaster(history: History, id: string, loadSeq: number, fromSeq: number): Execution | undefined {
+  const isUse = (one: Execution): boolean =>
+    one.loadSeq === loadSeq && one.seq > fromSeq && !one.isStale && one.accesses.get(id)?.isNamed === true;
+  const use = history.executions.find((one) => isUse(one) && fateOf(one) === 'lasts');
+  const mayLose = history.lossWindows.some(
+    (one) => !isBetweenProcesses(one) && one.toSeq > fromSeq && one.includes(id),
+  );
+  return mayLose ? undefined : use;
 }

@@ -91,8 +91,6 @@ export class Cluster implements Topology {
 
   onEnd(life: Life): void {
     this.onFault();
-    // The files of a promoted replica need not contain what the old master has acknowledged.
-    if (life.hasReceivedData && life.acceptor?.stream.follows === false) this.excuseLoss();
     allowLossOf(life, this.run.history);
   }
 
@@ -100,7 +98,7 @@ export class Cluster implements Topology {
     if (this.run.servers.length === MASTERS || this.window !== null) return;
     let isExcused = false;
     this.excuseLoss = () => void (isExcused = true);
-    this.window = this.run.history.allowLoss(() => isExcused);
+    this.window = this.run.history.allowLoss('an election of the cluster', () => isExcused);
   }
 
   onLog(line: string): void {
@@ -235,7 +233,7 @@ export class Cluster implements Topology {
         const ownerOf = (key: string): string => keyOfHistory(key) ?? key;
         const moved = (keys as string[]).map(ownerOf);
         // As in Redis, the target may now have a copy of a key that the source deletes later.
-        const window = run.history.allowLoss((id) => moved.includes(ownerOf(parseKeyId(id).key)));
+        const window = run.history.allowLoss('a failed MIGRATE', (id) => moved.includes(ownerOf(parseKeyId(id).key)));
         run.afterSettling(() => void (window.toSeq = run.history.nextSeq()));
         return false;
       }

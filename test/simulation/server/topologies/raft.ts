@@ -46,7 +46,7 @@ export class RaftGroup implements Topology {
     this.lastLeader = run.servers[0];
     this.seesAllKeys = settings['raft-regions'] === '1';
     // A durability rule exempts keys from the guarantees.
-    run.history.allowLoss((id) => policyOf(settings, id) !== POLICY.always);
+    run.history.allowLoss('a durability rule of a group', (id) => policyOf(settings, id) !== POLICY.always);
   }
 
   static configure(choice: SeededChoice, drawSettings: () => Settings): Settings[] {

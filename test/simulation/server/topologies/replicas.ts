@@ -26,6 +26,8 @@ export class Replicas implements Topology {
   private readonly run: Run;
   private master: Server;
   private isChangingRoles = false;
+  /** The master and the target of a FAILOVER, until both have their new roles in their configuration. */
+  private changing: readonly Server[] = [];
   /** Open while two servers may be masters, or a master may lack acknowledged writes. */
   private window: LossWindow | null = null;
 
@@ -52,10 +54,8 @@ export class Replicas implements Topology {
   }
 
   onEnd(life: Life): void {
-    if (this.isChangingRoles) this.window ??= this.run.history.allowLoss();
+    if (this.changing.includes(life.server)) this.window ??= this.run.history.allowLoss('an unfinished failover');
     if (life.server === this.master) allowLossOf(life, this.run.history);
-    // The files of a promoted replica need not contain what the old master has acknowledged.
-    if (life.server === this.master && life.hasReceivedData) this.window ??= this.run.history.allowLoss();
   }
 
   async settle(): Promise<string | null> {
@@ -86,6 +86,7 @@ export class Replicas implements Topology {
     return this.changeRoles(async () => {
       const { run, master } = this;
       const target = choice.one(this.replicas);
+      this.changing = [master, target];
       const failover = ['FAILOVER', 'TO', target.ip, String(PORT), 'TIMEOUT', '500'];
       const fromSeq = run.history.nextSeq();
       const reply = await run.callPatiently(master, ...failover);
@@ -96,7 +97,7 @@ export class Replicas implements Topology {
         return info['role'] === 'slave' ? this.promote(target) : undefined;
       }
       // FAILOVER ABORT leaves two masters if the target has been promoted.
-      const window = run.history.allowLoss(undefined, fromSeq);
+      const window = run.history.allowLoss('an unfinished failover', undefined, fromSeq);
       if (this.window === null) this.window = window;
       else window.toSeq = run.history.nextSeq();
       await run.call(master, 'FAILOVER', 'ABORT');
@@ -105,7 +106,7 @@ export class Replicas implements Topology {
 
   forceFailOver(choice: SeededChoice): Promise<void> {
     return this.changeRoles(async () => {
-      this.window ??= this.run.history.allowLoss();
+      this.window ??= this.run.history.allowLoss('a forced failover');
       await this.promote(choice.one(this.replicas));
     });
   }
@@ -128,6 +129,7 @@ export class Replicas implements Topology {
     this.isChangingRoles = true;
     await change();
     this.isChangingRoles = false;
+    this.changing = [];
   }
 
   private async promote(target: Server): Promise<void> {

@@ -55,6 +55,10 @@ export class File {
     this.ino = ino;
   }
 
+  get syncedContent(): Buffer {
+    return this.durable.view();
+  }
+
   change(change: Change): void {
     this.content.apply(change);
     this.unsynced.push(change);
@@ -220,6 +224,16 @@ export class Disk {
       file.losePower(choice);
       file.links = files.filter((other) => other === file).length;
     }
+  }
+
+  /** Returns the contents that any power loss keeps, of the files whose names it keeps. */
+  syncedContents(directory = this.root): Buffer[] {
+    const entries = new Map(directory.durable);
+    for (const { namings } of this.nameChanges.filter(({ isSynced }) => isSynced))
+      for (const [parent, name, entry] of namings) if (parent === directory) setEntry(entries, name, entry);
+    return [...entries.values()].flatMap((one) =>
+      one instanceof File ? [one.syncedContent] : this.syncedContents(one),
+    );
   }
 
   /** Returns all files with their paths. */
