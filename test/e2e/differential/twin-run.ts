@@ -25,7 +25,7 @@ function mayMakeSilently(words: Words): boolean {
 }
 
 /** Replaces the integers that Lua has rounded with 0 in the reply of a script, also inside arrays. */
-function withoutRounded(reply: Buffer): Buffer {
+export function withoutRounded(reply: Buffer): Buffer {
   const text = reply.toString('latin1');
   return Buffer.from(
     text.replace(/:-?\d{16,}\r\n/g, (line) => (Math.abs(Number(line.slice(1))) < LARGEST_EXACT ? line : ':0\r\n')),

@@ -80,7 +80,7 @@ function scripted(words: Words): Words {
 }
 
 /** Splits a RESP array into the raw bytes of its elements. */
-function elementsOf(reply: Buffer): Buffer[] {
+export function elementsOf(reply: Buffer): Buffer[] {
   const elements: Buffer[] = [];
   for (let at = reply.indexOf('\n') + 1; at < reply.length; ) {
     const end = replyEnd(reply, at);

@@ -29,12 +29,12 @@ const RESPELLINGS: readonly ((word: string) => string)[] = [
   (word) => `${word}.0`,
 ];
 
-function tokensOf(list: readonly CommandDocArgument[] = []): string[] {
+export function tokensOf(list: readonly CommandDocArgument[] = []): string[] {
   return list.flatMap(({ token, arguments: parts }) => [...(token === undefined ? [] : [token]), ...tokensOf(parts)]);
 }
 
 /** Returns true for a line whose result at the peer is undefined or broken, and so says nothing about the replica. */
-function isExcluded(words: Words, peer: ReferenceName): boolean {
+export function isExcluded(words: Words, peer: ReferenceName): boolean {
   const indexesOf = (option: RegExp): number[] =>
     words.flatMap((word, i) => (option.test(word.split('\0')[0].toLowerCase()) ? [i] : []));
   const has = (...options: RegExp[]): boolean => options.every((option) => indexesOf(option).length > 0);

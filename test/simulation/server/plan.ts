@@ -80,6 +80,8 @@ export interface Round {
 export interface Plan {
   readonly seed: number;
   readonly topology: TopologyName;
+  /** See HEALTHY. */
+  readonly isHealthy: boolean;
   readonly features: readonly Feature[];
   readonly servers: readonly { readonly settings: Settings; readonly traits: MachineTraits }[];
   readonly pace: Pace;
@@ -170,6 +172,7 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
   return withGarbage({
     seed,
     topology,
+    isHealthy,
     features,
     servers: settings.map((one) => ({ settings: one, traits: drawMachine(choice) })),
     pace: { clockReadMs: choice.one([0.0005, 0.002, 0.01]), wakeMs: choice.one([0.02, 0.2, 1]) },

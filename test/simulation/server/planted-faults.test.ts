@@ -1,6 +1,7 @@
 /** Each oracle must find a fault that is planted in the server, and a failure must shrink to a short history. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { Plant } from '../../support/planted-server.ts';
+import { referenceServer } from '../../support/server-command.ts';
 import type { SeedReport } from './seed-process.ts';
 import { SeedRunner } from './seed-runner.ts';
 
@@ -131,6 +132,18 @@ const FORCED_PROMOTION_FORGETS: Plant[] = [
   },
 ];
 
+/** The twin and the replicas have these two wrong handlers too. */
+const LLEN_OFF_BY_ONE: Plant = {
+  file: 'src/commands/lists/list-read.ts',
+  text: 'reply.integer(entry === 0 ? 0 : ks.values.lists.count(',
+  replacement: 'reply.integer(entry === 0 ? 0 : 1 + ks.values.lists.count(',
+};
+const DECRBY_ADDS: Plant = {
+  file: 'src/features/time-series/write-samples.ts',
+  text: "(name === 'ts.incrby' ? change : -change)",
+  replacement: 'change',
+};
+
 /** Returns the plants with which nobody frees garbage while `condition` holds, except for maintenance. */
 const leavingGarbage = (condition: string): Plant[] => [
   {
@@ -205,11 +218,16 @@ test.each([
   ['WAITAOF', 4, WAITAOF_WITHOUT_SYNC],
   ['WAITAOF', 5, REPLICA_ACKS_WITHOUT_SYNC],
   ['promotion', 1, FORCED_PROMOTION_FORGETS],
+  ['time series', 4, DECRBY_ADDS],
   ['memory', 0, GARBAGE_IN_REPLAYS],
   ['memory', 0, GARBAGE_IN_SNAPSHOTS],
   ['memory', 0, GARBAGE_OF_CLIENTS],
 ])('the oracle "%s" finds fault %#', async (oracle, first, plant) => {
   expect((await firstFailure(plant, first, oracle)).failure?.oracle).toBe(oracle);
+});
+
+test.runIf(referenceServer('redis-8.8'))('the replay on Redis finds a handler that agrees with itself', async () => {
+  expect((await firstFailure(LLEN_OFF_BY_ONE, 4, 'Redis')).failure?.text).toContain('LLEN replies');
 });
 
 test('the twin finds its fault, which shrinks to one request', async () => {

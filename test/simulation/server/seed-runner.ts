@@ -68,7 +68,9 @@ export class SeedRunner {
       child.send('coverage');
       this.coverages.push(await nextMessage(child, AbortSignal.timeout(HANG_MS)));
     }
-    this.kill();
+    // The process then exits by itself, and stops its Redis.
+    if (child?.connected) child.disconnect();
+    this.child = null;
   }
 
   private async request(order: SeedOrder, signal: AbortSignal): Promise<SeedReport> {

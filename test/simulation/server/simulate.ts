@@ -3,6 +3,7 @@ import { randomInt } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import type { Plant } from '../../support/planted-server.ts';
+import { referenceServer } from '../../support/server-command.ts';
 import type { LineCoverage } from './coverage.ts';
 import { drawMutants, type Mutant } from './mutants.ts';
 import { PAST_DEFECTS } from './past-defects.ts';
@@ -157,6 +158,8 @@ async function measureMutants(seed: number, harmless: string | undefined): Promi
   console.log(`${found} of ${mutants.length} mutants were found`);
 }
 
+if (referenceServer('redis-8.8') === null)
+  console.log('No seed is replayed on Redis 8.8, which is not installed. Run test/compat/install-references.sh.');
 if (options.help) console.log(USAGE);
 else if (options.mutants !== undefined) await measureMutants(Number(options.mutants), options.harmless);
 else if (options.defect === undefined) process.exitCode = Number(!(await simulate()));

@@ -1,6 +1,7 @@
 /** Fixed seeds of the simulator, and faults that its oracles must find. `.ci/full` runs new seeds. */
 import { expect, onTestFinished, test } from 'vitest';
 import type { Plant } from '../../support/planted-server.ts';
+import { referenceServer } from '../../support/server-command.ts';
 import { copyOnWriteStates } from './copy-on-write-sites.ts';
 import type { SeedOrder } from './seed-process.ts';
 import { SeedRunner } from './seed-runner.ts';
@@ -48,6 +49,8 @@ const RARE_STATES = [
   'LOADING because of an event',
   'aborted EXEC because of a write',
   'a watched transaction runs',
+  'the model of time series checks TS.ADD',
+  ...(referenceServer('redis-8.8') === null ? [] : ['Redis agrees with a request']),
   'WAIT counts a replica with a write',
   'WAITAOF confirms a local write',
   'WAITAOF confirms a write on the disk of a replica',

@@ -14,6 +14,7 @@ import { type Failure, outcomeOf, type TraceLine } from './history.ts';
 import { loseLatchesIf } from './lost-latches.ts';
 import { Twin } from './oracles/twin.ts';
 import { drawPlan, type Plan } from './plan.ts';
+import { checkReferences } from './references/references.ts';
 import { simulateSystemMemory } from './refused-memory.ts';
 import { Run } from './run.ts';
 import './savings.ts';
@@ -62,15 +63,17 @@ export function planOf(seed: number): Plan {
   return withLargeStructures(withCompanions(drawPlan(seed, payloads)));
 }
 
-export function simulate(plan: Plan): Promise<Result> {
+export async function simulate(plan: Plan): Promise<Result> {
   // The scheduler runs the microtasks itself, which is possible only outside of a microtask.
-  return new Promise((resolve) => setImmediate(() => resolve(simulateNow(plan))));
+  const run = await new Promise<Run>((resolve) => setImmediate(() => resolve(simulateNow(plan))));
+  await checkReferences(run);
+  return resultOf(run);
 }
 
 /** A group commit naps for a while if a thread is preempted inside an epoch. */
 const MAX_WAITS_PER_TASK = 100;
 
-function simulateNow(plan: Plan): Result {
+function simulateNow(plan: Plan): Run {
   const run = new Run(plan, twin);
   const { scheduler, history } = run;
   const { nextTick } = process;
@@ -121,12 +124,16 @@ function simulateNow(plan: Plan): Result {
     forgetServers();
   }
   if (run.overlaps.stuckAfter !== null) return simulateNow({ ...plan, maxOverlaps: run.overlaps.stuckAfter });
+  return run;
+}
+
+function resultOf({ history, probe, scheduler }: Run): Result {
   return {
     failure: history.failure,
     hash: history.hash.digest('hex').slice(0, 16),
     events: Object.fromEntries(history.events),
     states: Object.fromEntries(history.states),
-    commands: [...run.probe.commands],
+    commands: [...probe.commands],
     requests: history.requests.length,
     acknowledged: history.requests.filter((request) => outcomeOf(request) === 'acknowledged').length,
     tasks: scheduler.tasks,

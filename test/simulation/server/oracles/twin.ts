@@ -250,7 +250,7 @@ function withoutLocalFields(reply: Reply): unknown {
 }
 
 /** Returns the reason why the twin cannot repeat an acknowledged request, or null. */
-function exemptionOf(request: Request, reply: string, history: History, seesAllKeys: boolean): string | null {
+export function exemptionOf(request: Request, reply: string, history: History, seesAllKeys: boolean): string | null {
   const { unit } = request;
   if (unit.hasOwnRules) return 'it has rules of its own';
   if (!unit.lines.every((words) => isRepeatable(words, seesAllKeys))) return 'it is not repeatable';
