@@ -286,7 +286,8 @@ export function fateOf(execution: Execution): 'lasts' | 'may last' | 'is void' {
   const { request } = execution;
   if (execution.isUndone) return 'is void';
   // XREADGROUP creates its consumer before it blocks, or before it finds no memory for that.
-  if (request === null || execution.hasBlocked || couldNotBlockInGroup(request)) return 'may last';
+  if (request === null || couldNotBlockInGroup(request)) return 'may last';
+  if (execution.hasBlocked) return request.unit.lines[0][0] === 'XREADGROUP' ? 'may last' : 'is void';
   if (request.mayRepeat && execution !== finalExecution(request)) return 'may last';
   const outcome = outcomeOf(request);
   if (execution !== finalExecution(request) || outcome === 'refused') return 'is void';

@@ -61,6 +61,11 @@ const HSET_ALWAYS_REFUSED: Plant = {
   replacement:
     "if (args.textPrefix(1, 6) !== 'sample') return reply.error('OOM no'); const added = setPairs(ctx, args, 2, (args.count - 2) >> 1, reply);",
 };
+const LLEN_DISCONNECTS: Plant = {
+  file: 'src/commands/lists/list-read.ts',
+  text: 'export function llen(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {',
+  replacement: 'export function llen(ctx, _args, reply) { if (ctx.session) ctx.session.closeAfterReply = true;',
+};
 const WATCH_ALWAYS_BROKEN: Plant = {
   file: 'src/engine/dispatch/atomic/transactions.ts',
   text: 'const broken = watches.broken(session, executor.ctx.nowMs);',
@@ -207,6 +212,7 @@ test.each([
   ['leaks', 0, KEPT_CLIENT_RECORD],
   ['refusal', 0, HSET_ALWAYS_REFUSED],
   ['refusal', 4, WATCH_ALWAYS_BROKEN],
+  ['disconnection', 4, LLEN_DISCONNECTS],
   ['WATCH', 4, WATCH_NEVER_BROKEN],
   ['WAIT', 5, WAIT_WITHOUT_ACK],
   ['snapshot', 4, STRING_NOT_PRESERVED],

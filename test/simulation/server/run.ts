@@ -410,7 +410,10 @@ export class Run {
    */
   private async repeatFailedSave(server: Server): Promise<boolean> {
     const info = server.life.hadSystemError ? await this.info(server, 'persistence') : {};
-    if (info['rdb_last_bgsave_status'] === 'err') await this.call(server, 'BGSAVE', 'SCHEDULE');
+    if (info['rdb_last_bgsave_status'] === 'err') {
+      this.history.reach('the operator repeats a save that a system error has failed');
+      await this.call(server, 'BGSAVE', 'SCHEDULE');
+    }
     return info['rdb_bgsave_in_progress'] !== '1';
   }
 
@@ -434,13 +437,19 @@ export class Run {
   private restartAfterSystemErrors(): void {
     const syncsAlways = ({ settings }: SettingsPeriod): boolean =>
       'raft-peers' in settings || `${settings['appendfsync']} ${settings['durability-rule']}`.includes('always');
-    for (const { life, machine } of this.servers)
-      if (
-        (life.process.hadFailedSync && (life.hasGivenUpDisk || life.periods.some(syncsAlways))) ||
-        (life.hadSystemError && life.isStopping) ||
-        (life.hadMemoryError && life.acceptor!.stream.applyError.exists)
-      )
-        machine.process?.end({ how: 'kill' });
+    for (const { life, machine } of this.servers) {
+      const { hadFailedSync } = life.process;
+      const reasons = {
+        'a failed sync during a renewal of the AOF': hadFailedSync && life.hasGivenUpDisk,
+        'a failed sync under the policy always': hadFailedSync && life.periods.some(syncsAlways),
+        'a failed save of its shutdown': life.hadSystemError && life.isStopping,
+        'a record that it had no memory for': life.hadMemoryError && life.acceptor!.stream.applyError.exists,
+      };
+      const [reason] = Object.entries(reasons).find(([, applies]) => applies) ?? [];
+      if (reason === undefined || machine.process === null) continue;
+      this.history.reach(`the operator restarts a server because of ${reason}`);
+      machine.process.end({ how: 'kill' });
+    }
   }
 
   /** Returns a request that waits for its reply, other than one that blocks for long on keys without data. */
@@ -483,8 +492,10 @@ export class Run {
     for (const server of this.servers) {
       const reply = await this.call(server, 'DEBUG', 'CHECK');
       // TRYAGAIN is the reply of a member that hands a region over meanwhile, to spread the leaders.
-      if (reply instanceof ReplyError && !/^(LOADING|MASTERDOWN|MOVED|TRYAGAIN)/.test(reply.message))
-        history.fail('DEBUG CHECK', `${server.name}: ${reply.message}`);
+      if (!(reply instanceof ReplyError)) continue;
+      const refusal = this.servers.length > 1 ? /^(LOADING|MASTERDOWN|MOVED|TRYAGAIN)/.exec(reply.message) : null;
+      if (refusal !== null) history.reach(`DEBUG CHECK is omitted because of ${refusal[0]}`);
+      else history.fail('DEBUG CHECK', `${server.name}: ${reply.message}`);
     }
     await this.untilReleased((server) => findLeak(this, server));
   }
@@ -548,7 +559,10 @@ export class Run {
     const isKept = ({ settings }: SettingsPeriod): boolean =>
       (settings['appendonly'] === 'yes' || settings['raft-peers'] !== undefined) &&
       !settings['durability-rule']?.includes('none');
-    if (!this.servers.every(({ lives }) => lives.every(({ periods }) => periods.every(isKept)))) return null;
+    if (!this.servers.every(({ lives }) => lives.every(({ periods }) => periods.every(isKept)))) {
+      this.history.reach('a restart may lose libraries and indexes: not everything is journalled');
+      return null;
+    }
     const texts = await Promise.all(
       this.topology.copies().map(([source]) => describeOtherState(this, source, omitted)),
     );

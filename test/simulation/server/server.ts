@@ -248,6 +248,7 @@ export class Server {
     if (line.includes('The disk has failed')) this.life.hasGivenUpDisk = true;
     // A replica that cannot apply a record says so, and tries again.
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF|not enough memory)/.test(line);
+    if (isExpected) this.history.reach('a replica cannot apply a record after a disk error or refused memory');
     if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);
   }
 
@@ -256,7 +257,9 @@ export class Server {
     life.endSeq = history.nextSeq();
     life.endMs = machine.scheduler.nowMs;
     history.note(this.name, ending.how === 'exit' ? `exits with ${ending.code}` : `ends: ${ending.how}`);
-    if (ending.how === 'exit' && !mayExit(life, ending) && !isMemoryExit(life, ending.cause, history))
+    const reason = ending.how === 'exit' ? findReasonToExit(life, ending) : null;
+    if (reason !== null) history.reach(`a server exits because of ${reason}`);
+    else if (ending.how === 'exit' && !isMemoryExit(life, ending.cause, history))
       history.fail('exit', `${this.name} has exited with code ${ending.code}: ${ending.cause}`);
     this.listener.onEnd(life);
     machine.scheduler.at(machine.scheduler.nowMs + this.downMs, () => this.life === life && this.start());
@@ -264,15 +267,17 @@ export class Server {
   }
 }
 
-/** Returns true for the exits that the guides describe, other than those for lack of memory. */
-function mayExit(life: Life, { code, cause }: { code: number; cause: string }): boolean {
+/** Returns the reason for an exit that the guides describe, other than those for lack of memory. */
+function findReasonToExit(life: Life, { code, cause }: { code: number; cause: string }): string | null {
   const { isStopping, isReady, hadDiskError } = life;
-  if (isStopping && code === 0) return true;
-  if (hadDiskError && cause.startsWith("Fatal: can't update cluster config file")) return true;
+  if (isStopping && code === 0) return 'a shutdown';
+  if (hadDiskError && cause.startsWith("Fatal: can't update cluster config file")) return 'a disk error in nodes.conf';
   const hasRegions = Number(life.server.settings['raft-regions']) > 1;
-  if (hasRegions && life.process.hadFailedSync && cause.startsWith('Raft cannot go on: EIO')) return true;
+  if (hasRegions && life.process.hadFailedSync && cause.startsWith('Raft cannot go on: EIO'))
+    return 'a failed sync of a new region';
   // A start needs a working disk, and a shutdown reports that it could not write everything.
-  return hadDiskError && (isReady ? isStopping : /ENOSPC|EIO/.test(cause));
+  if (hadDiskError && !isReady && /ENOSPC|EIO/.test(cause)) return 'a disk error in its start';
+  return hadDiskError && isReady && isStopping ? 'a disk error in its shutdown' : null;
 }
 
 /** Converts a setting in the format of CONFIG SET to lines of a configuration file. */

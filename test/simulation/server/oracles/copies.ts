@@ -91,7 +91,9 @@ function maySkipKeys({ history }: Run, index: string): boolean {
   // In a transaction, the error may be the reply to another call.
   const hasFailed = ({ unit, replies }: Request) =>
     unit.lines.length === 1 && replies?.[unit.resultAt].includes('-ERR');
-  return history.executions.some(({ request }) => request?.unit.lines.some(skips) && !hasFailed(request));
+  const maySkip = history.executions.some(({ request }) => request?.unit.lines.some(skips) && !hasFailed(request));
+  if (maySkip) history.reach('an index is not checked: it has skipped its first scan');
+  return maySkip;
 }
 
 /** In a Raft group, a key with the policy `none` exists only on the leader. */

@@ -110,7 +110,13 @@ class KeyHistory {
     const isOwn = ({ origin }: Version): boolean => origin?.request === request && fateOf(origin) === 'is void';
     if (lasts && writes && found !== undefined && isOwn(found) && this.versions.filter(isFound).every(isOwn))
       return `request #${request!.id} has run twice: it found the value that its earlier attempt had left`;
-    if (found === undefined && !(execution.isArrival && this.differsOnlyInExpiry(after, execution.serverMs))) {
+    if (lasts && found?.origin?.request && fateOf(found.origin) !== 'lasts')
+      this.history.reach(
+        `a request finds a write that ${fateOf(found.origin) === 'may last' ? 'may last' : 'was lost afterwards'}`,
+      );
+    const isShifted = found === undefined && execution.isArrival && this.differsOnlyInExpiry(after, execution.serverMs);
+    if (isShifted) this.history.reach('MIGRATE has shifted an expiry time');
+    if (found === undefined && !isShifted) {
       const sinceSeq = mayBeOld ? 0 : writes || request === null ? Infinity : request.sentSeq;
       const isExplained = this.versions.findLast((one) => one.visibleUntil >= sinceSeq && isFound(one)) !== undefined;
       if (!isExplained) return lasts ? this.describe(execution, before) : null;

@@ -63,7 +63,10 @@ export function checkOrder(history: History): void {
       if (earlier === undefined || !hasOvertaken(execution, earlier)) continue;
       // As raft.md says, a resent request can take effect after a later one in another region.
       const isResent = earlier.request!.executions[0] !== earlier;
-      if (isResent && earlier.regions.isDisjointFrom(execution.regions)) continue;
+      if (isResent && earlier.regions.isDisjointFrom(execution.regions)) {
+        history.reach('a resent request is overtaken in another region');
+        continue;
+      }
       return history.fail('order', `request #${request.id} ran before request #${earlier.request!.id}`, [
         ...execution.accesses.keys(),
       ]);
@@ -116,6 +119,7 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
       blocked === undefined &&
       (progressMs.get(socket) ?? 0) < sawDepartureMs &&
       (run.atMs < sawDepartureMs + LATCH_WAIT_MS || history.isDelayed(sawDepartureMs, run.atMs));
+    if (isLate && isExcused) history.reach('a request may run long after its client has left: a fault has delayed it');
     if (isExcused) progressMs.set(socket, run.atMs);
     const absence = blocked === undefined ? null : findAbsence(request, run.atMs, history, servers);
     // A member that becomes the leader relays its pending requests to itself, on a new connection.

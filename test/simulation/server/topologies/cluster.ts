@@ -256,6 +256,7 @@ export class Cluster implements Topology {
       const mayBeStale = (key: unknown): boolean =>
         server.lives.some((life) => life.ending !== null && mayLose(life, keyId(0, String(key))));
       if (!Array.isArray(keys) || !keys.every(mayBeStale)) continue;
+      run.history.reach('the operator deletes the stale keys of a slot after a crash');
       if ((await run.call(server, 'CLUSTER', 'FLUSHSLOT', slot)) === 'OK')
         await run.call(server, 'CLUSTER', 'SETSLOT', slot, 'STABLE');
     }

@@ -84,7 +84,10 @@ export class RaftGroup implements Topology {
     const { run } = this;
     for (const server of run.servers) {
       const info = await run.info(server, 'raft');
-      if (Number(info['raft_repairs']) > 0 && !server.life.hadSystemError)
+      const hasRepaired = Number(info['raft_repairs']) > 0;
+      if (hasRepaired && server.life.hadSystemError)
+        run.history.reach('a member repairs its data after a system error');
+      else if (hasRepaired)
         run.history.fail('log', `${server.name} had to repair its data: ${info['raft_repair_reason']}`);
       if (info['raft_learners'] !== '0' || info['raft_voters'] !== String(run.servers.length))
         return `${server.name} knows ${info['raft_voters']} voters and ${info['raft_learners']} learners`;

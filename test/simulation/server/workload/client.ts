@@ -4,6 +4,7 @@ import { slotOf } from '../../../../src/storage/keyspace/slot.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { decodeReply, type ReplyPush } from '../../../support/reply-reader.ts';
 import { outcomeOf, type Request, shown, shownCommands } from '../history.ts';
+import { checkDisconnection } from '../oracles/disconnections.ts';
 import { blocksForLong } from '../oracles/requests.ts';
 import { isServersOwn, keyId } from '../oracles/values.ts';
 import { recordWait } from '../oracles/waits.ts';
@@ -65,6 +66,10 @@ export class Client {
       if (!run.isUnderLoad) return run.afterSettling(flush);
     }
     flush();
+  }
+
+  isEnding(link: Link): boolean {
+    return this.ending.has(link);
   }
 
   /** Sends units in one write. Returns their requests. */
@@ -163,6 +168,7 @@ export class Client {
     if (!hasLeft) run.history.note(this.name, `loses its connection to ${run.nameOf(link.ip)}`, 'data');
     for (const attempt of link.attempts.splice(0)) {
       attempt.cancelTimeout();
+      run.history.reach(`a request has no reply: ${hasLeft ? 'its client has left' : 'its connection is lost'}`);
       if (attempt.request.unit.isOnce)
         run.loop.after(RETRY_MS, () => run.isUnderLoad && this.retry(attempt, this.serverFor(attempt.request.unit)));
     }
@@ -211,6 +217,7 @@ class Link {
   readonly watches: Request[] = [];
   private readonly run: Run;
   private readonly client: Client;
+  private readonly openedSeq: number;
   private greetingsLeft: number;
   private readonly messages = new Set<string>();
   /** The number of `new` events for each key. */
@@ -221,6 +228,7 @@ class Link {
     this.run = run;
     this.client = client;
     this.ip = ip;
+    this.openedSeq = run.history.nextSeq();
     this.unsent = [['HELLO', String(resp)], ['SELECT', String(db)], ...greeting];
     if (prefersReplica && ['raft', 'cluster'].includes(run.plan.topology)) this.unsent.push(['READONLY']);
     this.greetingsLeft = this.unsent.length;
@@ -274,6 +282,8 @@ class Link {
   }
 
   onClose(): void {
+    if (this.attempts.length > 0 && !this.client.isEnding(this))
+      checkDisconnection(this.run, this.ip, this.openedSeq, this.attempts[0].request);
     this.client.drop(this, false);
   }
 
@@ -291,7 +301,7 @@ class Link {
   /** Closes a connection whose state is not the one that the application has asked for. */
   private giveUp(): void {
     this.connection.close();
-    this.onClose();
+    this.client.drop(this, false);
   }
 }
 
