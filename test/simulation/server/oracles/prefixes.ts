@@ -1,8 +1,8 @@
 /**
- * A replica or a follower shows a growing prefix of the writes, across all keys (docs/guide/replication.md). Once it has
- * shown a write, it must show the rest of that transaction and every write before it, until it loads other data.
+ * A replica or a follower shows a growing prefix of the writes, across all keys (docs/guide/replication.md). Once it
+ * has shown a write, it must show the rest of that transaction and every write before it, until it loads other data.
  *
- * Only orders that a client can know count, because a sorted batch runs its commands in another order than it logs them.
+ * Only orders that a client can know count, because a sorted batch does not run its commands in the order of its log.
  */
 import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import { type Execution, fateOf, type History } from '../history.ts';

@@ -1,4 +1,4 @@
-/** The step after a run, outside of virtual time: references that share no handler with the server check its requests. */
+/** After a run, outside of virtual time, references that share no handler with the server check its requests. */
 import { forgetServers } from '../../../../src/env/module-state.ts';
 import type { Run } from '../run.ts';
 import { outcomesOf } from './outcomes.ts';
