@@ -200,9 +200,12 @@ export class AclChanges implements Companion {
     const isLagging = this.mayLag && !isCommitted;
     if (isLagging) history.reach('the ACL oracle allows earlier rules: a Raft member may lag');
     const possible = this.rulesAt(life.server, isLagging ? 0 : seq, seq);
-    // With several lines, another line may have made the change, such as FLUSHDB.
+    // With several lines, another line may have made the change, such as FLUSHDB. As in Redis, XREADGROUP needs only
+    // the permission to read its streams.
     const written =
-      lines.length > 1 ? [] : changed.map(([id]) => parseKeyId(id).key).filter((key) => keys.includes(key));
+      lines.length > 1 || command.fullName === 'xreadgroup'
+        ? []
+        : changed.map(([id]) => parseKeyId(id).key).filter((key) => keys.includes(key));
     const allows = (rules: Rules): boolean =>
       !forbids(rules, command, keys) &&
       !rules.deniedCommands.includes(commands[0][0].toLowerCase()) &&
