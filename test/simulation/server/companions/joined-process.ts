@@ -3,6 +3,7 @@
  * the other oracles show that none is lost or runs twice. This one demands a cause for each unknown outcome, and the
  * order of the calls. The server's next process stands for the next owner.
  */
+
 import type net from 'node:net';
 import type { MessagePort } from 'node:worker_threads';
 import { createControl, createSlot } from '../../../../src/embedded/attach/link-memory.ts';
@@ -18,6 +19,7 @@ import { ChangeTracker } from '../../../../src/embedded/join/runtime-changes.ts'
 import { type Host, repeat, type Timer } from '../../../../src/env/host.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
+import { EVENTS, type EventName } from '../events.ts';
 import { fateOf, finalExecution, type Request, shown, shownCommands } from '../history.ts';
 import type { Plan, Unit } from '../plan.ts';
 import type { Run } from '../run.ts';
@@ -33,8 +35,6 @@ const LOCATION = { dir: '/data', name: 'appendonlydir' };
 const IPC_PORT = 7000;
 const OWNER_TIMEOUT_MS = 5000;
 const RESTART_MS = 50;
-
-const isHealthy = ({ seed }: Plan): boolean => seed % 8 >= 4;
 
 type Db = ReturnType<typeof createDb>;
 type Served = Parameters<IpcServer['serve']>[0];
@@ -93,11 +93,16 @@ export class JoinedProcess implements Companion {
     return topology === 'single';
   }
 
-  /** Joining requires the AOF. */
-  static prepare(plan: Plan): Plan {
+  /**
+   * Joining requires the AOF. In half of the seeds that are not healthy, the only faults are the deaths that `act`
+   * causes, because most others may explain an unknown outcome.
+   */
+  static prepare(plan: Plan, choice: SeededChoice): Plan {
+    const hasOtherFaults = plan.isHealthy || choice.chance(0.5);
+    const isKept = (name: EventName): boolean => name !== 'toggle the AOF' && (hasOtherFaults || !EVENTS[name].isFault);
     const rounds = plan.rounds.map((round) => ({
       ...round,
-      steps: round.steps.filter((step) => step.kind !== 'event' || step.name !== 'toggle the AOF'),
+      steps: round.steps.filter((step) => step.kind !== 'event' || isKept(step.name)),
     }));
     return withSettings({ ...plan, rounds }, { appendonly: 'yes' });
   }
@@ -145,7 +150,7 @@ export class JoinedProcess implements Companion {
       for (const unit of units) this.call(application, unit);
     });
     if (choice.chance(0.04)) run.loop.after(run.network.drawLatencyMs(), () => run.isUnderLoad && this.kill());
-    else if (isHealthy(run.plan) || choice.chance(0.8)) return;
+    else if (run.plan.isHealthy || choice.chance(0.8)) return;
     else if (choice.chance(0.3)) this.stopOwner('restart');
     else this.killDelayMs = run.network.drawLatencyMs() * choice.fraction();
   }
@@ -282,7 +287,7 @@ export class JoinedProcess implements Companion {
   }
 
   /** Returns the error reply that stands for a rejection. */
-  private errorOf({ code = '', message, stack }: Error & { code?: string }, { id, unit }: Request): string {
+  private errorOf({ code = '', message, stack }: Error & { code?: string }, { id, unit, sentSeq }: Request): string {
     const { history, probe, plan, servers } = this.run;
     if (!code.startsWith('SKEIN_'))
       return unit.commands.length > 1 && !/^UN/.test(message) ? `EXECABORT ${message}` : message;
@@ -291,7 +296,7 @@ export class JoinedProcess implements Companion {
       'a closed connection':
         code === 'SKEIN_CONNECTION_CLOSED' &&
         ['CLIENT KILL', 'reset connections'].some((name) => history.events.has(name)),
-      'a system error': servers[0].lives.some((life) => life.hadSystemError),
+      'a system error': servers[0].lives.some((life) => life.hadSystemError && life.endSeq > sentSeq),
       FLUSHALL: probe.commands.has('flushall'),
       'a memory limit': plan.features.includes('maxmemory'),
     };
