@@ -180,16 +180,59 @@ const GARBAGE_IN_SNAPSHOTS: Plant[] = [
 ];
 const GARBAGE_OF_CLIENTS = leavingGarbage('true');
 
+const RULES_IGNORED_IN_SCRIPTS: Plant = {
+  file: 'src/engine/dispatch/admit/rights.ts',
+  text: 'const error = user.isUnrestricted ? null : refuse(',
+  replacement: 'const error = user ? null : refuse(',
+};
+const RULES_IGNORED_IN_EXEC: Plant = {
+  file: 'src/engine/dispatch/admit/rights.ts',
+  text: 'return refuse(session, command, args, db, IN_EXEC);',
+  replacement: 'return null;',
+};
+const RULES_DENY_TOO_MUCH: Plant = {
+  file: 'src/engine/api/session/permission.ts',
+  text: 'if (denial === ALLOWED) return ALLOWED;',
+  replacement: "if (denial === ALLOWED) return command.fullName === 'incrby' ? DENIED.command * PER_REASON : ALLOWED;",
+};
+const FEED_OMITS_CHANGES: Plant = {
+  file: 'src/features/replication/feed/feed-changes.ts',
+  text: 'IDLE_RECORDS.has(command.fullName)',
+  replacement: "(IDLE_RECORDS.has(command.fullName) || command.fullName === 'rpush')",
+};
+const RESTORE_PASSES_ITS_TIME: Plant = {
+  file: 'src/tools/backup/archive-replay.ts',
+  text: 'if (end > this.offset && batch.receivedMs > ms) return false;',
+  replacement: '',
+};
+const ARCHIVE_NOT_SYNCED: Plant = {
+  file: 'src/tools/backup/archive-writer.ts',
+  text: 'this.segment?.writer.sync();',
+  replacement: '',
+};
+const BACKUP_NOT_SYNCED: Plant = {
+  file: 'src/tools/transfer/verified-file.ts',
+  text: 'files.syncDirectory(dirname(path));',
+  replacement: '',
+};
+const JOINED_CALL_RESENT: Plant = {
+  file: 'src/embedded/join/exactly-once-sender.ts',
+  text: 'if (!isFailure(probe)) return null;',
+  replacement: 'if (probe) return null;',
+};
+const JOINED_CALL_GIVEN_UP: Plant = { ...JOINED_CALL_RESENT, replacement: "if (probe) throw unknownOutcome('');" };
+
 /** Runs the seeds that have the topology and the health of `first`, until `oracle` rejects one. */
 async function firstFailure(
   plant: Plant | Plant[],
   first: number,
   oracle: string,
   shrinkSeconds = 0,
+  step = 8,
 ): Promise<SeedReport> {
   const runner = new SeedRunner([plant].flat());
   onTestFinished(() => runner.stop());
-  for (let seed = first; seed < first + 8 * MAX_SEEDS; seed += 8) {
+  for (let seed = first; seed < first + step * MAX_SEEDS; seed += step) {
     const order = { seed, twice: false, traces: false, shrinkSeconds: 0 };
     const report = await runner.run(order);
     if (report.failure?.oracle === oracle)
@@ -234,6 +277,21 @@ test.each([
 
 test.runIf(referenceServer('redis-8.8'))('the replay on Redis finds a handler that agrees with itself', async () => {
   expect((await firstFailure(LLEN_OFF_BY_ONE, 4, 'Redis')).failure?.text).toContain('LLEN replies');
+});
+
+// Every 80th seed has the same companion.
+test.each([
+  ['ACL', 0, RULES_IGNORED_IN_SCRIPTS],
+  ['ACL', 0, RULES_IGNORED_IN_EXEC],
+  ['ACL', 0, RULES_DENY_TOO_MUCH],
+  ['feed', 8, FEED_OMITS_CHANGES],
+  ['backup', 16, RESTORE_PASSES_ITS_TIME],
+  ['backup', 16, ARCHIVE_NOT_SYNCED],
+  ['backup', 24, BACKUP_NOT_SYNCED],
+  ['key history', 32, JOINED_CALL_RESENT],
+  ['joined', 32, JOINED_CALL_GIVEN_UP],
+])('the oracle "%s" finds fault %# of a companion', async (oracle, first, plant) => {
+  expect((await firstFailure(plant, first, oracle, 0, 80)).failure?.oracle).toBe(oracle);
 });
 
 test('the twin finds its fault, which shrinks to one request', async () => {
