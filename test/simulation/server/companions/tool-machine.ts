@@ -24,7 +24,6 @@ export const NO_THREADS: Omit<Program, 'main'> = {
   threads: {},
   pools: {},
   mayBlock: () => false,
-  mayStart: () => false,
 };
 
 /** Gives servers without replicas the settings of replication too. */
