@@ -7,6 +7,7 @@ import { Args } from '../../../../src/resp/args.ts';
 import { keyOfHistory } from '../../../../src/storage/keyspace/own-keys.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
+import { RUN_COMMANDS, RUNNER_SHA } from '../workload/units.ts';
 
 export const USER = 'app';
 
@@ -78,6 +79,9 @@ export function forbids(rules: Rules, { fullName, isWrite }: CommandInfo, keys: 
   );
 }
 
+/** Returns true for a script whose calls are the lines of its unit. */
+const isRunner = ([, script]: Words): boolean => [RUN_COMMANDS, RUNNER_SHA, 'run'].includes(script);
+
 /** Returns true if the rules explain why a command was denied. */
 export function mayDeny(rules: Rules, words: Words): boolean {
   const args = Args.ofList(words);
@@ -88,6 +92,9 @@ export function mayDeny(rules: Rules, words: Words): boolean {
   const keys = Array.from(positions.subarray(0, count), (at) => words[at]);
   // These commands also use keys that are not their arguments.
   if (/^(ft\.|ts\.|sort)/.test(command.fullName) && rules.keys[''] !== 'RW') return true;
+  // The scripts and functions that the command generator loads call these commands.
+  const deniesCall = (name: string): boolean => mayDeny(rules, [name, keys[0] ?? '']);
+  if (command.isScript && !isRunner(words) && ['APPEND', 'INCR'].some(deniesCall)) return true;
   // As in Redis, PFCOUNT writes its cache.
   const mayChange = command.isWrite || command.isScript || command.fullName === 'pfcount';
   return forbids(rules, command, keys) || (mayChange && keys.some((key) => accessTo(rules, key) !== 'RW'));

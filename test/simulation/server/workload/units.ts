@@ -46,7 +46,7 @@ while at <= #ARGV do
 end
 return replies`;
 export const RUNNER_LIBRARY = `#!lua name=runner\nredis.register_function('run', function(KEYS, ARGV) ${RUN_COMMANDS} end)`;
-const RUNNER_SHA = createHash('sha1').update(RUN_COMMANDS).digest('hex');
+export const RUNNER_SHA = createHash('sha1').update(RUN_COMMANDS).digest('hex');
 
 /** The commands that are drawn from the table: all that use data, except those that need an operator or a peer. */
 const DATA_COMMANDS = COMMANDS.byId.filter(
@@ -365,7 +365,8 @@ export class UnitGenerator {
   private line(isAllowed: (command: Command) => boolean): Words {
     const { choice, targets } = this;
     const command = this.drawCommand(targets.type, isAllowed);
-    if (this.draws('large values', 0.05)) return this.largeWrite();
+    // The oracles copy a value for each command on it, so a few keys must not collect hundreds of these writes.
+    if (this.draws('large values', this.isHealthy ? 0.008 : 0.025)) return this.largeWrite();
     if (this.has('expiry') && choice.chance(0.03))
       return ['PEXPIRE', this.key(targets.type), choice.one(['1', '10', '100', '1000'])];
     if (command === undefined || choice.chance(this.uniqueShare)) return this.uniqueWrite();
