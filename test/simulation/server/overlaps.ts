@@ -36,8 +36,8 @@ import type { EventLoop } from './world/scheduler.ts';
 const POINTS = {
   'before an acquisition': 0.15,
   'after a release': 0.05,
-  'between the runs of a batch': 0.5,
-  'before the last stage of a batch': 0.8,
+  'between the runs of a batch': 1,
+  'before the last stage of a batch': 1,
   'between the commands of a batch': 0.1,
   'between the commands of a transaction': 0.5,
   'between the commands of a script': 0.5,
@@ -60,6 +60,8 @@ interface LowerWorker {
   readonly task: number;
   /** The sorted batch whose remaining runs can be run for the worker, or null. */
   sorted: Operation['queued'];
+  /** True once another worker has met its latches or tickets. */
+  isMet: boolean;
 }
 
 let active: Overlaps | null = null;
@@ -79,7 +81,7 @@ export class Overlaps {
   constructor(run: Run, choice: SeededChoice) {
     this.run = run;
     this.choice = choice;
-    this.chances = Object.fromEntries(Object.entries(POINTS).map(([name, max]) => [name, max * choice.one([0.2, 1])]));
+    this.chances = Object.fromEntries(Object.entries(POINTS).map(([name, max]) => [name, max * choice.one([0.3, 1])]));
     this.maxMs = choice.one([5, 20, 40]);
     this.intruders = new Intruders(run, choice);
     run.scheduler.beforeBlock = () => this.finishLowerBatch();
@@ -116,9 +118,11 @@ export class Overlaps {
     operation.queued = null;
   }
 
-  /** Counts a state if it occurs in an overlap. */
+  /** Counts a way of meeting the lower worker, if there is one. */
   reach(state: string): void {
-    if (this.lower !== null) this.run.history.reach(`${state} in an overlap`);
+    if (this.lower === null) return;
+    this.lower.isMet = true;
+    this.run.history.reach(`${state} in an overlap`);
   }
 
   /** Stops the running worker for a while, if that is possible and drawn. */
@@ -176,7 +180,7 @@ export class Overlaps {
     history.note(server.name, `stops a worker ${point}`, 'data');
     const deadline = scheduler.at(beganMs + ms + MAX_WAIT_MS, () => history.fail('hang', 'an overlap does not end'));
     const counters = { ...luaCounters };
-    this.lower = { loop, task, sorted: isBetweenCommands ? null : queued };
+    const lower = (this.lower = { loop, task, sorted: isBetweenCommands ? null : queued, isMet: false });
     const last = executions.at(-1);
     const running = last?.task === task && point !== 'before an acquisition' ? last.request : null;
     if (point !== 'after a release') run.loop.post(() => this.intruders.aimAt(server, running));
@@ -192,7 +196,7 @@ export class Overlaps {
     if (unpublished !== null) unpublished.serialSeq = history.nextSeq();
     if (history.failure?.oracle === 'hang') this.stuckAfter = this.count;
     this.count++;
-    if (executions.slice(executionsBefore).some((one) => one.task !== task)) history.reach(`workers overlap ${point}`);
+    if (lower.isMet || executions.length > executionsBefore) history.reach(`workers overlap ${point}`);
     THREADS.get(loop)!.mustRun();
   }
 

@@ -39,10 +39,17 @@ export class Intruders {
     if (targets.length === 0) return;
     for (const client of this.pairOf(server, targets[0].db)) {
       if (this.unitsLeft <= 0 || client.waiting.length > 0 || !run.isUnderLoad) continue;
-      const units = this.unitsFor(targets).slice(0, choice.between(1, MAX_PIPELINE));
+      const units = choice.chance(0.25)
+        ? this.sortedBatch()
+        : this.unitsFor(targets).slice(0, choice.between(1, MAX_PIPELINE));
       this.unitsLeft -= units.length;
       client.send(units);
     }
+  }
+
+  /** Returns writes to several shards. Sorted batches are rare otherwise, and the next overlap can aim at this one. */
+  private sortedBatch(): Unit[] {
+    return [...'abcdab'].map((tag) => single(['RPUSH', `plain:intruded{${tag}}`, String(this.unitsLeft)]));
   }
 
   /** Writes the watched keys, and then either repeats the requests or reads their keys. */
@@ -68,6 +75,6 @@ export class Intruders {
 
 function isRepeatable(request: Request): boolean {
   const { unit, client } = request;
-  if (!client.startsWith('client') || unit.key === undefined || unit.isOnce || unit.hasOwnRules) return false;
+  if (!/^(client|intruder) /.test(client) || unit.key === undefined || unit.isOnce || unit.hasOwnRules) return false;
   return unit.commands[0][0] !== 'WATCH' && !isBlocking(request);
 }
