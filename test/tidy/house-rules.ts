@@ -50,7 +50,9 @@ const BANS: readonly Ban[] = [
   {
     what: 'a test waits for a condition (test/support/wait-until.ts)',
     pattern: /\bsetTimeout\b/,
-    allowed: (path) => !path.startsWith('test/') || path === 'test/support/wait-until.ts',
+    // A simulated socket has the method of that name.
+    allowed: (path) =>
+      !path.startsWith('test/') || /^test\/(support\/wait-until|simulation\/server\/world\/sockets)\.ts$/.test(path),
   },
   {
     what: 'a unit test counts work, and has no time limit of its own',
