@@ -19,7 +19,7 @@ export async function startCoverage(): Promise<() => Promise<LineCoverage>> {
     for (const { url, functions } of (await session.post('Profiler.takePreciseCoverage')).result) {
       const path = url.slice(PROJECT.length);
       if (!url.startsWith(PROJECT) || !/^(src|native-free-shm)\//.test(path)) continue;
-      // Stripping keeps all offsets. The source hooks shift those of a few files by some characters.
+      // Stripping keeps all offsets.
       const source = stripTypeScriptTypes(readFileSync(new URL(url), 'utf8'));
       const hasRun = new Uint8Array(source.length);
       const ranges = functions.flatMap(({ ranges }) => ranges);

@@ -1,17 +1,14 @@
 /** A child process of simulate.ts, which runs the seeds that it is sent. */
 import { enableCompileCache, flushCompileCache } from 'node:module';
 import { Worker } from 'node:worker_threads';
-import type { Plant } from '../../support/planted-server.ts';
 import { startCoverage } from './coverage.ts';
 import type { Failure } from './history.ts';
 import type { Plan } from './plan.ts';
 import { shrink } from './shrink.ts';
 import type { Result } from './simulator.ts';
-import { installSourceHooks } from './source-hooks.ts';
 import { PROGRESS } from './world/scheduler.ts';
 
 export interface ProcessOptions {
-  readonly plants: readonly Plant[];
   readonly measuresLines: boolean;
 }
 
@@ -49,7 +46,6 @@ const options = JSON.parse(process.argv[2]) as ProcessOptions;
 const takeCoverage = options.measuresLines ? await startCoverage() : null;
 // The cache saves most of the start. It would make the coverage imprecise.
 if (!options.measuresLines) enableCompileCache();
-installSourceHooks(options.plants);
 const { CATALOG, planOf, simulate } = await import('./simulator.ts');
 // The process is ended with SIGKILL, so it would never write the cache by itself.
 flushCompileCache();

@@ -1,7 +1,7 @@
-/** Runs seeds in child processes, which load the server with the simulator's source hooks. */
+/** Runs seeds in child processes, which load the server with its planted faults, if any. */
 import { type ChildProcess, fork } from 'node:child_process';
 import { once } from 'node:events';
-import type { Plant } from '../../support/planted-server.ts';
+import { type Plant, planted } from '../../support/planted-server.ts';
 import type { LineCoverage } from './coverage.ts';
 import type { Catalog, ProcessOptions, SeedOrder, SeedReport } from './seed-process.ts';
 
@@ -22,12 +22,14 @@ export class SeedRunner {
   catalog: Catalog | null = null;
   /** One entry for each process that has ended in order, if lines are measured. */
   readonly coverages: LineCoverage[] = [];
+  private readonly plants: readonly Plant[];
   private readonly options: ProcessOptions;
   private child: ChildProcess | null = null;
   private seeds = 0;
 
   constructor(plants: readonly Plant[] = [], measuresLines = false) {
-    this.options = { plants, measuresLines };
+    this.plants = plants;
+    this.options = { measuresLines };
   }
 
   async run(order: SeedOrder): Promise<SeedReport> {
@@ -35,7 +37,7 @@ export class SeedRunner {
     const beganMs = performance.now();
     const report = await this.request(order, signal).catch((error: Error) => {
       // A planted fault may keep the server's modules from loading. Without one, no seed can run.
-      if (this.child === null && this.options.plants.length === 0) throw error;
+      if (this.child === null && this.plants.length === 0) throw error;
       const failure = signal.aborted
         ? { oracle: 'hang', text: 'the run does not end' }
         : { oracle: 'crash', text: error.message };
@@ -85,11 +87,12 @@ export class SeedRunner {
   }
 
   private async start(): Promise<ChildProcess> {
+    const { nodeOptions, env } = planted(this.plants, { SKEIN_ASSERT_LATCHES: 'yes' });
     const child = fork(new URL('./seed-process.ts', import.meta.url), [JSON.stringify(this.options)], {
-      execArgv: ['--disable-warning=ExperimentalWarning', ...HEAP_OPTIONS],
+      execArgv: ['--disable-warning=ExperimentalWarning', ...HEAP_OPTIONS, ...nodeOptions],
       env: {
         ...process.env,
-        SKEIN_ASSERT_LATCHES: 'yes',
+        ...env,
         SKEIN_SOCKETS: 'transfer',
         GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576',
       },

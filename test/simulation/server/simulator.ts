@@ -1,4 +1,4 @@
-/** Runs plans in this process, one at a time. Import it only after `installSourceHooks`. */
+/** Runs plans in this process, one at a time. */
 
 import { globSync, readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
