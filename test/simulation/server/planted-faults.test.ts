@@ -61,10 +61,10 @@ const HSET_ALWAYS_REFUSED: Plant = {
   replacement:
     "if (args.textPrefix(1, 6) !== 'sample') return reply.error('OOM no'); const added = setPairs(ctx, args, 2, (args.count - 2) >> 1, reply);",
 };
-const LLEN_DISCONNECTS: Plant = {
-  file: 'src/commands/lists/list-read.ts',
-  text: 'export function llen(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {',
-  replacement: 'export function llen(ctx, _args, reply) { if (ctx.session) ctx.session.closeAfterReply = true;',
+const PUSH_DISCONNECTS: Plant = {
+  file: 'src/commands/lists/list-push.ts',
+  text: 'reply.integer(count);',
+  replacement: 'reply.integer(count); if (ctx.session) ctx.session.closeAfterReply = true;',
 };
 const WATCH_ALWAYS_BROKEN: Plant = {
   file: 'src/engine/dispatch/atomic/transactions.ts',
@@ -107,11 +107,26 @@ const EXIT_INSTEAD_OF_OOM: Plant = {
   replacement: 'throw error;',
 };
 
-const STREAM_WITHOUT_MULTI: Plant = {
-  file: 'src/engine/api/records/stream-sink.ts',
-  text: 'return this.staged.count - this.staged.first > 1 &&',
-  replacement: 'return false &&',
-};
+/** The replica applies the commands of a transaction one by one, and serves its clients in between. */
+const REPLICA_SPLITS_TRANSACTIONS: Plant[] = [
+  {
+    file: 'src/features/replication/replica/master-commands.ts',
+    text: 'const { multi } = session;',
+    replacement:
+      'if (/^(multi|exec)$/.test(command?.fullName)) { log.pendingCommand.set(input, this.pos, end, this); return this.settle(DONE); } const { multi } = session;',
+  },
+  {
+    file: 'src/features/replication/replica/master-commands.ts',
+    text: 'const outcome = this.runPipeline(input, bits);',
+    replacement:
+      'this.pipeline.count = 1; this.reader.forget(); this.endMs = 0; const outcome = this.runPipeline(input, bits);',
+  },
+  {
+    file: 'src/features/replication/replica/master-client.ts',
+    text: 'worker.host.soon(this.nextTurn);',
+    replacement: 'worker.host.after(1, this.nextTurn);',
+  },
+];
 const WAITAOF_WITHOUT_SYNC: Plant = {
   file: 'src/features/replication/wait.ts',
   text: 'const positions = endPositions(journals);',
@@ -138,11 +153,7 @@ const FORCED_PROMOTION_FORGETS: Plant[] = [
 ];
 
 /** The twin and the replicas have these two wrong handlers too. */
-const LLEN_OFF_BY_ONE: Plant = {
-  file: 'src/commands/lists/list-read.ts',
-  text: 'reply.integer(entry === 0 ? 0 : ks.values.lists.count(',
-  replacement: 'reply.integer(entry === 0 ? 0 : 1 + ks.values.lists.count(',
-};
+const PUSH_COUNTS_WRONGLY: Plant = { ...PUSH_DISCONNECTS, replacement: 'reply.integer(count + 1);' };
 const DECRBY_ADDS: Plant = {
   file: 'src/features/time-series/write-samples.ts',
   text: "(name === 'ts.incrby' ? change : -change)",
@@ -255,7 +266,7 @@ test.each([
   ['leaks', 0, KEPT_CLIENT_RECORD],
   ['refusal', 0, HSET_ALWAYS_REFUSED],
   ['refusal', 4, WATCH_ALWAYS_BROKEN],
-  ['disconnection', 4, LLEN_DISCONNECTS],
+  ['disconnection', 44, PUSH_DISCONNECTS],
   ['WATCH', 4, WATCH_NEVER_BROKEN],
   ['WAIT', 5, WAIT_WITHOUT_ACK],
   ['snapshot', 4, STRING_NOT_PRESERVED],
@@ -263,11 +274,11 @@ test.each([
   ['isolation', 4, READS_IGNORE_HOLDER],
   ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],
   ['allocation', 0, EXIT_INSTEAD_OF_OOM],
-  ['prefix', 5, STREAM_WITHOUT_MULTI],
-  ['WAITAOF', 4, WAITAOF_WITHOUT_SYNC],
-  ['WAITAOF', 5, REPLICA_ACKS_WITHOUT_SYNC],
+  ['prefix', 45, REPLICA_SPLITS_TRANSACTIONS],
+  ['WAITAOF', 1, WAITAOF_WITHOUT_SYNC],
+  ['WAITAOF', 1, REPLICA_ACKS_WITHOUT_SYNC],
   ['promotion', 1, FORCED_PROMOTION_FORGETS],
-  ['time series', 4, DECRBY_ADDS],
+  ['time series', 120, DECRBY_ADDS],
   ['memory', 0, GARBAGE_IN_REPLAYS],
   ['memory', 0, GARBAGE_IN_SNAPSHOTS],
   ['memory', 0, GARBAGE_OF_CLIENTS],
@@ -276,7 +287,7 @@ test.each([
 });
 
 test.runIf(referenceServer('redis-8.8'))('the replay on Redis finds a handler that agrees with itself', async () => {
-  expect((await firstFailure(LLEN_OFF_BY_ONE, 4, 'Redis')).failure?.text).toContain('LLEN replies');
+  expect((await firstFailure(PUSH_COUNTS_WRONGLY, 4, 'Redis')).failure?.text).toMatch(/PUSHX? replies/);
 });
 
 // Every 80th seed has the same companion.

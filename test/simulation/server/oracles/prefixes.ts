@@ -27,16 +27,18 @@ export function checkPrefixes(run: Run, observations: readonly Observation[]): v
   byLoad.delete(Infinity);
   for (const all of byLoad.values()) {
     // The first observation of a write binds the most reads.
+    const byRead = Map.groupBy(all, ({ read }) => read);
     const byWrite = Map.groupBy(all, ({ id, shown }) => `${shown?.seq} ${id}`);
-    const firsts = [...byWrite.values()].map(([first]) => first).filter(({ shown }) => shown !== null);
+    const firsts = [...byWrite.values()].map(([first]) => first);
     for (const late of all.filter(({ missed }) => missed.length > 0)) {
       history.reach('a replica lacks an acknowledged write');
       const { read, id } = late;
       const isBinding = (early: Observation): boolean =>
+        early.shown !== null &&
         (early.read === read || early.read.request!.answeredSeq < read.request!.sentSeq) &&
         // Each slot of a cluster and each region of a group has its own order.
         (topology.seesAllKeys || slotOf(early.id) === slotOf(id));
-      for (const early of firsts.filter(isBinding)) {
+      for (const early of [...byRead.get(read)!, ...firsts].filter(isBinding)) {
         const missed = late.missed.find((write) => precedes(write, early.shown!));
         if (missed === undefined) continue;
         const excuse = findExcuse(history, early, late, missed);
