@@ -7,6 +7,7 @@ import { POLICY } from '../../../src/storage/journal/journal-memory.ts';
 import { ShardAccess } from '../../../src/storage/shard/shard-access.ts';
 import { FIRST_WORKER } from '../../../src/storage/shard/shared-memory.ts';
 import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
+import type { Reply } from '../../support/reply-reader.ts';
 import type { Request } from './history.ts';
 import { policyOf } from './oracles/recovery.ts';
 import { isBlocking } from './oracles/requests.ts';
@@ -228,7 +229,7 @@ async function holdLatches(run: Run, { life }: Server, choice: SeededChoice): Pr
 }
 
 /** DEBUG RELOAD loads the AOF (docs/guide/differences.md), which lacks the keys whose durability rule is `none`. */
-async function reload(run: Run, server: Server): Promise<void> {
+export async function reload(run: Run, server: Server): Promise<Reply> {
   const { history } = run;
   const window = history.allowLoss('DEBUG RELOAD', (id) =>
     server.lives
@@ -240,6 +241,7 @@ async function reload(run: Run, server: Server): Promise<void> {
   if (reply === null) run.afterSettling(close);
   else if (reply === 'OK') close();
   else history.lossWindows.splice(history.lossWindows.indexOf(window), 1);
+  return reply;
 }
 
 /** An AOF that is turned off is often turned on again, so that faults meet a data set that was written at run time. */

@@ -67,6 +67,7 @@ export type Step = {
   | { readonly kind: 'stall'; readonly client: number; readonly ms: number }
   | { readonly kind: 'leave'; readonly client: number; readonly how: Departure }
   | { readonly kind: 'companion'; readonly name: CompanionName; readonly seed: number }
+  | { readonly kind: 'operation'; readonly name: string; readonly seed: number }
   | { readonly kind: 'event'; readonly name: EventName; readonly seed: number }
 );
 

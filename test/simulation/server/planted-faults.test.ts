@@ -160,6 +160,27 @@ const DECRBY_ADDS: Plant = {
   replacement: 'change',
 };
 
+const UNCOUNTED_SAVE: Plant = {
+  file: 'src/server/persistence/snapshots.ts',
+  text: 'saves[SAVE.saves]++;',
+  replacement: '',
+};
+const SAVE_WITHOUT_KEYS: Plant = {
+  ...UNCOUNTED_SAVE,
+  text: "rules: isWhole ? '' : cut.rules,",
+  replacement: "rules: isWhole ? 'plain:* none' : cut.rules,",
+};
+const NO_PARTIAL_SYNC: Plant = {
+  file: 'src/features/replication/master/replica-feeds.ts',
+  text: '!options.isRdbOnly && feed.resume(request)',
+  replacement: 'false',
+};
+const NO_ACTIVE_EXPIRY: Plant = {
+  file: 'src/engine/dispatch/maintenance/shard-maintenance.ts',
+  text: '(isAhead || process[PROCESS.expiryPaused] === 0) &&',
+  replacement: 'isAhead &&',
+};
+
 /** Returns the plants with which nobody frees garbage while `condition` holds, except for maintenance. */
 const leavingGarbage = (condition: string): Plant[] => [
   {
@@ -279,6 +300,10 @@ test.each([
   ['WAITAOF', 1, REPLICA_ACKS_WITHOUT_SYNC],
   ['promotion', 1, FORCED_PROMOTION_FORGETS],
   ['time series', 120, DECRBY_ADDS],
+  ['operation', 12, UNCOUNTED_SAVE],
+  ['saved file', 12, SAVE_WITHOUT_KEYS],
+  ['log line', 13, NO_PARTIAL_SYNC],
+  ['expiry', 12, NO_ACTIVE_EXPIRY],
   ['memory', 0, GARBAGE_IN_REPLAYS],
   ['memory', 0, GARBAGE_IN_SNAPSHOTS],
   ['memory', 0, GARBAGE_OF_CLIENTS],

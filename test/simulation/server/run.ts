@@ -10,10 +10,14 @@ import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { type Companion, type CompanionName, startCompanions } from './companions/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { History, outcomeOf, type Request, shown, shownCommands } from './history.ts';
+import { OPERATIONS } from './operations/list.ts';
+import { Operator } from './operations/operator.ts';
 import { describeOtherState, findDifference, findStaleIndex } from './oracles/copies.ts';
+import { untilExpiredDataIsGone } from './oracles/expiry.ts';
 import { checkIsolation } from './oracles/isolation.ts';
 import { checkKeyHistories } from './oracles/key-histories.ts';
 import { findLeak, findUsedMemory } from './oracles/leaks.ts';
+import { AT_START, LogWatch } from './oracles/log-lines.ts';
 import { MemoryWatch } from './oracles/memory.ts';
 import { checkPrefixes } from './oracles/prefixes.ts';
 import { Probe } from './oracles/probe.ts';
@@ -27,6 +31,7 @@ import {
   checkWholeTransactions,
 } from './oracles/requests.ts';
 import { findPendingRewrite, recordKeys } from './oracles/restart.ts';
+import { SavedFiles } from './oracles/saved-files.ts';
 import { SnapshotReader } from './oracles/snapshots.ts';
 import { writeMarks } from './oracles/synced-files.ts';
 import type { Twin } from './oracles/twin.ts';
@@ -79,6 +84,7 @@ export class Run {
   readonly servers: Server[];
   readonly topology: Topology;
   readonly races: Races;
+  readonly log: LogWatch;
   readonly overlaps: Overlaps;
   /** The servers whose CONFIG SET has not been answered. */
   readonly configuring = new Set<Server>();
@@ -91,6 +97,8 @@ export class Run {
   private readonly bursts: Bursts;
   private readonly snapshots: SnapshotReader;
   private readonly library = new LibraryClient(this);
+  private readonly operator = new Operator(this);
+  private readonly savedFiles = new SavedFiles(this);
   /** The events that have not ended, and the functions that end their `sleep`. */
   private readonly events = new Set<Promise<unknown>>();
   private readonly sleepers = new Set<() => void>();
@@ -104,6 +112,7 @@ export class Run {
     const fork = (): number => choice.between(0, 2 ** 30);
     this.plan = plan;
     this.twin = twin;
+    this.log = new LogWatch(this);
     const scheduler = (this.scheduler = new Scheduler(new SeededChoice(fork()), plan.pace));
     const history = (this.history = new History(scheduler));
     this.network = new Network(scheduler, new SeededChoice(fork()), plan.network);
@@ -118,7 +127,10 @@ export class Run {
           this.probe.recordLoaded(life);
           for (const companion of this.companions.values()) companion.onReady?.(life);
         },
-        onLog: (line) => this.topology.onLog?.(line),
+        onLog: (line) => {
+          this.topology.onLog?.(line);
+          this.log.check(this.servers[i], line);
+        },
         onEnd: (life) => {
           this.probe.recordPromotion(life);
           this.topology.onEnd(life);
@@ -148,7 +160,9 @@ export class Run {
     });
     this.probe.during(() =>
       new MemoryWatch(this).during(() =>
-        this.bursts.during(() => this.overlaps.during(() => this.snapshots.during(() => scheduler.run()))),
+        this.bursts.during(() =>
+          this.overlaps.during(() => this.snapshots.during(() => this.savedFiles.during(() => scheduler.run()))),
+        ),
       ),
     );
     if (!hasFinished) this.history.fail('hang', 'no thread has anything to do, but the run has not finished');
@@ -281,10 +295,12 @@ export class Run {
 
   private async runAll(): Promise<void> {
     const { servers, topology } = this;
+    const endStart = this.log.allow('the start', [...AT_START, 'a full sync']);
     for (const server of servers) server.start();
     await this.until('the start', () => this.findStoppedServer());
     await topology.form?.();
     await this.until('the servers to connect', () => topology.settle());
+    endStart();
     for (const round of this.plan.rounds) {
       await this.runRound(round);
       await this.repair();
@@ -328,7 +344,7 @@ export class Run {
       );
       await this.configure(this.servers[i], Object.fromEntries(names.map((name) => [name, settings[name]])));
     }
-    const beganMs = this.scheduler.nowMs;
+    let beganMs = this.scheduler.nowMs;
     this.isUnderLoad = true;
     void this.watchWaiters();
     void readAtReplicas(this);
@@ -338,8 +354,11 @@ export class Run {
     for (const step of steps) {
       const leftMs = beganMs + step.atMs - this.scheduler.nowMs;
       if (leftMs > 0) await this.loop.pause(leftMs);
+      // The load waits too, so that it meets each operation.
+      if (step.kind === 'operation') beganMs += await this.operator.untilIdle();
       this.runStep(step);
     }
+    await this.operator.untilIdle();
     await this.loop.pause(tailMs);
   }
 
@@ -362,11 +381,13 @@ export class Run {
     if (step.kind === 'companion') return this.companions.get(step.name)!.act(new SeededChoice(step.seed));
     if (step.kind === 'stall') return this.clients[step.client].stall(step.ms);
     if (step.kind === 'leave') return this.clients[step.client].leave(step.how);
+    if (step.kind === 'operation') return this.operator.begin(step.name, OPERATIONS[step.name], step.seed);
     const { history, topology } = this;
     const choice = new SeededChoice(step.seed);
     const server = choice.chance(0.35) ? topology.leader(choice) : choice.one(this.servers);
     const kind: EventKind = EVENTS[step.name];
     history.countEvent(step.name, 1);
+    this.log.onEvent(step.name);
     history.note(server.name, `${kind.isFault ? 'FAULT' : 'OPERATION'}: ${step.name}`);
     if (kind.isFault) topology.onFault?.();
     const delay: [number, number] = [this.scheduler.nowMs, Infinity];
@@ -479,8 +500,10 @@ export class Run {
     const { history } = this;
     for (const server of this.servers)
       await this.until('CONFIG SET', async () => ((await this.configure(server, QUIET_SETTINGS)) ? null : 'it fails'));
+    await untilExpiredDataIsGone(this);
     await this.readAllKeys();
     this.checkHistory();
+    this.savedFiles.check();
     for (const companion of this.companions.values()) companion.check?.();
     await this.until(
       'equal copies',
@@ -572,6 +595,7 @@ export class Run {
   /** Everything that the run has reached must survive in the files. */
   private async restartAll(): Promise<void> {
     const choice = new SeededChoice(this.plan.seed + 1);
+    this.log.allowAll('the last restart');
     for (const server of this.servers) {
       const rewrites = choice.chance(0.5);
       if (rewrites) await this.call(server, 'BGREWRITEAOF');

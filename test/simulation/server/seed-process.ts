@@ -16,6 +16,9 @@ export interface ProcessOptions {
 export interface Catalog {
   readonly features: readonly string[];
   readonly events: readonly { name: string; isFault: boolean; topologies: readonly string[] }[];
+  /** The operations of calm seeds. `success` is an entry of `History.states`, as each of `logStates` is. */
+  readonly operations: readonly { success: string; topologies: readonly string[] }[];
+  readonly logStates: readonly string[];
   readonly commands: readonly string[];
 }
 

@@ -145,6 +145,7 @@ export class Life {
 
 export interface ServerListener {
   onReady(life: Life): void;
+  /** Receives each line without its process ID and time. */
   onLog(line: string): void;
   onEnd(life: Life): void;
 }
@@ -238,8 +239,8 @@ export class Server {
   }
 
   private onLine(line: string): void {
-    this.history.note(this.name, line.replace(/^\d+:\w \d+ \w+ \d+ \S+ /, ''), 'log');
-    this.listener.onLog(line);
+    const text = line.replace(/^\d+:\w \d+ \w+ \d+ \S+ /, '');
+    this.history.note(this.name, text, 'log');
     // A full synchronization runs no handler that the probe would see.
     if (/REPLICA sync: (Flushing old data|Loading DB in memory|Finished with success)/.test(line)) {
       this.life.recordReceivedData();
@@ -250,6 +251,7 @@ export class Server {
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF|not enough memory)/.test(line);
     if (isExpected) this.history.reach('a replica cannot apply a record after a disk error or refused memory');
     if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);
+    this.listener.onLog(text);
   }
 
   private onEnd(life: Life, ending: Ending): void {

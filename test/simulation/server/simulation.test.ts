@@ -3,6 +3,7 @@ import { expect, onTestFinished, test } from 'vitest';
 import type { Plant } from '../../support/planted-server.ts';
 import { referenceServer } from '../../support/server-command.ts';
 import { copyOnWriteStates } from './copy-on-write-sites.ts';
+import { isCalm } from './operations/calm-seeds.ts';
 import type { SeedOrder } from './seed-process.ts';
 import { SeedRunner } from './seed-runner.ts';
 
@@ -10,22 +11,14 @@ import { SeedRunner } from './seed-runner.ts';
 const MIN_SEEDS = 14;
 const MAX_SEEDS = 192;
 const TOPOLOGIES = ['single', 'replicas', 'raft', 'cluster'];
-/** The seeds must reach these entries of `History.states`, or an oracle or an operation would be tested by nothing. */
+/**
+ * The seeds must reach these entries of `History.states` and those of the catalog, or an oracle or an operation would
+ * be tested by nothing.
+ */
 const RARE_STATES = [
-  ...[
-    'BGREWRITEAOF',
-    'BGSAVE',
-    'SAVE',
-    'CLIENT KILL',
-    'CLIENT PAUSE',
-    'CLUSTER FAILOVER',
-    'CLUSTER FORGET',
-    'CLUSTER MIGRATESLOTS',
-    'CONFIG SET appendonly no',
-    'CONFIG SET appendonly yes',
-    'MIGRATE',
-    'REPLICAOF',
-  ].map((operation) => `${operation} succeeds`),
+  ...['CLIENT KILL', 'CLIENT PAUSE', 'CONFIG SET appendonly no', 'CONFIG SET appendonly yes'].map(
+    (operation) => `${operation} succeeds`,
+  ),
   ...[
     'before an acquisition',
     'after a release',
@@ -40,6 +33,7 @@ const RARE_STATES = [
   'a batch queues for a ticket in an overlap',
   'a worker waits until the batch before it has ended in an overlap',
   'a restart loads an AOF that was turned on at run time',
+  'a saved file has the data of its instant',
   'OOM because of a memory limit',
   'OOM because of refused memory',
   'a server survives refused buffers',
@@ -71,19 +65,24 @@ test('the fixed seeds pass, replay byte for byte, and reach every topology, feat
   const runner = newRunner();
   const drawn = new Set<string>();
   const missing = (): string[] => {
-    const { features, events } = runner.catalog!;
-    return [...TOPOLOGIES, ...features, ...events.map(({ name }) => name), ...RARE_STATES].filter(
+    const { features, events, logStates } = runner.catalog!;
+    return [...TOPOLOGIES, ...features, ...events.map(({ name }) => name), ...logStates, ...RARE_STATES].filter(
       (one) => !drawn.has(one),
     );
   };
-  for (let seed = 0; seed < MIN_SEEDS || (seed < MAX_SEEDS && missing().length > 0); seed++) {
-    // A healthy seed takes longer, and cannot draw a fault.
-    if (seed >= MIN_SEEDS && seed % 8 >= 4) continue;
+  const missingOperations = () => runner.catalog!.operations.filter(({ success }) => !drawn.has(success));
+  // Any other healthy seed takes longer, and cannot draw a fault.
+  const canHelp = (seed: number): boolean =>
+    isCalm(seed)
+      ? missingOperations().some(({ topologies }) => topologies.includes(TOPOLOGIES[seed % 4]))
+      : seed % 8 < 4 && missing().length > 0;
+  for (let seed = 0; seed < MAX_SEEDS; seed++) {
+    if (seed >= MIN_SEEDS && !canHelp(seed)) continue;
     const { failure, topology, features, events, states } = await runner.run({ ...ONCE, seed, twice: seed < 4 });
     expect(failure?.text, `npm run simulate -- --seed ${seed}`).toBeUndefined();
     for (const name of [topology, ...features, ...Object.keys({ ...events, ...states })]) drawn.add(name);
   }
-  expect(missing()).toEqual([]);
+  expect([...missing(), ...missingOperations()]).toEqual([]);
 }, 900_000);
 
 test('each copy-on-write site runs during a snapshot', async () => {

@@ -12,6 +12,10 @@ import { COMPANION_NAMES, withCompanions } from './companions/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { type Failure, outcomeOf, type TraceLine } from './history.ts';
 import { loseLatchesIf } from './lost-latches.ts';
+import { isCalm } from './operations/calm-seeds.ts';
+import { OPERATIONS, withOperations } from './operations/list.ts';
+import { successOf } from './operations/operator.ts';
+import { LOG_STATES } from './oracles/log-lines.ts';
 import { Twin } from './oracles/twin.ts';
 import { drawPlan, type Plan } from './plan.ts';
 import { checkReferences } from './references/references.ts';
@@ -21,7 +25,7 @@ import './savings.ts';
 import type { Catalog } from './seed-process.ts';
 import { applyThresholds, thresholdsOf } from './thresholds.ts';
 import { TOPOLOGIES } from './topologies/list.ts';
-import { withLargeStructures } from './workload/large-structures.ts';
+import { hasAllLives, withLargeStructures } from './workload/large-structures.ts';
 import { SERVER_FEATURES } from './workload/settings.ts';
 import { CLIENT_FEATURES } from './workload/units.ts';
 
@@ -48,6 +52,11 @@ export const CATALOG: Catalog = {
     isFault,
     topologies,
   })),
+  operations: Object.entries(OPERATIONS).map(([name, { topologies = Object.keys(TOPOLOGIES) }]) => ({
+    success: successOf(name),
+    topologies,
+  })),
+  logStates: LOG_STATES,
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 
@@ -60,7 +69,8 @@ const twin = new Twin();
 forgetServers();
 
 export function planOf(seed: number): Plan {
-  return withLargeStructures(withCompanions(drawPlan(seed, payloads)));
+  const extend = isCalm(seed) && !hasAllLives(seed) ? withOperations : withCompanions;
+  return withLargeStructures(extend(drawPlan(seed, payloads)));
 }
 
 export async function simulate(plan: Plan): Promise<Result> {

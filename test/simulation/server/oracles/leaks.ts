@@ -53,7 +53,8 @@ async function findUncountedBytes(run: Run, server: Server): Promise<string | nu
   const reported = (await run.info(server, 'persistence'))['aof_current_size'];
   if (reported === undefined || server.settings['raft-peers'] !== undefined) return null;
   const files = server.machine.disk.files();
-  const manifests = files.filter(([path]) => path.endsWith('.manifest'));
+  // The files that were imported from Redis stay beside the directories of the shards.
+  const manifests = files.filter(([path]) => /\/shard-\d+\/.*\.manifest$/.test(path));
   const isListed = (path: string): boolean =>
     manifests.some(
       ([own, { content }]) =>

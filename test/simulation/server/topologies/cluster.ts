@@ -19,7 +19,7 @@ const MASTERS = 3;
 /** The pauses between the steps of a move by keys. A real reshard takes long, so clients meet the open slot. */
 const STEP_MS = [100, 1000, 3000];
 /** Each hash tag occurs about as often as in the workload. */
-const TAG_SLOTS = [...'aaaabbbc'].map(slotOfKey);
+export const TAG_SLOTS = [...'aaaabbbc'].map(slotOfKey);
 
 /** A line of CLUSTER NODES. */
 interface NodeLine {
@@ -164,14 +164,28 @@ export class Cluster implements Topology {
     const [source, target] = [owner, other].map((node) => run.servers.find(({ ip }) => ip === node?.ip));
     if (source !== undefined && target !== undefined) {
       // A failover during a move by keys needs a repair that only a person can judge, so that way needs no replicas.
-      if (run.servers.length > MASTERS || choice.chance(0.35))
+      if (run.servers.length > MASTERS || choice.chance(0.35)) {
         await run.call(source, 'CLUSTER', 'MIGRATESLOTS', 'SLOTSRANGE', String(slot), String(slot), 'NODE', other!.id);
-      else await this.beginMove(slot, source, target, choice.one(STEP_MS));
+        if (choice.chance(0.2)) {
+          await run.sleep(20 * run.plan.network.latencyMs * choice.fraction());
+          await run.call(source, 'CLUSTER', 'CANCELSLOTMIGRATIONS');
+        }
+      } else await this.beginMove(slot, source, target, choice.one(STEP_MS));
     }
     this.isMoving = false;
   }
 
-  private async beginMove(slot: number, source: Server, target: Server, stepMs: number): Promise<void> {
+  get hasOpenMove(): boolean {
+    return this.openMove !== null;
+  }
+
+  /** Returns the master of a slot, as the last successful `settle` saw it. */
+  ownerOf(slot: number): Server {
+    const owner = this.nodes.find(({ slots }) => slots.some((range) => contains(range, slot)));
+    return this.run.servers.find(({ ip }) => ip === owner?.ip)!;
+  }
+
+  async beginMove(slot: number, source: Server, target: Server, stepMs: number): Promise<void> {
     const jobs = await Promise.all(
       this.run.servers.map((server) => this.run.call(server, 'CLUSTER', 'GETSLOTMIGRATIONS')),
     );
@@ -262,7 +276,7 @@ export class Cluster implements Topology {
     }
   }
 
-  private idOf({ ip }: Server): string {
+  idOf({ ip }: Server): string {
     return this.nodes.find((node) => node.ip === ip)!.id;
   }
 

@@ -1,5 +1,6 @@
 /** The ways in which servers work together. */
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import type { Reply } from '../../../support/reply-reader.ts';
 import type { EventName } from '../events.ts';
 import type { ClientPlan, Settings } from '../plan.ts';
 import type { Run } from '../run.ts';
@@ -26,12 +27,14 @@ export interface Topology {
   onLog?(line: string): void;
   /** Does what an operator does once the faults are over. Returns what is still wrong, or null. */
   settle(): Promise<string | null>;
+  /** Returns what still keeps the servers from working at once, although they have settled, or null. */
+  findUnready?(): Promise<string | null>;
   /** Returns the sets of servers that must have equal data, once `settle` has succeeded. The source is the first. */
   copies(): Server[][];
   /** Gives the server, or its replica, an empty disk and returns true, if the others can spare the data. */
   loseDisk?(server: Server): boolean;
-  /** Removes a server from the others, and later adds it again with an empty disk. */
-  replace?(server: Server, choice: SeededChoice): Promise<unknown>;
+  /** Removes a server from the others, and later adds it with an empty disk. Resolves with the removal's reply. */
+  replace?(server: Server, choice: SeededChoice): Promise<Reply>;
   failOver?(choice: SeededChoice): Promise<unknown>;
   forceFailOver?(choice: SeededChoice): Promise<unknown>;
   /** Changes which server holds or follows what. */

@@ -2,6 +2,7 @@
 import { leadsAny, ownId } from '../../../../src/features/raft/group-view.ts';
 import { POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import type { Reply } from '../../../support/reply-reader.ts';
 import { policyOf } from '../oracles/recovery.ts';
 import { isBlocking } from '../oracles/requests.ts';
 import type { ClientPlan, Settings } from '../plan.ts';
@@ -63,6 +64,27 @@ export class RaftGroup implements Topology {
     }));
   }
 
+  /** The group begins with one region and without a leader. */
+  async form(): Promise<void> {
+    const { run } = this;
+    const { 'raft-regions': regions, 'raft-redirect': redirect } = run.servers[0].settings;
+    await run.until('the regions and their leaders', () => this.findUnready(regions));
+    // These members transfer their leadership at any time.
+    if (regions !== '1' && redirect === 'moved') run.history.countEvent('spread the leaders', 1);
+  }
+
+  async findUnready(regions?: string): Promise<string | null> {
+    for (const server of this.run.servers) {
+      const info = await this.run.info(server, 'raft');
+      const isReady =
+        Number(info['raft_leader_id']) > 0 &&
+        info['raft_data_age_ms'] !== '-1' &&
+        (regions === undefined || info['raft_regions'] === regions);
+      if (!isReady) return `${server.name} has ${JSON.stringify(info)}`;
+    }
+    return null;
+  }
+
   entryFor({ home }: ClientPlan, failures: number): Server {
     const { servers } = this.run;
     return servers[(home + failures) % servers.length];
@@ -108,9 +130,9 @@ export class RaftGroup implements Topology {
   }
 
   /** Follows "Remove a member" and "Add a member" in raft.md. */
-  async replace(server: Server, choice: SeededChoice): Promise<void> {
+  async replace(server: Server, choice: SeededChoice): Promise<Reply> {
     const { run } = this;
-    if (this.lacksMember) return;
+    if (this.lacksMember) return null;
     this.lacksMember = true;
     const { life } = server;
     const id = (await run.info(server, 'raft'))['raft_node_id'];
@@ -124,6 +146,7 @@ export class RaftGroup implements Topology {
         return waits ? `${request.client} waits for #${request.id}` : null;
       });
     server.loseDisk();
+    return reply;
   }
 
   failOver(choice: SeededChoice): Promise<unknown> {

@@ -71,6 +71,12 @@ export class Replicas implements Topology {
     return null;
   }
 
+  /** A new replication ID reaches the end of a chain last, and breaks each link on its way. */
+  async findUnready(): Promise<string | null> {
+    const infos = await Promise.all(this.run.servers.map((server) => this.run.info(server, 'replication')));
+    return new Set(infos.map((info) => info['master_replid'])).size === 1 ? null : 'the replication IDs differ';
+  }
+
   copies(): Server[][] {
     return [[this.master, ...this.replicas]];
   }
@@ -132,7 +138,8 @@ export class Replicas implements Topology {
     this.changing = [];
   }
 
-  private async promote(target: Server): Promise<void> {
+  /** Points all other servers at a new master. */
+  async promote(target: Server): Promise<void> {
     this.master = target;
     await Promise.all(
       this.run.servers.map((server) => this.follow(server, server === target ? '' : `${target.ip} ${PORT}`)),
