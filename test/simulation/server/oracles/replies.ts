@@ -1,4 +1,4 @@
-/** Compares a server's reply with the twin's. Where chance or the memory layout decides, any valid reply is accepted. */
+/** Compares a server's reply with the twin's. Where chance or the layout decides, any valid reply is accepted. */
 import { COMMANDS } from '../../../../src/features/list.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { type Reply, ReplyError } from '../../../support/reply-reader.ts';
