@@ -3,7 +3,7 @@
 import { newArray } from '../../../native-free-shm/available-memory.ts';
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { mayRun } from '../../engine/api/session/permission.ts';
+import { ALLOWED, findDenial } from '../../engine/api/session/permission.ts';
 import { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -94,5 +94,7 @@ function withHistory(ctx: CommandContext, name: string): string[] {
   return [key, historyKey(key, 0, key.length)]
     .filter((one) => ks.find(ctx.db, ks.hasher.hash(one, 0, one.length), one, 0, one.length) !== 0)
     .map((one) => one.toString('latin1'))
-    .filter((one) => mayRun(user, command, Args.of('migrate', ctx.args.text(1), '', one, '', ''), ctx.db));
+    .filter(
+      (one) => findDenial(user, command, Args.of('migrate', ctx.args.text(1), '', one, '', ''), ctx.db) === ALLOWED,
+    );
 }

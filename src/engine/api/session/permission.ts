@@ -1,5 +1,6 @@
 /** Decides whether a user may run a command with given arguments. */
 
+import { isAllocationFailure } from '../../../env/thrown.ts';
 import { type Args, MAX_TEXT_BYTES } from '../../../resp/args.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
 import { CATEGORIES } from '../../acl/categories.ts';
@@ -24,6 +25,8 @@ export const DENIED = { database: 1, command: 2, key: 3, channel: 4, unnamedKeys
  * denied argument (see `deniedPart` and `deniedArgument`).
  */
 export const ALLOWED = 0;
+/** The result of `tryFindDenial` if there is no memory to list the keys. The command must then fail with OOM. */
+export const UNDECIDED = -1;
 const PER_REASON = 2 ** 32;
 /** Commands of these categories use the selected database even without keys, as in Valkey. */
 const DATA_CATEGORIES = ['keyspace', 'read', 'write'].reduce((bits, name) => bits | (1 << CATEGORIES.indexOf(name)), 0);
@@ -70,9 +73,21 @@ export function findDenial(user: User, command: CommandInfo, args: Args, db: num
   return closest;
 }
 
+/**
+ * Like `findDenial`, but returns UNDECIDED instead of throwing for lack of memory, because the caller may hold latches.
+ */
+export function tryFindDenial(user: User, command: CommandInfo, args: Args, db: number): number {
+  try {
+    return findDenial(user, command, args, db);
+  } catch (error) {
+    if (isAllocationFailure(error)) return UNDECIDED;
+    throw error;
+  }
+}
+
 /** Returns true if the user may run the command. Every execution path must call this function or `findDenial`. */
 export function mayRun(user: User, command: CommandInfo, args: Args, db: number): boolean {
-  return user.isUnrestricted || findDenial(user, command, args, db) === ALLOWED;
+  return user.isUnrestricted || tryFindDenial(user, command, args, db) === ALLOWED;
 }
 
 /**

@@ -1,6 +1,5 @@
 /** Checks commands against the ACL permissions of the client's user. Not needed if `User.isUnrestricted` is true. */
 
-import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MAX_OBJECT_BYTES } from '../../acl/acl-log.ts';
 import type { User } from '../../acl/user.ts';
@@ -11,8 +10,9 @@ import {
   denialText,
   deniedArgument,
   deniedPart,
-  findDenial,
   nextDatabase,
+  tryFindDenial,
+  UNDECIDED,
 } from '../../api/session/permission.ts';
 import { recordRefusal } from '../../api/session/refusals.ts';
 import type { Session } from '../../api/session/session.ts';
@@ -77,7 +77,8 @@ export function refuseInExec(session: Session, command: CommandInfo, args: Args,
 
 /** Like `refuseByRights`, for a client of another thread. Adds no ACL LOG entry; the client's thread does that. */
 export function refuseRemotely(user: User, command: CommandInfo, args: Args, db: number): string | null {
-  const denial = findDenial(user, command, args, db);
+  const denial = tryFindDenial(user, command, args, db);
+  if (denial === UNDECIDED) return ERR.NO_BUFFER;
   return denial === ALLOWED ? null : (unnamedKeysError(command, args, denial) ?? NO_PERMISSION(user, command, denial));
 }
 
@@ -90,14 +91,8 @@ function refuse(
   scriptReports: DeferredReports | null = null,
   user = session.user,
 ): string | null {
-  let denial: number;
-  try {
-    denial = findDenial(user, command, args, db);
-  } catch (error) {
-    // Inside EXEC or a script, an exception would end the process (rule "refuse or exit").
-    if (isAllocationFailure(error)) return ERR.NO_BUFFER;
-    throw error;
-  }
+  const denial = tryFindDenial(user, command, args, db);
+  if (denial === UNDECIDED) return ERR.NO_BUFFER;
   if (denial === ALLOWED) return null;
   const ownError = unnamedKeysError(command, args, denial);
   if (ownError !== null) return ownError;

@@ -142,8 +142,7 @@ test('a command of EXEC gets OOM if there is no memory to check the permissions 
   const [worker] = new WorkerRig({ shards: 2 }).workers;
   const client = worker.connect();
   worker.send(client, 'ACL', 'SETUSER', 'app', 'on', 'nopass', '~app:*', '+@all');
-  for (const line of ['AUTH app x', 'MULTI', 'INCR app:n', 'DEL app:n app:other'])
-    worker.send(client, ...line.split(' '));
+  for (const line of ['AUTH app x', 'MULTI', 'INCR app:n', 'SORT app:list']) worker.send(client, ...line.split(' '));
   const { checkedBufferBytes } = SHM_THRESHOLDS;
   SHM_THRESHOLDS.checkedBufferBytes = 1;
   const spy = vi.spyOn(systemMemory, 'hasBuffers').mockReturnValue(false);
