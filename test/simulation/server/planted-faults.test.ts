@@ -82,6 +82,11 @@ const STRING_NOT_PRESERVED: Plant = {
   text: 'arena.willChange(old);\n    writeValueBytes(',
   replacement: 'arena.mutations++;\n    writeValueBytes(',
 };
+const MONITOR_MISSES_COMMANDS: Plant = {
+  file: 'src/engine/dispatch/account/call-statistics.ts',
+  text: 'this.eventLog.anyMonitor && !command.runsTransaction',
+  replacement: 'this.eventLog.anyMonitor && command.isWrite',
+};
 const REPLICA_FORGETS: Plant = {
   file: 'src/commands/strings/string-multi.ts',
   text: "if (!pairsComplete(args, reply, 'mset') ||",
@@ -326,6 +331,7 @@ test.each([
   ['backup', 24, BACKUP_NOT_SYNCED],
   ['key history', 32, JOINED_CALL_RESENT],
   ['joined', 32, JOINED_CALL_GIVEN_UP],
+  ['observer', 44, MONITOR_MISSES_COMMANDS],
 ])('the oracle "%s" finds fault %# of a companion', async (oracle, first, plant) => {
   expect((await firstFailure(plant, first, oracle, 0, 80)).failure?.oracle).toBe(oracle);
 });

@@ -10,6 +10,7 @@ import { AclChanges } from './acl.ts';
 import { Archive } from './archive.ts';
 import { FeedConsumer } from './feed.ts';
 import { JoinedProcess } from './joined-process.ts';
+import { Observer } from './observer.ts';
 import { SingleBackups } from './single-backups.ts';
 
 export interface Companion {
@@ -41,6 +42,7 @@ export const COMPANIONS = {
   archive: Archive,
   'single backups': SingleBackups,
   'joined process': JoinedProcess,
+  observer: Observer,
 } satisfies Record<string, CompanionKind>;
 
 export type CompanionName = keyof typeof COMPANIONS;

@@ -182,8 +182,8 @@ ClientViews.prototype.snapshot = function (this: ClientViews, ctx, session) {
 
 for (const name of ['captureChange', 'captureChangePart'] as const) {
   const capture: (handle: Handle, offset: number, bytes: number) => void = Arena.prototype[name];
-  Arena.prototype[name] = function (this: Arena, handle: Handle, offset = 0, bytes = 0) {
+  Arena.prototype[name] = function (this: Arena, handle: Handle, offset?: number, bytes?: number) {
     if (!(this.captureSink instanceof UndoLog)) active?.onCapture();
-    capture.call(this, handle, offset, bytes);
+    capture.call(this, handle, offset!, bytes!);
   };
 }
