@@ -7,8 +7,8 @@ import { single } from './units.ts';
 
 const MAX_READS = 150;
 /** The keys of a read come from the writes among this many executions. */
-const RECENT_EXECUTIONS = 12;
-const MAX_KEYS = 8;
+const RECENT_EXECUTIONS = 60;
+const MAX_KEYS = 16;
 /** The reads after a write are spread over this many delays of the network. */
 const READS_PER_WRITE = 3;
 
@@ -30,8 +30,10 @@ export async function readAtReplicas(run: Run): Promise<void> {
   });
   for (let left = MAX_READS, seen = history.executions.length; left > 0 && run.isUnderLoad; ) {
     await run.nextReply(Infinity);
-    const keys = writtenKeys(run, Math.max(seen, history.executions.length - RECENT_EXECUTIONS));
+    const hasNews = writtenKeys(run, seen).length > 0;
     seen = history.executions.length;
+    // A replica that lags is still applying earlier writes.
+    const keys = hasNews ? writtenKeys(run, Math.max(seen - RECENT_EXECUTIONS, 0)) : [];
     const together = keys.filter((key) => topology.seesAllKeys || slotOfKey(key) === slotOfKey(keys.at(-1)!));
     if (together.length < 2) continue;
     for (let i = 0; i < READS_PER_WRITE && run.isUnderLoad; i++, left--) {
