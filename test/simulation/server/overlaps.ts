@@ -109,6 +109,8 @@ export class Overlaps {
   }
 
   beginOperation(): void {
+    // The twin's operations take no sequence numbers, because their count depends on the seeds that ran before.
+    if (this.run.probe.currentLife() === null) return;
     this.operation.sinceSeq = this.run.history.nextSeq();
   }
 
