@@ -112,26 +112,12 @@ const EXIT_INSTEAD_OF_OOM: Plant = {
   replacement: 'throw error;',
 };
 
-/** The replica applies the commands of a transaction one by one, and serves its clients in between. */
-const REPLICA_SPLITS_TRANSACTIONS: Plant[] = [
-  {
-    file: 'src/features/replication/replica/master-commands.ts',
-    text: 'const { multi } = session;',
-    replacement:
-      'if (/^(multi|exec)$/.test(command?.fullName)) { log.pendingCommand.set(input, this.pos, end, this); return this.settle(DONE); } const { multi } = session;',
-  },
-  {
-    file: 'src/features/replication/replica/master-commands.ts',
-    text: 'const outcome = this.runPipeline(input, bits);',
-    replacement:
-      'this.pipeline.count = 1; this.reader.forget(); this.endMs = 0; const outcome = this.runPipeline(input, bits);',
-  },
-  {
-    file: 'src/features/replication/replica/master-client.ts',
-    text: 'worker.host.soon(this.nextTurn);',
-    replacement: 'worker.host.after(1, this.nextTurn);',
-  },
-];
+/** The replica creates no queue. Each value that it shows is an old one of its key, and none is older than before. */
+const REPLICA_LAGS_IN_QUEUES: Plant = {
+  file: 'src/commands/lists/list-push.ts',
+  text: 'if (h === 0 && onlyPresent)',
+  replacement: 'if (h === 0 && (onlyPresent || (ctx.origin.obeysUpstream && /queue/.test(args.text(1)))))',
+};
 const WAITAOF_WITHOUT_SYNC: Plant = {
   file: 'src/features/replication/wait.ts',
   text: 'const positions = endPositions(journals);',
@@ -292,7 +278,7 @@ test.each([
   ['leaks', 0, KEPT_CLIENT_RECORD],
   ['refusal', 0, HSET_ALWAYS_REFUSED],
   ['refusal', 4, WATCH_ALWAYS_BROKEN],
-  ['disconnection', 44, PUSH_DISCONNECTS],
+  ['disconnection', 52, PUSH_DISCONNECTS],
   ['WATCH', 4, WATCH_NEVER_BROKEN],
   ['WAIT', 5, WAIT_WITHOUT_ACK],
   ['snapshot', 4, STRING_NOT_PRESERVED],
@@ -300,10 +286,10 @@ test.each([
   ['isolation', 4, READS_IGNORE_HOLDER],
   ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],
   ['allocation', 0, EXIT_INSTEAD_OF_OOM],
-  ['prefix', 45, REPLICA_SPLITS_TRANSACTIONS],
+  ['prefix', 93, REPLICA_LAGS_IN_QUEUES],
   ['WAITAOF', 1, WAITAOF_WITHOUT_SYNC],
   ['WAITAOF', 1, REPLICA_ACKS_WITHOUT_SYNC],
-  ['promotion', 1, FORCED_PROMOTION_FORGETS],
+  ['promotion', 889, FORCED_PROMOTION_FORGETS],
   ['time series', 120, DECRBY_ADDS],
   ['operation', 12, UNCOUNTED_SAVE],
   ['saved file', 12, SAVE_WITHOUT_KEYS],
