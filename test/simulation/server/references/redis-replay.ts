@@ -30,7 +30,7 @@ const FIELD_MARGIN_MS = 3_600_000;
 /** These keys of Redis hold its time, and the value that Skein has left. */
 const [CLOCK, EXPECTED] = ['replay:clock', 'replay:expected'];
 
-/** The commands that show what a digest omits, by RDB type. */
+/** Returns the commands that show a value: its digest, unless that omits something or shows too much. */
 function readsOf(value: Value, key: string): Words[] {
   const type = rdbTypeOf(value);
   if (type === RDB_TYPE.array)
@@ -38,6 +38,9 @@ function readsOf(value: Value, key: string): Words[] {
       ['ARSCAN', key, '0', LAST_INDEX],
       ['ARNEXT', key],
     ];
+  // A digest tells the score -0 from 0, which the compact encoding does not.
+  if (type === RDB_TYPE.sortedSet2 || type === RDB_TYPE.sortedSetListpack)
+    return [['ZRANGE', key, '0', '-1', 'WITHSCORES']];
   const isStream = type === RDB_TYPE.streamListpacks2 || type === RDB_TYPE.streamListpacks5;
   return [isStream ? ['XINFO', 'STREAM', key, 'FULL', 'COUNT', '0'] : ['DEBUG', 'DIGEST-VALUE', key]];
 }
