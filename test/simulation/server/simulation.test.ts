@@ -9,7 +9,7 @@ import { SeedRunner } from './seed-runner.ts';
 
 /** More seeds run only until everything is drawn, because each change of a generator gives a seed another plan. */
 const MIN_SEEDS = 14;
-const MAX_SEEDS = 192;
+const MAX_SEEDS = 512;
 const TOPOLOGIES = ['single', 'replicas', 'raft', 'cluster'];
 /**
  * The seeds must reach these entries of `History.states` and those of the catalog, or an oracle or an operation would
