@@ -292,7 +292,7 @@ test.each([
   ['promotion', 889, FORCED_PROMOTION_FORGETS],
   ['time series', 120, DECRBY_ADDS],
   ['operation', 12, UNCOUNTED_SAVE],
-  ['saved file', 12, SAVE_WITHOUT_KEYS],
+  ['saved file', 14, SAVE_WITHOUT_KEYS],
   ['log line', 13, NO_PARTIAL_SYNC],
   ['expiry', 12, NO_ACTIVE_EXPIRY],
   ['memory', 0, GARBAGE_IN_REPLAYS],
