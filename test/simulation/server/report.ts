@@ -1,5 +1,6 @@
 /** What a number of seeds have reached. Pairs, commands and lines that no seed reaches are the work list. */
 import type { LineCoverage } from './coverage.ts';
+import { coveringSeeds } from './rare-states.ts';
 import type { Catalog, SeedReport } from './seed-process.ts';
 
 /** Shorter ranges of lines that have not run are not listed. */
@@ -71,6 +72,8 @@ export function formatReport(
       .sort()
       .map((name) => `- ${name}: ${sum((one) => one.states[name])}`)
       .join('\n'),
+    '## Few seeds that reach the same required states',
+    coveringSeeds(reports, catalog).join(', '),
     '## Pairs that no seed had',
     list(missingPairs(reports, catalog)),
     '## Data commands whose handler has not run',

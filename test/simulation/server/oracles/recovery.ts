@@ -42,7 +42,7 @@ export function policyOf(settings: Settings, id: string): Policy {
 export function mayLose(life: Life, id: string): boolean {
   const policies = life.periods.map(({ settings }) => policyOf(settings, id));
   // While the disk fails, reads continue and show changes that are not written.
-  if (policies.includes(POLICY.none) || life.hadSystemError) return true;
+  if (policies.includes(POLICY.none) || life.hadDiskError) return true;
   // An earlier process may have left bytes in the page cache.
   const earlier = life.server.lives.flatMap(({ periods }) => periods.map(({ settings }) => policyOf(settings, id)));
   return life.ending?.how === 'power loss' && earlier.some((policy) => policy !== POLICY.always);
@@ -158,7 +158,7 @@ class Recovery {
   /** Returns true if the files need not contain the data that the process has begun with. */
   private mayPrecedeBase(): boolean {
     const { life, hasLostPower } = this;
-    if (this.base === life.promoted) return hasLostPower || !this.hasAof || life.hadSystemError;
+    if (this.base === life.promoted) return hasLostPower || !this.hasAof || life.hadDiskError;
     return hasLostPower && life.previous !== null && life.previous.ending?.how !== 'power loss';
   }
 
@@ -178,10 +178,10 @@ class Recovery {
       if (fateOf(execution) !== 'lasts') continue;
       // UNSAVED replaces neither an error nor a reply with removed data, as that of LPOP, so these prove no write.
       const { unit, replies } = execution.request!;
-      if (life.hadSystemError && (replies![unit.resultAt][0] === MINUS || unit.commands.some(handsOut))) continue;
+      if (life.hadDiskError && (replies![unit.resultAt][0] === MINUS || unit.commands.some(handsOut))) continue;
       for (const [id, { seq, before, after, isNamed }] of execution.accesses) {
         // While the disk fails, a reply proves only its own changes, and the deletion of an expired key is none.
-        const isProved = life.hadSystemError
+        const isProved = life.hadDiskError
           ? !this.twin.isSame(before, after, execution.serverMs)
           : isNamed || before !== after;
         if (!isProved || !this.isChecked(id) || !this.isProtected(execution, id)) continue;

@@ -21,7 +21,7 @@ export const REPLICATION_SETTINGS = {
 };
 
 export class Replicas implements Topology {
-  static readonly usualEvents = ['failover', 'reset connections'] as const;
+  static readonly usualEvents = ['failover', 'forced failover', 'lost disk', 'reset connections'] as const;
   readonly seesAllKeys = true;
   private readonly run: Run;
   private master: Server;

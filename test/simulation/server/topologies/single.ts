@@ -27,6 +27,7 @@ export class SingleServer implements Topology {
     'refused buffers',
     'busy latches',
     'CLIENT PAUSE',
+    'toggle the AOF',
   ] as const;
   readonly seesAllKeys = true;
   private readonly run: Run;
