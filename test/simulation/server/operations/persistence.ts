@@ -215,7 +215,9 @@ export const PERSISTENCE_OPERATIONS = {
       // Only a master waits for its replicas, and a new process has no backlog.
       if (links.some(({ source }) => source === server) && links.some(({ replica }) => replica === server))
         operator.allow('a restart in the middle of a chain', 'a full sync');
-      await shutDown(operator, server, choice.one([null, 'SHUTDOWN', 'SHUTDOWN SAVE']));
+      const how = choice.one([null, 'SHUTDOWN', 'SHUTDOWN SAVE']);
+      // A member cannot save while any region changes its leader, which several regions do at any time.
+      await shutDown(operator, server, how !== null && Number(server.settings['raft-regions']) > 1 ? 'SHUTDOWN' : how);
       server.start();
     },
   },
