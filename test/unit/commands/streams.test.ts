@@ -82,6 +82,27 @@ describe('XADD', () => {
   });
 });
 
+describe('a node with only deleted entries, which Redis 8.8 refuses to load,', () => {
+  const nodesOf = (server: InProcess) => /radix-tree-keys\r\n:(\d+)/.exec(server.run('XINFO', 'STREAM', 's'))![1];
+
+  it('is freed by the trim that empties it', () => {
+    const server = withEntries('1-0', '2-0');
+    server.run('XDEL', 's', '2-0');
+    expect(server.run('XTRIM', 's', 'MINID', '2-0')).toBe(':1\r\n');
+    expect(nodesOf(server)).toBe('0');
+  });
+
+  it('is omitted from a payload that has one', () => {
+    const server = new InProcess();
+    // The result of the same commands in Redis 7.0.
+    const payload =
+      '1301100000000000000001000000000000000028280000000f00000102010101816602000103010001000181760204010301010100018176020401ff0002000000020002000a00b55239c6eae10ea8';
+    expect(server.run('RESTORE', 's', 0, Buffer.from(payload, 'hex'))).toBe('+OK\r\n');
+    expect(nodesOf(server)).toBe('0');
+    expect(server.run('XADD', 's', '2-*', 'f', 'v')).toBe(bulk('2-1'));
+  });
+});
+
 describe('reading entries', () => {
   it('XRANGE and XREVRANGE accept inclusive and exclusive bounds and a count', () => {
     const server = withEntries('1-1', '1-2', '2-0', '3-0');

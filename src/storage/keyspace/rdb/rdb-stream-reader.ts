@@ -90,6 +90,8 @@ class StreamRead {
     from.heldString();
     const { sBuf, sStart, sEnd } = checkedListpack(from);
     if (!this.entries.count(sBuf, sStart)) throw new DamagedRdbError('a stream node is damaged');
+    // A trim in Redis can leave a node with only deleted entries, which a stream never has here.
+    if (this.entries.live === 0) return;
     this.reserve(sEnd - sStart);
     if (!this.ks.values.streams.addNode(root, this.id, this.entries, sBuf, sStart, sEnd))
       throw new DamagedRdbError('a stream node is out of order');

@@ -9,7 +9,8 @@
  *
  * Reads and writes require the shard's latch.
  *
- * Invariant 1: length is the sum of the counts of all nodes. First id is the smallest one, 0-0 where length is 0.
+ * Invariant 1: length is the sum of the counts of all nodes, of which none is 0. First id is the smallest one, 0-0
+ *              where length is 0.
  * Invariant 2: no entry, except deleted ones, has an id greater than last id. Removing entries does not change last id.
  * Invariant 3: encoding 0 is a stream. The others are never the value of a key, but parts that were removed and are
  *              freed in steps.
@@ -181,7 +182,6 @@ export class Streams implements ValueKind {
     const limit = limits.streamNodeMaxBytes;
     const maxBytes = limit === 0 || limit > MAX_NODE_BYTES ? MAX_NODE_BYTES : limit;
     let expectedBytes = 0;
-    if (this.length(root) === 0) this.dropDeleted(root);
     let node = tree.last(nodesRoot) ? tree.entry() : 0;
     if (node !== 0 && !this.hasSpaceForEntry(node, bytes, maxBytes) && !this.beginsNotBefore(node, id)) {
       expectedBytes = Math.min(nodes.bytes(node), maxBytes, MAX_PREALLOCATED_BYTES);
@@ -213,14 +213,6 @@ export class Streams implements ValueKind {
     nodes.openMaster(node);
     if (limits.streamNodeMaxEntries === 0) return true;
     return nodes.live + nodes.deleted < limits.streamNodeMaxEntries;
-  }
-
-  /**
-   * Frees the nodes of a stream of length 0, which contain only deleted entries. Their ids may be greater than that of
-   * the next entry, because XSETID can lower the last id.
-   */
-  private dropDeleted(root: Handle): void {
-    while (this.tree.last(this.nodesOf(root))) this.dropNode(root, this.tree.entry());
   }
 
   /**
@@ -373,6 +365,8 @@ export class Streams implements ValueKind {
       left -= some;
       deleted += some;
       knowsFirstId = some < entries;
+      // Redis 8.8 refuses to load a node that has only deleted entries.
+      if (some === entries) this.dropNode(root, node);
       break;
     }
     if (deleted === 0) return 0;
