@@ -28,9 +28,13 @@ export class TransactionMessages {
     return this.messages.pos;
   }
 
-  /** Keeps the message buf[start, end) for the channel buf[nameStart, nameEnd) until `release`. */
+  /**
+   * Keeps the message buf[start, end) for the channel buf[nameStart, nameEnd) until `release`. If there is no memory,
+   * it throws and keeps no part of it.
+   */
   add(isShard: boolean, buf: Buffer, nameStart: number, nameEnd: number, start: number, end: number): void {
     const { header, messages } = this;
+    messages.reserve(HEADER_BYTES + nameEnd - nameStart + end - start);
     header.writeUInt32LE(+isShard, 0);
     header.writeUInt32LE(nameEnd - nameStart, 4);
     header.writeUInt32LE(end - start, 8);
