@@ -19,7 +19,6 @@ import {
   type DeferredCleanup,
   latchFor,
 } from '../../../../native-free-shm/sync/deferred-cleanup.ts';
-import { mustAllocate } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
@@ -385,7 +384,12 @@ export class SteppedCopies {
       const hasTurn = this.requestTurn();
       progress.copyStarts = restarts + Number(hasTurn);
       if (!hasTurn) return BUSY;
-      const own = mustAllocate('the key names of a long copy', () => args.copyOwned());
+      let own = args;
+      if (!tryAllocate(() => (own = args.copyOwned()))) {
+        this.releaseUnusedLock();
+        reply.error(ERR.NO_BUFFER);
+        return DONE;
+      }
       this.current = new CopyRun(this.deps, { command, args: own, db, noTouch }, restarts);
       this.client = client;
     }

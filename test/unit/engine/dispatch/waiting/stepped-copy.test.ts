@@ -2,11 +2,12 @@
  * Runs a cross-shard RENAME or COPY of a large value one step at a time, with other events between the steps. A Raft
  * follower applies the journals, and must always have the leader's data.
  */
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { ERR } from '../../../../../src/engine/api/errors.ts';
 import { MISSING_PARTS } from '../../../../../src/engine/api/records/part-records.ts';
 import { ShardMaintenance } from '../../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { MODE } from '../../../../../src/features/raft/raft-memory.ts';
+import { Args } from '../../../../../src/resp/args.ts';
 import { JournalWords } from '../../../../../src/storage/journal/journal-memory.ts';
 import { dataTypeOf } from '../../../../../src/storage/keyspace/data-type-table.ts';
 import { TYPE_STRING } from '../../../../../src/storage/keyspace/entry.ts';
@@ -154,6 +155,21 @@ test.each(Object.entries(VALUES))(
     expect(Math.max(...pair.entries.map(({ length }) => length))).toBeLessThan(600_000);
   },
 );
+
+test('a copy that gets no memory for its key names fails with OOM, and the next one succeeds', () => {
+  const pair = new Pair();
+  const before = contents(pair.leader);
+  const client = pair.begin('RENAME', 'b', 'a');
+  const copyOwned = vi.spyOn(Args.prototype, 'copyOwned').mockImplementation(() => {
+    throw new RangeError('Array buffer allocation failed');
+  });
+  onTestFinished(() => copyOwned.mockRestore());
+  expect(pair.finish(client)).toBe(`-${ERR.NO_BUFFER}\r\n`);
+  copyOwned.mockRestore();
+  expect(contents(pair.leader)).toEqual(before);
+  expect(pair.worker.access.copyLock.mine()).toBe(false);
+  expect(pair.finish(pair.begin('RENAME', 'b', 'a'))).toBe(OK);
+});
 
 test('the table and the tree of a copied sorted set are consistent', () => {
   const pair = new Pair(VALUES['sorted set']());
