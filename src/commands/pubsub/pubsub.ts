@@ -1,6 +1,5 @@
 /** SUBSCRIBE and its variants, PUBLISH, PUBSUB and MONITOR. src/engine/pubsub delivers the messages. */
 
-import { canAllocateBuffers } from '../../../native-free-shm/available-memory.ts';
 import { ERR, wrongFormError } from '../../engine/api/errors.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { EVENT } from '../../engine/pubsub/event-log.ts';
@@ -85,15 +84,14 @@ function recordCounts(session: Session): void {
 export function publish(session: Session, args: Args, isShard: boolean, reply: ReplyWriter): void {
   const { registry, log, remoteLog, transactionMessages } = session.server.pushes;
   const isDeferred = session.isExecuting && session.server.pushes.defersMessages;
-  const bytes = args.length(1) + args.length(2);
-  if (bytes > log.maxBytes) return reply.error(MESSAGE_TOO_LONG);
-  // Once the message is delivered, its record needs a buffer of up to twice its size, and can no longer be refused.
-  if (!canAllocateBuffers(2 * bytes)) return reply.error(ERR.NO_BUFFER);
+  if (args.length(1) + args.length(2) > log.maxBytes) return reply.error(MESSAGE_TOO_LONG);
+  // Once the message is delivered, the memory for its record can no longer be refused.
+  if (remoteLog === null && !session.server.propagator.reserve(session, args)) return reply.error(ERR.NO_BUFFER);
   const { buf, starts, ends } = args;
   const receivers = registry.publish(isShard, isDeferred ? null : log, buf, starts[1], ends[1], starts[2], ends[2]);
   if (isDeferred && receivers > 0) transactionMessages.add(isShard, buf, starts[1], ends[1], starts[2], ends[2]);
   reply.integer(receivers);
-  if (remoteLog === null) return session.server.propagate(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
+  if (remoteLog === null) return session.server.propagator.send(session, isShard ? 'SPUBLISH' : 'PUBLISH', args, 1);
   // Forward the message to the other nodes. It is not propagated separately, because replicas also receive it over the
   // bus.
   remoteLog.append(

@@ -27,7 +27,9 @@ export function debugSleep(session: Session, args: Args, reply: ReplyWriter): vo
 
 export function debugReplicate(session: Session, args: Args, reply: ReplyWriter): void {
   if (args.count < 3) return reply.error(wrongFormError(args, 'DEBUG'));
-  session.server.propagate(session, args.text(2), args, 3);
+  const { propagator } = session.server;
+  if (!propagator.reserve(session, args)) return reply.error(ERR.NO_BUFFER);
+  propagator.send(session, args.text(2), args, 3);
   reply.ok();
 }
 

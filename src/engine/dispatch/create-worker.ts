@@ -19,7 +19,7 @@ import { JournalSink } from '../api/records/journal-sink.ts';
 import type { RecordSink } from '../api/records/record-sink.ts';
 import { StreamSink } from '../api/records/stream-sink.ts';
 import type { Placement } from '../api/session/placement.ts';
-import type { ServerContext } from '../api/session/session.ts';
+import type { Propagator, ServerContext, Session } from '../api/session/session.ts';
 import type { PushHub } from '../pubsub/push-hub.ts';
 import type { ScriptRuntime } from '../scripting/script-runtime.ts';
 import type { ClientRecords } from '../stats/client-records.ts';
@@ -79,7 +79,7 @@ export interface WorkerDeps {
   hidesUserData?: ExecutorDeps['hidesUserData'];
   /** Creates the ServerContext, through which session commands access this thread. */
   makeContext: (
-    own: Pick<ServerContext, 'watches' | 'readViews' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
+    own: Pick<ServerContext, 'watches' | 'readViews' | 'blocked' | 'users' | 'propagator' | 'usedBytes'>,
   ) => ServerContext;
   /** Called with the duration of each eviction cycle, in ms. */
   recordEviction?: (ms: number) => void;
@@ -145,14 +145,17 @@ function streamSink({ replication }: WorkerDeps): StreamSink | undefined {
   return replication ? new StreamSink(replication) : undefined;
 }
 
-/** See ServerContext.propagate. */
-function propagator(ctx: OperationContext): ServerContext['propagate'] {
+function propagator(ctx: OperationContext): Propagator {
   const { stream } = ctx.records;
-  return ({ server, db, isExecuting }, name, args, first) => {
-    const isRecorded = isExecuting ? ctx.records.isStreaming : server.replication.isOpen;
-    if (!isRecorded || stream?.wants() !== true) return;
-    stream.takeKeyless(db, name, args, first);
-    if (!isExecuting) stream.publish(ctx);
+  const isRecorded = ({ server, isExecuting }: Session): boolean =>
+    (isExecuting ? ctx.records.isStreaming : server.replication.isOpen) && stream?.wants() === true;
+  return {
+    reserve: (session, args) => !isRecorded(session) || stream!.reserveKeyless(args),
+    send(session, name, args, first) {
+      if (!isRecorded(session)) return;
+      stream!.takeKeyless(session.db, name, args, first);
+      if (!session.isExecuting) stream!.publish(ctx);
+    },
   };
 }
 
@@ -202,7 +205,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     watches,
     blocked,
     users: deps.users,
-    propagate: propagator(ctx),
+    propagator: propagator(ctx),
     usedBytes: () => executor.memory.usedBytes(),
   });
   ctx.afterFlushAll = () => server.control.afterFlushAll();

@@ -40,7 +40,7 @@ function healthSource({ features, settings, deps, access, durability, control }:
  */
 export function workerContext(
   worker: WorkerThread,
-  waiting: Pick<ServerContext, 'watches' | 'readViews' | 'blocked' | 'users' | 'propagate' | 'usedBytes'>,
+  waiting: Pick<ServerContext, 'watches' | 'readViews' | 'blocked' | 'users' | 'propagator' | 'usedBytes'>,
 ): ServerContext {
   const { start, access, durability } = worker;
   const { wallMs, uptimeMs, monotonicMs } = worker.host.clock;

@@ -176,9 +176,10 @@ describeWith(['prlimit'], 'when memory allocations fail', () => {
     await start({ replicaof: ['127.0.0.1', master.server.port] });
     await master.client.must('SET', 'n', 1);
     await master.client.must('WAIT', 1, 0);
-    // The request fits, but its copy does not.
-    allowMore(master.server, 125 * MIB);
-    expect(await master.client.call('PUBLISH', 'channel', Buffer.alloc(30 * MIB))).toEqual(OOM);
+    allowMore(master.server, ROOM_BYTES);
+    // Each message is small, but their records share one buffer.
+    const script = "for i = 1, 20 do redis.call('PUBLISH', 'channel', ARGV[1]) end";
+    expect(await master.client.call('EVAL', script, 0, Buffer.alloc(MIB))).toEqual(OOM);
     await master.client.must('SET', 'n', 2);
     expect(await master.client.must('WAIT', 1, 0)).toBe(1);
   });

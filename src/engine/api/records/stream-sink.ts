@@ -21,6 +21,8 @@ const MULTI = Buffer.from('*1\r\n$5\r\nMULTI\r\n');
 const EXEC = Buffer.from('*1\r\n$4\r\nEXEC\r\n');
 /** Up to this many staged bytes, `hasCapacity` does not check the available system memory. */
 const MAX_UNCHECKED_BYTES = 4 * 2 ** 20;
+/** The most that a ReplyWriter reserves for the RESP framing of a record or an argument. */
+const MAX_FRAMING_BYTES = 64;
 
 /** The records of one command of a sorted batch: its own frame, or else the staged records [first, end). */
 interface DeferredCommand {
@@ -91,6 +93,13 @@ export class StreamSink extends RecordSink implements RecordWriter {
     // buffer before they publish.
     if (ctx.mayBlock && this.staged.count === this.staged.first && !ctx.owesHistory) this.only = args;
     else this.staged.start(db).raw(args.buf, args.frameStart, args.frameEnd);
+  }
+
+  /** Reserves the space that `takeKeyless` needs for `args`. Returns false if there is no memory. */
+  reserveKeyless(args: Args): boolean {
+    let bytes = MAX_FRAMING_BYTES;
+    for (let i = 0; i < args.count; i++) bytes += MAX_FRAMING_BYTES + args.length(i);
+    return this.staged.reserve(bytes);
   }
 
   /**

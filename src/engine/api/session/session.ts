@@ -79,11 +79,7 @@ export interface ServerContext extends InfoSource {
   readonly topology: TopologyTable;
   /** Null on a standalone server. */
   placement: Placement | null;
-  /**
-   * Propagates a command without keys to replicas. The command consists of `name` and the arguments from index `first`
-   * onwards. In EXEC and scripts it becomes part of their transaction.
-   */
-  propagate(session: Session, name: string, args: Args, first: number): void;
+  readonly propagator: Propagator;
   /** Number of this thread. */
   readonly thread: number;
   /** Returns the time of the monotonic clock, in ms. */
@@ -92,6 +88,14 @@ export interface ServerContext extends InfoSource {
   wakeWorker(worker: number): void;
   /** Makes all threads check the commands that have not started yet again (`ShardAccess.renewGeneration`). */
   renewGeneration(): void;
+}
+
+/** Propagates commands without keys to replicas. In EXEC and scripts they become part of the transaction. */
+export interface Propagator {
+  /** Reserves the memory that `send` needs for these arguments. Returns false if the system refuses it. */
+  reserve(session: Session, args: Args): boolean;
+  /** Sends the command that consists of `name` and the arguments from index `first` onwards. */
+  send(session: Session, name: string, args: Args, first: number): void;
 }
 
 /** What a session can do with its connection. */
