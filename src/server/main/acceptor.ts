@@ -192,6 +192,7 @@ export class Acceptor {
       returnPages: (bytes) => this.freePages.returnNow(bytes),
       limitSnapshot: (bytes) => access.snapshotMemory.lowerBound(bytes),
       maxmemory: () => settings.number('maxmemory'),
+      evicts: () => settings.text('maxmemory-policy') !== 'noeviction',
     });
     this.clientRecords = new ClientRecords(memory.clients, -1);
     const runningScripts = (this.runningScripts = new RunningScripts(memory.scripts));

@@ -15,7 +15,8 @@
  *              kernel cannot use them.
  * Invariant 4: the memory of a snapshot causes no eviction, which could not free it, and no OOM error. Instead, writes
  *              wait for the snapshot before it takes the process to the hard mark.
- * Invariant 5: neither does the change stream that a slow reader retains. Instead, the reader is disconnected.
+ * Invariant 5: neither does the change stream that a slow reader retains. Instead, the reader is disconnected. But a
+ *              cache without maxmemory takes all the room there is, so its keys must make way for the stream.
  */
 
 import { reserveBytes } from '../../config/sizing-rule.ts';
@@ -91,6 +92,8 @@ export interface ContainerWatchDeps {
   limitSnapshot(bytes: number): void;
   /** Returns the setting maxmemory. */
   maxmemory(): number;
+  /** Returns false if the policy is noeviction. */
+  evicts(): boolean;
 }
 
 /** Enforces the container's memory limit. The acceptor calls `tick` as a periodic task. */
@@ -129,12 +132,14 @@ export class ContainerWatch {
     const reserve = reserveBytes(limitBytes);
     const soft = limitBytes - reserve;
     const use = deps.measure();
-    const streamBytes = deps.streamBytes();
+    const fillsContainer = deps.maxmemory() === 0 && deps.evicts();
+    const streamBytes = fillsContainer ? 0 : deps.streamBytes();
     const lastingBytes = use.neededBytes - use.snapshotBytes - streamBytes;
     const transientRoomBytes = soft + reserve * TRANSIENT_RESERVE_SHARE - lastingBytes;
     // A snapshot makes way for the stream, down to its minimum: writes only wait for it, whereas a reader starts over.
     deps.limitSnapshot(Math.max(transientRoomBytes - streamBytes, MIN_SNAPSHOT_BYTES));
-    deps.shared.streamRoomBytes = Math.max(transientRoomBytes - Math.min(use.snapshotBytes, MIN_SNAPSHOT_BYTES), 0);
+    const streamRoomBytes = Math.max(transientRoomBytes - Math.min(use.snapshotBytes, MIN_SNAPSHOT_BYTES), 0);
+    deps.shared.streamRoomBytes = fillsContainer ? Number.POSITIVE_INFINITY : streamRoomBytes;
     deps.shared.set(limitBytes, use.neededBytes, this.boundsFor(use, soft - lastingBytes, limitBytes - reserve / 2));
     const excessBytes = Math.min(use.neededBytes + use.reusableBytes - soft, use.reusableBytes);
     if (excessBytes > 0) deps.returnPages(excessBytes);

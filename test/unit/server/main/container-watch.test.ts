@@ -33,6 +33,7 @@ function contained(policy: string) {
       dataBytes: memory.dataBytes(),
     }),
     streamBytes: () => stream.bytes,
+    evicts: () => policy !== 'noeviction',
     returnPages: (bytes) => void (system.reusableBytes -= bytes),
     limitSnapshot: (bytes) => void (snapshot.boundBytes = bytes),
     maxmemory: () => system.maxmemory,
@@ -124,11 +125,24 @@ test.each(['noeviction', 'allkeys-random'])(
   },
 );
 
+test('a cache without maxmemory evicts keys for the stream, because its replica could otherwise never sync', () => {
+  const { server, system, stream, measure, write, keys } = contained('allkeys-random');
+  system.otherBytes = 800 * MIB;
+  measure();
+  write('a', 2000);
+  stream.bytes = 150 * MIB;
+  measure(50);
+  write('b', 1);
+  expect(server.server.samples.container.streamRoomBytes).toBe(Number.POSITIVE_INFINITY);
+  expect(keys()).toBeLessThan(2000);
+});
+
 test.each(['noeviction', 'allkeys-random'])(
   '%s: the stream of a slow replica costs neither writes nor keys',
   (policy) => {
     const { server, system, snapshot, stream, measure, write, keys } = contained(policy);
     const { container } = server.server.samples;
+    if (policy !== 'noeviction') system.maxmemory = 50 * MIB;
     system.otherBytes = 800 * MIB;
     measure();
     write('a', 2000);
