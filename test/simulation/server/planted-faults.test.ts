@@ -89,8 +89,9 @@ const MONITOR_MISSES_COMMANDS: Plant = {
 };
 const REPLICA_FORGETS: Plant = {
   file: 'src/commands/strings/string-multi.ts',
-  text: "if (!pairsComplete(args, reply, 'mset') ||",
-  replacement: "if (ctx.origin.obeysUpstream) ctx.ks.flush(ctx.db); if (!pairsComplete(args, reply, 'mset') ||",
+  text: 'setPairs(ctx, args);\n  reply.ok();',
+  replacement:
+    'setPairs(ctx, args); const h = ctx.findWrite(1); if (ctx.origin.obeysUpstream) ctx.ks.remove(ctx.db, h); reply.ok();',
 };
 
 /** Only workers that overlap reveal the next two faults. */
@@ -273,8 +274,8 @@ test.each([
   ['key history', 2, NO_STREAM_RECORD],
   ['key history', 2, NO_RECEIPTS],
   ['liveness', 0, NO_BLOCKING_TIMEOUT],
-  // Few seeds let a sync of the AOF fail under the policy `everysec`. No earlier seed finds this fault.
-  ['liveness', 912, NO_RENEWAL],
+  // Few seeds let a sync of the AOF fail under the policy `everysec`.
+  ['liveness', 608, NO_RENEWAL],
   ['leaks', 0, KEPT_CLIENT_RECORD],
   ['refusal', 0, HSET_ALWAYS_REFUSED],
   ['refusal', 4, WATCH_ALWAYS_BROKEN],
@@ -282,7 +283,7 @@ test.each([
   ['WATCH', 4, WATCH_NEVER_BROKEN],
   ['WAIT', 5, WAIT_WITHOUT_ACK],
   ['snapshot', 4, STRING_NOT_PRESERVED],
-  ['replica', 5, REPLICA_FORGETS],
+  ['replica', 13, REPLICA_FORGETS],
   ['isolation', 4, READS_IGNORE_HOLDER],
   ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],
   ['allocation', 0, EXIT_INSTEAD_OF_OOM],

@@ -9,7 +9,7 @@ import { SeedRunner } from './seed-runner.ts';
 
 /** These seeds reach all required states in little time. `--report` prints such a list. */
 const CHOSEN_SEEDS = [5, 16, 41, 46, 47, 57, 58, 71, 99, 100, 101, 106, 109, 112, 144, 168, 200, 270];
-/** A change of the server or of a generator changes what a seed reaches. Other seeds then run until nothing is missing. */
+/** If a change of the server or of a generator makes them miss a state, these run until nothing is missing. */
 const OTHER_SEEDS = Array.from({ length: 512 }, (_, seed) => seed).filter((seed) => seed % 8 < 4 || isCalm(seed));
 const ONCE: Omit<SeedOrder, 'seed'> = { twice: false, traces: false, shrinkSeconds: 0 };
 
