@@ -15,6 +15,10 @@ const LONG_RUNS: NamedRuns = {
     'runs random commands for FUZZ_SECONDS (300) and compares a copy of the data; select it with -t restart, replica or raft',
     `FUZZ_SECONDS=\${FUZZ_SECONDS:-300} ${vitest('e2e/fuzz/records')}`,
   ],
+  'fuzz-lz77': [
+    'decodes valid, damaged and arbitrary compressed strings, for FUZZ_SECONDS (300) each',
+    `FUZZ_SECONDS=\${FUZZ_SECONDS:-300} ${vitest('unit/storage/types/compression/lz77')}`,
+  ],
   'fuzz-masters': [
     'replicates random commands with unusual arguments from a master (-t redis-8.8 or valkey-9.1) for FUZZ_SECONDS (3600)',
     `FUZZ_SECONDS=\${FUZZ_SECONDS:-3600} ${vitest('e2e/fuzz/peer-masters')}`,

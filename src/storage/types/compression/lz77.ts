@@ -1,0 +1,252 @@
+/**
+ * An LZ77 codec with a preset dictionary, for values so short that a call of node:zlib would cost more than the work.
+ * The format exists only in memory. It is a series of byte-aligned sequences, like that of LZ4:
+ *
+ *   | literal count: 3 bits, match length - 4: 5 bits | rest of count | literals | address: 16 bits | rest of length |
+ *
+ * A rest follows only if its bit field is at its maximum, and is a varint of up to three bytes. An address below
+ * DICTIONARY_BYTES is a position in the dictionary; the others are distances into the output. The last sequence may end
+ * after its literals. The format does not store the uncompressed length.
+ */
+import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
+
+/** The capacity of a dictionary. The remaining 16-bit addresses are the window. */
+export const DICTIONARY_BYTES = 56 * 1024;
+const WINDOW_BYTES = 65536 - DICTIONARY_BYTES;
+/** The length of the longest input. */
+export const MAX_LZ77_BYTES = 65535;
+/** Copies proceed in words, so the decoder may overwrite this many bytes after its output. */
+export const LZ77_SLACK_BYTES = 8;
+
+const MIN_MATCH = 4;
+const MAX_TOKEN_LITERALS = 7;
+const MAX_TOKEN_MATCH = 31;
+
+const LONG_BITS = 15;
+const SHORT_BITS = 14;
+const RECENT_BITS = 12;
+const LONG_AT = DICTIONARY_BYTES + 64;
+const SHORT_AT = LONG_AT + (2 << LONG_BITS);
+/** The size of a dictionary with its index. */
+export const INDEXED_DICTIONARY_BYTES = SHORT_AT + (2 << SHORT_BITS);
+
+/** Returns a multiplicative hash of four bytes. Use its high bits. */
+function shortHash(word: number): number {
+  return Math.imul(word, 0x9e3779b1 | 0);
+}
+
+/** Returns a multiplicative hash of the eight bytes at `at`. Use its high bits. */
+export function longHash(view: DataView, at: number): number {
+  return Math.imul(shortHash(view.getInt32(at, true)) ^ view.getInt32(at + 4, true), 0x85ebca6b | 0);
+}
+
+/**
+ * The bytes of a dictionary, and two hash tables of the positions of its 8-byte and 4-byte strings, as in the "double
+ * fast" strategy of Zstandard. It must not change while a value that was compressed with it exists.
+ */
+export class Lz77Dictionary {
+  readonly view: DataView;
+  readonly long: Uint16Array;
+  readonly short: Uint16Array;
+  private readonly bytes: Uint8Array;
+
+  /** Uses INDEXED_DICTIONARY_BYTES of `memory` from offset `at`, which are zeros for an empty dictionary. */
+  constructor(memory: ArrayBufferLike, at: number) {
+    this.view = new DataView(memory, at, LONG_AT);
+    this.bytes = new Uint8Array(memory, at, DICTIONARY_BYTES);
+    this.long = new Uint16Array(memory, at + LONG_AT, 1 << LONG_BITS);
+    this.short = new Uint16Array(memory, at + SHORT_AT, 1 << SHORT_BITS);
+  }
+
+  /** Writes `sample` at position `at`, and indexes it. */
+  write(at: number, sample: Uint8Array): void {
+    const { view, long, short } = this;
+    this.bytes.set(sample, at);
+    for (let i = at, last = at + sample.length - MIN_MATCH; i <= last; i++) {
+      long[longHash(view, i) >>> (32 - LONG_BITS)] = i;
+      short[shortHash(view.getInt32(i, true)) >>> (32 - SHORT_BITS)] = i;
+    }
+  }
+}
+
+/** Returns the number of equal bytes, at most `max`. Reads up to three bytes more. */
+function commonBytes(a: DataView, aAt: number, b: DataView, bAt: number, max: number): number {
+  for (let n = 0; n < max; n += 4) {
+    const difference = a.getInt32(aAt + n, true) ^ b.getInt32(bAt + n, true);
+    if (difference !== 0) return Math.min(n + ((31 - Math.clz32(difference & -difference)) >> 3), max);
+  }
+  return max;
+}
+
+function writeVarint(out: DataView, at: number, value: number): number {
+  for (; value >= 128; value >>= 7) out.setUint8(at++, value | 128);
+  out.setUint8(at, value);
+  return at + 1;
+}
+
+/**
+ * Compresses one value at a time: `load` it, then `encode` it with any number of dictionaries. The output depends only
+ * on the value and the dictionary, never on earlier values.
+ */
+export class Lz77Encoder {
+  /** The loaded value is input[0, length), followed by eight zeros. */
+  readonly input = newBuffer(MAX_LZ77_BYTES + 16);
+  readonly inputView = new DataView(this.input.buffer, this.input.byteOffset, this.input.length);
+  length = 0;
+  readonly output = newBuffer(MAX_LZ77_BYTES + 64);
+  readonly outputView = new DataView(this.output.buffer, this.output.byteOffset, this.output.length);
+  /** The positions of the value's own 4-byte strings, plus `base`. Lower entries are those of earlier values. */
+  private readonly recent = new Int32Array(1 << RECENT_BITS);
+  private base = 1;
+
+  /** Copies buf[start, end), at most MAX_LZ77_BYTES, to `input`. */
+  load(buf: Buffer, start: number, end: number): void {
+    this.length = buf.copy(this.input, 0, start, end);
+    this.inputView.setInt32(this.length, 0);
+    this.inputView.setInt32(this.length + 4, 0);
+  }
+
+  /**
+   * Compresses the loaded value into `output` from offset `out`. Returns the end of the result, or -1 if that would be
+   * beyond `limit`, which is at most MAX_LZ77_BYTES.
+   */
+  encode(dictionary: Lz77Dictionary | null, out: number, limit: number): number {
+    const { inputView: input, length, recent } = this;
+    const base = this.nextBase();
+    let literalsAt = 0;
+    for (let at = 0; at + MIN_MATCH <= length; ) {
+      const word = input.getInt32(at, true);
+      const hash = shortHash(word);
+      let best = 0;
+      let address = 0;
+      if (dictionary !== null) {
+        const { view } = dictionary;
+        address = dictionary.long[longHash(input, at) >>> (32 - LONG_BITS)];
+        if (view.getInt32(address, true) !== word) address = dictionary.short[hash >>> (32 - SHORT_BITS)];
+        if (view.getInt32(address, true) === word)
+          best = commonBytes(view, address, input, at, Math.min(length - at, DICTIONARY_BYTES - address));
+      }
+      const earlier = recent[hash >>> (32 - RECENT_BITS)] - base;
+      recent[hash >>> (32 - RECENT_BITS)] = base + at;
+      if (earlier >= 0 && at - earlier <= WINDOW_BYTES && input.getInt32(earlier, true) === word) {
+        const bytes = commonBytes(input, earlier, input, at, length - at);
+        if (bytes > best) {
+          best = bytes;
+          address = DICTIONARY_BYTES + at - earlier - 1;
+        }
+      }
+      if (best < MIN_MATCH) {
+        // Take longer steps through bytes that do not compress.
+        at += 1 + ((at - literalsAt) >> 4);
+        continue;
+      }
+      const end = at + best;
+      if (address < DICTIONARY_BYTES) {
+        const { view } = dictionary!;
+        for (; at > literalsAt && address > 0 && view.getUint8(address - 1) === input.getUint8(at - 1); at--) address--;
+      } else {
+        const distance = at - earlier;
+        while (at > literalsAt && at > distance && input.getUint8(at - distance - 1) === input.getUint8(at - 1)) at--;
+      }
+      if (out + at - literalsAt > limit) return -1;
+      out = this.writeSequence(out, literalsAt, at - literalsAt, address, end - at);
+      literalsAt = at = end;
+    }
+    if (out + length - literalsAt > limit) return -1;
+    if (literalsAt < length) out = this.writeSequence(out, literalsAt, length - literalsAt, 0, 0);
+    return out > limit ? -1 : out;
+  }
+
+  /** Invalidates the entries of `recent`, and returns the base for the new ones. */
+  private nextBase(): number {
+    if (this.base > 2 ** 30 - 2 * MAX_LZ77_BYTES) {
+      this.recent.fill(0);
+      this.base = 1;
+    }
+    this.base += this.length;
+    return this.base - this.length;
+  }
+
+  /** Writes a sequence, and returns its end. `match` is 0 in the last sequence. */
+  private writeSequence(out: number, literalsAt: number, literals: number, address: number, match: number): number {
+    const { inputView: input, outputView: output } = this;
+    const extra = Math.max(match - MIN_MATCH, 0);
+    output.setUint8(out++, (Math.min(literals, MAX_TOKEN_LITERALS) << 5) | Math.min(extra, MAX_TOKEN_MATCH));
+    if (literals >= MAX_TOKEN_LITERALS) out = writeVarint(output, out, literals - MAX_TOKEN_LITERALS);
+    for (let i = 0; i < literals; i += 8) output.setBigInt64(out + i, input.getBigInt64(literalsAt + i, true), true);
+    out += literals;
+    if (match === 0) return out;
+    output.setUint16(out, address, true);
+    return extra >= MAX_TOKEN_MATCH ? writeVarint(output, out + 2, extra - MAX_TOKEN_MATCH) : out + 2;
+  }
+}
+
+/** Returns the varint at `at` times four plus its length in bytes, or -1 if it is too long or crosses `end`. */
+function readVarint(source: DataView, at: number, end: number): number {
+  let value = 0;
+  for (let i = 0; i < 3 && at + i < end; i++) {
+    const byte = source.getUint8(at + i);
+    value |= (byte & 127) << (7 * i);
+    if (byte < 128) return (value << 2) | (i + 1);
+  }
+  return -1;
+}
+
+/**
+ * Decompresses source[at, end) into output[start, start + length). Returns false unless the input is well-formed and
+ * has exactly that length. Whatever the input, it reads only that range of `source`, and writes at most
+ * LZ77_SLACK_BYTES beyond that range of `output`.
+ */
+export function lz77Decode(
+  source: DataView,
+  at: number,
+  end: number,
+  dictionary: Lz77Dictionary | null,
+  output: DataView,
+  start: number,
+  length: number,
+): boolean {
+  const outEnd = start + length;
+  let out = start;
+  while (at < end) {
+    const token = source.getUint8(at++);
+    let bytes = token >> 5;
+    if (bytes === MAX_TOKEN_LITERALS) {
+      const rest = readVarint(source, at, end);
+      if (rest < 0) return false;
+      bytes += rest >> 2;
+      at += rest & 3;
+    }
+    if (at + bytes > end || out + bytes > outEnd) return false;
+    if (at + bytes + 8 <= end)
+      for (let i = 0; i < bytes; i += 8) output.setBigInt64(out + i, source.getBigInt64(at + i, true), true);
+    else for (let i = 0; i < bytes; i++) output.setUint8(out + i, source.getUint8(at + i));
+    at += bytes;
+    out += bytes;
+    if (at + 2 > end) break;
+
+    const address = source.getUint16(at, true);
+    at += 2;
+    bytes = (token & MAX_TOKEN_MATCH) + MIN_MATCH;
+    if (bytes === MAX_TOKEN_MATCH + MIN_MATCH) {
+      const rest = readVarint(source, at, end);
+      if (rest < 0) return false;
+      bytes += rest >> 2;
+      at += rest & 3;
+    }
+    if (out + bytes > outEnd) return false;
+    if (address < DICTIONARY_BYTES) {
+      if (dictionary === null || address + bytes > DICTIONARY_BYTES) return false;
+      const { view } = dictionary;
+      for (let i = 0; i < bytes; i += 8) output.setBigInt64(out + i, view.getBigInt64(address + i, true), true);
+    } else {
+      const from = out - (address - DICTIONARY_BYTES + 1);
+      if (from < start) return false;
+      if (out - from >= 8)
+        for (let i = 0; i < bytes; i += 8) output.setBigInt64(out + i, output.getBigInt64(from + i, true), true);
+      else for (let i = 0; i < bytes; i++) output.setUint8(out + i, output.getUint8(from + i));
+    }
+    out += bytes;
+  }
+  return at === end && out === outEnd;
+}

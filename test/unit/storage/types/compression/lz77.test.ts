@@ -1,0 +1,85 @@
+/** Properties of the LZ77 codec. With FUZZ_SECONDS, each runs for that long (`npm run test:long -- fuzz-lz77`). */
+import fc from 'fast-check';
+import { expect, test } from 'vitest';
+import {
+  DICTIONARY_BYTES,
+  INDEXED_DICTIONARY_BYTES,
+  LZ77_SLACK_BYTES,
+  Lz77Dictionary,
+  Lz77Encoder,
+  lz77Decode,
+  MAX_LZ77_BYTES,
+} from '../../../../../src/storage/types/compression/lz77.ts';
+
+const FUZZ_MS = 1000 * Number(process.env.FUZZ_SECONDS ?? 0);
+const RUNS = FUZZ_MS === 0 ? { numRuns: 300 } : { numRuns: Number.MAX_SAFE_INTEGER, interruptAfterTimeLimit: FUZZ_MS };
+const GUARD = 0xa5;
+const OUTPUT_AT = 16;
+
+/** A dictionary and a value that are made of the same pieces, some of them repeated into long runs. */
+const cases = fc
+  .array(fc.uint8Array({ minLength: 1, maxLength: 40 }), { minLength: 1, maxLength: 8 })
+  .chain((pieces) => {
+    const run = fc.tuple(fc.constantFrom(...pieces), fc.oneof({ arbitrary: fc.constant(1), weight: 8 }, fc.nat(1500)));
+    const text = fc
+      .array(run, { maxLength: 30, size: 'max' })
+      .map((runs) => Buffer.concat(runs.map(([piece, times]) => Buffer.alloc(piece.length * times, piece))));
+    return fc.record({ sample: fc.option(text), isAtEnd: fc.boolean(), text }).map(({ sample, isAtEnd, text }) => ({
+      dictionary: sample && dictionaryOf(sample.subarray(0, 2000), isAtEnd),
+      value: text.subarray(0, MAX_LZ77_BYTES - 1000),
+    }));
+  });
+
+function dictionaryOf(sample: Buffer, isAtEnd: boolean): Lz77Dictionary {
+  const dictionary = new Lz77Dictionary(new ArrayBuffer(INDEXED_DICTIONARY_BYTES), 0);
+  dictionary.write(isAtEnd ? DICTIONARY_BYTES - sample.length : 0, sample);
+  return dictionary;
+}
+
+function encode(encoder: Lz77Encoder, value: Buffer, dictionary: Lz77Dictionary | null): Buffer {
+  encoder.load(value, 0, value.length);
+  return Buffer.from(encoder.output.subarray(0, encoder.encode(dictionary, 0, MAX_LZ77_BYTES)));
+}
+
+/** Decodes through views that end where the decoder must stop, so that an access beyond them throws. */
+function decode(input: Uint8Array, dictionary: Lz77Dictionary | null, length: number): Buffer | null {
+  const output = Buffer.alloc(OUTPUT_AT + length + LZ77_SLACK_BYTES, GUARD);
+  const viewOf = (bytes: Uint8Array): DataView => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+  const isValid = lz77Decode(viewOf(input), 0, input.length, dictionary, viewOf(output), OUTPUT_AT, length);
+  expect(output.subarray(0, OUTPUT_AT).every((byte) => byte === GUARD)).toBe(true);
+  return isValid ? output.subarray(OUTPUT_AT, OUTPUT_AT + length) : null;
+}
+
+const used = new Lz77Encoder();
+
+test('a value comes back as it was, and its encoding does not depend on earlier values', () => {
+  const property = fc.property(cases, ({ dictionary, value }) => {
+    const input = encode(used, value, dictionary);
+    expect(decode(input, dictionary, value.length)?.equals(value)).toBe(true);
+    expect(encode(new Lz77Encoder(), value, dictionary).equals(input)).toBe(true);
+    expect(decode(input, dictionary, value.length + 1)).toBeNull();
+    expect(used.encode(dictionary, 0, input.length - 1)).toBe(-1);
+  });
+  fc.assert(property, RUNS);
+});
+
+test('a damaged input stays within its bounds, and reveals nothing of what the output held before', () => {
+  const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 });
+  const property = fc.property(cases, edits, fc.nat(3), ({ dictionary, value }, edits, cut) => {
+    const input = encode(used, value, dictionary);
+    for (const [at, byte] of edits) input[at % input.length] = byte;
+    const damaged = input.subarray(0, Math.max(input.length - cut, 0));
+    const result = decode(damaged, dictionary, value.length);
+    if (result?.includes(GUARD) === true)
+      expect(damaged.includes(GUARD) || new Uint8Array(dictionary!.view.buffer).includes(GUARD)).toBe(true);
+  });
+  fc.assert(property, RUNS);
+});
+
+test('arbitrary bytes are decoded or rejected within their bounds', () => {
+  const dictionary = dictionaryOf(Buffer.from('a dictionary'), true);
+  const property = fc.property(fc.uint8Array({ maxLength: 24 }), fc.nat(80), (input, length) => {
+    expect(decode(input, dictionary, length)?.length ?? length).toBe(length);
+  });
+  fc.assert(property, RUNS);
+});
