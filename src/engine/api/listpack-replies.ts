@@ -3,7 +3,7 @@
 import { type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { END, INT_13, STRING_6, STRING_12 } from '../../storage/types/encodings/compact-element.ts';
-import type { CompactList } from '../../storage/types/encodings/compact-list.ts';
+import type { ReadonlyCompactList } from '../../storage/types/encodings/readonly-compact-list.ts';
 
 /** Which elements of each pair a reply contains. */
 export const PART = { field: 1, value: 2, both: 3 } as const;
@@ -14,7 +14,7 @@ const { field: FIELD, both: BOTH } = PART;
  * `parts` omits also count towards `count`. Returns the remaining count, which is nonzero if the listpack ended first.
  */
 export function replyListpack(
-  list: CompactList,
+  list: ReadonlyCompactList,
   h: Handle,
   at: number,
   count: number,

@@ -4,7 +4,6 @@
  *
  * Registers are valid until the list changes.
  */
-import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import {
   backBytes,
   END,
@@ -16,6 +15,7 @@ import {
   STRING_32,
   sameBytes,
 } from './compact-element.ts';
+import type { Segments } from './readonly-compact-list.ts';
 
 const TWO_32 = 4294967296;
 const ALL_BITS = 0xffffffff;
@@ -44,9 +44,9 @@ export class ElementReader {
   vEnd = 0;
 
   private u8: Uint8Array;
-  private readonly arena: Arena;
+  private readonly arena: Segments;
 
-  constructor(arena: Arena) {
+  constructor(arena: Segments) {
     this.arena = arena;
     this.buf = arena.buf[0];
     this.view = arena.view[0];

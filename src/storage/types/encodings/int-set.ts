@@ -15,7 +15,7 @@ import { moveWithin } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInt64, parseInteger, writeInteger } from '../../../resp/numbers.ts';
-import { MAX_INTEGER_TEXT, TEXT_SLOT_BYTES, TEXT_SLOTS } from './compact-list.ts';
+import { MAX_INTEGER_TEXT, TEXT_SLOT_BYTES, TEXT_SLOTS } from './readonly-compact-list.ts';
 
 const HEADER_BYTES = 8;
 const TWO_32 = 4294967296;
