@@ -134,7 +134,14 @@ export const MEMORY_SETTINGS = [
     'Size of a list node. Positive = elements; -1, -2, -3, -4, -5 = 4, 8, 16, 32, 64 KiB.',
     { alias: 'list-max-ziplist-size', implemented: true },
   ),
-  integer('list-compress-depth', 0, 0, INT_MAX, 'Uncompressed nodes at each end of a list. 0 = compress nothing.'),
+  integer(
+    'list-compress-depth',
+    0,
+    0,
+    INT_MAX,
+    'Nodes at each end of a list that stay plain; the others are compressed. 0 = compress nothing.',
+    { implemented: true },
+  ),
   integer('set-max-intset-entries', 512, 0, LONG_MAX, 'Maximum number of members in a set with the intset encoding.', {
     unsigned: true,
     implemented: true,

@@ -224,6 +224,8 @@ export interface ServerSettings {
   'hash-max-listpack-value'?: number | string;
   /** Size of a list node. Positive = elements; -1, -2, -3, -4, -5 = 4, 8, 16, 32, 64 KiB. Default: -2. */
   'list-max-listpack-size'?: number;
+  /** Nodes at each end of a list that stay plain; the others are compressed. 0 = compress nothing. Default: 0. */
+  'list-compress-depth'?: number;
   /** Maximum number of members in a set with the intset encoding. Default: 512. */
   'set-max-intset-entries'?: number;
   /** Maximum number of members in a set with the listpack encoding. Default: 128. */

@@ -63,7 +63,8 @@ function writeCopy(
     const type = from.typeOf(h);
     const bound = type === TYPE_STRING ? undefined : dataTypeOf(type).payloadBytes?.(from, from.structure(h));
     // Measure all elements (0 samples): with sampling, one long element would inflate the estimate for all of them.
-    if (!reservePayloadRecord(ctx, to, 1, bound ?? stepped?.bytes ?? from.memoryOf(h, 0), reply, true)) return false;
+    if (!reservePayloadRecord(ctx, to, 1, bound ?? stepped?.bytes ?? from.uncompressedMemoryOf(h, 0), reply, true))
+      return false;
   }
   const copied =
     build === null && isSingleBlock(from, h)

@@ -92,12 +92,10 @@ function rotate(ctx: CommandContext, h: Handle, bytes: number, fromTail: boolean
   const { ks } = ctx;
   const { lists } = ks.values;
   lists.open(ks.structure(h), ks.encodingOf(h));
-  lists.push(!toTail, movedElement, 0, bytes);
-  const count = lists.length();
-  // If the copy was pushed to the end that is being popped, the original is now the second element from that end.
-  const last = toTail ? count - 2 : count - 1;
-  const first = toTail ? 0 : 1;
-  lists.removeRange(fromTail ? last : first, 1);
+  if (fromTail !== toTail) {
+    lists.push(!toTail, movedElement, 0, bytes);
+    lists.removeRange(fromTail ? lists.length() - 1 : 0, 1);
+  }
   lists.settle();
   ks.setStructure(ctx.db, h, lists.root, lists.encoding);
 }

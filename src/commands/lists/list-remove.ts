@@ -116,30 +116,11 @@ export function lrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const { lists } = ks.values;
   const { buf, starts, ends } = args;
   const wanted = count === 0 ? Number.POSITIVE_INFINITY : Math.abs(count);
-  let removed = 0;
   lists.open(ks.structure(entry), ks.encodingOf(entry));
-  if (count < 0) {
-    removed = removeBackwards(ctx, args, wanted);
-  } else {
-    lists.seek(0);
-    for (let more = true; more && removed < wanted && lists.find(buf, starts[3], ends[3]); removed++)
-      more = lists.remove();
-  }
+  const removed = lists.removeEqual(count < 0, wanted, buf, starts[3], ends[3]);
+  if (removed < 0) return reply.error(ERR.OOM);
   if (removed > 0) finishRemoval(ctx, 1, entry, LIST_EVENT.lrem, removed);
   reply.integer(removed);
-}
-
-/** Removes up to `wanted` elements that equal argument 3, searching from the tail. Returns the number removed. */
-function removeBackwards(ctx: CommandContext, args: Args, wanted: number): number {
-  const { lists } = ctx.ks.values;
-  const { buf, starts, ends } = args;
-  let removed = 0;
-  let more = lists.seek(-1);
-  while (more && removed < wanted && lists.search(true, Number.POSITIVE_INFINITY, buf, starts[3], ends[3]) >= 0) {
-    more = lists.removeBackwards();
-    removed++;
-  }
-  return removed;
 }
 
 /**

@@ -9,7 +9,10 @@ import type { Args } from '../../resp/args.ts';
 import { parseFloatStrict, parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { newHistoryId } from '../../storage/backlog/history-id.ts';
+import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
+import { LIST_ENCODING } from '../../storage/types/lists/list-value.ts';
 import { encodingName } from '../generic/object.ts';
 
 /** Rejects DEBUG with an unknown subcommand. */
@@ -110,18 +113,58 @@ export function debugObject(ctx: CommandContext, args: Args, reply: ReplyWriter)
   const h = ks.find(ctx.db, ctx.hashes[2], args.buf, args.starts[2], args.ends[2]);
   if (h === 0) return reply.error(ERR.NO_SUCH_KEY);
   const address = `0x${(h >>> 0).toString(16)}0`;
-  reply.simple(
-    `Value at:${address} refcount:1 encoding:${encodingName(ks, h)} lru:${ks.clockOf(h)} lru_seconds_idle:${ks.idleSeconds(h)}`,
+  const usage = `lru:${ks.clockOf(h)} lru_seconds_idle:${ks.idleSeconds(h)}`;
+  const nodes = isQuickList(ks, h) ? describeQuickList(ks, ks.structure(h)) : '';
+  reply.simple(`Value at:${address} refcount:1 encoding:${encodingName(ks, h)} ${usage}${nodes}`);
+}
+
+function isQuickList(ks: Keyspace, h: Handle): boolean {
+  return ks.typeOf(h) === TYPE_LIST && ks.encodingOf(h) === LIST_ENCODING.quick;
+}
+
+/** Returns the fields that Redis adds for a quicklist, and the number of its compressed nodes. */
+function describeQuickList({ values }: Keyspace, root: Handle): string {
+  const { quick } = values.lists;
+  const nodes = quick.nodeCount(root);
+  let bytes = 0;
+  let compressed = 0;
+  for (let node = quick.first(root); node !== 0; node = quick.next(node)) {
+    bytes += quick.nodes.bytes(node);
+    if (quick.compressed.has(node)) compressed++;
+  }
+  return (
+    ` ql_nodes:${nodes} ql_avg_node:${(quick.count(root) / nodes).toFixed(2)}` +
+    ` ql_listpack_max:${values.limits.listMaxListpackSize} ql_compressed:${Number(values.limits.listCompressDepth !== 0)}` +
+    ` ql_uncompressed_size:${bytes} ql_compressed_nodes:${compressed}`
   );
 }
 
+/** Verifies the quicklists of a shard, and that their compressed nodes are counted. */
+function checkLists(ks: Keyspace): void {
+  const { lists, compressedNodes } = ks.values;
+  let savedBytes = 0;
+  for (let db = 0; db < ks.rootCount; db++) {
+    ks.forEach(db, (h) => {
+      if (!isQuickList(ks, h)) return;
+      lists.quick.check(ks.structure(h));
+      savedBytes += ks.uncompressedMemoryOf(h, 0) - ks.memoryOf(h, 0);
+    });
+  }
+  // Dropped values and unfinished copies are counted too.
+  if (compressedNodes.savedBytes < savedBytes)
+    throw new Error(
+      `compressed list nodes save ${savedBytes} bytes, but only ${compressedNodes.savedBytes} are counted`,
+    );
+}
+
 /**
- * Runs DEBUG CHECK: verifies the hash tables, expiry heaps, size counters and slot index of every shard. Throws on a
- * violated invariant.
+ * Runs DEBUG CHECK: verifies the hash tables, expiry heaps, size counters, lists and slot index of every shard. Throws
+ * on a violated invariant.
  */
 export function debugCheck(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
   for (const shard of ctx.commandShards) {
     const ks = ctx.spaceOf(shard);
+    checkLists(ks);
     for (let db = 0; db < ks.rootCount; db++) {
       if (ks.root(db) === 0) continue;
       ks.table.check(ks.root(db));

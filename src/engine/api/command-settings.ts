@@ -78,6 +78,7 @@ function readSizeLimits(settings: SettingsStore, limits: SizeLimits): void {
   limits.hashMaxListpackEntries = settings.number('hash-max-listpack-entries');
   limits.hashMaxListpackValue = settings.number('hash-max-listpack-value');
   limits.listMaxListpackSize = settings.number('list-max-listpack-size');
+  limits.listCompressDepth = settings.number('list-compress-depth');
   limits.setMaxIntsetEntries = settings.number('set-max-intset-entries');
   limits.setMaxListpackEntries = settings.number('set-max-listpack-entries');
   limits.setMaxListpackValue = settings.number('set-max-listpack-value');

@@ -22,7 +22,7 @@ export const NOTHING_PREPARED: Prepared = { build: null, stepsResult: undefined 
 
 /** The `stepsResult` after a value was copied in steps. */
 export interface SteppedCopy {
-  /** The memory that the copy uses. */
+  /** The memory that the copy would use without compression. */
   readonly bytes: number;
   /** The number of parts in the destination's journal, or 0 if the value has not been journalled. */
   readonly parts: number;

@@ -49,6 +49,10 @@ export const CORE_DESCRIPTIONS: Readonly<Record<string, FieldDescriptions>> = {
   },
   memory: {
     'memory_rule_<n>': 'The used bytes, limit, policy and pattern of a `memory-rule`.',
+    compressed_list_nodes: 'The list nodes that `list-compress-depth` has compressed.',
+    compressed_list_nodes_bytes: 'Their memory.',
+    compressed_list_nodes_original_bytes: 'The memory that they would need without compression.',
+    compressed_list_nodes_ratio: 'Their compression ratio, or 1.00 if there are none.',
     container_memory_limit: 'The memory limit of the container, or 0 if there is none.',
     container_memory_used: 'The usage that counts toward that limit. Absent without a limit.',
     container_max_data: 'The size to which the data can currently grow. Absent without a limit.',

@@ -11,6 +11,7 @@ import type { LinkState } from '../../storage/backlog/link-state.ts';
 import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
 import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import type { Policy } from '../../storage/journal/journal-memory.ts';
+import type { CompressionCounts } from '../../storage/types/compression/compression-counts.ts';
 import type { ClientRecords } from './client-records.ts';
 import type { CommandStats } from './command-stats.ts';
 import type { ErrorStats } from './error-stats.ts';
@@ -42,7 +43,11 @@ export interface InfoSpace {
   /** The number of keys by type and size. */
   readonly sizes: { addTo(totals: Float64Array, db: number): void };
   /** Counters of the large values that are freed incrementally (lazy free). */
-  readonly values: { readonly objectsPending: number; readonly objectsFreed: number };
+  readonly values: {
+    readonly objectsPending: number;
+    readonly objectsFreed: number;
+    readonly compressedNodes: CompressionCounts;
+  };
   /** Bytes of the keys of each memory rule. */
   readonly accounts: { bytesOf(rule: number): number };
   /** Returns the hash table of a database, or 0 if it has none. */

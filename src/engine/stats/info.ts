@@ -125,6 +125,19 @@ function ratio(part: number, whole: number): string {
   return whole === 0 ? '0.00' : (part / whole).toFixed(2);
 }
 
+function compressedLists({ spaces }: InfoSource, fields: InfoFields): void {
+  let [nodes, stored, original] = [0, 0, 0];
+  for (const { values } of spaces) {
+    nodes += values.compressedNodes.values;
+    stored += values.compressedNodes.storedBytes;
+    original += values.compressedNodes.originalBytes;
+  }
+  fields.add('compressed_list_nodes', nodes);
+  fields.add('compressed_list_nodes_bytes', stored);
+  fields.add('compressed_list_nodes_original_bytes', original);
+  fields.add('compressed_list_nodes_ratio', nodes === 0 ? '1.00' : ratio(original, stored));
+}
+
 function memory(source: InfoSource, fields: InfoFields): void {
   const use = new MemoryUse(source);
   const { usedBytes: used, dataBytes: allocated, activeBytes: active, residentBytes: resident, rss } = use;
@@ -161,6 +174,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('maxmemory', source.settings.number('maxmemory'));
   fields.add('maxmemory_policy', source.settings.text('maxmemory-policy'));
   memoryRules(source, fields);
+  compressedLists(source, fields);
   source.samples.container.addInfo(fields);
   fields.add('allocator_frag_ratio', ratio(active, allocated));
   fields.add('allocator_frag_bytes', active - allocated);

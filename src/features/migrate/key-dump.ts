@@ -70,7 +70,11 @@ export async function dumpKey(
     if (target.dialect === null && rdbTypeIn(ks, h, EXACT_DIALECT) !== rdbTypeIn(ks, h, REDIS_7)) return 'ask';
     const isLossy = isLossyIn(ks, h, dialect);
     if (isLossy && !target.allowsLoss) return 'lossy';
-    if (inSteps && ks.memoryOf(h, SIZE_SAMPLES) > THRESHOLDS.latchedCopyBytes && versions.blocks.hasCapacity())
+    if (
+      inSteps &&
+      ks.uncompressedMemoryOf(h, SIZE_SAMPLES) > THRESHOLDS.latchedCopyBytes &&
+      versions.blocks.hasCapacity()
+    )
       return new LargeDump(versions, h, snapshotMemoryBound(settings, access.liveBytes()), dialect);
     const { buf, pos } = payloadOf(ks, h, true, dialect);
     return { payload: [copyOf(buf, 0, pos)], expiry: ks.expiryOf(h), isLossy };

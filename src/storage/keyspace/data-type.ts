@@ -9,6 +9,7 @@ import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
+import type { CompressionCounts } from '../types/compression/compression-counts.ts';
 import type { RdbReader } from '../types/encodings/rdb-reader.ts';
 import type { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
@@ -35,9 +36,16 @@ export interface DataType {
   readonly otherModuleIds?: readonly bigint[];
   /**
    * Creates the object that works on this type's values in one shard. `shared` is one root word of the shard, initially
-   * 0, for a block that the type's values share. An undo restores the word.
+   * 0, for a block that the type's values share. An undo restores the word, and `compressed`, the totals of
+   * the shard's compressed list nodes.
    */
-  open(arena: Arena, hasher: HalfSipHash, limits: SizeLimits, shared: Int32Array): ValueKind;
+  open(
+    arena: Arena,
+    hasher: HalfSipHash,
+    limits: SizeLimits,
+    shared: Int32Array,
+    compressed: CompressionCounts,
+  ): ValueKind;
   /**
    * Creates a writer that serializes values to RDB. The writer must read blocks only through views from
    * `blocks.another()`, which may show a snapshot of an earlier point in time.

@@ -41,6 +41,7 @@ import {
   MAX_EMBEDDED_BYTES,
   NO_EXPIRY,
   TYPE_HASH,
+  TYPE_LIST,
   TYPE_MASK,
   TYPE_SHIFT,
   TYPE_STRING,
@@ -651,6 +652,17 @@ export class Keyspace extends EntryBlocks {
       return own + this.values.kind(type).memoryBytes(this.structure(h), this.encodingOf(h), samples);
     const large = this.largeBlock(h);
     return own + (large === 0 ? 0 : this.arena.blockBytes(large));
+  }
+
+  /**
+   * Works like `memoryOf`, as if nothing were compressed. Use it for the size of a value's payload, and for the work of
+   * reading the value.
+   */
+  uncompressedMemoryOf(h: Handle, samples: number): number {
+    if (this.typeOf(h) !== TYPE_LIST) return this.memoryOf(h, samples);
+    return (
+      this.arena.blockBytes(h) + this.values.lists.uncompressedBytes(this.structure(h), this.encodingOf(h), samples)
+    );
   }
 
   /** True if there is dropped memory for `freeDropped` to free. It may be read without the latch. */

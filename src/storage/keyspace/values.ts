@@ -3,7 +3,8 @@
  * dropped value is a large value that no longer belongs to a key and is freed incrementally.
  *
  *   list node (16 bytes):  | next node | root | bits 0..7 type, 8..31 account of its key | encoding |
- *   root words:            [ first list node | objects to be freed | objects freed in steps | one for each type id ]
+ *   root words:            [ first list node | objects to be freed | objects freed in steps | one for each type id |
+ *                            the doubles of `compressedNodes`, aligned ]
  *
  * Invariant 1: the list is read and modified only under the shard's latch.
  */
@@ -11,6 +12,7 @@ import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
+import { COMPRESSION_COUNTS, CompressionCounts } from '../types/compression/compression-counts.ts';
 import type { Hashes } from '../types/hashes/hash-value.ts';
 import type { Lists } from '../types/lists/list-value.ts';
 import type { Sets } from '../types/sets/set-value.ts';
@@ -29,8 +31,9 @@ const ACCOUNT_SHIFT = 8;
 const PENDING = 1;
 const FREED = 2;
 const FIRST_SHARED = 3;
+const FIRST_COUNT = FIRST_SHARED + TYPE_MASK + 1;
 /** The number of root words of a shard that this file uses. */
-export const VALUES_WORDS = FIRST_SHARED + TYPE_MASK + 1;
+export const VALUES_WORDS = FIRST_COUNT + 1 + 2 * COMPRESSION_COUNTS;
 
 /** One thread's ValueKind objects for a shard. `kind` throws for strings and for unregistered types. */
 export class Values {
@@ -41,6 +44,8 @@ export class Values {
   readonly streams: Streams;
   /** Size limits of the compact encodings. */
   readonly limits: SizeLimits;
+  /** The totals of the compressed list nodes. */
+  readonly compressedNodes: CompressionCounts;
   private readonly garbage: GarbageLimit;
   private readonly arena: Arena;
   private readonly roots: Int32Array;
@@ -61,9 +66,11 @@ export class Values {
     this.arena = arena;
     this.roots = roots;
     this.firstDropped = firstDropped;
+    const countsAt = Math.ceil((firstDropped + FIRST_COUNT) / 2) * 8;
+    this.compressedNodes = new CompressionCounts(new Float64Array(roots.buffer, countsAt, COMPRESSION_COUNTS));
     this.kinds = Array.from({ length: TYPE_MASK + 1 }, (_, id) => {
       const at = firstDropped + FIRST_SHARED + id;
-      return DATA_TYPES[id]?.open(arena, hasher, limits, roots.subarray(at, at + 1)) ?? null;
+      return DATA_TYPES[id]?.open(arena, hasher, limits, roots.subarray(at, at + 1), this.compressedNodes) ?? null;
     });
     this.lists = this.kind(TYPE_LIST) as Lists;
     this.hashes = this.kind(TYPE_HASH) as Hashes;

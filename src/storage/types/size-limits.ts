@@ -4,6 +4,8 @@ export class SizeLimits {
   hashMaxListpackValue = 64;
   /** The limit of a list node. A positive value counts elements; -1 … -5 mean 4, 8, 16, 32 and 64 KiB. */
   listMaxListpackSize = -2;
+  /** The number of nodes at each end of a list that stay plain. With 0, all nodes do. */
+  listCompressDepth = 0;
   setMaxIntsetEntries = 512;
   setMaxListpackEntries = 128;
   setMaxListpackValue = 64;

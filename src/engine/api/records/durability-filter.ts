@@ -211,7 +211,7 @@ export class DurabilityFilter implements RecordWriter {
     let bytes = ks.shard === 0 ? 3 * (ctx.scripting?.store.definitionBytes ?? 0) : 0;
     for (const db of [a, b]) {
       ks.forEach(db, (h) => {
-        if (isJournalled(ctx, ks, db === a ? b : a, h)) bytes += ks.memoryOf(h, 0) + RECORD_OVERHEAD_BYTES;
+        if (isJournalled(ctx, ks, db === a ? b : a, h)) bytes += ks.uncompressedMemoryOf(h, 0) + RECORD_OVERHEAD_BYTES;
       });
     }
     return bytes;

@@ -74,7 +74,8 @@ function needsSteps(ctx: OperationContext, call: RoutedCall): boolean {
   if (h === 0) return false;
   const isString = ks.typeOf(h) === TYPE_STRING;
   if (!isString && dataTypeOf(ks.typeOf(h)).copy(ks.encodingOf(h)) === 'block') return false;
-  if ((isString ? ks.valueBytes(h) : ks.memoryOf(h, SIZE_SAMPLES)) < THRESHOLDS.steppedCopyBytes) return false;
+  if ((isString ? ks.valueBytes(h) : ks.uncompressedMemoryOf(h, SIZE_SAMPLES)) < THRESHOLDS.steppedCopyBytes)
+    return false;
   // Key locks stop neither the master of a writable replica, nor the server's own writes to a history.
   if ((ctx.process[PROCESS.state] & STATE.replica) !== 0 && !ctx.isRecord) return false;
   if (isHistoryKey(args.buf, args.starts[SOURCE], args.ends[SOURCE])) return false;
@@ -95,6 +96,8 @@ export class CopyRun {
   private build: PayloadBuild | null = null;
   /** The memory of the copy, as long as `maxmemory` does not count it. */
   private exemptBytes = 0;
+  /** How much more memory the copy would use without compression. */
+  private savedBytes = 0;
   private parts: JournalledParts | null = null;
   private restarts: number;
 
@@ -189,7 +192,7 @@ export class CopyRun {
     const { buf, starts, ends } = call.args;
     if (
       !this.build!.hasValue ||
-      this.exemptBytes < THRESHOLDS.copyInPartsBytes ||
+      this.exemptBytes + this.savedBytes < THRESHOLDS.copyInPartsBytes ||
       this.restarts > THRESHOLDS.copyRestarts
     )
       return false;
@@ -202,9 +205,12 @@ export class CopyRun {
     const { ctx, parts } = this;
     if (parts !== null)
       return ctx.placement?.refuseGrowth() ?? (parts.addNext(ctx, ctx.hashes[DESTINATION]) ? null : ERR.OOM);
-    const before = this.to.arena.liveBytes();
+    const { arena, values } = this.to;
+    const before = arena.liveBytes();
+    const savedBefore = values.compressedNodes.savedBytes;
     this.build!.step();
-    this.exempt(this.to.arena.liveBytes() - before);
+    this.exempt(arena.liveBytes() - before);
+    this.savedBytes += values.compressedNodes.savedBytes - savedBefore;
     return null;
   }
 
@@ -219,7 +225,7 @@ export class CopyRun {
     const { executor, reply } = this.deps;
     const { build } = this;
     const { command, args } = this.call;
-    const copy: SteppedCopy = { bytes: this.exemptBytes, parts: this.parts?.count ?? 0 };
+    const copy: SteppedCopy = { bytes: this.exemptBytes + this.savedBytes, parts: this.parts?.count ?? 0 };
     this.exempt(-this.exemptBytes);
     executor.runAlone(command, args, reply, { build, stepsResult: build === null ? undefined : copy }, false);
     this.closeDestination(copy.parts > 0 && this.ctx.dirty > 0);
@@ -245,6 +251,7 @@ export class CopyRun {
   private dropCopy(): void {
     if (this.build?.hasValue) this.build.drop();
     this.exempt(-this.exemptBytes);
+    this.savedBytes = 0;
     this.build = this.parts = null;
   }
 

@@ -14,7 +14,7 @@ export const LIST_TYPE: DataType = {
   id: TYPE_LIST,
   name: 'list',
   rdbTypes: [RDB_TYPE.list, RDB_TYPE.listZiplist, RDB_TYPE.listQuicklist, RDB_TYPE.listQuicklist2],
-  open: (arena, _hasher, limits) => new Lists(arena, limits),
+  open: (arena, _hasher, limits, _shared, compressed) => new Lists(arena, limits, compressed),
   writer(blocks, out) {
     const writer = new RdbListSetWriter(blocks.another(), out);
     return {

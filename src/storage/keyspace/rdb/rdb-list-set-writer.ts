@@ -4,6 +4,7 @@ import type { BlockView } from '../../../../native-free-shm/snapshots/block-view
 import { TableWalk } from '../../../../native-free-shm/tables/table-walk.ts';
 import { CompactWalk } from '../../types/encodings/compact-walk.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
+import { decompressAt, isCompressedAt } from '../../types/lists/compressed-nodes.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES } from '../../types/lists/list-nodes.ts';
 import { LIST_ENCODING } from '../../types/lists/list-value.ts';
 import { QUICK_ROOT } from '../../types/lists/quick-list.ts';
@@ -50,11 +51,14 @@ export class RdbListSetWriter {
     return true;
   }
 
-  /** Writes the compact list at `start` of the open block. */
+  /** Writes the compact list at `start` of the open block. No file contains the compressed form of a node. */
   private listNode(start: number): void {
     const { blocks, out } = this;
     out.length(PACKED_NODE);
-    out.string(blocks.buf, start, start + blocks.view.getUint32(start, true));
+    if (!isCompressedAt(blocks.buf, start))
+      return out.string(blocks.buf, start, start + blocks.view.getUint32(start, true));
+    const plain = decompressAt(blocks.view, start);
+    out.string(plain.buf, plain.start, plain.end);
   }
 
   /** Writes nodes with about `budget` elements. Returns true while there are more. */

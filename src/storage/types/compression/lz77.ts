@@ -8,7 +8,6 @@
  * DICTIONARY_BYTES is a position in the dictionary; the others are distances into the output. The last sequence may end
  * after its literals. The format does not store the uncompressed length.
  */
-import { newBuffer } from '../../../../native-free-shm/available-memory.ts';
 
 /** The capacity of a dictionary. The remaining 16-bit addresses are the window. */
 export const DICTIONARY_BYTES = 56 * 1024;
@@ -90,10 +89,10 @@ function writeVarint(out: DataView, at: number, value: number): number {
  */
 export class Lz77Encoder {
   /** The loaded value is input[0, length), followed by eight zeros. */
-  readonly input = newBuffer(MAX_LZ77_BYTES + 16);
+  readonly input = Buffer.alloc(MAX_LZ77_BYTES + 16);
   readonly inputView = new DataView(this.input.buffer, this.input.byteOffset, this.input.length);
   length = 0;
-  readonly output = newBuffer(MAX_LZ77_BYTES + 64);
+  readonly output = Buffer.alloc(MAX_LZ77_BYTES + 64);
   readonly outputView = new DataView(this.output.buffer, this.output.byteOffset, this.output.length);
   /** The positions of the value's own 4-byte strings, plus `base`. Lower entries are those of earlier values. */
   private readonly recent = new Int32Array(1 << RECENT_BITS);

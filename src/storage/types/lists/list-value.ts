@@ -6,7 +6,8 @@
  *
  * One list is open at a time (`open`, `create`). After a change, `root` and `encoding` are its new root and encoding,
  * which the caller stores in the entry. The cursor is at one element: `node` (its compact list) and `at`. A change
- * makes it invalid, unless the method says otherwise.
+ * makes it invalid, unless the method says otherwise. In a compressed node the cursor reads the thread's decompressed
+ * copy, so reading any other list makes it invalid too.
  *
  * Invariant 1: as in Redis, encoding 0 changes to 1 before the list exceeds the limit (`expect`), and 1 to 0 after a
  *              change that leaves a single node with half the limit or less (`settle`).
@@ -15,10 +16,14 @@
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { parseInteger } from '../../../resp/numbers.ts';
+import type { CompressionCounts } from '../compression/compression-counts.ts';
 import { CompactList } from '../encodings/compact-list.ts';
 import { ElementReader } from '../encodings/element-reader.ts';
+import type { ReadonlyCompactList } from '../encodings/readonly-compact-list.ts';
 import type { SizeLimits } from '../size-limits.ts';
 import type { ValueKind } from '../value-kind.ts';
+import { DECOMPRESSED } from './compressed-nodes.ts';
+import { removeFromCompressed } from './compressed-removal.ts';
 import { QuickList } from './quick-list.ts';
 
 export const LIST_ENCODING = { compact: 0, quick: 1 } as const;
@@ -42,23 +47,26 @@ const FIRST_OFFSET = 6;
 export class Lists implements ValueKind {
   readonly compact: CompactList;
   readonly quick: QuickList;
-  /** A reader for scanning many consecutive elements. */
-  readonly reader: ElementReader;
   /** The open list. */
   root: Handle = 0;
   encoding: number = COMPACT;
-  /** The object that reads `node` in the encoding of the open list. */
-  list: CompactList;
+  /** The object that reads `node`. */
+  list: ReadonlyCompactList;
   /** The cursor. */
   node: Handle = 0;
   at = 0;
+  /** The cursor's node in a quicklist. It differs from `node` if it is compressed. */
+  private chainNode: Handle = 0;
+  /** The reader that scans `node`, and the one for nodes in the arena. */
+  private reader: ElementReader;
+  private readonly arenaReader: ElementReader;
   private readonly arena: Arena;
 
-  constructor(arena: Arena, limits: SizeLimits) {
+  constructor(arena: Arena, limits: SizeLimits, counts: CompressionCounts) {
     this.arena = arena;
     this.compact = new CompactList(arena);
-    this.quick = new QuickList(arena, limits);
-    this.reader = new ElementReader(arena);
+    this.quick = new QuickList(arena, limits, counts);
+    this.reader = this.arenaReader = new ElementReader(arena);
     this.list = this.compact;
   }
 
@@ -86,6 +94,11 @@ export class Lists implements ValueKind {
     return encoding === COMPACT ? this.arena.blockBytes(root) : this.quick.bytes(root, samples);
   }
 
+  /** Works like `memoryBytes`, as if no node were compressed. */
+  uncompressedBytes(root: Handle, encoding: number, samples: number): number {
+    return encoding === COMPACT ? this.arena.blockBytes(root) : this.quick.bytes(root, samples, true);
+  }
+
   /** Throws on a broken invariant. For tests and DEBUG. */
   check(root: Handle, encoding: number): void {
     if (encoding === COMPACT) this.compact.check(root);
@@ -97,7 +110,7 @@ export class Lists implements ValueKind {
   open(root: Handle, encoding: number): void {
     this.root = root;
     this.encoding = encoding;
-    this.list = encoding === COMPACT ? this.compact : this.quick.nodes;
+    this.list = this.compact;
   }
 
   /** Opens a new, empty list for elements of `bytes` bytes in all. `listBytes` is the sum of `elementBytes`. */
@@ -150,11 +163,13 @@ export class Lists implements ValueKind {
   }
 
   /**
-   * Converts a quicklist back to a listpack if it is small enough. Call it after elements were removed or shortened.
+   * Expands the new ends of a quicklist, and converts it back to a listpack if it is small enough. Call it after
+   * elements were removed or shortened.
    */
   settle(): void {
     if (this.encoding === COMPACT) return;
     const { quick, root } = this;
+    quick.expandEnds(root);
     if (quick.nodeCount(root) !== 1) return;
     const node = quick.first(root);
     const bytes = quick.nodes.bytes(node);
@@ -176,8 +191,9 @@ export class Lists implements ValueKind {
     const bytes = quick.nodes.bytes(node);
     // Keep the quicklist if there is no memory for the copy. The node is freed only after copying.
     if (!arena.reserve(bytes)) return;
-    const start = quick.nodes.base(node);
-    const list = this.compact.createFrom(arena.buf[segmentOf(node)], start, start + bytes);
+    this.enter(node);
+    const start = this.list.base(this.node);
+    const list = this.compact.createFrom(this.list.arena.buf[segmentOf(this.node)], start, start + bytes);
     quick.releaseStep(root, 1);
     this.open(list, COMPACT);
   }
@@ -204,21 +220,56 @@ export class Lists implements ValueKind {
     return 0;
   }
 
+  /**
+   * Removes up to `max` elements that equal buf[start, end), from the tail if `backwards`. Returns their number, or -1
+   * if there is no memory for the new form of compressed nodes, in which case nothing has changed.
+   */
+  removeEqual(backwards: boolean, max: number, buf: Buffer, start: number, end: number): number {
+    if (this.encoding !== COMPACT && this.quick.compressed.counts.values > 0)
+      return removeFromCompressed(this.quick, this.root, backwards, max, buf.subarray(start, end));
+    let removed = 0;
+    for (let more = this.seek(backwards ? -1 : 0); more && removed < max; removed++) {
+      if (backwards ? this.search(true, Number.POSITIVE_INFINITY, buf, start, end) < 0 : !this.find(buf, start, end))
+        break;
+      more = backwards ? this.removeBackwards() : this.removeForwards();
+    }
+    return removed;
+  }
+
   // ---- the cursor
+
+  /** Makes the elements of a quicklist's node readable through `list` and `node`. Returns false if the node is 0. */
+  private enter(node: Handle): boolean {
+    if (node === 0) return false;
+    const { compressed, nodes } = this.quick;
+    this.chainNode = node;
+    if (compressed.has(node)) {
+      const { list, reader } = compressed.read(node);
+      this.node = DECOMPRESSED;
+      this.list = list;
+      this.reader = reader;
+    } else {
+      this.node = node;
+      this.list = nodes;
+      this.reader = this.arenaReader;
+    }
+    return true;
+  }
 
   /** Moves the cursor to element `index`, from the end if negative. Returns false if there is none. */
   seek(index: number): boolean {
     if (this.encoding === COMPACT) {
       this.node = this.root;
+      this.reader = this.arenaReader;
       this.at = this.compact.seek(this.root, index);
       return this.at !== 0;
     }
     const count = this.quick.count(this.root);
     if (index < 0) index += count;
     if (index < 0 || index >= count) return false;
-    this.quick.seek(this.root, index);
-    this.node = this.quick.node;
-    this.at = this.quick.at;
+    const indexInNode = this.quick.findNode(this.root, index);
+    this.enter(this.quick.node);
+    this.at = this.list.seek(this.node, indexInNode);
     return true;
   }
 
@@ -231,17 +282,14 @@ export class Lists implements ValueKind {
   /** Moves the cursor to the first element of the next node. Returns false if there is none. */
   nextNode(): boolean {
     if (this.encoding === COMPACT) return false;
-    this.node = this.quick.next(this.node);
     this.at = FIRST_OFFSET;
-    return this.node !== 0;
+    return this.enter(this.quick.next(this.chainNode));
   }
 
   prev(): boolean {
     this.at = this.list.prev(this.node, this.at);
     if (this.at !== 0) return true;
-    if (this.encoding === COMPACT) return false;
-    this.node = this.quick.prev(this.node);
-    if (this.node === 0) return false;
+    if (this.encoding === COMPACT || !this.enter(this.quick.prev(this.chainNode))) return false;
     this.at = this.list.last(this.node);
     return true;
   }
@@ -256,10 +304,10 @@ export class Lists implements ValueKind {
    * cursor on. Returns the number of elements skipped, or -1 without a match; the cursor is then invalid.
    */
   search(backwards: boolean, max: number, buf: Buffer, start: number, end: number): number {
-    const { reader } = this;
     const integer = parseInteger(buf, start, end);
     let skipped = 0;
     do {
+      const { reader } = this;
       const base = this.list.base(this.node);
       reader.open(segmentOf(this.node), base + this.at);
       for (;;) {
@@ -292,44 +340,51 @@ export class Lists implements ValueKind {
     const { node, at, compact } = this;
     if (this.encoding === COMPACT)
       this.root = compact.insert(node, after ? compact.next(node, at) : at, buf, start, end);
-    else this.quick.insert(this.root, node, at, after, buf, start, end);
+    else this.quick.insert(this.root, this.chainNode, at, after, buf, start, end);
   }
 
   /** Replaces the element at the cursor. The bytes must not be in this list. */
   replace(buf: Buffer, start: number, end: number): void {
     if (this.encoding === COMPACT) this.root = this.compact.replace(this.node, this.at, buf, start, end);
-    else this.quick.replace(this.root, this.node, this.at, buf, start, end);
+    else this.quick.replace(this.root, this.chainNode, this.at, buf, start, end);
+  }
+
+  /** Removes the element at the cursor. */
+  remove(): void {
+    if (this.encoding === COMPACT) this.root = this.compact.remove(this.node, this.at);
+    else this.quick.removeAt(this.root, this.chainNode, this.at, 1);
   }
 
   /** Removes the element at the cursor and moves the cursor to the next one. Returns false if there is none. */
-  remove(): boolean {
-    const { compact, quick } = this;
+  private removeForwards(): boolean {
+    this.remove();
     if (this.encoding === COMPACT) {
-      this.node = this.root = compact.remove(this.node, this.at);
-      return !compact.atEnd(this.root, this.at);
+      this.node = this.root;
+      return !this.compact.atEnd(this.root, this.at);
     }
-    quick.removeAt(this.root, this.node, this.at, 1);
-    this.node = quick.node;
-    this.at = quick.at;
-    return this.node !== 0;
+    this.at = this.quick.at;
+    return this.enter(this.quick.node);
   }
 
-  /** Removes the element at the cursor and moves the cursor to the previous one. Returns false if there is none. */
-  removeBackwards(): boolean {
+  /**
+   * Removes the element at the cursor and moves the cursor to the previous one. Returns false if there is none. No node
+   * may be compressed.
+   */
+  private removeBackwards(): boolean {
     const { node, at, list } = this;
     const isLastOfNode = list.next(node, at) === 0;
     const isThere = this.prev();
     const before = this.node;
     const beforeAt = this.at;
-    this.node = node;
+    this.node = this.chainNode = node;
     this.at = at;
-    const isBehind = this.remove();
+    const isBehind = this.removeForwards();
     if (!isThere) return false;
     // The previous element keeps its offset, but its node may have been reallocated if it also contained the removed
     // element.
-    if (before !== node) this.node = before;
+    if (before !== node) this.enter(before);
     else if (this.encoding !== COMPACT && isLastOfNode)
-      this.node = isBehind ? this.quick.prev(this.node) : this.quick.last(this.root);
+      this.enter(isBehind ? this.quick.prev(this.node) : this.quick.last(this.root));
     this.at = beforeAt;
     return true;
   }

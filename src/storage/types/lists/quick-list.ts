@@ -1,7 +1,7 @@
 /**
  * The quicklist encoding of long lists: a doubly linked list of compact lists (listpacks).
  *
- *   root (32 bytes):  | first node | last node | elements | nodes | bookmark |
+ *   root (32 bytes):  | first node | last node | elements | nodes | 2 bookmarks |
  *   node:             | previous node, 0 = none | next node, 0 = none | … | compact list |              list-nodes.ts
  *
  * A list is identified by the handle of its root, which only defragmentation changes. A *position* is a node and an
@@ -14,14 +14,20 @@
  *
  * Invariant 3: when a node is reallocated, `moved` updates the root and the node's neighbours.
  *
- * Invariant 4: the bookmark is 0 or a node of the list. Defragmentation resumes there, because seeking by index would
- *              take too long for one step.
+ * Invariant 4: a bookmark is 0 or a node of the list. Defragmentation and the conversion to a new list-compress-depth
+ *              each resume at their own, because seeking by index would take too long for one step.
+ *
+ * Invariant 5: any node may be compressed (compressed-nodes.ts) or plain, and a node is expanded before it is edited.
+ *              A change then gives the nodes that it affects the form that list-compress-depth asks for, as far as
+ *              memory allows: plain within that many nodes of an end, and compressed in the *interior*.
  */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, type HandleField, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
+import type { CompressionCounts } from '../compression/compression-counts.ts';
 import type { SizeLimits } from '../size-limits.ts';
+import { CompressedNodes } from './compressed-nodes.ts';
 import { LIST_NODE, LIST_NODE_LEAD_BYTES, ListNodes } from './list-nodes.ts';
 
 const ROOT_BYTES = 32;
@@ -29,7 +35,9 @@ const FIRST = 0 as HandleField;
 const LAST = 1 as HandleField;
 const ELEMENTS = 2;
 const NODES = 3;
-const BOOKMARK = 4 as HandleField;
+const DEFRAG_BOOKMARK = 4 as HandleField;
+const CONVERSION_BOOKMARK = 5 as HandleField;
+const BOOKMARKS = [DEFRAG_BOOKMARK, CONVERSION_BOOKMARK];
 const PREV = LIST_NODE.prev;
 const NEXT = LIST_NODE.next;
 /** A removed range with at least this many nodes is detached and freed in steps. Fewer nodes are freed at once. */
@@ -46,6 +54,15 @@ const BYTES_BY_LIMIT = [0, 4096, 8192, 16384, 32768, 65536];
  */
 const SAFE_BYTES = 8192;
 const MAX_LIMIT_ELEMENTS = 32767;
+/** A command stops expanding the nodes at an end after this many bytes. Later commands expand the rest. */
+const EXPANDED_BYTES_PER_END = 128 * 1024;
+/** An insertion splits and merges only nodes that are closer than this to its own node. */
+const UNAFFECTED_DISTANCE = 3;
+/** An insertion adds at most this many nodes: the second half of a split, and one for the element. */
+const MAX_INSERTED_NODES = 2;
+/** Converting this many bytes, or following this many links, counts as one block of a BlockMover's budget. */
+const CONVERTED_BYTES_PER_COST = 128;
+const LINKS_PER_COST = 16;
 
 /** Returns the maximum bytes of a node. */
 function limitBytes(limit: number): number {
@@ -67,19 +84,23 @@ function elementOverhead(bytes: number): number {
  */
 export class QuickList {
   readonly nodes: ListNodes;
+  readonly compressed: CompressedNodes;
   /** The position that the last seek or change left. */
   node: Handle = 0;
   at = 0;
   /** The numbers of elements and nodes before the node that `seekNode` found. */
   private before = 0;
   private ordinal = 0;
+  /** True if nodes were removed since the last `expandEnds`. */
+  private hasLostNodes = false;
   private readonly arena: Arena;
   private readonly limits: SizeLimits;
 
-  constructor(arena: Arena, limits: SizeLimits) {
+  constructor(arena: Arena, limits: SizeLimits, counts: CompressionCounts) {
     this.arena = arena;
     this.limits = limits;
     this.nodes = new ListNodes(arena);
+    this.compressed = new CompressedNodes(this.nodes, counts);
   }
 
   create(): Handle {
@@ -108,6 +129,21 @@ export class QuickList {
 
   prev(node: Handle): Handle {
     return this.arena.word(node, PREV) as Handle;
+  }
+
+  end(root: Handle, atFront: boolean): Handle {
+    return atFront ? this.first(root) : this.last(root);
+  }
+
+  /** Returns the neighbour that is further from the front, or from the back. */
+  inward(node: Handle, fromFront: boolean): Handle {
+    return fromFront ? this.next(node) : this.prev(node);
+  }
+
+  /** Returns the node that is `distance` nodes further from the front or the back, or 0 if there is none. */
+  private skip(node: Handle, fromFront: boolean, distance: number): Handle {
+    for (; node !== 0 && distance > 0; distance--) node = this.inward(node, fromFront);
+    return node;
   }
 
   private changeWord(h: Handle, i: number, value: number): void {
@@ -158,13 +194,18 @@ export class QuickList {
   /** Updates the root and the neighbours after a node was reallocated from `old` to `node`. */
   private moved(root: Handle, old: Handle, node: Handle): void {
     if (old === node) return;
-    if (this.arena.word(root, BOOKMARK) === old) this.changeWord(root, BOOKMARK, node);
+    this.moveBookmarks(root, old, node);
     const prev = this.prev(node);
     const next = this.next(node);
     if (prev === 0) this.changeWord(root, FIRST, node);
     else this.changeWord(prev, NEXT, node);
     if (next === 0) this.changeWord(root, LAST, node);
     else this.changeWord(next, PREV, node);
+  }
+
+  private moveBookmarks(root: Handle, from: Handle, to: Handle): void {
+    if (this.arena.word(root, DEFRAG_BOOKMARK) === from) this.changeWord(root, DEFRAG_BOOKMARK, to);
+    if (this.arena.word(root, CONVERSION_BOOKMARK) === from) this.changeWord(root, CONVERSION_BOOKMARK, to);
   }
 
   /** Links a new node after `prev`, or at the front if `prev` is 0. Does not update the list's element count. */
@@ -189,9 +230,19 @@ export class QuickList {
     else this.changeWord(prev, NEXT, next);
     if (next === 0) this.changeWord(root, LAST, prev);
     else this.changeWord(next, PREV, prev);
-    if (this.arena.word(root, BOOKMARK) === node) this.changeWord(root, BOOKMARK, next);
+    this.moveBookmarks(root, node, next);
     this.changeWord(root, NODES, this.nodeCount(root) - 1);
-    this.arena.release(node);
+    this.compressed.release(node);
+    this.hasLostNodes = true;
+  }
+
+  /** Replaces a node by one that is not linked yet, and frees it. An empty replacement is freed too. */
+  replaceNode(root: Handle, old: Handle, node: Handle): void {
+    const elements = this.nodes.count(node);
+    this.changeCount(root, elements - this.nodes.count(old));
+    if (elements === 0) this.arena.release(node);
+    else this.link(root, old, node);
+    this.unlink(root, old);
   }
 
   private changeCount(root: Handle, change: number): void {
@@ -210,40 +261,142 @@ export class QuickList {
     const node = this.nodes.createFrom(buf, start, end);
     this.link(root, this.last(root), node);
     this.changeCount(root, this.nodes.count(node));
+    this.adjustEnd(root, false, 1);
+  }
+
+  // ---- compression (invariant 5)
+
+  /** Puts a converted copy, if there is one, in the place of `old`. Returns the node in that place. */
+  private converted(root: Handle, old: Handle, copy: Handle): Handle {
+    if (copy === 0) return old;
+    this.moved(root, old, copy);
+    this.compressed.release(old);
+    return copy;
+  }
+
+  /** Expands a node that is about to be edited, from the command's reservation. Returns the node. */
+  private editable(root: Handle, node: Handle): Handle {
+    return this.compressed.has(node) ? this.converted(root, node, this.compressed.expand(node)) : node;
+  }
+
+  /** Compresses or expands a node, if that is possible. Returns the node. */
+  private adjust(root: Handle, node: Handle, compresses: boolean): Handle {
+    const { compressed } = this;
+    if (compressed.has(node) === compresses) return node;
+    if (compresses) return this.converted(root, node, compressed.compress(node));
+    return compressed.reserveOptional(compressed.plainBytes(node)) ? this.editable(root, node) : node;
+  }
+
+  /** Returns true if a list has nodes that list-compress-depth asks to compress. */
+  private hasInterior(root: Handle): boolean {
+    const depth = this.limits.listCompressDepth;
+    return depth !== 0 && this.nodeCount(root) > 2 * depth;
+  }
+
+  private isInterior(root: Handle, node: Handle): boolean {
+    const depth = this.limits.listCompressDepth;
+    return this.hasInterior(root) && this.skip(node, true, depth) !== 0 && this.skip(node, false, depth) !== 0;
+  }
+
+  /** Compresses an edited or new node if it is in the interior. Returns the node. */
+  private compressIfInterior(root: Handle, node: Handle): Handle {
+    return this.isInterior(root, node) ? this.adjust(root, node, true) : node;
+  }
+
+  /** Expands the nodes at one end, and compresses the `added` nodes that new ones may have pushed into the interior. */
+  private adjustEnd(root: Handle, atFront: boolean, added: number): void {
+    const depth = this.limits.listCompressDepth;
+    if (depth === 0 || (this.compressed.counts.values === 0 && !this.hasInterior(root))) return;
+    let node = this.end(root, atFront);
+    for (let i = 0, expanded = 0; i < depth && node !== 0; i++, node = this.inward(node, atFront)) {
+      if (expanded >= EXPANDED_BYTES_PER_END || !this.compressed.has(node)) continue;
+      expanded += this.nodes.bytes(node);
+      node = this.adjust(root, node, false);
+    }
+    for (let left = Math.min(added, this.nodeCount(root) - 2 * depth); left > 0; left--)
+      node = this.inward(this.adjust(root, node, true), atFront);
+  }
+
+  /** Expands the nodes that a removal has brought near an end. Call it when no position is needed any more. */
+  expandEnds(root: Handle): void {
+    if (!this.hasLostNodes) return;
+    this.hasLostNodes = false;
+    this.adjustEnd(root, true, 0);
+    this.adjustEnd(root, false, 0);
+  }
+
+  /** Adjusts a list after an insertion has changed the nodes between `before` and `behind`, which are 0 at an end. */
+  private adjustBetween(root: Handle, before: Handle, behind: Handle): void {
+    if (this.limits.listCompressDepth === 0) return;
+    let node = before === 0 ? this.first(root) : this.next(before);
+    while (node !== behind) node = this.next(this.compressIfInterior(root, node));
+    this.adjustEnd(root, true, MAX_INSERTED_NODES);
+    this.adjustEnd(root, false, MAX_INSERTED_NODES);
   }
 
   // ---- elements; new bytes must not be in this list
 
   push(root: Handle, atFront: boolean, buf: Buffer, start: number, end: number): void {
-    const { nodes } = this;
-    const node = atFront ? this.first(root) : this.last(root);
+    const node = this.end(root, atFront);
     if (node !== 0 && this.hasSpaceFor(node, end - start)) {
-      const grown = atFront ? nodes.prepend(node, buf, start, end) : nodes.append(node, buf, start, end);
-      this.moved(root, node, grown);
+      this.extend(root, node, atFront, buf, start, end);
     } else {
       this.link(root, atFront ? 0 : node, this.newNode(buf, start, end));
+      this.adjustEnd(root, atFront, 1);
     }
     this.changeCount(root, 1);
+  }
+
+  /** Adds an element at one end of a node that has space for it, without counting it. Returns the node. */
+  private extend(root: Handle, old: Handle, atFront: boolean, buf: Buffer, start: number, end: number): Handle {
+    const { nodes } = this;
+    const node = this.editable(root, old);
+    const grown = atFront ? nodes.prepend(node, buf, start, end) : nodes.append(node, buf, start, end);
+    this.moved(root, node, grown);
+    return grown;
   }
 
   /** Inserts after or before the element at a position. */
   insert(root: Handle, node: Handle, at: number, after: boolean, buf: Buffer, start: number, end: number): void {
     const { nodes } = this;
-    const bytes = end - start;
     this.changeCount(root, 1);
-    if (this.hasSpaceFor(node, bytes)) {
-      this.moved(root, node, nodes.insert(node, after ? nodes.next(node, at) : at, buf, start, end));
-      return;
+    if (this.hasSpaceFor(node, end - start)) {
+      node = this.editable(root, node);
+      return this.edited(root, node, nodes.insert(node, after ? nodes.next(node, at) : at, buf, start, end));
     }
-    const isEdge = after ? nodes.next(node, at) === 0 : at === FIRST_OFFSET;
-    if (!isEdge) return this.insertSplitting(root, node, after ? nodes.next(node, at) : at, after, buf, start, end);
-    const neighbour = after ? this.next(node) : this.prev(node);
-    if (neighbour !== 0 && this.hasSpaceFor(neighbour, bytes)) {
-      const grown = after ? nodes.prepend(neighbour, buf, start, end) : nodes.append(neighbour, buf, start, end);
-      this.moved(root, neighbour, grown);
-    } else {
-      this.link(root, after ? node : this.prev(node), this.newNode(buf, start, end));
+    const before = this.skip(node, false, UNAFFECTED_DISTANCE);
+    const behind = this.skip(node, true, UNAFFECTED_DISTANCE);
+    this.insertBesideFull(root, node, at, after, buf, start, end);
+    this.adjustBetween(root, before, behind);
+  }
+
+  /** Finishes an edit within one node, which may have reallocated it from `old` to `node`. */
+  private edited(root: Handle, old: Handle, node: Handle): void {
+    this.moved(root, old, node);
+    this.compressIfInterior(root, node);
+  }
+
+  /** Works like `insert` for a node without space, but neither counts the element nor compresses nodes. */
+  private insertBesideFull(
+    root: Handle,
+    node: Handle,
+    at: number,
+    after: boolean,
+    buf: Buffer,
+    start: number,
+    end: number,
+  ): void {
+    const { nodes } = this;
+    if (nodes.count(node) > 1) {
+      node = this.editable(root, node);
+      const splitAt = after ? nodes.next(node, at) : at;
+      if (splitAt !== 0 && splitAt !== FIRST_OFFSET)
+        return this.insertSplitting(root, node, splitAt, after, buf, start, end);
     }
+    const neighbour = this.inward(node, after);
+    if (neighbour !== 0 && this.hasSpaceFor(neighbour, end - start))
+      this.extend(root, neighbour, after, buf, start, end);
+    else this.link(root, after ? node : neighbour, this.newNode(buf, start, end));
   }
 
   /**
@@ -267,8 +420,7 @@ export class QuickList {
     const half = toTail ? tail : head;
     let centre = half;
     if (this.hasSpaceFor(half, end - start)) {
-      centre = toTail ? nodes.prepend(half, buf, start, end) : nodes.append(half, buf, start, end);
-      this.moved(root, half, centre);
+      centre = this.extend(root, half, toTail, buf, start, end);
     } else {
       centre = this.newNode(buf, start, end);
       this.link(root, head, centre);
@@ -290,10 +442,12 @@ export class QuickList {
   /** Merges a node with the next one and returns the node, or null if they are too large or there is no next one. */
   private mergeWithNext(root: Handle, node: Handle): Handle | null {
     const { nodes } = this;
-    const next = this.next(node);
+    let next = this.next(node);
     if (next === 0) return null;
     const bytes = nodes.bytes(node) + nodes.bytes(next) - FIRST_OFFSET - 1;
     if (!this.fitsNode(bytes, nodes.count(node) + nodes.count(next))) return null;
+    node = this.editable(root, node);
+    next = this.editable(root, next);
     const grown = nodes.concatenate(node, next);
     this.moved(root, node, grown);
     this.unlink(root, next);
@@ -304,21 +458,23 @@ export class QuickList {
     const { nodes } = this;
     const bytes = end - start;
     const count = nodes.count(node);
-    const oldBytes = nodes.sizeAt(node, at);
-    const grownBytes = nodes.bytes(node) - oldBytes + bytes + elementOverhead(bytes);
     if (count === 1) {
       // Replace the whole node, so that the large block of a long element is freed.
-      this.link(root, node, this.newNode(buf, start, end));
-      this.unlink(root, node);
-    } else if (bytes + elementOverhead(bytes) <= oldBytes || this.fitsNode(grownBytes, count)) {
-      this.moved(root, node, nodes.replace(node, at, buf, start, end));
-    } else {
-      const rest = nodes.remove(node, at);
-      this.moved(root, node, rest);
-      this.changeCount(root, -1);
-      const isBehind = nodes.atEnd(rest, at);
-      this.insert(root, rest, isBehind ? nodes.last(rest) : at, isBehind, buf, start, end);
+      const single = this.newNode(buf, start, end);
+      this.replaceNode(root, node, single);
+      this.compressIfInterior(root, single);
+      return;
     }
+    node = this.editable(root, node);
+    const oldBytes = nodes.sizeAt(node, at);
+    const grownBytes = nodes.bytes(node) - oldBytes + bytes + elementOverhead(bytes);
+    if (bytes + elementOverhead(bytes) <= oldBytes || this.fitsNode(grownBytes, count))
+      return this.edited(root, node, nodes.replace(node, at, buf, start, end));
+    const rest = nodes.remove(node, at);
+    this.moved(root, node, rest);
+    this.changeCount(root, -1);
+    const isBehind = nodes.atEnd(rest, at);
+    this.insert(root, rest, isBehind ? nodes.last(rest) : at, isBehind, buf, start, end);
   }
 
   /**
@@ -333,6 +489,7 @@ export class QuickList {
       this.toNext(node);
       this.unlink(root, node);
     } else {
+      node = this.editable(root, node);
       const rest = nodes.remove(node, at, count);
       this.moved(root, node, rest);
       removed = before - nodes.count(rest);
@@ -382,8 +539,7 @@ export class QuickList {
     const next = this.next(last);
     this.changeWord(prev === 0 ? root : prev, prev === 0 ? FIRST : NEXT, next);
     this.changeWord(next === 0 ? root : next, next === 0 ? LAST : PREV, prev);
-    // The bookmark may be among the detached nodes.
-    if (this.arena.word(root, BOOKMARK) !== 0) this.changeWord(root, BOOKMARK, next);
+    this.hasLostNodes = true;
     this.changeWord(root, NODES, this.nodeCount(root) - count);
     this.changeCount(root, before - behind);
     this.changeWord(first, PREV, 0);
@@ -393,7 +549,20 @@ export class QuickList {
     this.changeWord(cut, LAST, last);
     this.changeWord(cut, NODES, count);
     this.changeCount(cut, behind - before);
+    for (const bookmark of BOOKMARKS) {
+      const node = this.arena.word(root, bookmark);
+      if (node === 0) continue;
+      // Search the shorter chain, which costs no more than seeking the range did.
+      const isCut = count < this.nodeCount(root) ? this.contains(cut, node) : !this.contains(root, node);
+      if (isCut) this.changeWord(root, bookmark, next);
+    }
     return cut;
+  }
+
+  private contains(root: Handle, wanted: Handle): boolean {
+    let node = this.first(root);
+    while (node !== 0 && node !== wanted) node = this.next(node);
+    return node !== 0;
   }
 
   // ---- positions
@@ -425,8 +594,15 @@ export class QuickList {
     this.at = FIRST_OFFSET;
   }
 
-  /** Sets the position to element `index`, 0 … count - 1, from the nearer end of the chain. */
+  /** Sets the position to element `index`, 0 … count - 1, for a change. It may expand the element's node. */
   seek(root: Handle, index: number): void {
+    const indexInNode = this.findNode(root, index);
+    if (indexInNode !== 0) this.node = this.editable(root, this.node);
+    this.at = indexInNode === 0 ? FIRST_OFFSET : this.nodes.seek(this.node, indexInNode);
+  }
+
+  /** Sets `node` to the node of element `index`, from the nearer end of the chain. Returns the index in that node. */
+  findNode(root: Handle, index: number): number {
     const { nodes } = this;
     const count = this.count(root);
     let node: Handle;
@@ -447,7 +623,7 @@ export class QuickList {
       index = n - 1 - back;
     }
     this.node = node;
-    this.at = nodes.seek(node, index);
+    return index;
   }
 
   // ---- whole lists
@@ -457,7 +633,7 @@ export class QuickList {
     let node = this.first(root);
     for (; node !== 0 && budget > 0; budget--) {
       const next = this.next(node);
-      this.arena.release(node);
+      this.compressed.release(node);
       node = next;
     }
     if (node !== 0) {
@@ -468,34 +644,62 @@ export class QuickList {
     return false;
   }
 
-  /**
-   * Moves the nodes out of sparse slabs. The loop position counts the remaining nodes, so that pushes between steps
-   * cannot prolong the loop. Returns true if the next step must continue.
-   */
+  /** Moves the nodes out of sparse slabs. Returns true if the next step must continue. */
   defragment(root: Handle, mover: BlockMover): boolean {
-    let node = this.arena.word(root, BOOKMARK);
+    return this.visitInSteps(root, DEFRAG_BOOKMARK, mover, (node) => this.moved(root, node, mover.move(node)));
+  }
+
+  /** Gives the nodes the form that list-compress-depth asks for. Returns true if the next step must continue. */
+  convert(root: Handle, mover: BlockMover): boolean {
+    const links = this.hasInterior(root) ? 2 * this.limits.listCompressDepth : 0;
+    return this.visitInSteps(root, CONVERSION_BOOKMARK, mover, (node) => {
+      const compresses = this.isInterior(root, node);
+      mover.budget -= links / LINKS_PER_COST;
+      if (compresses === this.compressed.has(node)) return;
+      mover.budget -= this.nodes.bytes(node) / CONVERTED_BYTES_PER_COST;
+      this.adjust(root, node, compresses);
+    });
+  }
+
+  /**
+   * Calls `visit`, which may reallocate its node, for each node within the budget. The loop position counts the
+   * remaining nodes, so that pushes between steps cannot prolong the loop. Returns true if there are more.
+   */
+  private visitInSteps(root: Handle, bookmark: HandleField, mover: BlockMover, visit: (node: Handle) => void): boolean {
+    let node = this.arena.word(root, bookmark);
     const hasMore = mover.repeat((left) => {
       if (left === 0) node = this.first(root);
       if (node === 0) return 0;
       const next = this.next(node);
-      if (mover.mayChange(this.prev(node)) && mover.mayChange(next)) this.moved(root, node, mover.move(node));
+      if (mover.mayChange(this.prev(node)) && mover.mayChange(next)) visit(node);
       node = next;
       return Math.max((left === 0 ? this.nodeCount(root) : left) - 1, 0);
     });
-    const bookmark = hasMore ? node : 0;
-    if (this.arena.word(root, BOOKMARK) !== bookmark) this.changeWord(root, BOOKMARK, bookmark);
+    const resumeAt = hasMore ? node : 0;
+    if (this.arena.word(root, bookmark) !== resumeAt) this.changeWord(root, bookmark, resumeAt);
     return hasMore;
   }
 
-  /** Returns the bytes of all blocks, estimated from `samples` nodes (0 means all). */
-  bytes(root: Handle, samples: number): number {
+  /**
+   * Returns the bytes of all blocks, or with `asPlain` what they would be without compression. They are estimated from
+   * `samples` nodes (0 means all). The plain ends of a compressed list are no sample of it, so they are added up.
+   */
+  bytes(root: Handle, samples: number, asPlain = false): number {
+    const depth = this.hasInterior(root) ? this.limits.listCompressDepth : 0;
+    const inner = this.nodeCount(root) - 2 * depth;
+    const sampled = samples === 0 ? inner : Math.min(samples, inner);
+    const first = this.first(root);
+    const ends = this.sumBytes(first, true, depth, asPlain) + this.sumBytes(this.last(root), false, depth, asPlain);
+    const sample = this.sumBytes(this.skip(first, true, depth), true, sampled, asPlain);
+    return ROOT_BYTES + ends + (sampled === 0 ? 0 : Math.round((sample / sampled) * inner));
+  }
+
+  private sumBytes(node: Handle, fromFront: boolean, count: number, asPlain: boolean): number {
+    const { arena, compressed } = this;
     let bytes = 0;
-    let seen = 0;
-    for (let node = this.first(root); node !== 0 && (samples === 0 || seen < samples); node = this.next(node)) {
-      bytes += this.arena.blockBytes(node);
-      seen++;
-    }
-    return ROOT_BYTES + (seen === 0 ? 0 : Math.round((bytes / seen) * this.nodeCount(root)));
+    for (; count > 0; count--, node = this.inward(node, fromFront))
+      bytes += asPlain && compressed.has(node) ? compressed.plainBytes(node) : arena.blockBytes(node);
+    return bytes;
   }
 
   /** Throws on a broken invariant. For tests and DEBUG. */
@@ -504,17 +708,17 @@ export class QuickList {
     let count = 0;
     let elements = 0;
     let prev: Handle = 0;
-    let hasBookmark = this.arena.word(root, BOOKMARK) === 0;
     for (let node = this.first(root); node !== 0; node = this.next(node)) {
-      nodes.check(node);
+      if (this.compressed.has(node)) this.compressed.check(node);
+      else nodes.check(node);
       if (nodes.count(node) === 0) throw new Error('quick list: an empty node');
       if (this.prev(node) !== prev) throw new Error('quick list: wrong previous node');
       elements += nodes.count(node);
       count++;
       prev = node;
-      hasBookmark ||= node === this.arena.word(root, BOOKMARK);
     }
-    if (!hasBookmark) throw new Error('quick list: the bookmark is not in the chain');
+    for (const node of BOOKMARKS.map((bookmark) => this.arena.word(root, bookmark)))
+      if (node !== 0 && !this.contains(root, node)) throw new Error('quick list: a bookmark is not in the chain');
     if (this.last(root) !== prev) throw new Error('quick list: wrong last node');
     if (count !== this.nodeCount(root)) throw new Error(`quick list: ${count} nodes, ${this.nodeCount(root)} counted`);
     if (elements !== this.count(root)) throw new Error(`quick list: ${elements} elements, ${this.count(root)} counted`);

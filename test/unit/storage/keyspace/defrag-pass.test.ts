@@ -36,6 +36,7 @@ const DATABASES = 2;
 const SETTINGS = {
   ...WITH_DEBUG,
   'list-max-listpack-size': '2',
+  'list-compress-depth': '1',
   'stream-node-max-entries': '2',
   'hash-max-listpack-entries': '16',
   'maxmemory-policy': 'allkeys-lfu',
@@ -61,7 +62,7 @@ function valuesOf(name: number, size: number): Words[] {
   const stream = `x${name}`;
   return [
     ['SET', `v${name}`, 'v'.repeat(size * 20), 'PX', 1_000_000 + size],
-    ['RPUSH', `l${name}`, ...members],
+    ['RPUSH', `l${name}`, ...members.map((member) => member.repeat(20))],
     ['SADD', `i${name}`, ...range(size)],
     ['SADD', `s${name}`, ...members],
     ['ZADD', `z${name}`, ...members.flatMap((member, n) => [n % 3, member])],

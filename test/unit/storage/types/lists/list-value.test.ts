@@ -2,14 +2,17 @@ import fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
+import { BlockMover } from '../../../../../native-free-shm/tables/block-mover.ts';
+import { CompressionCounts } from '../../../../../src/storage/types/compression/compression-counts.ts';
 import { LIST_ENCODING, Lists } from '../../../../../src/storage/types/lists/list-value.ts';
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
 
-function fixture(listMaxListpackSize: number) {
+function fixture(listMaxListpackSize: number, listCompressDepth = 0) {
   const memory = createArenaMemory(1 << 26);
   const arena = new Arena(memory);
-  const limits = Object.assign(new SizeLimits(), { listMaxListpackSize });
-  return { memory, arena, limits, lists: new Lists(arena, limits) };
+  const limits = Object.assign(new SizeLimits(), { listMaxListpackSize, listCompressDepth });
+  const counts = new CompressionCounts();
+  return { memory, arena, limits, counts, lists: new Lists(arena, limits, counts) };
 }
 
 const element = fc.oneof(
@@ -17,7 +20,14 @@ const element = fc.oneof(
   { weight: 2, arbitrary: fc.integer({ min: 0, max: 6 }).map((n) => 'e'.repeat(n * 25)) },
   {
     weight: 1,
-    arbitrary: fc.constantFrom('9223372036854775807', '-70000', 'x'.repeat(900), 'y'.repeat(4090), 'z'.repeat(9000)),
+    arbitrary: fc.constantFrom(
+      '9223372036854775807',
+      '-70000',
+      'x'.repeat(900),
+      'y'.repeat(4090),
+      'z'.repeat(9000),
+      'two pieces'.repeat(4000),
+    ),
   },
 );
 const step = fc.record({
@@ -29,8 +39,9 @@ const step = fc.record({
     'insert',
     'replace',
     'remove',
-    'removeBack',
-    'range',
+    'removeEqual',
+    'trim',
+    'many',
     'many',
   ),
   at: fc.nat(1000),
@@ -63,7 +74,7 @@ function push(lists: Lists, texts: readonly string[], atFront = false): void {
 function play(lists: Lists, model: string[], { op, at, count, flag, element: text }: Step): void {
   const bytes = Buffer.from(text, 'latin1');
   const index = model.length === 0 ? 0 : at % model.length;
-  const many = Array.from({ length: count * 7 }, (_, i) => `${text.slice(0, 40)}${i}`);
+  const many = Array.from({ length: count * 7 }, (_, i) => `${text.slice(0, 300)}${i % 5}`);
   if (op === 'lpush') {
     push(lists, [text], true);
     model.unshift(text);
@@ -85,27 +96,46 @@ function play(lists: Lists, model: string[], { op, at, count, flag, element: tex
     lists.replace(bytes, 0, bytes.length);
     model[index] = text;
     lists.settle();
-  } else if (op === 'range') {
-    const some = Math.min(count * (flag ? 1 : 5), model.length - index);
-    lists.removeRange(index, some);
-    model.splice(index, some);
-    lists.settle();
   } else {
-    removeAndLook(lists, model, index, op === 'removeBack');
+    remove(lists, model, op, index, count, flag);
     lists.settle();
   }
 }
 
-/** Removes one element; the cursor must then be on its neighbour. */
-function removeAndLook(lists: Lists, model: string[], index: number, isBackwards: boolean): void {
-  lists.seek(index);
-  model.splice(index, 1);
-  const neighbour = isBackwards ? index - 1 : index;
-  const isThere = isBackwards ? lists.removeBackwards() : lists.remove();
-  expect(isThere).toBe(neighbour >= 0 && neighbour < model.length);
-  if (!isThere) return;
-  lists.load();
-  expect(lists.list.vBuf.toString('latin1', lists.list.vStart, lists.list.vEnd)).toBe(model[neighbour]);
+function remove(lists: Lists, model: string[], op: string, index: number, count: number, atTail: boolean): void {
+  if (op === 'trim') {
+    const some = Math.min(count * 3, model.length);
+    lists.removeRange(atTail ? model.length - some : 0, some);
+    model.splice(atTail ? model.length - some : 0, some);
+  } else if (op === 'remove') {
+    lists.seek(atTail ? -1 : 0);
+    lists.remove();
+    model.splice(atTail ? -1 : 0, 1);
+  } else {
+    const text = model[index];
+    const max = count === 0 ? Number.POSITIVE_INFINITY : count;
+    const length = model.length;
+    for (let left = max; left > 0 && model.includes(text); left--)
+      model.splice(atTail ? model.lastIndexOf(text) : model.indexOf(text), 1);
+    expect(lists.removeEqual(atTail, max, Buffer.from(text, 'latin1'), 0, text.length)).toBe(length - model.length);
+  }
+}
+
+/** Checks that exactly the interior nodes that would shrink are compressed, and returns their number. */
+function checkedCompressedNodes({ encoding, root, quick }: Lists, depth: number): number {
+  if (encoding === LIST_ENCODING.compact) return 0;
+  const { compressed } = quick;
+  let count = 0;
+  for (let node = quick.first(root), i = 0; node !== 0; node = quick.next(node), i++) {
+    const isInterior = depth > 0 && i >= depth && i < quick.nodeCount(root) - depth;
+    if (compressed.has(node)) {
+      if (!isInterior) throw new Error(`node ${i} is compressed`);
+      count++;
+    } else if (isInterior && compressed.compress(node) !== 0) {
+      throw new Error(`node ${i} is plain`);
+    }
+  }
+  return count;
 }
 
 describe('lists', () => {
@@ -135,16 +165,22 @@ describe('lists', () => {
     );
   });
 
-  test.each([-2, -1, -5, 1, 3, 8, 0])('behave like arrays in both encodings, list-max-listpack-size %i', (limit) => {
-    const { memory, arena, lists } = fixture(limit);
+  test.each([-2, -1, -5, 1, 3, 8, 0])('behave like arrays at every depth, list-max-listpack-size %i', (limit) => {
+    const { memory, arena, limits, counts, lists } = fixture(limit);
+    let compressedNodes = 0;
     fc.assert(
-      fc.property(fc.array(step, { minLength: 1, maxLength: 60 }), (steps) => {
+      fc.property(fc.nat(3), fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }), (depth, steps) => {
+        limits.listCompressDepth = depth;
         const before = arena.liveBytes();
         lists.create(0, 0, 0);
-        const model: string[] = [];
+        // The steps alone would rarely fill three nodes of 64 KiB.
+        const model = Array.from({ length: limit === -5 ? 150 : 0 }, (_, i) => `${i % 9}`.padEnd(1500, 'job'));
+        push(lists, model);
         for (const one of steps) {
           play(lists, model, one);
           lists.check(lists.root, lists.encoding);
+          expect(counts.values).toBe(checkedCompressedNodes(lists, depth));
+          compressedNodes += counts.values;
           expect(lists.length()).toBe(model.length);
           expect(contents(lists)).toEqual(model);
           const index = one.at % (model.length + 1);
@@ -156,11 +192,62 @@ describe('lists', () => {
           }
         }
         while (lists.releaseStep(lists.root, lists.encoding, 3));
-        expect(arena.liveBytes()).toBe(before);
+        expect([arena.liveBytes(), counts.values, counts.storedBytes, counts.originalBytes]).toEqual([before, 0, 0, 0]);
         checkMemory(memory);
+      }),
+      { numRuns: 50 },
+    );
+    expect(compressedNodes).toBeGreaterThan(0);
+  });
+
+  test('are converted to another depth in steps, between which they change', () => {
+    const { arena, limits, counts, lists } = fixture(3);
+    const turns = fc.array(step, { minLength: 1, maxLength: 20, size: 'max' });
+    fc.assert(
+      fc.property(fc.nat(3), fc.nat(3), turns, (from, to, steps) => {
+        limits.listCompressDepth = from;
+        const model = Array.from({ length: 400 }, (_, i) => `${'job'.repeat(30)}${i % 7}`);
+        lists.create(0, 0, 0);
+        push(lists, model);
+        limits.listCompressDepth = to;
+        const mover = new BlockMover(arena);
+        for (let more = true; more && lists.encoding === LIST_ENCODING.quick; ) {
+          mover.budget = 20;
+          more = lists.quick.convert(lists.root, mover);
+          const one = steps.pop();
+          if (one !== undefined) play(lists, model, one);
+          lists.check(lists.root, lists.encoding);
+        }
+        expect(contents(lists)).toEqual(model);
+        expect(counts.values).toBe(checkedCompressedNodes(lists, to));
+        while (lists.releaseStep(lists.root, lists.encoding, 100));
       }),
       { numRuns: 60 },
     );
+  });
+
+  test.each(
+    [100, 500, 900].flatMap((converted) => [
+      [converted, 200],
+      [converted, 700],
+    ]),
+  )('a conversion at node %i of 1000 finishes although %i are cut off', (converted, cutElements) => {
+    for (const atFront of [true, false]) {
+      const { arena, limits, counts, lists } = fixture(1);
+      lists.create(0, 0, 0);
+      push(lists, Array(1000).fill('job'.repeat(40)));
+      limits.listCompressDepth = 1;
+      const mover = new BlockMover(arena);
+      // Without a budget, a step visits one node.
+      const convert = () => lists.quick.convert(lists.root, mover);
+      for (let i = 0; i <= converted; i++) convert();
+      const cut = lists.cutRange(atFront ? 0 : 1000 - cutElements, cutElements);
+      lists.settle();
+      while (lists.quick.releaseStep(cut, 100));
+      lists.check(lists.root, lists.encoding);
+      while (convert());
+      expect([counts.values, checkedCompressedNodes(lists, 1)]).toEqual([998 - cutElements, 998 - cutElements]);
+    }
   });
 
   test('find searches from the cursor onward', () => {

@@ -2,13 +2,14 @@ import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
+import { CompressionCounts } from '../../../../../src/storage/types/compression/compression-counts.ts';
 import { QuickList } from '../../../../../src/storage/types/lists/quick-list.ts';
 import { SizeLimits } from '../../../../../src/storage/types/size-limits.ts';
 
 function fixture(listMaxListpackSize: number) {
   const memory = createArenaMemory(1 << 26);
   const arena = new Arena(memory);
-  const quick = new QuickList(arena, Object.assign(new SizeLimits(), { listMaxListpackSize }));
+  const quick = new QuickList(arena, Object.assign(new SizeLimits(), { listMaxListpackSize }), new CompressionCounts());
   const root = quick.create();
   const push = (...texts: string[]) => {
     for (const text of texts) quick.push(root, false, Buffer.from(text), 0, text.length);
