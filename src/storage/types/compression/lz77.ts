@@ -7,6 +7,11 @@
  * A rest follows only if its bit field is at its maximum, and is a varint of up to three bytes. An address below
  * DICTIONARY_BYTES is a position in the dictionary; the others are distances into the output. The last sequence may end
  * after its literals. The format does not store the uncompressed length.
+ *
+ * Without a dictionary the three high bits of an address would always be set. They then hold the high bits of the match
+ * length instead, so that fewer sequences need a rest:
+ *
+ *   | literal count: 5 bits, match length - 4: low 3 bits | … | distance - 1: 13 bits, high 3 bits of the length | … |
  */
 
 /** The capacity of a dictionary. The remaining 16-bit addresses are the window. */
@@ -18,8 +23,13 @@ export const MAX_LZ77_BYTES = 65535;
 export const LZ77_SLACK_BYTES = 8;
 
 const MIN_MATCH = 4;
-const MAX_TOKEN_LITERALS = 7;
-const MAX_TOKEN_MATCH = 31;
+/** The bits of the match length in the first byte of a sequence, with and without a dictionary. */
+const TOKEN_MATCH_BITS = 5;
+const PLAIN_TOKEN_MATCH_BITS = 3;
+const DISTANCE_BITS = 13;
+/** The maximum of the bit field for the match length, with and without a dictionary. */
+const MAX_MATCH_FIELD = 31;
+const PLAIN_MAX_MATCH_FIELD = 63;
 
 const LONG_BITS = 15;
 const SHORT_BITS = 14;
@@ -112,6 +122,9 @@ export class Lz77Encoder {
   encode(dictionary: Lz77Dictionary | null, out: number, limit: number): number {
     const { inputView: input, length, recent } = this;
     const base = this.nextBase();
+    const isPlain = dictionary === null;
+    // Without a dictionary a match can begin only at a position that was hashed, so fewer of them may be skipped.
+    const skipShift = isPlain ? 6 : 4;
     let literalsAt = 0;
     for (let at = 0; at + MIN_MATCH <= length; ) {
       const word = input.getInt32(at, true);
@@ -136,7 +149,7 @@ export class Lz77Encoder {
       }
       if (best < MIN_MATCH) {
         // Take longer steps through bytes that do not compress.
-        at += 1 + ((at - literalsAt) >> 4);
+        at += 1 + ((at - literalsAt) >> skipShift);
         continue;
       }
       const end = at + best;
@@ -148,11 +161,11 @@ export class Lz77Encoder {
         while (at > literalsAt && at > distance && input.getUint8(at - distance - 1) === input.getUint8(at - 1)) at--;
       }
       if (out + at - literalsAt > limit) return -1;
-      out = this.writeSequence(out, literalsAt, at - literalsAt, address, end - at);
+      out = this.writeSequence(out, literalsAt, at - literalsAt, address, end - at, isPlain);
       literalsAt = at = end;
     }
     if (out + length - literalsAt > limit) return -1;
-    if (literalsAt < length) out = this.writeSequence(out, literalsAt, length - literalsAt, 0, 0);
+    if (literalsAt < length) out = this.writeSequence(out, literalsAt, length - literalsAt, 0, 0, isPlain);
     return out > limit ? -1 : out;
   }
 
@@ -166,17 +179,29 @@ export class Lz77Encoder {
     return this.base - this.length;
   }
 
-  /** Writes a sequence, and returns its end. `match` is 0 in the last sequence. */
-  private writeSequence(out: number, literalsAt: number, literals: number, address: number, match: number): number {
+  /** Writes a sequence, and returns its end. `match` is 0 in the last sequence. `isPlain` means no dictionary. */
+  private writeSequence(
+    out: number,
+    literalsAt: number,
+    literals: number,
+    address: number,
+    match: number,
+    isPlain: boolean,
+  ): number {
     const { inputView: input, outputView: output } = this;
     const extra = Math.max(match - MIN_MATCH, 0);
-    output.setUint8(out++, (Math.min(literals, MAX_TOKEN_LITERALS) << 5) | Math.min(extra, MAX_TOKEN_MATCH));
-    if (literals >= MAX_TOKEN_LITERALS) out = writeVarint(output, out, literals - MAX_TOKEN_LITERALS);
+    const matchBits = isPlain ? PLAIN_TOKEN_MATCH_BITS : TOKEN_MATCH_BITS;
+    const maxLiterals = 255 >> matchBits;
+    const maxField = isPlain ? PLAIN_MAX_MATCH_FIELD : MAX_MATCH_FIELD;
+    const field = Math.min(extra, maxField);
+    output.setUint8(out++, (Math.min(literals, maxLiterals) << matchBits) | (field & ((1 << matchBits) - 1)));
+    if (literals >= maxLiterals) out = writeVarint(output, out, literals - maxLiterals);
     for (let i = 0; i < literals; i += 8) output.setBigInt64(out + i, input.getBigInt64(literalsAt + i, true), true);
     out += literals;
     if (match === 0) return out;
+    if (isPlain) address = (address - DICTIONARY_BYTES) | ((field >> matchBits) << DISTANCE_BITS);
     output.setUint16(out, address, true);
-    return extra >= MAX_TOKEN_MATCH ? writeVarint(output, out + 2, extra - MAX_TOKEN_MATCH) : out + 2;
+    return extra >= maxField ? writeVarint(output, out + 2, extra - maxField) : out + 2;
   }
 }
 
@@ -206,11 +231,13 @@ export function lz77Decode(
   length: number,
 ): boolean {
   const outEnd = start + length;
+  const matchBits = dictionary === null ? PLAIN_TOKEN_MATCH_BITS : TOKEN_MATCH_BITS;
+  const maxField = dictionary === null ? PLAIN_MAX_MATCH_FIELD : MAX_MATCH_FIELD;
   let out = start;
   while (at < end) {
     const token = source.getUint8(at++);
-    let bytes = token >> 5;
-    if (bytes === MAX_TOKEN_LITERALS) {
+    let bytes = token >> matchBits;
+    if (bytes === 255 >> matchBits) {
       const rest = readVarint(source, at, end);
       if (rest < 0) return false;
       bytes += rest >> 2;
@@ -224,10 +251,14 @@ export function lz77Decode(
     out += bytes;
     if (at + 2 > end) break;
 
-    const address = source.getUint16(at, true);
+    let address = source.getUint16(at, true);
     at += 2;
-    bytes = (token & MAX_TOKEN_MATCH) + MIN_MATCH;
-    if (bytes === MAX_TOKEN_MATCH + MIN_MATCH) {
+    bytes = (token & ((1 << matchBits) - 1)) + MIN_MATCH;
+    if (dictionary === null) {
+      bytes += (address >> DISTANCE_BITS) << matchBits;
+      address |= DICTIONARY_BYTES;
+    }
+    if (bytes === maxField + MIN_MATCH) {
       const rest = readVarint(source, at, end);
       if (rest < 0) return false;
       bytes += rest >> 2;
@@ -235,8 +266,8 @@ export function lz77Decode(
     }
     if (out + bytes > outEnd) return false;
     if (address < DICTIONARY_BYTES) {
-      if (dictionary === null || address + bytes > DICTIONARY_BYTES) return false;
-      const { view } = dictionary;
+      if (address + bytes > DICTIONARY_BYTES) return false;
+      const { view } = dictionary!;
       for (let i = 0; i < bytes; i += 8) output.setBigInt64(out + i, view.getBigInt64(address + i, true), true);
     } else {
       const from = out - (address - DICTIONARY_BYTES + 1);
