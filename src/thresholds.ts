@@ -65,6 +65,22 @@ export const THRESHOLDS = {
    */
   expiredFieldsPerCommand: 1024,
 
+  // ---- compressed strings
+
+  /** Shorter strings gain too little, because a block's size is a multiple of 16 bytes. */
+  minCompressedBytes: 64,
+  /**
+   * Longer strings are compressed with Zstandard, without a dictionary and without a latch. From this size on, it makes
+   * HTML pages smaller than the LZ77 codec does, and takes less time.
+   */
+  lz77StringBytes: 16 * 1024,
+  /** A long string is compressed in chunks of this size, each of which takes about 0.1 ms to decompress. */
+  compressedChunkBytes: 128 * 1024,
+  /** The bytes of samples in a dictionary, at most DICTIONARY_BYTES. */
+  dictionaryBytes: 56 * 1024,
+  /** The number of values on which a new dictionary is tried. */
+  dictionaryTrialValues: 32,
+
   // ---- records
 
   /** The maximum number of members that one record of SPOP removes. */

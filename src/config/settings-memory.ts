@@ -1,6 +1,18 @@
 /** Settings for memory: limit, eviction, expiry, lazy freeing, encodings of values. */
-import { choice, INT_MAX, INT_MIN, integer, LONG_MAX, size, ULONG_MAX, yesNo } from './setting.ts';
+import zlib from 'node:zlib';
+import { choice, custom, INT_MAX, INT_MIN, integer, LONG_MAX, size, ULONG_MAX, yesNo } from './setting.ts';
+import { Refusal, YesNoCodec } from './settings-codec.ts';
 import { EVICTION_POLICIES } from './settings-codec-rules.ts';
+
+/** Accepts `yes` only if node:zlib has Zstandard. */
+class CompressionCodec extends YesNoCodec {
+  override parse(words: string[]): number | Refusal {
+    const value = super.parse(words);
+    return value === 1 && !('zstdCompressSync' in zlib)
+      ? new Refusal('compression needs Node.js 22.15 or later')
+      : value;
+  }
+}
 
 export const MEMORY_SETTINGS = [
   size('maxmemory', '0', 0, ULONG_MAX, 'Memory limit for data. 0 = no limit. See maxmemory-policy.', {
@@ -59,6 +71,13 @@ export const MEMORY_SETTINGS = [
     'lazyfree-lazy-user-flush',
     'no',
     'FLUSHALL and FLUSHDB default to ASYNC. Skein always frees data incrementally.',
+  ),
+  custom(
+    'string-compression',
+    new CompressionCodec(),
+    'no',
+    'Keep strings of 64 bytes to 1 MiB compressed in memory, with dictionaries that the server samples by itself. Changing it converts the existing keys in the background.',
+    { implemented: true },
   ),
   yesNo('activerehashing', 'yes', 'Use idle time to resize the main hash tables.'),
   yesNo(

@@ -204,6 +204,8 @@ export interface ServerSettings {
   'lfu-log-factor'?: number;
   /** Minutes after which the LFU access counter is reduced by 1. 0 = never. Default: 1. */
   'lfu-decay-time'?: number;
+  /** Keep strings of 64 bytes to 1 MiB compressed in memory, with dictionaries that the server samples by itself. Changing it converts the existing keys in the background. Default: no. */
+  'string-compression'?: boolean | 'yes' | 'no';
   /** Defragment memory by moving values out of sparsely used pages, so that the pages can be freed. Default: yes. */
   activedefrag?: boolean | 'yes' | 'no';
   /** Fragmentation, in bytes, at which activedefrag starts. Default: 16777216. */

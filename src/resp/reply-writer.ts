@@ -44,6 +44,11 @@ import {
 } from './ascii.ts';
 import { formatDouble, integerBytes, writeInteger } from './numbers.ts';
 
+/** The bytes of a bulk string that `insertBulks` inserts. A Buffer is one. */
+export interface BulkSource {
+  copy(target: Buffer, at: number, start: number, end: number): number;
+}
+
 const NOT_TRUNCATED = -1;
 
 /** The space for a header or number: type byte, sign, 19 digits, CR LF, and the CR LF after a payload. */
@@ -395,7 +400,7 @@ export class ReplyWriter {
   insertBulks(
     count: number,
     offsets: readonly number[],
-    sources: readonly Buffer[],
+    sources: readonly BulkSource[],
     starts: readonly number[],
     ends: readonly number[],
     first = 0,

@@ -39,10 +39,10 @@ export function bitcount(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   if (!isStringOrAbsent(ks, h, reply)) return;
   // Two negative indexes with start > end are an empty range, even if both would be clamped to 0.
   if (h === 0 || (from < 0 && to < 0 && from > to)) return reply.integer(0);
-  ks.value(h);
-  const total = ((ks.vEnd - ks.vStart) * 8) / unitBits;
+  const total = (ks.valueBytes(h) * 8) / unitBits;
   const first = fromStart(from, total);
   const last = Math.min(fromStart(to, total), total - 1);
+  ks.valuePart(h, Math.floor((first * unitBits) / 8), Math.ceil(((last + 1) * unitBits) / 8));
   reply.integer(countBits(ks.vView, ks.vStart, first * unitBits, (last + 1) * unitBits - 1));
 }
 
@@ -63,12 +63,12 @@ export function bitpos(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!isStringOrAbsent(ks, h, reply)) return;
   // An absent key is an infinite string of zeros.
   if (h === 0) return reply.integer(bit === 0 ? 0 : -1);
-  ks.value(h);
-  const total = ((ks.vEnd - ks.vStart) * 8) / unitBits;
+  const total = (ks.valueBytes(h) * 8) / unitBits;
   const first = fromStart(from, total);
   const last = Math.min(hasEnd ? fromStart(to, total) : total - 1, total - 1);
   if (first > last) return reply.integer(-1);
   const end = (last + 1) * unitBits;
+  ks.valuePart(h, Math.floor((first * unitBits) / 8), Math.ceil(end / 8));
   const found = findBit(ks.vBuf, ks.vStart, first * unitBits, end - 1, bit);
   // Without an explicit end index, the string counts as padded with zeros, so the first clear bit follows it.
   reply.integer(found < 0 && bit === 0 && !hasEnd ? end : found);

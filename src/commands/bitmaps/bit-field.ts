@@ -187,9 +187,10 @@ function runReads(ctx: CommandContext, operations: readonly FieldOperation[], re
   const h = ctx.findRead(1);
   const ks = ctx.ks;
   if (!isStringOrAbsent(ks, h, reply)) return;
-  if (h !== 0) ks.value(h);
   reply.array(operations.length);
   for (const operation of operations) {
+    if (h !== 0)
+      ks.valuePart(h, Math.floor(operation.bitOffset / 8), Math.ceil((operation.bitOffset + operation.bits) / 8));
     if (h === 0) replyField(reply, NO_BYTES, 0, 0, operation);
     else replyField(reply, ks.vBuf, ks.vStart, ks.vEnd, operation);
   }

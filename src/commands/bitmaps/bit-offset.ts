@@ -59,6 +59,6 @@ export function getbit(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   if (!isStringOrAbsent(ks, h, reply)) return;
   const index = Math.floor(offset / 8);
   if (h === 0 || index >= ks.valueBytes(h)) return reply.integer(0);
-  ks.value(h);
+  ks.valuePart(h, index, index + 1);
   reply.integer((ks.vBuf[ks.vStart + index] >> (7 - (offset & 7))) & 1);
 }

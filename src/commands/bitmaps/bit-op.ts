@@ -54,7 +54,7 @@ function readSources(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
     if (h === 0) {
       sources.add(NO_BYTES, 0, 0);
     } else {
-      ks.value(h);
+      ks.keptValue(h);
       sources.add(ks.vBuf, ks.vStart, ks.vEnd);
     }
   }

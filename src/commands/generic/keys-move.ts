@@ -90,7 +90,20 @@ function storeBlock(ctx: CommandContext, from: Keyspace, h: Handle, dbTo: number
   const end = args.ends[2];
   if (type === TYPE_STRING) {
     const raw = from.isRaw(h);
-    from.value(h);
+    // A long frame needs no dictionary, so it is valid under any key.
+    if (!from.quickValue(h))
+      return to.setStored(
+        dbTo,
+        hash,
+        args.buf,
+        start,
+        end,
+        from.vBuf.subarray(from.vStart),
+        from.vEnd - from.vStart,
+        true,
+        expiry,
+        0,
+      );
     return to.setString(dbTo, hash, args.buf, start, end, from.vBuf, from.vStart, from.vEnd, expiry, 0, raw);
   }
   const root = copyBlock(from.arena, from.structure(h), to.arena);

@@ -277,6 +277,7 @@ export const SERVER_COMMANDS: CommandSpec[] = [
       summary: 'Returns the memory usage of a key in bytes.',
       complexity: 'O(N) for N samples',
       arguments: [keyArgument(), option('SAMPLES', integer('count'))],
+      runsOnClientThread: true,
       run: memoryUsage,
     }),
     memoryReport('stats', 'Shows a breakdown of memory usage.', memoryStats),

@@ -49,7 +49,7 @@ function rangeOf(ctx: CommandContext, arg: number): ByteRange | null {
   if (h === 0) return { buf: NO_BYTES, start: 0, end: 0 };
   const ks = ctx.ks;
   if (ks.typeOf(h) !== TYPE_STRING) return null;
-  ks.value(h);
+  ks.keptValue(h);
   return { buf: ks.vBuf, start: ks.vStart, end: ks.vEnd };
 }
 

@@ -20,9 +20,9 @@ export function get(ctx: CommandContext, _args: Args, reply: ReplyWriter): void 
   if (h === 0) return reply.null();
   const ks = ctx.ks;
   if (ks.typeOf(h) !== TYPE_STRING) return reply.error(ERR.WRONGTYPE);
-  ks.value(h);
-  // This is replyBytes inlined, because GET is the most frequent command.
-  if (ks.vEnd - ks.vStart > THRESHOLDS.latchedCopyBytes) ctx.large.reply(ks, h, ks.vStart, ks.vEnd, reply);
+  // This is replyValue inlined, because GET is the most frequent command.
+  if (!ks.quickValue(h)) ctx.large.replyFrame(ks, h, 0, ks.valueBytes(h), reply);
+  else if (ks.vEnd - ks.vStart > THRESHOLDS.latchedCopyBytes) ctx.large.reply(ks, h, ks.vStart, ks.vEnd, reply);
   else reply.bulkView(ks.vView, ks.vBuf, ks.vStart, ks.vEnd);
 }
 
@@ -43,12 +43,11 @@ export function getrange(ctx: CommandContext, args: Args, reply: ReplyWriter): v
   if (!isStringOrAbsent(ks, h, reply)) return;
   // Two negative offsets with start > end are an empty range, even if both would be clamped to 0.
   if (h === 0 || (from < 0 && to < 0 && from > to)) return reply.bulkText('');
-  ks.value(h);
-  const length = ks.vEnd - ks.vStart;
+  const length = ks.valueBytes(h);
   const first = Math.max(from < 0 ? from + length : from, 0);
   const last = Math.min(Math.max(to < 0 ? to + length : to, 0), length - 1);
   if (first > last) return reply.bulkText('');
-  replyBytes(ctx, h, ks.vStart + first, ks.vStart + last + 1, reply);
+  replyBytes(ctx, h, first, last + 1, reply);
 }
 
 export function getex(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

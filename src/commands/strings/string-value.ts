@@ -34,19 +34,18 @@ export function equalsArgument(ks: Keyspace, h: Handle, args: Args, arg: number)
 /** Replies with the string in entry `h` of `ctx.ks`, or with null if `h` is 0. */
 export function replyValue(ctx: CommandContext, h: Handle, reply: ReplyWriter): void {
   if (h === 0) return reply.null();
-  const ks = ctx.ks;
-  ks.value(h);
-  replyBytes(ctx, h, ks.vStart, ks.vEnd, reply);
+  replyBytes(ctx, h, 0, ctx.ks.valueBytes(h), reply);
 }
 
 /**
- * Replies with bytes [start, end) of the string `h`, which `ks.value` has loaded. Long ranges are copied after the
+ * Replies with bytes [from, to) of the string `h`. Long ranges are copied, and long frames decompressed, after the
  * latch is released.
  */
-export function replyBytes(ctx: CommandContext, h: Handle, start: number, end: number, reply: ReplyWriter): void {
+export function replyBytes(ctx: CommandContext, h: Handle, from: number, to: number, reply: ReplyWriter): void {
   const ks = ctx.ks;
-  if (end - start > THRESHOLDS.latchedCopyBytes) ctx.large.reply(ks, h, start, end, reply);
-  else reply.bulkView(ks.vView, ks.vBuf, start, end);
+  if (!ks.quickValue(h)) ctx.large.replyFrame(ks, h, from, to, reply);
+  else if (to - from > THRESHOLDS.latchedCopyBytes) ctx.large.reply(ks, h, ks.vStart + from, ks.vStart + to, reply);
+  else reply.bulkView(ks.vView, ks.vBuf, ks.vStart + from, ks.vStart + to);
 }
 
 /**
@@ -65,13 +64,13 @@ export function store(
   const from = starts[valueArg];
   const to = ends[valueArg];
   if (ctx.settings.signalsOverwrites) signalOverwrite(ctx, keyArg, replacedType(ctx.ks, old), TYPE_STRING);
-  if (to - from > THRESHOLDS.latchedCopyBytes && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
+  if (ctx.large.active && storePrivate(ctx, args, keyArg, valueArg, expiry, old)) return;
   ctx.ks.setString(ctx.db, ctx.hashOf(keyArg), buf, starts[keyArg], ends[keyArg], buf, from, to, expiry, old);
 }
 
 /**
- * Stores a value that was copied to a private block before the latch was taken. Returns false if there is no such
- * block.
+ * Stores a value that was compressed, or copied to a private block, before the latch was taken. Returns false for any
+ * other value.
  */
 function storePrivate(
   ctx: CommandContext,
@@ -81,10 +80,27 @@ function storePrivate(
   expiry: number,
   old: Handle,
 ): boolean {
-  const block = ctx.large.privateOf(valueArg);
-  if (block === 0) return false;
   const { buf, starts, ends } = args;
   const hash = ctx.hashOf(keyArg);
+  const frame = ctx.large.frameOf(valueArg);
+  if (frame !== undefined) {
+    const stored = frame ?? buf.subarray(starts[valueArg], ends[valueArg]);
+    ctx.ks.setStored(
+      ctx.db,
+      hash,
+      buf,
+      starts[keyArg],
+      ends[keyArg],
+      stored,
+      stored.length,
+      frame !== null,
+      expiry,
+      old,
+    );
+    return true;
+  }
+  const block = ctx.large.privateOf(valueArg);
+  if (block === 0) return false;
   const bytes = args.length(valueArg);
   ctx.ks.setPrivate(ctx.db, hash, buf, starts[keyArg], ends[keyArg], block, bytes, expiry, old);
   ctx.large.linked(valueArg);

@@ -34,6 +34,7 @@ import { Journal } from '../../storage/journal/journal.ts';
 import { POLICY } from '../../storage/journal/journal-memory.ts';
 import { KeyUsage } from '../../storage/keyspace/key-usage.ts';
 import { PROCESS, SHARD, SHARD_F64, ShardHeader } from '../../storage/shard/shared-memory.ts';
+import { StringCompressor } from '../../storage/types/compression/string-compressor.ts';
 import { SizeLimits } from '../../storage/types/size-limits.ts';
 import { CallReporter } from './attached-calls.ts';
 import type { Admission } from './link-memory.ts';
@@ -74,6 +75,8 @@ export class LocalReads {
     const limits = new SizeLimits();
     const usage = new KeyUsage(new Uint32Array(shared.process, PROCESS.usageSeconds * 4, 1));
     const spaces = readOnlySpaces(shared, hasher, limits, usage);
+    const compressor = new StringCompressor(shared.dictionaries);
+    for (const ks of spaces) ks.compressor = compressor;
     this.settings = new SettingsStore(settings);
     const headers = shared.shards.map(({ header }) => new ShardHeader(header));
     const deps = {

@@ -100,8 +100,7 @@ export class GetFastPath {
     const h = ks.find(ctx.db, ctx.hashes[1], args.buf, args.starts[1], args.ends[1]);
     if (h === 0) return null;
     if (ks.typeOf(h) !== TYPE_STRING || ctx.isExpired(ks, h)) return undefined;
-    ks.value(h);
-    if (ks.vEnd - ks.vStart > MAX_BYTES) return undefined;
+    if (!ks.quickValue(h) || ks.vEnd - ks.vStart > MAX_BYTES) return undefined;
     ks.touch(h);
     return textOf(ks.vBuf, ks.vStart, ks.vEnd);
   }

@@ -131,6 +131,11 @@ export class Selector {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & use) === use && covers(one.pattern.text));
   }
 
+  /** The key patterns with their KEY_USE masks. The pattern null stands for all keys. */
+  get keyGrants(): readonly { readonly pattern: NamePattern | null; readonly use: number }[] {
+    return this.allKeys ? [{ pattern: null, use: KEY_USE.read | KEY_USE.write }] : this.keyPatterns;
+  }
+
   get writesSomeKeys(): boolean {
     return this.allKeys || this.keyPatterns.some((one) => (one.use & KEY_USE.write) !== 0);
   }

@@ -168,12 +168,15 @@ export class User {
 
   /**
    * Returns true if any selector lets the user read `key` in database `db` (-1 skips the database check). Command
-   * permissions are not considered.
+   * permissions count only if `command` names one.
    */
-  mayReadKey(key: Buffer, db: number): boolean {
+  mayReadKey(key: Buffer, db: number, command?: string): boolean {
+    const id = command === undefined ? null : this.catalog.find(command)?.id;
     return this.selectors.some(
       (selector) =>
-        !selector.databases.refuses(db) && this.derivedKeys.allows(selector, key, 0, key.length, KEY_USE.read),
+        (id === null || (id !== undefined && selector.allowsCommand(id))) &&
+        !selector.databases.refuses(db) &&
+        this.derivedKeys.allows(selector, key, 0, key.length, KEY_USE.read),
     );
   }
 

@@ -17,9 +17,11 @@
 import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts';
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
+import type { ScopeRules } from '../../storage/types/compression/dictionary-trainer.ts';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
-import { isOneWord } from './selector.ts';
+import { scopeRulesOf } from './dictionary-scopes.ts';
+import { isOneWord, type Selector } from './selector.ts';
 import { type RuleError, User } from './user.ts';
 
 const LOG_BYTES = 1 << 28;
@@ -121,6 +123,8 @@ export class Users {
   private readonly objects = new Map<number, WeakRef<User>>();
   /** The estimated heap size if a User object existed for every user. */
   private heapBytes = 0;
+  /** The result of `scopeRules`, or null if a user has changed since. */
+  private scopes: ScopeRules | null = null;
 
   constructor(deps: UsersDeps) {
     this.deps = deps;
@@ -132,6 +136,7 @@ export class Users {
     this.server.apply(OPEN_TO_ALL, false);
     this.log = new SharedRecordLog(this.words, deps.memory.log, {
       apply: (kind, name, _body, at) => {
+        this.scopes = null;
         if (kind === RECORD.set) this.indexRecord(name, at);
         else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
         else this.forget(name);
@@ -187,6 +192,20 @@ export class Users {
   get hasOnlyGeneratedPasswords(): boolean {
     const { generatedPasswords: generated } = this;
     return generated.length > 0 && this.default.isOn && this.default.hasOnlyPasswordsOf(generated);
+  }
+
+  /** The scopes of string compression that keep the users apart. */
+  get scopeRules(): ScopeRules {
+    return this.scopes ?? (this.scopes = scopeRulesOf(this.distinctSelectors(), this.deps.catalog));
+  }
+
+  /** Yields the selectors of all users. Of users that differ only in their passwords, it parses one. */
+  private *distinctSelectors(): Generator<Selector> {
+    for (const text of new Set(this.all().map(({ text }) => text.replaceAll(/ #\w+/g, '')))) {
+      const user = this.newUser('', SERVER_NUMBER);
+      user.replace(text);
+      yield* user.selectors;
+    }
   }
 
   private newUser(name: string, number: number): User {
@@ -260,6 +279,7 @@ export class Users {
    * new log have been deleted.
    */
   private clear(): void {
+    this.scopes = null;
     for (const [number, object] of this.objects) {
       object.deref()?.revokeAll();
       if (!this.has(number)) this.objects.delete(number);

@@ -1,8 +1,10 @@
 /** The data commands' view of the settings: `ctx.settings`. */
+
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { INDEX, type SettingName } from '../../config/settings-table.ts';
 import { EVENT_CLASS } from '../../storage/keyspace/key-events.ts';
 import type { KeyUsage } from '../../storage/keyspace/key-usage.ts';
+import type { StringCompressor } from '../../storage/types/compression/string-compressor.ts';
 import type { SizeLimits } from '../../storage/types/size-limits.ts';
 import { eventBitsOf } from '../pubsub/key-event-records.ts';
 import { readKeyUsage } from './key-usage-setting.ts';
@@ -13,6 +15,8 @@ const MIN_REPLY_LIMIT = 2 ** 30;
 interface KeyspaceSettings {
   readonly limits: SizeLimits;
   readonly usage: KeyUsage;
+  /** Omitted by a thread that only reads. */
+  readonly compressor?: StringCompressor;
 }
 
 /**
@@ -55,10 +59,11 @@ export class CommandSettings {
     return this.store.text(name);
   }
 
-  private update({ limits, usage }: KeyspaceSettings): void {
+  private update({ limits, usage, compressor }: KeyspaceSettings): void {
     const { store } = this;
     readSizeLimits(store, limits);
     readKeyUsage(store, usage);
+    compressor?.follow(store.flag('string-compression'));
     this.maxBulkBytes = store.number('proto-max-bulk-len');
     // The first number of this setting is the hard limit of normal clients. 0 means no limit.
     const hardBytes = store.values[INDEX['client-output-buffer-limit']] || Number.POSITIVE_INFINITY;

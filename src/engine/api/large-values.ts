@@ -8,15 +8,21 @@
  *               the handler makes it the value of a key     `finish` frees blocks that the handler has not used
  *               (`privateOf`, `linked`)
  *
+ * Long compressed strings take the same paths: `finish` decompresses the frame of `replyFrame`, and `addFrame` keeps a
+ * frame that was made before the latches were acquired.
+ *
  * Invariant 1: a pinned block does not change until `finish`, even if its key is changed or deleted.
  * Invariant 2: `active` is false between commands. If a command is parked, its private blocks are stored with it
  *              (`detachPrivates`, `attachPrivates`).
  */
+import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../resp/args.ts';
-import { bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
+import { type BulkSource, bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { DetachedFrame } from '../../storage/types/compression/string-frames.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 
 /**
  * The private blocks of one command (allocated, but not yet linked to a key) and the index of the argument stored in
@@ -27,6 +33,8 @@ export interface PrivateBlocks {
   readonly args: number[];
   readonly handles: Handle[];
   bytes: number;
+  /** By argument: its frame, or null if compressing it has gained too little. */
+  readonly frames: Map<number, Buffer | null>;
 }
 
 /**
@@ -42,7 +50,7 @@ export class LargeValues {
   pinnedBytes = 0;
   private readonly outArenas: Arena[] = [];
   private readonly outHandles: Handle[] = [];
-  private readonly outSources: Buffer[] = [];
+  private readonly outSources: BulkSource[] = [];
   private readonly outStarts: number[] = [];
   private readonly outEnds: number[] = [];
   private readonly outOffsets: number[] = [];
@@ -63,12 +71,21 @@ export class LargeValues {
     this.replyBlock(ks.arena, ks.largeBlock(h), ks.vBuf, start, end, reply);
   }
 
-  /** Works like `reply` for source[start, end) in the long block `handle`. */
-  replyBlock(arena: Arena, handle: Handle, source: Buffer, start: number, end: number, reply: ReplyWriter): void {
+  /** Works like `reply` for bytes [from, to) of the string `h`, whose long frame is in the v registers. */
+  replyFrame(ks: Keyspace, h: Handle, from: number, to: number, reply: ReplyWriter): void {
+    const { vBuf, vStart, vEnd } = ks;
+    if (reply.isTruncated) return reply.truncate(this.pinnedBytes + to - from);
+    const block = vEnd - vStart > THRESHOLDS.latchedCopyBytes ? ks.largeBlock(h) : 0;
+    const frame = block === 0 ? copyOf(vBuf, vStart, vEnd) : vBuf.subarray(vStart, vEnd);
+    this.replyBlock(ks.arena, block, new DetachedFrame(ks.compressor!.decoder, frame), from, to, reply);
+  }
+
+  /** Works like `reply` for source[start, end) in the long block `handle`, or in private memory if that is 0. */
+  replyBlock(arena: Arena, handle: Handle, source: BulkSource, start: number, end: number, reply: ReplyWriter): void {
     const bytes = this.pinnedBytes + end - start;
     if (reply.isTruncated || reply.pos + bytes > reply.max) return reply.truncate(bytes);
     this.pinnedBytes = bytes;
-    arena.pin(handle);
+    if (handle !== 0) arena.pin(handle);
     const i = this.outCount++;
     this.outArenas[i] = arena;
     this.outHandles[i] = handle;
@@ -99,10 +116,10 @@ export class LargeValues {
   /** Unpins all but the first `kept` values, because an error replaces the rest of the reply. */
   dropReplies(kept = 0): void {
     for (let i = kept; i < this.outCount; i++) {
-      this.outArenas[i].unpin(this.outHandles[i]);
+      if (this.outHandles[i] !== 0) this.outArenas[i].unpin(this.outHandles[i]);
       this.pinnedBytes -= this.outEnds[i] - this.outStarts[i];
     }
-    this.outCount = kept;
+    this.outCount = this.outSources.length = kept;
     this.active = kept !== 0 || this.privates !== null;
   }
 
@@ -113,13 +130,27 @@ export class LargeValues {
     const bytes = args.length(arg);
     const handle = arena.allocatePrivate(bytes);
     if (handle === 0) return false;
-    this.privates ??= { arenas: [], args: [], handles: [], bytes: 0 };
-    this.privates.handles.push(handle);
-    this.privates.arenas.push(arena);
-    this.privates.args.push(arg);
-    this.privates.bytes += bytes;
-    this.active = true;
+    const privates = this.openPrivates();
+    privates.handles.push(handle);
+    privates.arenas.push(arena);
+    privates.args.push(arg);
+    privates.bytes += bytes;
     return true;
+  }
+
+  private openPrivates(): PrivateBlocks {
+    this.active = true;
+    return (this.privates ??= { arenas: [], args: [], handles: [], bytes: 0, frames: new Map() });
+  }
+
+  /** Keeps the result of `StringCompressor.longFrame` for argument `arg`. */
+  addFrame(arg: number, frame: Buffer | null): void {
+    this.openPrivates().frames.set(arg, frame);
+  }
+
+  /** Returns what `addFrame` was given for argument `arg`, or undefined. */
+  frameOf(arg: number): Buffer | null | undefined {
+    return this.privates?.frames.get(arg);
   }
 
   /** Copies the arguments into their private blocks. It runs without latches. */

@@ -12,6 +12,7 @@ import type { ReplicaTable } from '../../storage/backlog/replica-table.ts';
 import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import type { Policy } from '../../storage/journal/journal-memory.ts';
 import type { CompressionCounts } from '../../storage/types/compression/compression-counts.ts';
+import type { StringCompressor } from '../../storage/types/compression/string-compressor.ts';
 import type { ClientRecords } from './client-records.ts';
 import type { CommandStats } from './command-stats.ts';
 import type { ErrorStats } from './error-stats.ts';
@@ -48,6 +49,8 @@ export interface InfoSpace {
     readonly objectsFreed: number;
     readonly compressedNodes: CompressionCounts;
   };
+  readonly compressor: StringCompressor | null;
+  readonly frameCounts: { readonly words: Float64Array } | null;
   /** Bytes of the keys of each memory rule. */
   readonly accounts: { bytesOf(rule: number): number };
   /** Returns the hash table of a database, or 0 if it has none. */

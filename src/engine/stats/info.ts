@@ -9,6 +9,7 @@ import { SKEIN_VERSION } from '../../config/version.ts';
 import { pageDiscarder } from '../../env/page-advice.ts';
 import { POLICY_NAMES } from '../../storage/journal/journal-memory.ts';
 import { healthSection } from './health.ts';
+import { addCompressionFields } from './info-compression.ts';
 import { InfoFields } from './info-fields.ts';
 import { addKeySizes } from './info-key-sizes.ts';
 import { loadSection } from './info-load.ts';
@@ -174,6 +175,7 @@ function memory(source: InfoSource, fields: InfoFields): void {
   fields.bytes('maxmemory', source.settings.number('maxmemory'));
   fields.add('maxmemory_policy', source.settings.text('maxmemory-policy'));
   memoryRules(source, fields);
+  addCompressionFields(source, fields, used);
   compressedLists(source, fields);
   source.samples.container.addInfo(fields);
   fields.add('allocator_frag_ratio', ratio(active, allocated));

@@ -16,6 +16,7 @@ import { isLossyIn, PAYLOAD_TAIL_BYTES, payloadOf, rdbTypeIn } from '../../stora
 import { payloadVersionFor } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { RdbValueWriter } from '../../storage/keyspace/rdb/rdb-value-writer.ts';
 import type { ShardVersions } from '../../storage/shard/shard-versions.ts';
+import type { FrameDecoder } from '../../storage/types/compression/string-frames.ts';
 import { Crc64 } from '../../storage/types/encodings/crc64.ts';
 import { RdbWriter } from '../../storage/types/encodings/rdb-writer.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
@@ -75,7 +76,13 @@ export async function dumpKey(
       ks.uncompressedMemoryOf(h, SIZE_SAMPLES) > THRESHOLDS.latchedCopyBytes &&
       versions.blocks.hasCapacity()
     )
-      return new LargeDump(versions, h, snapshotMemoryBound(settings, access.liveBytes()), dialect);
+      return new LargeDump(
+        versions,
+        h,
+        snapshotMemoryBound(settings, access.liveBytes()),
+        dialect,
+        access.compressor.decoder,
+      );
     const { buf, pos } = payloadOf(ks, h, true, dialect);
     return { payload: [copyOf(buf, 0, pos)], expiry: ks.expiryOf(h), isLossy };
   });
@@ -103,18 +110,18 @@ class LargeDump implements KeyDump {
   private stringPos = 0;
   private payloadBytes = 0;
 
-  constructor(versions: ShardVersions, entry: Handle, limitBytes: number, dialect: Dialect) {
+  constructor(versions: ShardVersions, entry: Handle, limitBytes: number, dialect: Dialect, decoder: FrameDecoder) {
     this.versions = versions;
     this.entry = entry;
     this.epoch = versions.lastEpoch + 1;
     this.reader = versions.beginSnapshot(this.epoch, limitBytes);
-    const writer = (this.writer = new RdbValueWriter(new VersionView(versions.blocks, this.epoch), this.out));
+    const writer = (this.writer = new RdbValueWriter(new VersionView(versions.blocks, this.epoch), this.out, decoder));
     writer.dialect = dialect;
     writer.entry(entry);
     this.expiry = writer.expiry;
     this.isLossy = writer.isLossy();
     this.rdbType = writer.writeType();
-    if (writer.type === TYPE_STRING) this.out.length(writer.word);
+    if (writer.type === TYPE_STRING) this.out.length(writer.stringBytes(0, 0).length);
     else writer.begin();
   }
 
@@ -156,8 +163,8 @@ class LargeDump implements KeyDump {
 
   private writeString(): boolean {
     this.writer.entry(this.entry);
-    const bytes = this.writer.stringBytes();
     const start = this.stringPos;
+    const bytes = this.writer.stringBytes(start, start + THRESHOLDS.latchedCopyBytes);
     this.stringPos = Math.min(start + THRESHOLDS.latchedCopyBytes, bytes.length);
     this.out.raw(bytes, start, this.stringPos);
     return this.stringPos < bytes.length;

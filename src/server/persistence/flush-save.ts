@@ -88,7 +88,7 @@ function replaceRdbFile({ host, files, settings, access, libraries }: FlushSaveD
 
 function writeKeys(ks: Keyspace, output: RdbOutput): void {
   const { out } = output;
-  const value = new RdbValueWriter(new LiveView(ks.arena), out);
+  const value = new RdbValueWriter(new LiveView(ks.arena), out, ks.compressor?.decoder);
   for (let db = 0; db < ks.databases; db++) {
     if (ks.count(db) === 0) continue;
     output.selectDb(db, ks.count(db), ks.expiries.count(db));

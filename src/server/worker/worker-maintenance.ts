@@ -1,8 +1,10 @@
 /** Runs maintenance on a worker's own shards, and on shards whose owner is stuck (rule "stuck workers"). */
+
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { ActiveDefrag } from '../../engine/dispatch/maintenance/active-defrag.ts';
 import { ShardMaintenance } from '../../engine/dispatch/maintenance/shard-maintenance.ts';
+import { CONVERSION_INTERVAL_MS, StringConversion } from '../../engine/dispatch/maintenance/string-conversion.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
 import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -127,18 +129,21 @@ function releaseIfEmpty(arena: Arena, journal: Journal): void {
   journal.releaseWritten();
 }
 
-/** Returns the task that defragments the worker's own shards. */
-export function defragTask(worker: WorkerThread): PeriodicTask {
+/**
+ * Returns the tasks that move the blocks of the worker's own shards: defragmentation, and the conversion of strings.
+ */
+export function blockMovingTasks(worker: WorkerThread): PeriodicTask[] {
   const { host, access, start, settings, counters, executor, latency, loadMeter } = worker;
+  const owns = (shard: number): boolean => access.owners.ofShard[shard] === start.worker;
   const defrag = new ActiveDefrag({
     access,
     settings,
     counters,
     uptimeMs: host.clock.uptimeMs,
-    owns: (shard) => access.owners.ofShard[shard] === start.worker,
+    owns,
     isLoading: (shard) => executor.ctx.placement?.isLoading(shard) === true,
   });
-  return {
+  const defragTask: PeriodicTask = {
     name: 'move blocks out of sparse slabs',
     get everyMs() {
       return defrag.intervalMs(DEFRAG_CHECK_MS);
@@ -152,6 +157,36 @@ export function defragTask(worker: WorkerThread): PeriodicTask {
       const ms = host.clock.uptimeMs() - beganMs;
       latency.record('active-defrag-cycle', ms);
       loadMeter.recordBackground(ms);
+    },
+  };
+  return [defragTask, conversionTask(worker, defrag, owns)];
+}
+
+function conversionTask(worker: WorkerThread, defrag: ActiveDefrag, owns: (shard: number) => boolean): PeriodicTask {
+  const { uptimeMs } = worker.host.clock;
+  const { memory } = worker.executor;
+  const conversion = new StringConversion({
+    access: worker.access,
+    memory,
+    defrag,
+    owns,
+    uptimeMs,
+    syncUsers: () => worker.server.users.sync(),
+    syncRules: () => worker.evictor.followRules(false),
+  });
+  let isBusy = false;
+  return {
+    name: 'compress or decompress strings, free dictionaries',
+    get everyMs() {
+      return isBusy ? CONVERSION_INTERVAL_MS : DEFRAG_CHECK_MS;
+    },
+    get idleMs() {
+      return isBusy ? CONVERSION_INTERVAL_MS : IDLE_INTERVAL_MS;
+    },
+    run() {
+      const beganMs = uptimeMs();
+      isBusy = conversion.tick();
+      if (isBusy) worker.loadMeter.recordBackground(uptimeMs() - beganMs);
     },
   };
 }

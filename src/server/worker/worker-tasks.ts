@@ -6,7 +6,7 @@ import { IDLE_INTERVAL_MS, type PeriodicTask } from '../threads/periodic-tasks.t
 import { ANY_WORKER } from '../threads/routing-messages.ts';
 import { wantedWorkers } from '../threads/worker-count.ts';
 import { stallTask } from './stall-meter.ts';
-import { defragTask } from './worker-maintenance.ts';
+import { blockMovingTasks } from './worker-maintenance.ts';
 import type { WorkerThread } from './worker-thread.ts';
 
 /** Creates the list of a worker's periodic tasks. The caller schedules them. */
@@ -26,7 +26,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       },
       run: maintenance.run,
     },
-    defragTask(worker),
+    ...blockMovingTasks(worker),
     { name: 'find slow scripts of other threads', everyMs: 100, run: () => slowScripts.checkOthers() },
     {
       name: 'find stuck threads',

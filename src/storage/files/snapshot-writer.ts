@@ -135,7 +135,7 @@ export class SnapshotWriter {
     const view = new SnapshotView(arena, shard.snapshot);
     this.shard = shard;
     this.walk = new TableWalk(view.another());
-    this.value = new RdbValueWriter(view.another(), this.output.out);
+    this.value = new RdbValueWriter(view.another(), this.output.out, shard.keyspace.compressor?.decoder);
     this.value.dialect = this.output.dialect;
     try {
       for (let db = 0; db < shard.roots.length; db++) if (shard.roots[db] !== 0) this.writeDatabase(db);
@@ -258,7 +258,7 @@ export class SnapshotWriter {
 
   private writeLongString(): void {
     const { value, output } = this;
-    output.longString(value.stringBuf.subarray(value.stringStart, value.stringEnd));
+    output.longString(value.pinnedString());
     value.unpinString(this.shard.keyspace.arena);
   }
 }

@@ -3,13 +3,21 @@
  * keyspace.ts links entries into tables and expiry heaps.
  *
  * Byte ranges are returned in fields called registers: `value` fills the v registers (vBuf, vView, vStart, vEnd), and
- * `key` fills the k registers (kBuf, kStart, kEnd). Registers are valid until the next allocation or release.
+ * `key` fills the k registers (kBuf, kStart, kEnd). Registers are valid until the next allocation or release. A
+ * compressed string is decompressed into a buffer of the thread, which the next such string of any shard overwrites.
  */
 
-import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
+import { copyByView, copyOf, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
+import type { StringCompressor } from '../types/compression/string-compressor.ts';
+import {
+  isLongFrame,
+  MAX_COMPRESSED_STRING_BYTES,
+  stringBytesOfFrame,
+  viewOf,
+} from '../types/compression/string-frames.ts';
 import {
   CLOCK_MASK,
   canEmbed,
@@ -19,8 +27,10 @@ import {
   expiryOf,
   HAS_EXPIRY,
   headerBytesOf,
+  isCompressed,
   keyBytesOf,
   LARGE,
+  markCompressed,
   NO_EXPIRY,
   RAW,
   SIZE_CLASS_SHIFT,
@@ -50,6 +60,8 @@ export class EntryBlocks {
   /** The usage bits for a key that is accessed at the current time (KeyUsage.clockAt). */
   clock = 0;
   readonly usage: KeyUsage;
+  /** Null in a private keyspace, which has no compressed strings. */
+  compressor: StringCompressor | null = null;
   /** The result of `value`: the string is vBuf[vStart, vEnd). */
   vBuf: Buffer;
   /** The same bytes as vBuf. */
@@ -166,11 +178,71 @@ export class EntryBlocks {
   valueBytes(h: Handle): number {
     const i32 = this.arena.i32[segmentOf(h)];
     const w = wordIndex(h);
-    return valueWordOf(i32, w, i32[w + WORD_META]);
+    const meta = i32[w + WORD_META];
+    if (!isCompressed(i32, w, meta)) return valueWordOf(i32, w, meta);
+    const block = this.frameBlock(h);
+    return stringBytesOfFrame(this.arena.view[segmentOf(block)], this.frameStart(h, block));
   }
 
-  /** Fills the v registers with the string value of the entry. */
+  /** Returns true if the string `h` is stored as a frame (string-frames.ts). */
+  isCompressed(h: Handle): boolean {
+    const i32 = this.arena.i32[segmentOf(h)];
+    const w = wordIndex(h);
+    return isCompressed(i32, w, i32[w + WORD_META]);
+  }
+
+  /** Returns the block that holds the frame of a compressed string. */
+  protected frameBlock(h: Handle): Handle {
+    return this.largeBlock(h) || h;
+  }
+
+  /** Returns the offset of the frame in the segment of its block. */
+  protected frameStart(h: Handle, block: Handle): number {
+    if (block !== h) return byteIndex(block);
+    const meta = this.meta(h);
+    return byteIndex(h) + headerBytesOf(meta) + keyBytesOf(this.arena.i32[segmentOf(h)], wordIndex(h), meta);
+  }
+
+  /** Fills the v registers with the string value of the entry. Only a RAW string may be modified through them. */
   value(h: Handle): void {
+    if (this.storedValue(h)) this.decompress(0, MAX_COMPRESSED_STRING_BYTES);
+  }
+
+  /** Works like `value`, but only bytes [from, to) of the string are sure to be valid, which can take less time. */
+  valuePart(h: Handle, from: number, to: number): void {
+    if (this.storedValue(h)) this.decompress(from, to);
+  }
+
+  /** Works like `value`, for a caller that needs the bytes while other strings are read. */
+  keptValue(h: Handle): void {
+    if (!this.storedValue(h)) return;
+    this.decompress(0, MAX_COMPRESSED_STRING_BYTES);
+    this.vBuf = copyOf(this.vBuf, 0, this.vEnd);
+    this.vView = viewOf(this.vBuf);
+  }
+
+  /**
+   * Works like `value` and returns true, unless the string has a long frame, which should not be decompressed under the
+   * latch. The v registers then hold that frame.
+   */
+  quickValue(h: Handle): boolean {
+    if (!this.storedValue(h)) return true;
+    if (isLongFrame(this.vView, this.vStart)) return false;
+    this.decompress(0, MAX_COMPRESSED_STRING_BYTES);
+    return true;
+  }
+
+  /** Replaces the frame in the v registers with its string. */
+  private decompress(from: number, to: number): void {
+    const { decoder } = this.compressor!;
+    this.vEnd = decoder.decode(this.vBuf, this.vView, this.vStart, this.vEnd, from, to);
+    this.vBuf = decoder.buf;
+    this.vView = decoder.view;
+    this.vStart = 0;
+  }
+
+  /** Fills the v registers with the bytes that the entry stores. Returns true if they are a frame. */
+  storedValue(h: Handle): boolean {
     const arena = this.arena;
     const segment = segmentOf(h);
     const base = byteIndex(h);
@@ -182,13 +254,14 @@ export class EntryBlocks {
       this.vView = arena.view[segment];
       this.vStart = at;
       this.vEnd = at + valueWordOf(i32, base >> 2, meta);
-      return;
+      return isCompressed(i32, base >> 2, meta);
     }
     const block = i32[(at + 3) >> 2] as Handle;
     this.vBuf = arena.buf[segmentOf(block)];
     this.vView = arena.view[segmentOf(block)];
     this.vStart = byteIndex(block);
     this.vEnd = this.vStart + i32[(base >> 2) + WORD_VALUE];
+    return isCompressed(i32, base >> 2, meta);
   }
 
   /** Returns the handle of the block that holds a LARGE value, else 0. */
@@ -249,7 +322,8 @@ export class EntryBlocks {
 
   /**
    * Reuses the block of `old` for a string of `length` bytes, which the caller then writes to the v registers. Returns
-   * the old length, or -1 if the string or `expiry` does not fit. The caller also sets a new expiry time.
+   * the old length, or -1 if the string or `expiry` does not fit, or `old` is compressed. The caller also sets a new
+   * expiry time.
    */
   protected overwrite(old: Handle, expiry: number, length: number, raw: boolean): number {
     const arena = this.arena;
@@ -260,6 +334,7 @@ export class EntryBlocks {
     const meta = i32[w + WORD_META];
     if (((meta >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_STRING || (meta & LARGE) !== 0 || !canEmbed(meta, length))
       return -1;
+    if (isCompressed(i32, w, meta)) return -1;
     if (expiry >= 0 ? !canHoldExpiry(meta, expiry) : expiry === NO_EXPIRY && (meta & HAS_EXPIRY) !== 0) return -1;
     const at = base + headerBytesOf(meta) + keyBytesOf(i32, base >> 2, meta);
     const oldBytes = valueWordOf(i32, w, meta);
@@ -389,11 +464,16 @@ export class EntryBlocks {
 
   private copyString(h: Handle, hash: number, kBuf: Buffer, kStart: number, kEnd: number, expiry: number): Handle {
     const large = this.largeBlock(h);
-    this.value(h);
+    const isFrame = this.storedValue(h);
     const { vBuf, vStart, vEnd } = this;
     const next = this.newString(hash, kBuf, kStart, kEnd, vEnd - vStart, expiry, this.isRaw(h), large);
     if (large === 0) this.fillValue(vBuf, vStart, vEnd - vStart);
+    if (isFrame) this.markCompressed(next);
     return next;
+  }
+
+  protected markCompressed(h: Handle): void {
+    markCompressed(this.arena.i32[segmentOf(h)], wordIndex(h));
   }
 
   /** Copies bytes into a segment. */

@@ -4,16 +4,18 @@
  *
  *            long header: 16 bytes, 28 with an expiry time           SHORT header: 12 bytes, 20 with an expiry time
  *   word 0   hash of the key                                         the same
- *   word 1   bits 0..23 key bytes                                    bits 0..11 value bytes | 12..23 high bits of the expiry time
- *            24..27 type | 28 HAS_EXPIRY | 29 RAW | 30 LARGE         the same, and 31 SHORT
+ *   word 1   bits 0..23 key bytes                                    bits 0..11 value bytes | 12..22 high bits of the expiry time
+ *            24..27 type | 28 HAS_EXPIRY | 29 RAW | 30 LARGE         the same, 23 compressed, and 31 SHORT
  *   word 2   bits 0..23 usage (key-usage.ts) | 24..26 encoding       bits 0..23 usage | 24..31 key bytes
  *            27..31 size class of a structure (key-sizes.ts)
+ *            A string's encoding is 1 if it is compressed
  *   word 3   string: value bytes; others: handle of the structure    HAS_EXPIRY: low word of the expiry time
  *   word 4   HAS_EXPIRY: position in the expiry heap                 the same
  *   5, 6     HAS_EXPIRY: expiry time in unix ms, low and high word
  *
  * The key follows the header, and the value follows the key, unaligned. With LARGE, the handle of the block with the
- * value follows the key, on the next multiple of 4.
+ * value follows the key, on the next multiple of 4. A compressed string is stored like any other, but its value and
+ * value bytes are those of its frame (string-frames.ts). It is never RAW.
  *
  * The functions here take the words of a segment (`i32`), the index of an entry's word 0 in them (`w`), and its word 1
  * (`meta`).
@@ -51,9 +53,10 @@ const MAX_SHORT_KEY_BYTES = 0xff;
 const SHORT_KEY_SHIFT = 24;
 const MAX_SHORT_VALUE_BYTES = 0xfff;
 const SHORT_EXPIRY_SHIFT = 12;
-const SHORT_EXPIRY_MASK = 0xfff;
-/** The latest expiry time that the short header can store, in unix ms (the year 2527). */
-const MAX_SHORT_EXPIRY_MS = 2 ** 44 - 1;
+const SHORT_EXPIRY_MASK = 0x7ff;
+const SHORT_COMPRESSED = 1 << 23;
+/** The latest expiry time that the short header can store, in unix ms (the year 2248). */
+const MAX_SHORT_EXPIRY_MS = 2 ** 43 - 1;
 const TWO_32 = 4294967296;
 /** Longer string values have a separate block, so that RENAME, EXPIRE and growth do not copy them. */
 export const MAX_EMBEDDED_BYTES = 4096;
@@ -128,6 +131,17 @@ export function keyBytesOf(i32: Int32Array, w: number, meta: number): number {
 /** Returns the length of a string, or the handle of a structure. */
 export function valueWordOf(i32: Int32Array, w: number, meta: number): number {
   return (meta & SHORT) !== 0 ? meta & MAX_SHORT_VALUE_BYTES : i32[w + WORD_VALUE];
+}
+
+/** Returns true if a string is compressed. */
+export function isCompressed(i32: Int32Array, w: number, meta: number): boolean {
+  return ((meta & SHORT) !== 0 ? meta & SHORT_COMPRESSED : i32[w + WORD_CLOCK] & (1 << ENCODING_SHIFT)) !== 0;
+}
+
+/** Marks a new string as compressed. */
+export function markCompressed(i32: Int32Array, w: number): void {
+  if ((i32[w + WORD_META] & SHORT) !== 0) i32[w + WORD_META] |= SHORT_COMPRESSED;
+  else i32[w + WORD_CLOCK] |= 1 << ENCODING_SHIFT;
 }
 
 /** Returns true if an entry with this header can store a value of this length inline, after the key. */

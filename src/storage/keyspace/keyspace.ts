@@ -29,6 +29,7 @@ import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.t
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
+import type { FrameCounts } from './compression/frame-counts.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
 import {
@@ -37,6 +38,7 @@ import {
   HEADER_BYTES,
   HEADER_BYTES_WITH_EXPIRY,
   KEEP_EXPIRY,
+  keyBytesOf,
   LARGE,
   MAX_EMBEDDED_BYTES,
   NO_EXPIRY,
@@ -45,6 +47,7 @@ import {
   TYPE_MASK,
   TYPE_SHIFT,
   TYPE_STRING,
+  valueWordOf,
   WORD_HEAP_POSITION,
   WORD_META,
   writeExpiry,
@@ -62,6 +65,9 @@ import { VALUES_WORDS, Values } from './values.ts';
 
 /** The number of root words that do not depend on the number of databases, without slot index and accounts. */
 const FIXED_WORDS = 1 + DROPPED_TABLE_WORDS + VALUES_WORDS;
+
+/** What a write may allocate after a frame for which it has not reserved memory. */
+const FRAME_SLACK_BYTES = 1 << 20;
 
 /** Returns the size of a shard's root words in bytes. */
 export function rootsBytes(rootCount: number, hasSlotIndex = false): number {
@@ -95,6 +101,8 @@ export class Keyspace extends EntryBlocks {
   readonly slots: SlotIndex | null;
   /** The change queue and memory of the secondary index. Null in a private keyspace that is not a shard. */
   index: KeyIndex | null = null;
+  /** Null unless the keyspace is a shard that this thread may change. */
+  frameCounts: FrameCounts | null = null;
   private readonly dropped: DroppedTables;
   /** The roots of the tables and heaps. An undo restores only the changed ones, because there can be thousands. */
   private readonly databaseRoots: UndoableWords;
@@ -253,9 +261,17 @@ export class Keyspace extends EntryBlocks {
   private releaseEntry(h: Handle): void {
     const meta = this.meta(h);
     const type = (meta >>> TYPE_SHIFT) & TYPE_MASK;
+    if (type === TYPE_STRING && this.isCompressed(h)) this.countFrame(h, -1);
     if (type !== TYPE_STRING) this.values.drop(type, this.structure(h), this.encodingOf(h));
     else if ((meta & LARGE) !== 0) this.arena.release(this.largeBlock(h));
     this.arena.release(h);
+  }
+
+  private countFrame(h: Handle, sign: number): void {
+    const block = this.frameBlock(h);
+    const start = this.frameStart(h, block);
+    const bytes = valueWordOf(this.arena.i32[segmentOf(h)], wordIndex(h), this.meta(h));
+    this.frameCounts!.addFrame(this.arena.view[segmentOf(block)], start, start + bytes, sign);
   }
 
   /** Removes an entry from its database, and frees the entry and its value. */
@@ -284,7 +300,8 @@ export class Keyspace extends EntryBlocks {
 
   /**
    * Creates or overwrites a string. `old` is the entry that `find` returned for this key, or 0. `expiry` is unix ms,
-   * NO_EXPIRY or KEEP_EXPIRY. The value bytes must not be in this arena. Returns the entry.
+   * NO_EXPIRY or KEEP_EXPIRY. The value bytes must not be in this arena. Unless the string is `raw`, it is compressed
+   * if string-compression is on. Returns the entry.
    */
   setString(
     db: number,
@@ -300,6 +317,11 @@ export class Keyspace extends EntryBlocks {
     raw = false,
   ): Handle {
     const length = vEnd - vStart;
+    if (this.compressor?.isOn === true && !raw) {
+      const bytes = this.compress(db, kBuf, kStart, kEnd, vBuf, vStart, vEnd);
+      if (bytes > 0)
+        return this.setStored(db, hash, kBuf, kStart, kEnd, this.compressor.frame, bytes, true, expiry, old);
+    }
     this.accounts.charge(db, kBuf, kStart, kEnd);
     const oldBytes = old === 0 ? -1 : this.overwrite(old, expiry, length, raw);
     if (oldBytes >= 0) {
@@ -314,9 +336,42 @@ export class Keyspace extends EntryBlocks {
     return h;
   }
 
+  /** Works like `StringCompressor.compress` for the value of a key. Returns 0 while string-compression is off. */
+  compress(db: number, kBuf: Buffer, kStart: number, kEnd: number, vBuf: Buffer, vStart: number, vEnd: number): number {
+    const { compressor } = this;
+    if (compressor?.isOn !== true || vEnd - vStart < THRESHOLDS.minCompressedBytes) return 0;
+    const rules = compressor.rules();
+    return compressor.compress(vBuf, vStart, vEnd, rules.scopeOf(db, kBuf, kStart, kEnd), rules);
+  }
+
+  /** Like `setString`, but stores bytes[0, length) as they are. `isFrame` is true if they are a compressed string. */
+  setStored(
+    db: number,
+    hash: number,
+    kBuf: Buffer,
+    kStart: number,
+    kEnd: number,
+    bytes: Buffer,
+    length: number,
+    isFrame: boolean,
+    expiry: number,
+    old: Handle,
+  ): Handle {
+    if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
+    this.accounts.charge(db, kBuf, kStart, kEnd);
+    const h = this.newString(hash, kBuf, kStart, kEnd, length, expiry, false);
+    this.fillValue(bytes, 0, length);
+    if (isFrame) {
+      this.markCompressed(h);
+      this.frameCounts!.addFrame(this.vView, this.vStart, this.vEnd, 1);
+    }
+    this.link(db, hash, h, expiry, old);
+    return h;
+  }
+
   /**
    * Like `setString`, for a value of more than MAX_EMBEDDED_BYTES that is already in a private block of this arena
-   * (Arena.allocatePrivate). The entry takes ownership of the block.
+   * (Arena.allocatePrivate). The entry takes ownership of the block, unless a compressed copy replaces it.
    */
   setPrivate(
     db: number,
@@ -329,6 +384,11 @@ export class Keyspace extends EntryBlocks {
     expiry: number,
     old: Handle,
   ): Handle {
+    const bytes = this.compress(db, kBuf, kStart, kEnd, this.arena.bytesOf(block, length), 0, length);
+    if (bytes > 0 && this.reserve(kEnd - kStart + bytes + FRAME_SLACK_BYTES)) {
+      this.arena.unpin(block);
+      return this.setStored(db, hash, kBuf, kStart, kEnd, this.compressor!.frame, bytes, true, expiry, old);
+    }
     if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
     this.accounts.charge(db, kBuf, kStart, kEnd);
     const h = this.newString(hash, kBuf, kStart, kEnd, length, expiry, false, block);
@@ -344,7 +404,7 @@ export class Keyspace extends EntryBlocks {
   resizeString(db: number, hash: number, h: Handle, newBytes: number): Handle {
     const oldBytes = this.valueBytes(h);
     const large = this.largeBlock(h);
-    const staysLarge = large !== 0 && newBytes > MAX_EMBEDDED_BYTES;
+    const staysLarge = large !== 0 && newBytes > MAX_EMBEDDED_BYTES && !this.isCompressed(h);
     if (staysLarge) this.resizeLarge(h, large, oldBytes, newBytes);
     if (staysLarge || this.overwrite(h, KEEP_EXPIRY, newBytes, true) >= 0)
       this.sizes.move(db, TYPE_STRING, sizeClass(oldBytes), sizeClass(newBytes));
@@ -570,6 +630,9 @@ export class Keyspace extends EntryBlocks {
     this.slots?.clear(db);
     this.sizes.clear(db);
     this.setRoot(db, 0);
+    // Dictionaries hold samples of the deleted values.
+    if (db < this.databases && this.compressor?.isOn === true && this.openDatabases.length === 0)
+      this.compressor.store.retireAll();
     const keys = this.dropped.add(table, db);
     this.garbage.update(this.hasDropped);
     return keys;
@@ -597,12 +660,14 @@ export class Keyspace extends EntryBlocks {
     this.databaseRoots.beginUndoable();
     this.oldOtherRoots.set(this.otherRoots);
     this.sizes.changes.beginUndoable();
+    this.frameCounts?.beginUndoable();
     this.index?.beginUndoable(this.arena.mutations);
   }
 
   keep(): void {
     this.databaseRoots.keep();
     this.sizes.changes.keep();
+    this.frameCounts?.keep();
     this.index?.keep();
   }
 
@@ -612,6 +677,7 @@ export class Keyspace extends EntryBlocks {
     Atomics.add(this.roots, this.tablesVersionAt, 1);
     this.otherRoots.set(this.oldOtherRoots);
     this.sizes.changes.undo();
+    this.frameCounts?.undo();
     this.index?.undo(this.count(0));
   }
 
@@ -659,6 +725,11 @@ export class Keyspace extends EntryBlocks {
    * reading the value.
    */
   uncompressedMemoryOf(h: Handle, samples: number): number {
+    // This estimate also applies to a string that has stayed uncompressed, so that it does not tell which is the case.
+    if (this.typeOf(h) === TYPE_STRING && (this.compressor?.isOn === true || this.isCompressed(h))) {
+      const keyBytes = keyBytesOf(this.arena.i32[segmentOf(h)], wordIndex(h), this.meta(h));
+      return HEADER_BYTES_WITH_EXPIRY + keyBytes + this.valueBytes(h);
+    }
     if (this.typeOf(h) !== TYPE_LIST) return this.memoryOf(h, samples);
     return (
       this.arena.blockBytes(h) + this.values.lists.uncompressedBytes(this.structure(h), this.encodingOf(h), samples)

@@ -1,8 +1,8 @@
 /** An undo log for words in shared memory that lie outside the arena (rule "scripts can be undone"). */
 
 /** One thread's access to `words`. Read them directly, and change them with `set`, under the shard's latch. */
-export class UndoableWords {
-  readonly words: Int32Array;
+export class UndoableWords<Words extends Int32Array | Float64Array = Int32Array> {
+  readonly words: Words;
   private isUndoable = false;
   /**
    * The undo log: before[0, beforeEnd) contains pairs of an index into `words` and its value at `beginUndoable`. A Map
@@ -13,7 +13,7 @@ export class UndoableWords {
   /** A flag per index: 1 if the index is in `before`. */
   private readonly isSaved: Uint8Array;
 
-  constructor(words: Int32Array) {
+  constructor(words: Words) {
     this.words = words;
     this.isSaved = new Uint8Array(words.length);
   }

@@ -7,6 +7,7 @@ import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import { byteIndex, type Handle, segmentOf } from '../../../native-free-shm/memory/handle.ts';
 import type { VersionView } from '../../../native-free-shm/snapshots/block-versions.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
+import type { FrameDecoder } from '../types/compression/string-frames.ts';
 import { RdbReader } from '../types/encodings/rdb-reader.ts';
 import { RdbWriter } from '../types/encodings/rdb-writer.ts';
 import type { CopyBuilder, CopyMethod, Structure } from './data-type.ts';
@@ -57,12 +58,12 @@ export class ValueCopy {
   /** Adds each chunk to the copy. Null if the writer's output is instead deserialized as a whole at the end. */
   private builder: CopyBuilder | null = null;
 
-  /** The latch must be held. `h` is the entry in the view. */
-  constructor(view: VersionView, h: Handle, to: Keyspace) {
+  /** The latch must be held. `h` is the entry in the view, and `decoder` reads its shard's compressed strings. */
+  constructor(view: VersionView, h: Handle, to: Keyspace, decoder: FrameDecoder | undefined) {
     this.to = to;
     this.view = view;
     this.h = h;
-    this.source = new ViewedEntry(view);
+    this.source = new ViewedEntry(view, decoder);
     this.source.entry(h);
     const { type, expiry, clock, isRaw, encoding } = this.source;
     this.value = { type, expiry, clock, isRaw, encoding, text: null, root: 0 };
@@ -80,8 +81,8 @@ export class ValueCopy {
 
   private readString(): void {
     this.source.entry(this.h);
-    const bytes = this.source.stringBytes();
     const at = this.copiedBytes;
+    const bytes = this.source.stringBytes(at, at + THRESHOLDS.copiedBytesPerStep);
     this.value.text ??= newPooledBuffer(bytes.length);
     this.copiedBytes += bytes.copy(this.value.text, at, at, Math.min(at + THRESHOLDS.copiedBytesPerStep, bytes.length));
     this.isRead = this.copiedBytes === bytes.length;
@@ -97,7 +98,7 @@ export class ValueCopy {
   }
 
   private openWriter(): RdbValueWriter {
-    const writer = new RdbValueWriter(this.view.another(), new RdbWriter());
+    const writer = new RdbValueWriter(this.view.another(), new RdbWriter(), undefined);
     writer.out.packs = false;
     writer.dialect = EXACT_DIALECT;
     writer.entry(this.h);

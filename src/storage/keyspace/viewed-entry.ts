@@ -1,12 +1,15 @@
 /** Reads an entry through a BlockView (layout: entry.ts). The decoded fields are valid while the latch is held. */
+
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../native-free-shm/snapshots/block-view.ts';
+import { type FrameDecoder, MAX_COMPRESSED_STRING_BYTES } from '../types/compression/string-frames.ts';
 import {
   CLOCK_MASK,
   ENCODING_MASK,
   ENCODING_SHIFT,
   expiryOf,
   headerBytesOf,
+  isCompressed,
   keyBytesOf,
   LARGE,
   NO_EXPIRY,
@@ -30,12 +33,16 @@ export class ViewedEntry {
   expiry = NO_EXPIRY;
   /** The usage bits (key-usage.ts). */
   clock = 0;
-  /** The length of a string in bytes, or the root of a structure. */
+  /** The number of bytes that a string stores, or the root of a structure. */
   word = 0;
   protected meta = 0;
   protected readonly blocks: BlockView;
+  protected isCompressed = false;
+  protected readonly decoder: FrameDecoder | undefined;
 
-  constructor(blocks: BlockView) {
+  /** `decoder` is that of the keyspace's compressor. Only the bytes of compressed strings need it. */
+  constructor(blocks: BlockView, decoder: FrameDecoder | undefined) {
+    this.decoder = decoder;
     this.blocks = blocks;
     this.keyBuf = blocks.buf;
   }
@@ -50,6 +57,7 @@ export class ViewedEntry {
     this.type = (meta >>> TYPE_SHIFT) & TYPE_MASK;
     this.word = valueWordOf(i32, w, meta);
     this.encoding = this.type === TYPE_STRING ? 0 : (i32[w + WORD_CLOCK] >>> ENCODING_SHIFT) & ENCODING_MASK;
+    this.isCompressed = this.type === TYPE_STRING && isCompressed(i32, w, meta);
     this.clock = i32[w + WORD_CLOCK] & CLOCK_MASK;
     this.expiry = expiryOf(i32, w, meta);
     this.keyBuf = blocks.buf;
@@ -76,9 +84,15 @@ export class ViewedEntry {
     return blocks.byte;
   }
 
-  /** Returns the bytes of a string without copying them. Call it only once after `entry`. */
-  stringBytes(): Buffer {
+  /**
+   * Returns the bytes of a string without copying them. Only bytes [from, to) of a compressed string are sure to be
+   * valid, until the next one is read. Call it only once after `entry`.
+   */
+  stringBytes(from = 0, to = MAX_COMPRESSED_STRING_BYTES): Buffer {
     const start = this.openString();
-    return this.blocks.buf.subarray(start, start + this.word);
+    const { buf, view } = this.blocks;
+    if (!this.isCompressed) return buf.subarray(start, start + this.word);
+    const length = this.decoder!.decode(buf, view, start, start + this.word, from, to);
+    return this.decoder!.buf.subarray(0, length);
   }
 }

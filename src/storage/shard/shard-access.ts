@@ -18,9 +18,11 @@ import { TicketLock } from '../../../native-free-shm/sync/ticket-lock.ts';
 import { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import type { Platform } from '../../env/host.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
+import { FrameCounts } from '../keyspace/compression/frame-counts.ts';
 import { KeyIndex } from '../keyspace/key-index.ts';
 import { KeyUsage } from '../keyspace/key-usage.ts';
 import { Keyspace } from '../keyspace/keyspace.ts';
+import { StringCompressor } from '../types/compression/string-compressor.ts';
 import { SizeLimits } from '../types/size-limits.ts';
 import { InterestTable } from './interest-table.ts';
 import { LatchSet } from './latch-set.ts';
@@ -89,6 +91,7 @@ export class ShardAccess {
   readonly limits = new SizeLimits();
   /** The LRU or LFU configuration for recording key accesses. Each thread updates its copy when the settings change. */
   readonly usage: KeyUsage;
+  readonly compressor: StringCompressor;
 
   /** `thread` is the number of this thread, and `threads` the highest thread number in use. */
   constructor(shared: SharedMemory, thread: number, threads: number, scheduler: LatchScheduler) {
@@ -134,7 +137,12 @@ export class ShardAccess {
           shard.sizes,
         ),
     );
-    for (const ks of this.spaces) ks.index = new KeyIndex(shared.shards[ks.shard].index);
+    this.compressor = new StringCompressor(shared.dictionaries);
+    for (const ks of this.spaces) {
+      ks.index = new KeyIndex(shared.shards[ks.shard].index);
+      ks.compressor = this.compressor;
+      ks.frameCounts = new FrameCounts(shared.shards[ks.shard].compression);
+    }
     this.shardOfSlot = new Uint8Array(shared.slots);
     this.owners = new ShardOwners(shared.owners);
     this.snapshotMemory = new SnapshotMemoryGauge(this.process, PROCESS.snapshotMemory, () => {

@@ -33,10 +33,12 @@ import { LATCH_QUEUE_WORDS } from '../../../native-free-shm/sync/latch-queue.ts'
 import { READER_FLAGS_WORDS } from '../../../native-free-shm/sync/reader-flags.ts';
 import { SPIN_LIMITS_WORDS } from '../../../native-free-shm/sync/spin-limits.ts';
 import { TICKET_LOCK_WORDS } from '../../../native-free-shm/sync/ticket-lock.ts';
+import { createFrameCounts } from '../keyspace/compression/frame-counts.ts';
 import { createKeyIndexMemory, type KeyIndexMemory } from '../keyspace/key-index.ts';
 import { createKeySizes } from '../keyspace/key-sizes.ts';
 import { rootsBytes } from '../keyspace/keyspace.ts';
 import { createSlotMap } from '../keyspace/slot.ts';
+import { createDictionaryMemory, type DictionaryMemory } from '../types/compression/dictionary-store.ts';
 import { createInterestMemory, type InterestMemory } from './interest-memory.ts';
 import { spareBytes } from './pool-capacity.ts';
 import { createShardOwners } from './shard-owners.ts';
@@ -313,6 +315,8 @@ export interface ShardMemory {
   roots: SharedArrayBuffer;
   /** A histogram of key sizes (key-sizes.ts). */
   sizes: SharedArrayBuffer;
+  /** The counts of compressed strings (frame-counts.ts). */
+  compression: SharedArrayBuffer;
   arena: ArenaMemory;
   /** The memory of a secondary index. */
   index: KeyIndexMemory;
@@ -338,6 +342,8 @@ export interface SharedMemory {
   versions: SharedArrayBuffer;
   /** The flags of threads that read shards without their latches (native-free-shm/sync/reader-flags.ts). */
   readers: SharedArrayBuffer;
+  /** The dictionaries of string-compression. */
+  dictionaries: DictionaryMemory;
   /** True if each shard has a second index of its keys, by hash slot. */
   hasSlotIndex: boolean;
 }
@@ -376,6 +382,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
       header: new SharedArrayBuffer(SHARD_INT_WORDS * 4 + (SHARD_F64.firstLifetime + options.databases) * 8),
       roots: new SharedArrayBuffer(rootsBytes(options.rootCount ?? options.databases, options.hasSlotIndex)),
       sizes: createKeySizes(options.rootCount ?? options.databases),
+      compression: createFrameCounts(),
       arena: createArenaIn(pool),
       index: createKeyIndexMemory(pool),
       interest: createInterestMemory(options.databases, options.shards),
@@ -391,6 +398,7 @@ export function createSharedMemory(options: SharedMemoryOptions): SharedMemory {
     databases: options.databases,
     versions: createVersionMemory(options.shards),
     readers: new SharedArrayBuffer(READER_FLAGS_WORDS * 4),
+    dictionaries: createDictionaryMemory(),
     slots: createSlotMap(options.shards, options.isStriped),
     owners: createShardOwners(options.shards, options.workers),
     hasSlotIndex: options.hasSlotIndex === true,

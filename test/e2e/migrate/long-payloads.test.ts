@@ -68,7 +68,7 @@ test.each(KINDS.filter((kind) => kind !== 'string'))('a large %s is dumped in st
   const [ks] = worker.access.spaces;
   worker.send(worker.connect(), ...fill(kind, 'k', 4000));
   const out = new RdbWriter();
-  const writer = new RdbValueWriter(new LiveView(ks.arena), out);
+  const writer = new RdbValueWriter(new LiveView(ks.arena), out, undefined);
   writer.entry(findKey(ks, 0, Buffer.from('k')));
   writer.begin();
   for (let hasMore = true; hasMore; out.clear()) {

@@ -80,10 +80,11 @@ const writers = new WeakMap<Keyspace, RdbValueWriter>();
  */
 export function oldValueOf(ks: Keyspace, h: Handle): OldValue {
   if (h === 0) return NO_KEY;
-  if (!writers.has(ks)) writers.set(ks, new RdbValueWriter(new LiveView(ks.arena), new RdbWriter()));
+  if (!writers.has(ks))
+    writers.set(ks, new RdbValueWriter(new LiveView(ks.arena), new RdbWriter(), ks.compressor?.decoder));
   const writer = writers.get(ks)!;
   writer.entry(h);
-  const bytes = writer.type === TYPE_STRING ? writer.stringBytes() : payload(ks, writer);
+  const bytes = writer.type === TYPE_STRING ? writer.stringBytes(0, MAX_BYTES) : payload(ks, writer);
   if (bytes === null || bytes.length > MAX_BYTES) return NOT_KEPT;
   return { type: typeName(writer.type), value: bytes.toString('latin1'), expires: writer.expiry };
 }

@@ -20,8 +20,7 @@ import type { RecordWriter } from './record-writer.ts';
 export function recordValue(start: StartRecord, ks: Keyspace, h: Handle, allowsParts: boolean): void {
   const expiry = ks.expiryOf(h);
   if (ks.typeOf(h) === TYPE_STRING) {
-    ks.value(h);
-    const record = start(expiry === NO_EXPIRY ? 3 : 5, ks.vEnd - ks.vStart);
+    const record = start(expiry === NO_EXPIRY ? 3 : 5, ks.valueBytes(h));
     return recordString(withKey(record, 'SET', ks, h), ks, h, expiry);
   }
   const payload = payloadUpTo(allowsParts ? THRESHOLDS.recordPayloadBytes : Number.POSITIVE_INFINITY, ks, h, false);

@@ -6,14 +6,16 @@ import { Users, type UsersMemory } from '../../acl/users.ts';
 import type { CommandDirectory } from '../spec/command-info.ts';
 import { aclCatalog } from './permission.ts';
 
-/** Creates one thread's view of the server's users, which are in shared memory. */
+/**
+ * Creates one thread's view of the server's users, which are in shared memory. The thread's compressor follows them.
+ */
 export function threadUsers(
   memory: UsersMemory,
   commands: CommandDirectory,
   settings: SettingsStore,
-  access: Pick<ShardAccess, 'renewGeneration' | 'spaces'>,
+  access: Pick<ShardAccess, 'renewGeneration' | 'spaces' | 'compressor'>,
 ): Users {
-  return new Users({
+  const users = new Users({
     memory,
     catalog: aclCatalog(commands),
     // If the shards have a slot index, keys are split across nodes by slot, and only database 0 exists.
@@ -21,4 +23,6 @@ export function threadUsers(
     opensChannels: () => settings.text('acl-pubsub-default') === 'allchannels',
     announce: () => access.renewGeneration(),
   });
+  access.compressor.rules = () => users.scopeRules;
+  return users;
 }

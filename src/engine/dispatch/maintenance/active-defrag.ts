@@ -31,6 +31,8 @@ const MIN_GAIN = 1 / 8;
  * leave the rest for client writes.
  */
 const SNAPSHOT_SHARE = 1 / 4;
+/** The waste, as a share of the data, above which other background work that makes holes waits for the pass. */
+const BEHIND_SHARE = 1 / 3;
 const STOP_BITS = LOADING_BITS | STATE.briefLoad | STATE.shuttingDown;
 
 export interface ActiveDefragDeps {
@@ -55,7 +57,7 @@ interface Run {
 }
 
 /** Returns the max number of blocks that the next step in this arena may visit. */
-function maxBlocksPerStep(arena: Arena): number {
+export function maxBlocksPerStep(arena: Arena): number {
   return arena.capturing() ? THRESHOLDS.defragCapturedBlocksPerStep : THRESHOLDS.defragBlocksPerStep;
 }
 
@@ -171,7 +173,14 @@ export class ActiveDefrag {
     return Math.min(Math.round(min + (max - min) * share), max);
   }
 
-  private mayMove(shard: number): boolean {
+  /** Returns true if a pass over the shard is running, and has much left to do. */
+  isBehind(shard: number): boolean {
+    const liveBytes = this.deps.access.spaces[shard].arena.liveBytes();
+    return this.runs.has(shard) && this.wasteOf(shard) - this.floors[shard] > BEHIND_SHARE * liveBytes;
+  }
+
+  /** Returns true if blocks of the shard may move now. Without the latch it is an estimate. */
+  mayMove(shard: number): boolean {
     const { access, settings, isLoading } = this.deps;
     if ((access.stateBits() & STOP_BITS) !== 0 || isLoading(shard)) return false;
     if (access.headers[shard].i32[SHARD.copySourceLock] !== 0) return false;

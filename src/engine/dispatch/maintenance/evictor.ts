@@ -131,7 +131,7 @@ export class Evictor implements ShardLimits {
   /**
    * Applies changes of the memory rules. `all` is true if the maxmemory policy changed, so every rule must be updated.
    */
-  private followRules(all: boolean): void {
+  followRules(all: boolean): void {
     const { ctx, budget } = this;
     ctx.refreshRules();
     const hasChanged = budget.rules.follow(ctx.memoryRules);

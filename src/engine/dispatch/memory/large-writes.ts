@@ -1,4 +1,4 @@
-/** Copies the values of a write that are too long to copy under a latch (rule "nothing fails under a latch"). */
+/** Copies or compresses the values of a write that are too long for a latch (rule "nothing fails under a latch"). */
 
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { PAGE_BYTES } from '../../../../native-free-shm/memory/arena-layout.ts';
@@ -8,6 +8,7 @@ import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/cop
 import type { Args } from '../../../resp/args.ts';
 import type { Journal } from '../../../storage/journal/journal.ts';
 import { TYPE_STRING } from '../../../storage/keyspace/entry.ts';
+import { isLong, mayCompress } from '../../../storage/types/compression/string-compressor.ts';
 import { THRESHOLDS } from '../../../thresholds.ts';
 import { MIN_REFUSED_VALUE_BYTES } from '../../api/budget.ts';
 import type { Command } from '../../api/command.ts';
@@ -31,9 +32,14 @@ export class LargeWrites {
   hasLargeValues(command: Command, args: Args): boolean {
     if (command.firstValue === 0) return false;
     const frame = args.ends[args.count - 1] - args.starts[0];
-    if (frame <= THRESHOLDS.latchedCopyBytes || this.ctx.large.active) return false;
+    if (frame <= THRESHOLDS.latchedCopyBytes && !(isLong(frame) && this.compresses(command))) return false;
+    if (this.ctx.large.active) return false;
     // Do not copy a value that WriteReservation will reject: other threads would evict keys while the copy exists.
     return frame < MIN_REFUSED_VALUE_BYTES || this.ctx.isRecord || frame <= this.ctx.shardLimits.maxBytesOf(-1);
+  }
+
+  private compresses(command: Command): boolean {
+    return command.spec.group === 'string' && this.ctx.spaces[0].compressor?.isOn === true;
   }
 
   /**
@@ -42,10 +48,21 @@ export class LargeWrites {
    * later.
    */
   acquire(command: Command, args: Args, db: number, gateBits: number, attempt: Attempt): ExecutionResult {
+    const { ctx, huge } = this;
+    const isCompressed = (arg: number): boolean =>
+      this.compresses(command) && isLong(args.length(arg)) && mayCompress(args.buf, args.starts[arg], args.ends[arg]);
+    const compressedArgs = valueArgsOf(command, args, isCompressed);
+    const valueArgs = valueArgsOf(
+      command,
+      args,
+      (arg) => args.length(arg) > THRESHOLDS.latchedCopyBytes && !isCompressed(arg),
+    );
+    if (valueArgs.length === 0) {
+      this.compress(args, compressedArgs);
+      return this.latching.acquire(ctx.commandShards, true, gateBits, attempt);
+    }
     const result = this.latching.acquire(this.ctx.commandShards, true, gateBits, attempt);
     if (result !== DONE) return result;
-    const { ctx, huge } = this;
-    const valueArgs = longValueArgs(command, args);
     const keyArgOf = (arg: number): number => (command.oneKey ? 1 : arg - 1);
     const shardOf = (arg: number): number => (command.oneKey ? ctx.commandShards.ids[0] : ctx.shardOfArg[arg - 1]);
     const hugeArgs = valueArgs.filter((arg) => args.length(arg) >= THRESHOLDS.hugeValueBytes);
@@ -58,16 +75,22 @@ export class LargeWrites {
     this.latching.latched.release();
     huge.finish();
     this.ctx.large.fill(args);
+    this.compress(args, compressedArgs);
     return this.latching.acquire(this.ctx.commandShards, false, gateBits, attempt);
+  }
+
+  private compress({ buf, starts, ends }: Args, valueArgs: readonly number[]): void {
+    const { large, spaces } = this.ctx;
+    for (const arg of valueArgs)
+      large.addFrame(arg, spaces[0].compressor!.longFrame(buf.subarray(starts[arg], ends[arg])));
   }
 }
 
-/** Returns the indices of the arguments that the command stores, and that are too long to copy under a latch. */
-function longValueArgs(command: Command, args: Args): number[] {
+/** Returns the indices of the arguments that the command stores, and that `isWanted` accepts. */
+function valueArgsOf(command: Command, args: Args, isWanted: (arg: number) => boolean): number[] {
   const { first, step } = command.spec.storedValues!;
   const found: number[] = [];
-  for (let arg = first; arg < args.count; arg += step || args.count)
-    if (args.length(arg) > THRESHOLDS.latchedCopyBytes) found.push(arg);
+  for (let arg = first; arg < args.count; arg += step || args.count) if (isWanted(arg)) found.push(arg);
   return found;
 }
 

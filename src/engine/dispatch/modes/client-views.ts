@@ -226,7 +226,7 @@ export class ClientSnapshot implements ReadView {
   table(shard: number, db: number): ReadViewTable {
     const walk = new TableWalk(this.view(shard));
     walk.start(this.roots[shard][db] as Handle);
-    return { walk, keys: new ViewedEntry(this.view(shard)), internalKeys: this.internalKeys[shard][db] };
+    return { walk, keys: new ViewedEntry(this.view(shard), undefined), internalKeys: this.internalKeys[shard][db] };
   }
 
   hasChanged(ctx: Operation, shard: number, db: number, hash: number, key: Buffer): boolean {
@@ -269,7 +269,9 @@ export class ClientSnapshot implements ReadView {
     for (let h = walk.next(); h !== 0; h = walk.next()) {
       keys.entry(h);
       if (key.compare(keys.keyBuf, keys.keyStart, keys.keyEnd) !== 0) continue;
-      return keys.isExpiredAt(this.atMs) ? null : new ValueCopy(this.view(shard), h, copies.builder);
+      return keys.isExpiredAt(this.atMs)
+        ? null
+        : new ValueCopy(this.view(shard), h, copies.builder, this.readViews.access.compressor.decoder);
     }
     return null;
   }

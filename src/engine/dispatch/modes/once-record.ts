@@ -85,7 +85,7 @@ export class OnceRecord {
       return isFull ? ERR.OVER_MAXMEMORY : this.refuseWithoutCapacity();
     }
     if (ks.typeOf(h) !== TYPE_STRING) return FOREIGN_VALUE;
-    ks.value(h);
+    ks.keptValue(h);
     const stored = ks.vBuf.subarray(ks.vStart, ks.vEnd);
     this.oldBytes = stored.length;
     const head = HEAD.exec(stored.toString('latin1', 0, MAX_HEAD_BYTES));

@@ -22,7 +22,7 @@ function writerAt(ks: Keyspace, h: Handle, dialect: Dialect): RdbValueWriter {
   let writer = writers.get(ks);
   if (writer === undefined) {
     const view: BlockView = new LiveView(ks.arena);
-    writer = new RdbValueWriter(view, out);
+    writer = new RdbValueWriter(view, out, ks.compressor?.decoder);
     writers.set(ks, writer);
   }
   writer.dialect = dialect;

@@ -4,10 +4,13 @@
  * for long.
  */
 
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
+import { DetachedFrame, type FrameDecoder, isLongFrame } from '../../types/compression/string-frames.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { StructureWriter } from '../data-type.ts';
 import { dataTypeOf } from '../data-type-table.ts';
@@ -26,8 +29,8 @@ export class RdbValueWriter extends ViewedEntry {
   /** The writer of the current value, or null if `step` has nothing to write. */
   private running: StructureWriter | null = null;
 
-  constructor(blocks: BlockView, out: RdbWriter) {
-    super(blocks);
+  constructor(blocks: BlockView, out: RdbWriter, decoder: FrameDecoder | undefined) {
+    super(blocks, decoder);
     this.out = out;
   }
 
@@ -73,32 +76,48 @@ export class RdbValueWriter extends ViewedEntry {
 
   // ---- long strings, which a snapshot writes without copying them
 
-  /** The result of `pinString`: the string is stringBuf[stringStart, stringEnd). */
-  stringBuf!: Buffer;
-  stringStart = 0;
-  stringEnd = 0;
+  /** The result of `pinString`: the bytes that the entry stores. */
+  private pinnedBytes!: Buffer;
   private pinnedBlock: Handle = 0;
 
-  /** Returns true if the value is a LARGE string of more than `bytes` bytes. */
+  /** Returns true if the value is a LARGE string of more than `bytes` bytes, or has a long frame. */
   isLongString(bytes: number): boolean {
+    if (this.isCompressed) return this.hasLongFrame();
     return this.type === TYPE_STRING && (this.meta & LARGE) !== 0 && this.word > bytes;
   }
 
-  /**
-   * Fills the registers with the bytes of the string, which do not change until `unpinString`. The latch must be held.
-   */
+  private hasLongFrame(): boolean {
+    const { blocks } = this;
+    if ((this.meta & LARGE) === 0) return isLongFrame(blocks.view, this.keyEnd);
+    const frame = blocks.another();
+    frame.open(blocks.i32[(this.keyEnd + 3) >> 2] as Handle);
+    return isLongFrame(frame.view, frame.byte);
+  }
+
+  /** Keeps a long string readable by `pinnedString` until `unpinString`. The latch must be held. */
   pinString(arena: Arena, snapshot: CopyOnWriteStore): void {
     const { blocks } = this;
-    const block = blocks.i32[(this.keyEnd + 3) >> 2] as Handle;
     this.pinnedBlock = 0;
+    if (this.isCompressed && this.word <= THRESHOLDS.latchedCopyBytes) {
+      const start = this.openString();
+      this.pinnedBytes = copyOf(blocks.buf, start, start + this.word);
+      return;
+    }
+    const block = blocks.i32[(this.keyEnd + 3) >> 2] as Handle;
     if (snapshot.copyOf(block) === 0) {
       arena.pin(block);
       this.pinnedBlock = block;
     }
     blocks.open(block);
-    this.stringBuf = blocks.buf;
-    this.stringStart = blocks.byte;
-    this.stringEnd = blocks.byte + this.word;
+    this.pinnedBytes = blocks.buf.subarray(blocks.byte, blocks.byte + this.word);
+  }
+
+  /** Returns the bytes of the string of `pinString`. It needs no latch. */
+  pinnedString(): Buffer {
+    if (!this.isCompressed) return this.pinnedBytes;
+    const bytes = new DetachedFrame(this.decoder!, this.pinnedBytes).bytes();
+    // The output may keep the buffer.
+    return copyOf(bytes, 0, bytes.length);
   }
 
   /** Releases the block that `pinString` has pinned. It needs no latch. */
@@ -109,6 +128,10 @@ export class RdbValueWriter extends ViewedEntry {
 
   private string(): void {
     const { blocks, out } = this;
+    if (this.isCompressed) {
+      const bytes = this.stringBytes();
+      return out.string(bytes, 0, bytes.length);
+    }
     const start = this.openString();
     out.string(blocks.buf, start, start + this.word);
   }

@@ -28,7 +28,7 @@ export type Parts = Generator<Buffer, void, void>;
 export function partsOfKey(ks: Keyspace, h: Handle): Parts {
   const type = ks.typeOf(h);
   if (type !== TYPE_STRING) return partsOfStructure(ks, type, { root: ks.structure(h), encoding: ks.encodingOf(h) });
-  ks.value(h);
+  ks.keptValue(h);
   return partsOfString(ks.vBuf.subarray(ks.vStart, ks.vEnd));
 }
 

@@ -119,7 +119,7 @@ function randomCommand(choice: SeededChoice): Words {
  */
 function contentsOf(view: BlockView, roots: Int32Array): string[] {
   const walk = new TableWalk(view.another());
-  const writer = new RdbValueWriter(view.another(), new RdbWriter());
+  const writer = new RdbValueWriter(view.another(), new RdbWriter(), undefined);
   writer.dialect = EXACT_DIALECT;
   writer.out.packs = false;
   const lines: string[] = [];

@@ -8,7 +8,7 @@ import { InProcess } from '../../commands/in-process.ts';
 
 const KEY_BYTES = [1, 254, 255, 256];
 const VALUE_BYTES = [0, 255, 256, 4094, 4095, 4096, 4097];
-const EXPIRIES = [-1, 2 ** 42, 2 ** 44 - 1, 2 ** 44, Number.MAX_SAFE_INTEGER];
+const EXPIRIES = [-1, 2 ** 42, 2 ** 43 - 1, 2 ** 43, Number.MAX_SAFE_INTEGER];
 
 const textOf = (bytes: number): string => 'abcdefg'.repeat(1000).slice(0, bytes);
 

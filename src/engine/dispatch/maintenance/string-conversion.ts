@@ -1,0 +1,192 @@
+/**
+ * The background work of string-compression: runs a pass over a shard whose strings are not in the wanted form
+ * (conversion-pass.ts), retires the dictionaries that are no longer useful, and frees the retired ones.
+ */
+
+import { ConversionPass, targetOf } from '../../../storage/keyspace/compression/conversion-pass.ts';
+import { COUNT } from '../../../storage/keyspace/compression/frame-counts.ts';
+import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
+import { INTEREST, SHARD } from '../../../storage/shard/shared-memory.ts';
+import { SLOT, STATE } from '../../../storage/types/compression/dictionary-store.ts';
+import type { MemoryBudget, MemoryLimit } from '../memory/memory-budget.ts';
+import { type ActiveDefrag, maxBlocksPerStep } from './active-defrag.ts';
+
+/** No new step starts after this time. */
+const TICK_MS = 1;
+/** The interval between the ticks of a pass, which thus takes about a quarter of the thread's time. */
+export const CONVERSION_INTERVAL_MS = 4;
+/** A pass that repeats an earlier one waits this many times as long as that one took, and at least MIN_REST_MS. */
+const REST_FACTOR = 9;
+const MIN_REST_MS = 1000;
+/** Strings grow only while this share of a limit stays free, so that no write fails or evicts a key because of them. */
+const FREE_SHARE = 1 / 16;
+
+export interface StringConversionDeps {
+  access: ShardAccess;
+  memory: MemoryBudget;
+  defrag: ActiveDefrag;
+  /** Returns true if this thread owns the shard. */
+  owns: (shard: number) => boolean;
+  /** Brings this thread's ACL users up to date. */
+  syncUsers: () => void;
+  /** Brings this thread's memory rules up to date. Called under a latch. */
+  syncRules: () => void;
+  uptimeMs: () => number;
+}
+
+/** Converts the shards that one thread owns. The owner of shard 0 also looks after the dictionaries. */
+export class StringConversion {
+  private readonly deps: StringConversionDeps;
+  /** The passes in progress, by shard. The first entry runs the next step. */
+  private readonly runs = new Map<number, { pass: ConversionPass; beganMs: number }>();
+  /** By shard, the uptime before which no pass is repeated. */
+  private readonly restsUntilMs: Float64Array;
+  /** By serial number of a retired slot, the first shard that may still need it. */
+  private checkedShards = new Map<number, number>();
+  private erasedGeneration = 0;
+
+  constructor(deps: StringConversionDeps) {
+    this.deps = deps;
+    this.restsUntilMs = new Float64Array(deps.access.spaces.length);
+  }
+
+  /** Does the work that is due. Returns true if a pass has advanced. The thread must hold no latch. */
+  tick(): boolean {
+    const { access, owns, syncUsers, uptimeMs } = this.deps;
+    const { compressor } = access;
+    const { generation } = compressor.store;
+    if (generation !== this.erasedGeneration) compressor.eraseBuffers();
+    this.erasedGeneration = generation;
+    if (compressor.isOn) syncUsers();
+    if (owns(0)) this.maintainDictionaries();
+    this.plan();
+    const beganMs = uptimeMs();
+    let hasAdvanced = false;
+    // A Map iterator also visits reinserted entries, so deleting and reinserting each pass yields a round robin.
+    let idleTurns = 0;
+    for (const [shard, run] of this.runs) {
+      if (idleTurns >= this.runs.size || uptimeMs() - beganMs >= TICK_MS) break;
+      this.runs.delete(shard);
+      this.runs.set(shard, run);
+      const mayStep = this.mayStep(shard);
+      idleTurns = mayStep && this.tryStep(shard) ? 0 : idleTurns + 1;
+      hasAdvanced ||= mayStep;
+    }
+    return hasAdvanced;
+  }
+
+  /** Starts the passes that are needed, and cancels those that are outdated. */
+  private plan(): void {
+    const { access, owns, uptimeMs } = this.deps;
+    const { compressor } = access;
+    const target = targetOf(compressor);
+    const retired = compressor.store.list(STATE.retired);
+    for (const ks of access.spaces) {
+      const { shard } = ks;
+      if (!owns(shard) || this.runs.get(shard)?.pass.target !== target) this.runs.delete(shard);
+      if (!owns(shard) || this.runs.has(shard)) continue;
+      const { words } = ks.frameCounts!;
+      const isNew = words[COUNT.converted] !== target;
+      // A pass misses the strings for which it has no memory, and those that move behind its cursor.
+      const hasMissed = compressor.isOn
+        ? retired.some((slot) => words[COUNT.bySlot + slot] > 0)
+        : words[COUNT.strings] > 0;
+      if (isNew || (hasMissed && !ks.hasDropped && uptimeMs() >= this.restsUntilMs[shard]))
+        this.runs.set(shard, { pass: new ConversionPass(ks, isNew, this.mayGrow), beganMs: uptimeMs() });
+    }
+  }
+
+  private mayStep(shard: number): boolean {
+    const { access, defrag, memory } = this.deps;
+    // Each conversion leaves a hole in a slab, so the resident memory would grow if the pass ran ahead.
+    if (!defrag.mayMove(shard) || defrag.isBehind(shard)) return false;
+    const needsMemory = !access.compressor.isOn && access.spaces[shard].frameCounts!.words[COUNT.strings] > 0;
+    return !needsMemory || this.hasRoom(memory, 0);
+  }
+
+  private readonly mayGrow = (db: number, key: Buffer, bytes: number): boolean => {
+    const { memory } = this.deps;
+    const rule = memory.rules.limitOf(db, key, 0, key.length);
+    return this.hasRoom(memory, bytes) && (rule === undefined || this.hasRoom(rule, bytes));
+  };
+
+  private hasRoom(limit: MemoryLimit, bytes: number): boolean {
+    // A cache is always full, and could otherwise never free a retired dictionary.
+    if (this.deps.access.compressor.isOn && limit.canEvict) return !limit.isExceeded();
+    const maxBytes = limit.maxBytes || this.deps.memory.container.limitBytes;
+    return !limit.isExceeded(bytes + FREE_SHARE * maxBytes);
+  }
+
+  /** Runs one step. Returns false if the latch is busy or the pass has to wait. */
+  private tryStep(shard: number): boolean {
+    const { access, defrag, syncRules, uptimeMs } = this.deps;
+    const { pass, beganMs } = this.runs.get(shard)!;
+    const ks = access.spaces[shard];
+    if (!access.latches[shard].acquireSpin()) return false;
+    const mayMove = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) === 0 && defrag.mayMove(shard);
+    if (mayMove) syncRules();
+    if (mayMove && !pass.step(maxBlocksPerStep(ks.arena))) {
+      ks.frameCounts!.set(COUNT.converted, pass.target);
+      this.runs.delete(shard);
+      this.restsUntilMs[shard] = uptimeMs() + Math.max(REST_FACTOR * (uptimeMs() - beganMs), MIN_REST_MS);
+    }
+    access.latches[shard].release();
+    pass.convertLong();
+    return mayMove;
+  }
+
+  // ---- dictionaries
+
+  private maintainDictionaries(): void {
+    const { store } = this.deps.access.compressor;
+    const serials = new Map(store.list(STATE.retired).map((slot) => [slot, store.get(slot, SLOT.serial)]));
+    // Read the states again, because an earlier owner of shard 0 may have freed a slot meanwhile.
+    const retired = [...serials].filter(([slot]) => store.stateOf(slot) === STATE.retired);
+    this.checkedShards = new Map(retired.map(([slot, serial]) => [serial, this.firstShardThatNeeds(slot, serial)]));
+    if (!store.tryLock()) return;
+    for (const [slot, serial] of retired) {
+      const isUnused = this.checkedShards.get(serial) === this.deps.access.spaces.length;
+      if (isUnused && store.get(slot, SLOT.serial) === serial && store.stateOf(slot) === STATE.retired)
+        store.free(slot);
+    }
+    for (const slot of this.uselessSlots()) store.set(slot, SLOT.state, STATE.retired);
+    store.unlock();
+  }
+
+  /**
+   * Returns the first shard that may still need a retired slot, or the number of shards. No value gets a retired
+   * dictionary, so a shard that has been checked under its latch never needs it again.
+   */
+  private firstShardThatNeeds(slot: number, serial: number): number {
+    const { spaces, latches } = this.deps.access;
+    let shard = this.checkedShards.get(serial) ?? 0;
+    for (; shard < spaces.length && latches[shard].acquireSpin(); shard++) {
+      const ks = spaces[shard];
+      const isNeeded = ks.frameCounts!.words[COUNT.bySlot + slot] > 0 || ks.arena.capturing();
+      latches[shard].release();
+      if (isNeeded) break;
+    }
+    return shard;
+  }
+
+  /**
+   * Returns the slots of outdated rules, and in each scope the least used dictionary if it has no values or the scope
+   * has too many. The newest dictionary has had no time to get values, so it stays.
+   */
+  private uselessSlots(): number[] {
+    const { compressor, spaces } = this.deps.access;
+    const { store } = compressor;
+    const slots = store.list(STATE.candidate, STATE.active);
+    if (slots.length === 0) return [];
+    const rules = compressor.rules();
+    const useless = slots.filter((slot) => store.get(slot, SLOT.rules) !== rules.id);
+    const active = slots.filter((slot) => !useless.includes(slot) && store.stateOf(slot) === STATE.active);
+    const uses = (slot: number): number =>
+      spaces.reduce((sum, ks) => sum + ks.frameCounts!.words[COUNT.bySlot + slot], 0);
+    for (const [, ...older] of Map.groupBy(active, (slot) => store.get(slot, SLOT.scope)).values()) {
+      const [least] = older.sort((a, b) => uses(a) - uses(b));
+      if (least !== undefined && (uses(least) === 0 || older.length >= rules.maxDictionaries)) useless.push(least);
+    }
+    return useless;
+  }
+}
