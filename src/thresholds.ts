@@ -52,6 +52,8 @@ export const THRESHOLDS = {
   minPartBytes: 64 * 1024,
   /** A long element is split into parts of this size, so that every part is a short record. */
   maxPartBytes: 256 * 1024,
+  /** A list node is compressed only if its block shrinks by this much. Below 0, even short nodes are compressed. */
+  minSavedNodeBytes: 16,
   /** A sorted set that loses at least this many elements may be rebuilt from the rest. Fewer are removed one by one. */
   minRemovedForCopy: 1024,
   /**

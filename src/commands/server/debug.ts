@@ -13,6 +13,7 @@ import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { globMatch } from '../../storage/keyspace/patterns/glob.ts';
 import { LIST_ENCODING } from '../../storage/types/lists/list-value.ts';
+import type { QuickList } from '../../storage/types/lists/quick-list.ts';
 import { encodingName } from '../generic/object.ts';
 
 /** Rejects DEBUG with an unknown subcommand. */
@@ -122,19 +123,23 @@ function isQuickList(ks: Keyspace, h: Handle): boolean {
   return ks.typeOf(h) === TYPE_LIST && ks.encodingOf(h) === LIST_ENCODING.quick;
 }
 
-/** Returns the fields that Redis adds for a quicklist, and the number of its compressed nodes. */
-function describeQuickList({ values }: Keyspace, root: Handle): string {
-  const { quick } = values.lists;
-  const nodes = quick.nodeCount(root);
-  let bytes = 0;
-  let compressed = 0;
+/** Returns the uncompressed bytes of all nodes of a quicklist, and the number of compressed nodes. */
+function surveyNodes(quick: QuickList, root: Handle): { bytes: number; compressed: number } {
+  const survey = { bytes: 0, compressed: 0 };
   for (let node = quick.first(root); node !== 0; node = quick.next(node)) {
-    bytes += quick.nodes.bytes(node);
-    if (quick.compressed.has(node)) compressed++;
+    survey.bytes += quick.nodes.bytes(node);
+    if (quick.compressed.has(node)) survey.compressed++;
   }
+  return survey;
+}
+
+/** Returns the fields that Redis adds for a quicklist, and the number of its compressed nodes. */
+function describeQuickList({ values: { lists, limits } }: Keyspace, root: Handle): string {
+  const nodes = lists.quick.nodeCount(root);
+  const { bytes, compressed } = surveyNodes(lists.quick, root);
   return (
-    ` ql_nodes:${nodes} ql_avg_node:${(quick.count(root) / nodes).toFixed(2)}` +
-    ` ql_listpack_max:${values.limits.listMaxListpackSize} ql_compressed:${Number(values.limits.listCompressDepth !== 0)}` +
+    ` ql_nodes:${nodes} ql_avg_node:${(lists.quick.count(root) / nodes).toFixed(2)}` +
+    ` ql_listpack_max:${limits.listMaxListpackSize} ql_compressed:${Number(limits.listCompressDepth !== 0)}` +
     ` ql_uncompressed_size:${bytes} ql_compressed_nodes:${compressed}`
   );
 }
@@ -142,19 +147,17 @@ function describeQuickList({ values }: Keyspace, root: Handle): string {
 /** Verifies the quicklists of a shard, and that their compressed nodes are counted. */
 function checkLists(ks: Keyspace): void {
   const { lists, compressedNodes } = ks.values;
-  let savedBytes = 0;
+  let found = 0;
   for (let db = 0; db < ks.rootCount; db++) {
     ks.forEach(db, (h) => {
       if (!isQuickList(ks, h)) return;
       lists.quick.check(ks.structure(h));
-      savedBytes += ks.uncompressedMemoryOf(h, 0) - ks.memoryOf(h, 0);
+      found += surveyNodes(lists.quick, ks.structure(h)).compressed;
     });
   }
-  // Dropped values and unfinished copies are counted too.
-  if (compressedNodes.savedBytes < savedBytes)
-    throw new Error(
-      `compressed list nodes save ${savedBytes} bytes, but only ${compressedNodes.savedBytes} are counted`,
-    );
+  // The count may be higher, because it includes dropped values and unfinished copies.
+  if (compressedNodes.values < found)
+    throw new Error(`found ${found} compressed list nodes, but counted ${compressedNodes.values}`);
 }
 
 /**

@@ -14,6 +14,7 @@
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
 import { blockBytesFor } from '../../../../native-free-shm/memory/size-classes.ts';
+import { THRESHOLDS } from '../../../thresholds.ts';
 import type { CompressionCounts } from '../compression/compression-counts.ts';
 import { LZ77_SLACK_BYTES, Lz77Encoder, lz77Decode, MAX_LZ77_BYTES } from '../compression/lz77.ts';
 import { HEADER_BYTES, isValidCompactList } from '../encodings/compact-element.ts';
@@ -25,15 +26,15 @@ const MARK = 0xfe;
 /** The offset of the first piece, from the `total bytes` field. */
 const PIECES_AT = HEADER_BYTES + 1;
 const PIECE_BYTES = 32 * 1024;
-/** Shorter nodes stay plain, as in Redis. */
-const MIN_BYTES = 48;
 /** The largest node that list-max-listpack-size allows. Only a file or a payload can contain a larger one. */
 const MAX_EDITED_BYTES = 64 * 1024;
 /** Longer elements stay plain, because compressing one would hold the latch for more than about a millisecond. */
 const MAX_BYTES = 256 * 1024;
-/** An optional conversion leaves this much reserved for the rest of the command. */
-const SPARE_BYTES = 512 * 1024;
-const LARGEST_SPARE_BLOCK_BYTES = 128 * 1024;
+/** A compression leaves this much reserved for the rest of the command. */
+const REST_OF_COMMAND_BYTES = 512 * 1024;
+/** Nodes are kept plain only while this much is free. It is what every write that may grow the data must find. */
+const SPARE_BYTES = 2 << 20;
+const LARGEST_BLOCK_BYTES = 128 * 1024;
 
 /** The handle of the compact list in a `DecompressedNode`. */
 export const DECOMPRESSED = 1 as Handle;
@@ -68,16 +69,16 @@ export class DecompressedNode {
 
 /** Compresses a compact list into the pieces of a node. */
 class PieceEncoder {
-  readonly pieces = Buffer.allocUnsafeSlow(MAX_BYTES);
+  readonly pieces = Buffer.allocUnsafeSlow(2 * MAX_BYTES);
   private readonly lz77 = new Lz77Encoder();
 
-  /** Compresses buf[start, end) into `pieces`. Returns their length, or 0 if that would be no shorter. */
-  encode(buf: Buffer, start: number, end: number): number {
+  /** Compresses buf[start, end) into `pieces`. Returns their length, or 0 if it would exceed `limit`. */
+  encode(buf: Buffer, start: number, end: number, limit: number): number {
     const { lz77, pieces } = this;
     let length = 0;
     for (let at = start; at < end; at += PIECE_BYTES) {
       lz77.load(buf, at, Math.min(at + PIECE_BYTES, end));
-      const pieceEnd = lz77.encode(null, 2, Math.min(end - start - length, MAX_LZ77_BYTES));
+      const pieceEnd = lz77.encode(null, 2, Math.min(limit - length, MAX_LZ77_BYTES));
       if (pieceEnd < 0) return 0;
       lz77.outputView.setUint16(0, pieceEnd - 2, true);
       length += lz77.output.copy(pieces, length, 0, pieceEnd);
@@ -134,22 +135,27 @@ export class CompressedNodes {
     return blockBytesFor(LIST_NODE_LEAD_BYTES + this.nodes.bytes(node));
   }
 
-  /** Reserves memory for a conversion that the command could do without. */
-  reserveOptional(bytes: number): boolean {
-    return this.arena.reserve(bytes + SPARE_BYTES, Math.max(bytes, LARGEST_SPARE_BLOCK_BYTES));
+  /** Returns true if a plain node may take `bytes` more, without using the memory that pops need in a full shard. */
+  hasSpare(bytes: number): boolean {
+    return this.reserve(bytes, SPARE_BYTES);
+  }
+
+  private reserve(blockBytes: number, otherBytes: number): boolean {
+    return this.arena.reserve(blockBytes + otherBytes, Math.max(blockBytes, LARGEST_BLOCK_BYTES));
   }
 
   /** Returns a compressed copy of a plain node, or 0 if it would save nothing or there is no memory for it. */
   compress(node: Handle): Handle {
     const { arena, nodes } = this;
     const bytes = nodes.bytes(node);
-    if (bytes < MIN_BYTES || bytes > (nodes.count(node) === 1 ? MAX_BYTES : MAX_EDITED_BYTES)) return 0;
+    if (bytes > (nodes.count(node) === 1 ? MAX_BYTES : MAX_EDITED_BYTES)) return 0;
     const from = arena.buf[segmentOf(node)];
     const start = nodes.base(node);
     encoder ??= new PieceEncoder();
-    const length = encoder.encode(from, start, start + bytes);
+    const maxSize = this.plainBytes(node) - THRESHOLDS.minSavedNodeBytes;
+    const length = encoder.encode(from, start, start + bytes, maxSize - LIST_NODE_LEAD_BYTES - PIECES_AT);
     const size = LIST_NODE_LEAD_BYTES + PIECES_AT + length;
-    if (length === 0 || blockBytesFor(size) >= this.plainBytes(node) || !this.reserveOptional(size)) return 0;
+    if (length === 0 || blockBytesFor(size) > maxSize || !this.reserve(size, REST_OF_COMMAND_BYTES)) return 0;
     const copy = arena.allocate(size);
     this.copyLinks(node, copy);
     arena.setWord(copy, LIST_NODE.gap, 0);

@@ -169,7 +169,7 @@ export class Lists implements ValueKind {
   settle(): void {
     if (this.encoding === COMPACT) return;
     const { quick, root } = this;
-    quick.expandEnds(root);
+    quick.settleEnds(root);
     if (quick.nodeCount(root) !== 1) return;
     const node = quick.first(root);
     const bytes = quick.nodes.bytes(node);

@@ -91,8 +91,9 @@ export class QuickList {
   /** The numbers of elements and nodes before the node that `seekNode` found. */
   private before = 0;
   private ordinal = 0;
-  /** True if nodes were removed since the last `expandEnds`. */
+  /** What has happened since the last `settleEnds`. */
   private hasLostNodes = false;
+  private hasExpandedToEdit = false;
   private readonly arena: Arena;
   private readonly limits: SizeLimits;
 
@@ -276,7 +277,9 @@ export class QuickList {
 
   /** Expands a node that is about to be edited, from the command's reservation. Returns the node. */
   private editable(root: Handle, node: Handle): Handle {
-    return this.compressed.has(node) ? this.converted(root, node, this.compressed.expand(node)) : node;
+    if (!this.compressed.has(node)) return node;
+    this.hasExpandedToEdit = true;
+    return this.converted(root, node, this.compressed.expand(node));
   }
 
   /** Compresses or expands a node, if that is possible. Returns the node. */
@@ -284,7 +287,9 @@ export class QuickList {
     const { compressed } = this;
     if (compressed.has(node) === compresses) return node;
     if (compresses) return this.converted(root, node, compressed.compress(node));
-    return compressed.reserveOptional(compressed.plainBytes(node)) ? this.editable(root, node) : node;
+    return compressed.hasSpare(compressed.plainBytes(node))
+      ? this.converted(root, node, compressed.expand(node))
+      : node;
   }
 
   /** Returns true if a list has nodes that list-compress-depth asks to compress. */
@@ -317,10 +322,19 @@ export class QuickList {
       node = this.inward(this.adjust(root, node, true), atFront);
   }
 
-  /** Expands the nodes that a removal has brought near an end. Call it when no position is needed any more. */
-  expandEnds(root: Handle): void {
-    if (!this.hasLostNodes) return;
-    this.hasLostNodes = false;
+  /**
+   * Expands the nodes that a removal has brought near an end. In a full shard it compresses the ends instead, because
+   * pops from many lists would otherwise use up the memory that the next pop needs. Positions are invalid afterwards.
+   */
+  settleEnds(root: Handle): void {
+    if (!this.hasLostNodes && !this.hasExpandedToEdit) return;
+    const isFull = this.hasExpandedToEdit && !this.compressed.hasSpare(0);
+    this.hasLostNodes = this.hasExpandedToEdit = false;
+    if (isFull && this.nodeCount(root) > 0) {
+      this.adjust(root, this.first(root), true);
+      this.adjust(root, this.last(root), true);
+      return;
+    }
     this.adjustEnd(root, true, 0);
     this.adjustEnd(root, false, 0);
   }
