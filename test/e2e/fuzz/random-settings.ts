@@ -37,6 +37,7 @@ export const ENCODING_LIMITS: Alternatives = {
   'set-max-listpack-entries': ['128', '1'],
   'zset-max-listpack-entries': ['128', '1'],
   'list-max-listpack-size': ['-2', '2'],
+  'list-compress-depth': ['0', '1'],
   'stream-node-max-entries': ['100', '2'],
 };
 

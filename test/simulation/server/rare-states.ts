@@ -44,7 +44,9 @@ const RARE_STATES = [
   'a snapshot shows the old value of a changed key',
   'a write meets a snapshot',
   'a command meets an expiry time',
-  ...['a snapshot', 'a defragmentation'].map((work) => `a burst is sent during ${work}`),
+  ...['a snapshot', 'a defragmentation', 'the expansion of a list node'].map(
+    (work) => `a burst is sent during ${work}`,
+  ),
   'a blocked request is denied',
   'the feed is compared with a checkpoint',
   'a backup is compared with the history',

@@ -25,6 +25,7 @@ const TINY: readonly Thresholds[] = [
   { checkedPayloadBytesPerStep: 64 },
   { readPayloadBytesPerStep: 64 },
   { minPartBytes: 256, maxPartBytes: 1024 },
+  { minSavedNodeBytes: -64 },
   { minRemovedForCopy: 2 },
   { maxPendingToMove: 1 },
   { expiredFieldsPerCommand: 1 },

@@ -37,6 +37,11 @@ export const APPLICATIONS: readonly Application[] = [
   { features: ['library', 'blocking'], events: [] },
   { features: ['durability rules', 'databases'], events: ['kill', 'power loss', 'restart'] },
   { features: ['tiny thresholds'], events: ['refused buffers', 'refused buffers', 'BGREWRITEAOF'], types: ['json'] },
+  {
+    features: ['compressed lists', 'tiny thresholds', 'large values', 'scripts', 'CLIENT SNAPSHOT'],
+    events: ['CONFIG SET', 'CONFIG SET', 'BGREWRITEAOF', 'refused memory'],
+    types: ['list'],
+  },
   // These types have so many commands that the seeds which draw their types would leave most of them rare.
   { features: ['transactions', 'expiry'], events: ['BGREWRITEAOF', 'kill'], types: ['timeseries'] },
   { features: ['transactions'], events: ['BGREWRITEAOF', 'kill'], types: ['cf', 'cms', 'topk', 'tdigest', 'array'] },

@@ -6,6 +6,7 @@ import { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-
 import { KeyMoves } from '../../../../src/features/migrate/key-moves.ts';
 import { LeaderTasks } from '../../../../src/features/raft/driver/leader-tasks.ts';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
+import { CompressedNodes } from '../../../../src/storage/types/lists/compressed-nodes.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Run } from '../run.ts';
 
@@ -77,5 +78,6 @@ function observe(prototype: object, method: string, kind: string): void {
 // Saves, rewrites, full synchronizations and atomic slot migrations all begin with a snapshot.
 observe(CopyOnWriteStore.prototype, 'begin', 'a snapshot');
 observe(DefragPass.prototype, 'step', 'a defragmentation');
+observe(CompressedNodes.prototype, 'expand', 'the expansion of a list node');
 observe(KeyMoves.prototype, 'run', 'a move of keys');
 observe(LeaderTasks.prototype, 'split', 'a split of a region');

@@ -59,6 +59,7 @@ const FEATURE_SETTINGS = {
     'active-defrag-max-scan-fields': ['2', '1000'],
   },
   'small encodings': ENCODING_LIMITS,
+  'compressed lists': { 'list-compress-depth': ['1', '1', '1', '2', '0'], 'list-max-listpack-size': ['1', '2', '3'] },
   'automatic rewrites': { 'auto-aof-rewrite-min-size': ['1kb', '20kb'], 'auto-aof-rewrite-percentage': ['10', '100'] },
   'slow snapshots': { 'rdb-key-save-delay': ['200', '3000'], 'snapshot-memory': ['0', '0', '64kb'] },
   'tiny thresholds': {},
