@@ -185,7 +185,7 @@ export class AclChanges implements Companion {
   /** A Raft member that is cut off, slow or restarting keeps its last known users (docs/guide/raft.md). */
   private get mayLag(): boolean {
     const { plan, history, servers } = this.run;
-    const hasFault = history.events.keys().some((name) => EVENTS[name as EventName].isFault);
+    const hasFault = history.events.keys().some((name) => name in EVENTS && EVENTS[name as EventName].isFault);
     return plan.topology === 'raft' && (hasFault || servers.some(({ lives }) => lives.length > 1));
   }
 
