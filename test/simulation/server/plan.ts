@@ -116,6 +116,7 @@ const FREE_FEATURES: readonly Feature[] = [
   'contention',
   'overlap',
   'queue workers',
+  'long pipelines',
 ];
 
 /** The prologue of a round has usually run by this time. */
@@ -141,7 +142,7 @@ const HEALTHY = {
     'failover',
     'change the shape',
   ] satisfies EventName[],
-  features: ['slow snapshots', 'WATCH', 'expiry'] satisfies Feature[],
+  features: ['slow snapshots', 'WATCH', 'expiry', 'long pipelines'] satisfies Feature[],
   loadFactor: 3,
 };
 
@@ -241,12 +242,15 @@ function drawSteps(
   const sends = Array.from({ length }, () => ({ atMs: sendTime(), awaitsWork: choice.chance(0.02) }));
   // An event is the most likely cause of background work.
   for (const atMs of eventTimes) if (choice.chance(factor / 3)) sends.push({ atMs, awaitsWork: true });
+  const writers = [...clients.keys()].filter((i) => !clients[i].prefersReplica);
   // Each step aims at what the steps before it have used.
   for (const { atMs, awaitsWork } of sends.sort((a, b) => a.atMs - b.atMs)) {
-    const client = choice.one([...clients.keys()].filter((i) => !clients[i].prefersReplica));
+    const client = choice.one(writers);
     if (awaitsWork) steps.push({ atMs, kind: 'send', client, units: units.burst(clients[client]), awaitsWork });
     else steps.push(...drawClientSteps(choice, units, clients, atMs));
   }
+  for (let left = units.has('long pipelines') ? choice.between(2, 4 + factor) : 0; left > 0; left--)
+    steps.push({ atMs: sendTime(), kind: 'send', client: choice.one(writers), units: units.longPipeline() });
   for (const atMs of eventTimes)
     steps.push({ atMs, kind: 'event', name: choice.one(events), seed: choice.between(0, 2 ** 30) });
   for (const name of new Set(events.filter((one) => kindOf(one).isEarly)))

@@ -28,6 +28,7 @@ export const CLIENT_FEATURES = [
   'expiry',
   'databases',
   'many keys',
+  'long pipelines',
   'large values',
   'departures',
   'library',
@@ -77,6 +78,8 @@ const weightInMix = (command: Command): number =>
 const typeOfCommand = ({ spec }: Command): string | undefined => typeOfGroup(spec.group);
 /** The share of the first keys of commands that are in use already. */
 const AIM = 0.88;
+/** The keys of a long pipeline. Each gets several of its commands. */
+const SHORT_KEYS = 24;
 
 export interface KeyLayout {
   /** True if the keys of one unit should share a slot. */
@@ -209,6 +212,27 @@ export class UnitGenerator {
       if (this.choice.chance(0.06)) this.switchType();
       return reads ? [this.read()] : this.units(number, client);
     }).flat();
+  }
+
+  /**
+   * Returns a pipeline of short commands, as a cache or an import sends. It spans several batches and all shards, and
+   * no slow command ends a batch early.
+   */
+  longPipeline(): Unit[] {
+    const { choice } = this;
+    const [prefix, tag] = [choice.one(PREFIXES), this.layout.isSplit ? `{${choice.one(this.tags)}}` : ''];
+    const key = (): string => `${prefix}short-${choice.between(1, SHORT_KEYS)}${tag}`;
+    const kinds: ((serial: string) => Words)[] = [
+      (serial) => ['SET', key(), serial],
+      (serial) => ['INCRBY', key(), serial],
+      (serial) => ['SET', key(), serial, 'PX', choice.one(['20', '100000'])],
+      (serial) => ['MSET', key(), serial, key(), serial],
+      () => ['GET', key()],
+      () => ['MGET', key(), key()],
+      () => ['UNLINK', key()],
+    ];
+    const used = [kinds[0], ...kinds.filter(() => choice.chance(0.6))];
+    return Array.from({ length: choice.between(100, 400) }, () => single(choice.one(used)(String(++this.serial))));
   }
 
   /** Returns writes to the keys of many types, for the time of a snapshot or of other background work. */
