@@ -24,11 +24,13 @@ export class ReplyPush {
 export type Reply = null | boolean | number | bigint | string | ReplyError | ReplyPush | Reply[] | Map<Reply, Reply>;
 
 const CR = 13;
+const LF = 10;
 const NOT_YET = -1;
 
 function lineEnd(buf: Buffer, pos: number): number {
-  const end = buf.indexOf('\r\n', pos, 'latin1');
-  return end < 0 ? NOT_YET : end;
+  // Lines are short, so a loop is faster than a call of `indexOf`.
+  for (let at = pos; at + 1 < buf.length; at++) if (buf[at] === CR && buf[at + 1] === LF) return at;
+  return NOT_YET;
 }
 
 /** Returns the offset after the reply that starts at `pos`, or -1 if it is incomplete. Throws on malformed input. */

@@ -15,12 +15,16 @@ export class ConnectionLost extends Error {}
 
 /** Encodes one command as a RESP multibulk frame. Strings are encoded as latin1. */
 export function frame(command: Command): Buffer {
-  const parts: Buffer[] = [Buffer.from(`*${command.length}\r\n`)];
+  const parts: Buffer[] = [];
+  let text = `*${command.length}\r\n`;
   for (const argument of command) {
-    const bytes = Buffer.isBuffer(argument) ? argument : Buffer.from(String(argument), 'latin1');
-    parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n'));
+    if (Buffer.isBuffer(argument)) {
+      parts.push(Buffer.from(`${text}$${argument.length}\r\n`, 'latin1'), argument);
+      text = '\r\n';
+    } else text += `$${String(argument).length}\r\n${argument}\r\n`;
   }
-  return Buffer.concat(parts);
+  const last = Buffer.from(text, 'latin1');
+  return parts.length === 0 ? last : Buffer.concat([...parts, last]);
 }
 
 interface Waiting {

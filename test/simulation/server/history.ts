@@ -36,6 +36,8 @@ export interface Request {
   readonly watches: Request[];
   /** The replies to the unit's commands, or null if the client has not received them all. */
   replies: Buffer[] | null;
+  /** A cache for `outcomeOf`. */
+  judged: { readonly reply: Buffer; readonly outcome: Outcome } | null;
   answeredSeq: number;
   answeredMs: number;
   readonly executions: Execution[];
@@ -176,7 +178,6 @@ export class History {
   }
 
   addRequest(client: string, unit: Unit, db: number, resp: 2 | 3): Request {
-    const unanswered = { replies: null, answeredSeq: Infinity, answeredMs: Infinity };
     const id = this.requests.length + 1;
     const request = {
       id,
@@ -189,7 +190,10 @@ export class History {
       attempts: 0,
       endpoint: null,
       watches: [],
-      ...unanswered,
+      replies: null,
+      judged: null,
+      answeredSeq: Infinity,
+      answeredMs: Infinity,
       executions: [],
     };
     this.requests.push(request);
@@ -228,10 +232,14 @@ export const UNCERTAIN = /^-(UNSAVED|UNKNOWN|NOREPLY)\b/m;
 
 export type Outcome = 'acknowledged' | 'refused' | 'unknown';
 
-export function outcomeOf({ replies, unit }: Request): Outcome {
-  const last = replies?.[unit.resultAt];
-  if (last === undefined) return 'unknown';
-  const text = last.toString('latin1');
+export function outcomeOf(request: Request): Outcome {
+  const reply = request.replies?.[request.unit.resultAt];
+  if (reply === undefined) return 'unknown';
+  if (request.judged?.reply !== reply) request.judged = { reply, outcome: outcomeOfReply(reply.toString('latin1')) };
+  return request.judged.outcome;
+}
+
+function outcomeOfReply(text: string): Outcome {
   if (UNCERTAIN.test(text)) return 'unknown';
   if (hasOnlyRefusedCalls(text)) return 'refused';
   if (mayHaveRunNoHandler(text)) return 'unknown';

@@ -14,6 +14,13 @@ const HEAP_OPTIONS = [
   '--external-memory-accounted-in-global-limit',
   '--initial-old-space-size=700',
   '--min-semi-space-size=32',
+  '--single-threaded-gc',
+];
+/** Optimized code is discarded when the objects of a seed are freed, so by default V8 compiles all the time. */
+const COMPILER_OPTIONS = [
+  '--retain-maps-for-n-gc=1000',
+  '--no-flush-bytecode',
+  '--invocation-count-for-turbofan=30000',
 ];
 
 /** Runs one seed at a time. */
@@ -89,7 +96,7 @@ export class SeedRunner {
   private async start(): Promise<ChildProcess> {
     const { nodeOptions, env } = planted(this.plants, { SKEIN_ASSERT_LATCHES: 'yes' });
     const child = fork(new URL('./seed-process.ts', import.meta.url), [JSON.stringify(this.options)], {
-      execArgv: ['--disable-warning=ExperimentalWarning', ...HEAP_OPTIONS, ...nodeOptions],
+      execArgv: ['--disable-warning=ExperimentalWarning', ...HEAP_OPTIONS, ...COMPILER_OPTIONS, ...nodeOptions],
       env: {
         ...process.env,
         ...env,

@@ -70,6 +70,7 @@ import {
   PROCESS,
   type SharedMemory,
 } from '../../../src/storage/shard/shared-memory.ts';
+import { frame } from '../../support/resp-client.ts';
 import { UnsaidChanges } from './unsaid-changes.ts';
 
 export interface InProcessOptions {
@@ -489,18 +490,13 @@ export class InProcess {
   }
 
   runAs(session: Session, ...words: (string | number | Buffer)[]): string {
-    const parts: Buffer[] = [Buffer.from(`*${words.length}\r\n`)];
-    for (const word of words) {
-      const bytes = Buffer.isBuffer(word) ? word : Buffer.from(String(word), 'latin1');
-      parts.push(Buffer.from(`$${bytes.length}\r\n`), bytes, Buffer.from('\r\n'));
-    }
-    return this.runFrame(session, Buffer.concat(parts)).toString('latin1');
+    return this.runFrame(session, frame(words)).toString('latin1');
   }
 
   /** Runs one command as it comes from a client; the reply's bytes are valid until the next command. */
-  runFrame(session: Session, frame: Buffer): Buffer {
+  runFrame(session: Session, bytes: Buffer): Buffer {
     this.reader.authenticated = true;
-    if (this.reader.read(frame, 0, frame.length, this.args) !== frame.length)
+    if (this.reader.read(bytes, 0, bytes.length, this.args) !== bytes.length)
       throw new Error('the frame was not parsed whole');
     this.executor.time.batchClockMs = session.nowMs = this.nowMs;
     this.access.usage.advance(this.nowMs);

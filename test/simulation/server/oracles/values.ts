@@ -6,6 +6,7 @@ import type { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { isHistoryKey } from '../../../../src/storage/keyspace/own-keys.ts';
 import { payloadOf } from '../../../../src/storage/keyspace/rdb/rdb-payload.ts';
 import { sparing } from '../refused-memory.ts';
+import { withoutChecksum } from '../savings.ts';
 
 /** What a value means, whatever its encoding is. */
 export interface Meaning {
@@ -17,7 +18,7 @@ export interface Meaning {
 }
 
 export interface Value {
-  /** The result of DUMP in latin1, or '' if the key does not exist. */
+  /** The result of DUMP in latin1 and with the checksum 0, or '' if the key does not exist. */
   readonly payload: string;
   /** The Unix time in ms, or Infinity. */
   readonly expiresAt: number;
@@ -78,9 +79,8 @@ export class ValueReader {
 
   private valueOf(ks: Keyspace, entry: Handle): Value {
     // This buffer is the oracle's and not the server's, so it is never refused.
-    const { buf, pos } = sparing(() => payloadOf(ks, entry, false));
+    const { buf, pos } = withoutChecksum(() => sparing(() => payloadOf(ks, entry, false)));
     const expiresAt = ks.expiryOf(entry) === NO_EXPIRY ? Number.POSITIVE_INFINITY : ks.expiryOf(entry);
-    // The CRC-64 of a payload cannot stand for its bytes: a history contains payloads, whose own checksums cancel out.
     const payload = buf.toString('latin1', 0, pos);
     let values = this.known.get(payload);
     if (values === undefined) this.known.set(payload, (values = []));

@@ -381,7 +381,7 @@ export class Thread {
         new Promise((resolve, reject) => {
           const member = members.reduce((best, one) => (one.tasks < best.tasks ? one : best));
           if (member.thread.loop.hasEnded) return reject(closed);
-          const copy = structuredClone(task) as never;
+          const copy = cloneFor(member.thread.loop, task) as never;
           member.tasks++;
           rejects.add(reject);
           const answer = (settle: () => void): void =>

@@ -85,7 +85,7 @@ export function cloneFor(receiver: EventLoop, value: unknown, transfer: readonly
   for (const one of moved) if (!(one instanceof Endpoint)) one.loop = receiver;
   const copy = (part: unknown): unknown => {
     // A clone of shared memory would be the same memory, and a thread's first message has thousands of such buffers.
-    const isShared = part instanceof SharedArrayBuffer || typeof part === 'number' || typeof part === 'string';
+    const isShared = part instanceof SharedArrayBuffer || (typeof part !== 'object' && typeof part !== 'function');
     if (isShared || (moved as unknown[]).includes(part)) return part;
     if (Array.isArray(part)) return part.map(copy);
     if (part?.constructor !== Object) return structuredClone(part);
