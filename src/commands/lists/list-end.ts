@@ -23,6 +23,14 @@ export function pushEvent(atTail: boolean): KeyEvent {
   return atTail ? LIST_EVENT.rpush : LIST_EVENT.lpush;
 }
 
+/** Prepares the open list, which is that of key argument `arg`, for `elements` more of `bytes` bytes in all. */
+export function expectElements(ctx: CommandContext, arg: number, elements: number, bytes: number): void {
+  const { lists } = ctx.ks.values;
+  const { buf, starts, ends } = ctx.args;
+  lists.followKey(ctx.db, buf, starts[arg], ends[arg]);
+  lists.expect(elements, bytes);
+}
+
 /**
  * Finishes a removal from the open list at key argument `arg`, whose entry is `h`: stores its new root, or removes the
  * key if the list is empty, and signals `event`.

@@ -18,7 +18,7 @@ import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { ScoreCollector } from '../../storage/types/sorted-sets/score-collector.ts';
 import { atLeastArgument } from '../sorted-sets/sorted-set-arguments.ts';
-import { finishRemoval, popEvent, pushEvent, tailArgument } from './list-end.ts';
+import { expectElements, finishRemoval, popEvent, pushEvent, tailArgument } from './list-end.ts';
 import { effectPop } from './list-remove.ts';
 
 /** Memory to reserve for new list nodes and hash table growth, in addition to the elements. */
@@ -140,7 +140,7 @@ function push(ctx: CommandContext, h: Handle, toTail: boolean, isReversed: boole
   const { count, memberBytes } = block;
   if (h === 0) lists.create(count, memberBytes, memberBytes + count * 2);
   else lists.open(ks.structure(h), ks.encodingOf(h));
-  lists.expect(count, memberBytes);
+  expectElements(ctx, 2, count, memberBytes);
   // When pushing to the head, push the last element first, so that the elements end up in the intended order.
   visit(isReversed === toTail, (start, end) => lists.push(!toTail, block.bytes, start, end));
   if (h === 0 && count > 1) lists.shrinkNew();

@@ -47,7 +47,7 @@ export function moveElement(
   if (!isOwnRecord && !reserveRecord(ctx, ks, 1, bytes, reply)) return false;
   reply.bulk(movedElement, 0, bytes);
   if (same) {
-    rotate(ctx, source, bytes, fromTail, toTail);
+    rotate(ctx, from, source, bytes, fromTail, toTail);
     ctx.signalModified(to, pushEvent(toTail));
     ctx.signalModified(from, popEvent(fromTail), 0);
   } else {
@@ -88,11 +88,12 @@ function removeEnd(ctx: CommandContext, from: number, source: Handle, fromTail: 
 }
 
 /** Moves the element within one list. It is pushed first, so the list never becomes empty. */
-function rotate(ctx: CommandContext, h: Handle, bytes: number, fromTail: boolean, toTail: boolean): void {
+function rotate(ctx: CommandContext, arg: number, h: Handle, bytes: number, fromTail: boolean, toTail: boolean): void {
   const { ks } = ctx;
   const { lists } = ks.values;
   lists.open(ks.structure(h), ks.encodingOf(h));
   if (fromTail !== toTail) {
+    lists.followKey(ctx.db, ctx.args.buf, ctx.args.starts[arg], ctx.args.ends[arg]);
     lists.push(!toTail, movedElement, 0, bytes);
     lists.removeRange(fromTail ? lists.length() - 1 : 0, 1);
   }

@@ -9,7 +9,7 @@ import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY, TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import { LIST_EVENT } from '../../storage/keyspace/key-events.ts';
-import { pushEvent } from './list-end.ts';
+import { expectElements, pushEvent } from './list-end.ts';
 
 /** The default memory reservation of every write command covers growth up to this size. */
 const SMALL_GROWTH_BYTES = 640 * 1024;
@@ -31,7 +31,7 @@ export function pushBytes(
   const { lists } = ks.values;
   if (h === 0) lists.create(1, end - start, lists.elementBytes(buf, start, end));
   else lists.open(ks.structure(h), ks.encodingOf(h));
-  lists.expect(1, end - start);
+  expectElements(ctx, arg, 1, end - start);
   lists.push(!atTail, buf, start, end);
   link(ctx, arg, h);
 }
@@ -60,7 +60,7 @@ export function push(ctx: CommandContext, args: Args, atTail: boolean, onlyPrese
   const { buf, starts, ends } = args;
   if (h === 0) lists.create(elements, bytes, bytes + elements * 2);
   else lists.open(ks.structure(h), ks.encodingOf(h));
-  lists.expect(elements, bytes);
+  expectElements(ctx, 1, elements, bytes);
   for (let i = 2; i < args.count; i++) lists.push(!atTail, buf, starts[i], ends[i]);
   if (h === 0 && elements > 1) lists.shrinkNew();
   const count = lists.length();
@@ -87,7 +87,7 @@ export function linsert(ctx: CommandContext, args: Args, reply: ReplyWriter): vo
   const { buf, starts, ends } = args;
   if (!reserveFor(ctx, 1, args.length(4), reply)) return;
   lists.open(ks.structure(h), ks.encodingOf(h));
-  lists.expect(1, args.length(4));
+  expectElements(ctx, 1, 1, args.length(4));
   ks.setStructure(ctx.db, h, lists.root, lists.encoding);
   lists.seek(0);
   if (!lists.find(buf, starts[3], ends[3])) return reply.integer(-1);
@@ -113,7 +113,7 @@ export function lset(ctx: CommandContext, args: Args, reply: ReplyWriter): void 
   const { buf, starts, ends } = args;
   lists.open(ks.structure(h), ks.encodingOf(h));
   // Choose the encoding as if the element were added rather than replaced, as Redis does.
-  lists.expect(1, args.length(3));
+  expectElements(ctx, 1, 1, args.length(3));
   lists.seek(index);
   lists.replace(buf, starts[3], ends[3]);
   lists.settle();

@@ -31,7 +31,7 @@ const OTHER_STORES = ['restore', 'restore-asking', 'copy', 'rename', 'renamenx',
 
 const NO_SCOPES: ScopeRules = { id: 1, maxDictionaries: 0, coverage: 'none', scopeOf: () => NO_SCOPE };
 
-interface Area {
+export interface Area {
   /** Null for all keys. */
   readonly pattern: NamePattern | null;
   readonly databases: DatabaseSet;
@@ -52,7 +52,7 @@ export function scopeRulesOf(selectors: Iterable<Selector>, catalog: CommandCata
     const mayGet = get !== null && selector.allowsCommand(get.id);
     for (const { pattern, use } of selector.keyGrants) {
       const isBlind = mayStore && (use & KEY_USE.write) !== 0 && !(mayGet && isReadable(selector, pattern, use));
-      const name = `${databases.isComplete ? '' : databases.text} ${pattern === null ? '' : `~${pattern.text}`}`;
+      const name = areaName(pattern, databases);
       if (isBlind || (!areas.has(name) && (pattern !== null || !databases.isComplete)))
         areas.set(name, { pattern, databases, isBlind });
     }
@@ -62,7 +62,18 @@ export function scopeRulesOf(selectors: Iterable<Selector>, catalog: CommandCata
   return new AreaRules([...areas].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-function isReadable(selector: Selector, pattern: NamePattern | null, use: number): boolean {
+/** Returns a text that is the same for equal areas. */
+export function areaName(pattern: NamePattern | null, databases: DatabaseSet): string {
+  return `${databases.isComplete ? '' : databases.text} ${pattern === null ? '' : `~${pattern.text}`}`;
+}
+
+/** Returns true if an area contains the key buf[start, end) of database `db`. */
+export function isInArea({ pattern, databases }: Area, db: number, buf: Buffer, start: number, end: number): boolean {
+  return !databases.refuses(db) && pattern?.matches(buf, start, end) !== false;
+}
+
+/** Returns true if the key patterns of a selector let it read all keys of one of its grants. */
+export function isReadable(selector: Selector, pattern: NamePattern | null, use: number): boolean {
   if ((use & KEY_USE.read) !== 0) return true;
   // Every key that a pattern matches begins with the pattern's literal start.
   return selector.allowsPrefix(/^[^*?[\\]*/.exec(pattern!.text)![0], KEY_USE.read);
@@ -91,9 +102,8 @@ class AreaRules implements ScopeRules {
     const { areas } = this;
     let scope = 0;
     for (let i = 0; i < areas.length; i++) {
-      const { pattern, databases, isBlind } = areas[i];
-      if (databases.refuses(db) || pattern?.matches(buf, start, end) === false) continue;
-      if (isBlind) return NO_SCOPE;
+      if (!isInArea(areas[i], db, buf, start, end)) continue;
+      if (areas[i].isBlind) return NO_SCOPE;
       scope |= 1 << i;
     }
     return scope;

@@ -18,6 +18,8 @@ import { createGrowingMemory } from '../../../native-free-shm/growing-memory.ts'
 import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
 import type { ScopeRules } from '../../storage/types/compression/dictionary-trainer.ts';
+import type { BlindKeys } from '../../storage/types/size-limits.ts';
+import { blindListsOf } from './blind-lists.ts';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
 import { scopeRulesOf } from './dictionary-scopes.ts';
@@ -123,8 +125,9 @@ export class Users {
   private readonly objects = new Map<number, WeakRef<User>>();
   /** The estimated heap size if a User object existed for every user. */
   private heapBytes = 0;
-  /** The result of `scopeRules`, or null if a user has changed since. */
+  /** The results of `scopeRules` and `blindLists`, or null if a user has changed since. */
   private scopes: ScopeRules | null = null;
+  private blind: BlindKeys | null = null;
 
   constructor(deps: UsersDeps) {
     this.deps = deps;
@@ -136,7 +139,7 @@ export class Users {
     this.server.apply(OPEN_TO_ALL, false);
     this.log = new SharedRecordLog(this.words, deps.memory.log, {
       apply: (kind, name, _body, at) => {
-        this.scopes = null;
+        this.scopes = this.blind = null;
         if (kind === RECORD.set) this.indexRecord(name, at);
         else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
         else this.forget(name);
@@ -197,6 +200,11 @@ export class Users {
   /** The scopes of string compression that keep the users apart. */
   get scopeRules(): ScopeRules {
     return this.scopes ?? (this.scopes = scopeRulesOf(this.distinctSelectors(), this.deps.catalog));
+  }
+
+  /** The keys whose lists a user can add to but not read. */
+  get blindLists(): BlindKeys {
+    return this.blind ?? (this.blind = blindListsOf(this.distinctSelectors(), this.deps.catalog));
   }
 
   /** Yields the selectors of all users. Of users that differ only in their passwords, it parses one. */
@@ -279,7 +287,7 @@ export class Users {
    * new log have been deleted.
    */
   private clear(): void {
-    this.scopes = null;
+    this.scopes = this.blind = null;
     for (const [number, object] of this.objects) {
       object.deref()?.revokeAll();
       if (!this.has(number)) this.objects.delete(number);

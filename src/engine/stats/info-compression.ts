@@ -2,6 +2,7 @@
 
 import { targetOf } from '../../storage/keyspace/compression/conversion-pass.ts';
 import { COUNT } from '../../storage/keyspace/compression/frame-counts.ts';
+import { listTargetOf, needsListConversion } from '../../storage/keyspace/compression/list-conversion-pass.ts';
 import { SLOT_BYTES, STATE } from '../../storage/types/compression/dictionary-store.ts';
 import type { InfoFields } from './info-fields.ts';
 import type { InfoSource } from './info-source.ts';
@@ -18,6 +19,10 @@ export function addCompressionFields({ spaces, settings }: InfoSource, fields: I
     ? spaces.some((space) => space.frameCounts!.words[COUNT.converted] !== targetOf(compressor)) ||
       retired.some((slot) => total(COUNT.bySlot + slot) > 0)
     : stored > 0;
+  const listTarget = listTargetOf(spaces[0].values.limits);
+  const convertsLists = spaces.some(({ frameCounts, values }) =>
+    needsListConversion(frameCounts!.words[COUNT.convertedLists], values.compressedNodes.values, listTarget),
+  );
   fields.add('string_compression', settings.flag('string-compression') ? 'yes' : 'no');
   fields.add('compressed_strings', total(COUNT.strings));
   fields.add('compressed_strings_bytes', stored);
@@ -33,5 +38,5 @@ export function addCompressionFields({ spaces, settings }: InfoSource, fields: I
     SLOT_BYTES * store.list(STATE.candidate, STATE.active, STATE.retired).length,
   );
   fields.add('compression_dictionary_scope', compressor.rules().coverage);
-  fields.add('compression_converting', +isConverting);
+  fields.add('compression_converting', +(isConverting || convertsLists));
 }

@@ -13,6 +13,7 @@ import type { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import type { Policy } from '../../storage/journal/journal-memory.ts';
 import type { CompressionCounts } from '../../storage/types/compression/compression-counts.ts';
 import type { StringCompressor } from '../../storage/types/compression/string-compressor.ts';
+import type { SizeLimits } from '../../storage/types/size-limits.ts';
 import type { ClientRecords } from './client-records.ts';
 import type { CommandStats } from './command-stats.ts';
 import type { ErrorStats } from './error-stats.ts';
@@ -48,6 +49,7 @@ export interface InfoSpace {
     readonly objectsPending: number;
     readonly objectsFreed: number;
     readonly compressedNodes: CompressionCounts;
+    readonly limits: SizeLimits;
   };
   readonly compressor: StringCompressor | null;
   readonly frameCounts: { readonly words: Float64Array } | null;

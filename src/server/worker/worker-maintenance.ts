@@ -3,8 +3,11 @@
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { ActiveDefrag } from '../../engine/dispatch/maintenance/active-defrag.ts';
+import {
+  BackgroundConversion,
+  CONVERSION_INTERVAL_MS,
+} from '../../engine/dispatch/maintenance/background-conversion.ts';
 import { ShardMaintenance } from '../../engine/dispatch/maintenance/shard-maintenance.ts';
-import { CONVERSION_INTERVAL_MS, StringConversion } from '../../engine/dispatch/maintenance/string-conversion.ts';
 import { COUNTER } from '../../engine/stats/server-counters.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
 import { FIRST_WORKER, PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -165,7 +168,7 @@ export function blockMovingTasks(worker: WorkerThread): PeriodicTask[] {
 function conversionTask(worker: WorkerThread, defrag: ActiveDefrag, owns: (shard: number) => boolean): PeriodicTask {
   const { uptimeMs } = worker.host.clock;
   const { memory } = worker.executor;
-  const conversion = new StringConversion({
+  const conversion = new BackgroundConversion({
     access: worker.access,
     memory,
     defrag,
@@ -176,7 +179,7 @@ function conversionTask(worker: WorkerThread, defrag: ActiveDefrag, owns: (shard
   });
   let isBusy = false;
   return {
-    name: 'compress or decompress strings, free dictionaries',
+    name: 'compress or decompress values, free dictionaries',
     get everyMs() {
       return isBusy ? CONVERSION_INTERVAL_MS : DEFRAG_CHECK_MS;
     },

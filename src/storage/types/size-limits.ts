@@ -1,3 +1,12 @@
+/** The keys that some ACL user can write but not read. */
+export interface BlindKeys {
+  /** An unsigned hash of the rules that select the keys. */
+  readonly id: number;
+  has(db: number, buf: Buffer, start: number, end: number): boolean;
+}
+
+export const NO_BLIND_KEYS: BlindKeys = { id: 0, has: () => false };
+
 /** Size limits of the compact encodings: copies of settings, one object per thread. */
 export class SizeLimits {
   hashMaxListpackEntries = 512;
@@ -6,6 +15,8 @@ export class SizeLimits {
   listMaxListpackSize = -2;
   /** The number of nodes at each end of a list that stay plain. With 0, all nodes do. */
   listCompressDepth = 0;
+  /** Returns the keys whose lists stay plain at any depth. A server replaces it with those of its ACL users. */
+  blindLists: () => BlindKeys = () => NO_BLIND_KEYS;
   setMaxIntsetEntries = 512;
   setMaxListpackEntries = 128;
   setMaxListpackValue = 64;

@@ -44,7 +44,7 @@ const RARE_STATES = [
   'a snapshot shows the old value of a changed key',
   'a write meets a snapshot',
   'a command meets an expiry time',
-  ...['a snapshot', 'a defragmentation', 'the expansion of a list node'].map(
+  ...['a snapshot', 'a defragmentation', 'the expansion of a list node', 'a conversion of lists'].map(
     (work) => `a burst is sent during ${work}`,
   ),
   'a blocked request is denied',

@@ -98,6 +98,28 @@ test('an element of up to 256 KiB is compressed, and a longer one stays plain', 
   for (const text of ['a', 'c', long, longer, 'b']) expect(run('LPOP', 'q') === bulk(text)).toBe(true);
 });
 
+test.each([
+  ['%W~q* +@all', true],
+  ['~q* +lpush', true],
+  ['~* +@all -@list +lset', true],
+  ['%W~q* %R~other* +@list', true],
+  ['~q* +lpush +brpop', false],
+  ['%W~q* %R~* +@list', false],
+  ['%W~q* +set', false],
+  ['%W~other* +@all', false],
+])('with a user who has %s, a list stays plain: %s', (rules, staysPlain) => {
+  run('ACL', 'SETUSER', 'producer', 'on', ...rules.split(' '));
+  run('RPUSH', 'q', 'first');
+  run('RPUSH', 'q', ...jobs());
+  run('LINSERT', 'q', 'AFTER', job(1000), 'guess');
+  run('LSET', 'q', 2000, 'guess');
+  for (let n = 0; n < 200; n++) run('LMOVE', 'q', 'q', 'LEFT', 'RIGHT');
+  run('RPUSH', 'source', ...jobs(400));
+  run('LMOVEM', 'source', 'q', 'LEFT', 'LEFT', 'COUNT', 200, 'BULK');
+  for (let n = 0; n < 200; n++) run('LMOVE', 'source', 'q', 'LEFT', 'LEFT');
+  expect(field(run('DEBUG', 'OBJECT', 'q'), 'ql_compressed_nodes') === 0).toBe(staysPlain);
+});
+
 test('a server over its maxmemory pops, trims and removes', () => {
   run('RPUSH', 'q', ...jobs());
   run('CONFIG', 'SET', 'maxmemory', 1);

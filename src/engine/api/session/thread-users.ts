@@ -7,13 +7,13 @@ import type { CommandDirectory } from '../spec/command-info.ts';
 import { aclCatalog } from './permission.ts';
 
 /**
- * Creates one thread's view of the server's users, which are in shared memory. The thread's compressor follows them.
+ * Creates one thread's view of the server's users, which are in shared memory. The thread's compression follows them.
  */
 export function threadUsers(
   memory: UsersMemory,
   commands: CommandDirectory,
   settings: SettingsStore,
-  access: Pick<ShardAccess, 'renewGeneration' | 'spaces' | 'compressor'>,
+  access: Pick<ShardAccess, 'renewGeneration' | 'spaces' | 'compressor' | 'limits'>,
 ): Users {
   const users = new Users({
     memory,
@@ -24,5 +24,6 @@ export function threadUsers(
     announce: () => access.renewGeneration(),
   });
   access.compressor.rules = () => users.scopeRules;
+  access.limits.blindLists = () => users.blindLists;
   return users;
 }

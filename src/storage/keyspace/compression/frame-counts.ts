@@ -10,8 +10,10 @@ export const COUNT = {
   originalBytes: 2,
   /** The `targetOf` for which the last complete ConversionPass began. */
   converted: 3,
+  /** The `listTargetOf` that the last ListConversionPass has found in place. */
+  convertedLists: 4,
   /** Add the slot of a dictionary, from 1, for the number of strings that need it. */
-  bySlot: 4,
+  bySlot: 5,
 } as const;
 
 /** Creates the shared memory of one shard's counts. */

@@ -7,7 +7,7 @@
  * Invariant 1: the bytes of a slot change only while it is a candidate, or when it is freed. Only the holder of the
  *              lock accesses the bytes of a candidate.
  * Invariant 2: a slot is freed only after each shard, under its latch, has been seen without a value that needs the
- *              slot and without a snapshot (string-conversion.ts). So readers take no lock.
+ *              slot and without a snapshot (background-conversion.ts). So readers take no lock.
  * Invariant 3: nobody waits for the lock.
  */
 import { createGrowingMemory, GrowingMemory } from '../../../../native-free-shm/growing-memory.ts';

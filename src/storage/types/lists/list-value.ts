@@ -61,9 +61,11 @@ export class Lists implements ValueKind {
   private reader: ElementReader;
   private readonly arenaReader: ElementReader;
   private readonly arena: Arena;
+  private readonly limits: SizeLimits;
 
   constructor(arena: Arena, limits: SizeLimits, counts: CompressionCounts) {
     this.arena = arena;
+    this.limits = limits;
     this.compact = new CompactList(arena);
     this.quick = new QuickList(arena, limits, counts);
     this.reader = this.arenaReader = new ElementReader(arena);
@@ -111,6 +113,16 @@ export class Lists implements ValueKind {
     this.root = root;
     this.encoding = encoding;
     this.list = this.compact;
+    this.quick.staysPlain = false;
+  }
+
+  /**
+   * Names the key of the open list, whose ACL permissions decide whether its nodes may be compressed
+   * (rule "sizes keep secrets"). Call it before a client's elements are added.
+   */
+  followKey(db: number, buf: Buffer, start: number, end: number): void {
+    const { limits } = this;
+    if (limits.listCompressDepth !== 0) this.quick.staysPlain = limits.blindLists().has(db, buf, start, end);
   }
 
   /** Opens a new, empty list for elements of `bytes` bytes in all. `listBytes` is the sum of `elementBytes`. */
@@ -159,7 +171,8 @@ export class Lists implements ValueKind {
     if (compact.first(root) !== 0)
       this.quick.appendNode(chain, this.arena.buf[segmentOf(root)], start, start + compact.bytes(root));
     this.arena.release(root);
-    this.open(chain, QUICK);
+    this.root = chain;
+    this.encoding = QUICK;
   }
 
   /**

@@ -88,6 +88,8 @@ export class QuickList {
   /** The position that the last seek or change left. */
   node: Handle = 0;
   at = 0;
+  /** True while the list that is being changed must not be compressed (rule "sizes keep secrets"). */
+  staysPlain = false;
   /** The numbers of elements and nodes before the node that `seekNode` found. */
   private before = 0;
   private ordinal = 0;
@@ -292,14 +294,17 @@ export class QuickList {
       : node;
   }
 
-  /** Returns true if a list has nodes that list-compress-depth asks to compress. */
-  private hasInterior(root: Handle): boolean {
-    const depth = this.limits.listCompressDepth;
+  private get depth(): number {
+    return this.staysPlain ? 0 : this.limits.listCompressDepth;
+  }
+
+  /** Returns true if a list has nodes that `depth` asks to compress. */
+  private hasInterior(root: Handle, depth = this.depth): boolean {
     return depth !== 0 && this.nodeCount(root) > 2 * depth;
   }
 
   private isInterior(root: Handle, node: Handle): boolean {
-    const depth = this.limits.listCompressDepth;
+    const { depth } = this;
     return this.hasInterior(root) && this.skip(node, true, depth) !== 0 && this.skip(node, false, depth) !== 0;
   }
 
@@ -310,7 +315,7 @@ export class QuickList {
 
   /** Expands the nodes at one end, and compresses the `added` nodes that new ones may have pushed into the interior. */
   private adjustEnd(root: Handle, atFront: boolean, added: number): void {
-    const depth = this.limits.listCompressDepth;
+    const { depth } = this;
     if (depth === 0 || (this.compressed.counts.values === 0 && !this.hasInterior(root))) return;
     let node = this.end(root, atFront);
     for (let i = 0, expanded = 0; i < depth && node !== 0; i++, node = this.inward(node, atFront)) {
@@ -341,7 +346,7 @@ export class QuickList {
 
   /** Adjusts a list after an insertion has changed the nodes between `before` and `behind`, which are 0 at an end. */
   private adjustBetween(root: Handle, before: Handle, behind: Handle): void {
-    if (this.limits.listCompressDepth === 0) return;
+    if (this.depth === 0) return;
     let node = before === 0 ? this.first(root) : this.next(before);
     while (node !== behind) node = this.next(this.compressIfInterior(root, node));
     this.adjustEnd(root, true, MAX_INSERTED_NODES);
@@ -663,15 +668,20 @@ export class QuickList {
     return this.visitInSteps(root, DEFRAG_BOOKMARK, mover, (node) => this.moved(root, node, mover.move(node)));
   }
 
-  /** Gives the nodes the form that list-compress-depth asks for. Returns true if the next step must continue. */
-  convert(root: Handle, mover: BlockMover): boolean {
-    const links = this.hasInterior(root) ? 2 * this.limits.listCompressDepth : 0;
+  /**
+   * Gives the nodes the form that list-compress-depth asks for, and counts the converted ones in `mover.hits`, and
+   * those that a capture keeps it from in `mover.misses`. It expands a node only if `mayGrow` allows its bytes. Returns
+   * true if the next step must continue.
+   */
+  convert(root: Handle, mover: BlockMover, mayGrow: (bytes: number) => boolean): boolean {
+    const links = this.hasInterior(root) ? 2 * this.depth : 0;
     return this.visitInSteps(root, CONVERSION_BOOKMARK, mover, (node) => {
       const compresses = this.isInterior(root, node);
       mover.budget -= links / LINKS_PER_COST;
       if (compresses === this.compressed.has(node)) return;
+      if (!compresses && !mayGrow(this.compressed.plainBytes(node))) return;
       mover.budget -= this.nodes.bytes(node) / CONVERTED_BYTES_PER_COST;
-      this.adjust(root, node, compresses);
+      if (this.adjust(root, node, compresses) !== node) mover.hits++;
     });
   }
 
@@ -686,6 +696,7 @@ export class QuickList {
       if (node === 0) return 0;
       const next = this.next(node);
       if (mover.mayChange(this.prev(node)) && mover.mayChange(next)) visit(node);
+      else mover.misses++;
       node = next;
       return Math.max((left === 0 ? this.nodeCount(root) : left) - 1, 0);
     });
@@ -699,7 +710,8 @@ export class QuickList {
    * `samples` nodes (0 means all). The plain ends of a compressed list are no sample of it, so they are added up.
    */
   bytes(root: Handle, samples: number, asPlain = false): number {
-    const depth = this.hasInterior(root) ? this.limits.listCompressDepth : 0;
+    const { listCompressDepth } = this.limits;
+    const depth = this.hasInterior(root, listCompressDepth) ? listCompressDepth : 0;
     const inner = this.nodeCount(root) - 2 * depth;
     const sampled = samples === 0 ? inner : Math.min(samples, inner);
     const first = this.first(root);

@@ -7,6 +7,7 @@ import { KeyMoves } from '../../../../src/features/migrate/key-moves.ts';
 import { LeaderTasks } from '../../../../src/features/raft/driver/leader-tasks.ts';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
 import { CompressedNodes } from '../../../../src/storage/types/lists/compressed-nodes.ts';
+import { QuickList } from '../../../../src/storage/types/lists/quick-list.ts';
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Run } from '../run.ts';
 
@@ -79,5 +80,6 @@ function observe(prototype: object, method: string, kind: string): void {
 observe(CopyOnWriteStore.prototype, 'begin', 'a snapshot');
 observe(DefragPass.prototype, 'step', 'a defragmentation');
 observe(CompressedNodes.prototype, 'expand', 'the expansion of a list node');
+observe(QuickList.prototype, 'convert', 'a conversion of lists');
 observe(KeyMoves.prototype, 'run', 'a move of keys');
 observe(LeaderTasks.prototype, 'split', 'a split of a region');

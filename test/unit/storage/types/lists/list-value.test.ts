@@ -213,7 +213,7 @@ describe('lists', () => {
         const mover = new BlockMover(arena);
         for (let more = true; more && lists.encoding === LIST_ENCODING.quick; ) {
           mover.budget = 20;
-          more = lists.quick.convert(lists.root, mover);
+          more = lists.quick.convert(lists.root, mover, () => true);
           const one = steps.pop();
           if (one !== undefined) play(lists, model, one);
           lists.check(lists.root, lists.encoding);
@@ -239,7 +239,7 @@ describe('lists', () => {
       limits.listCompressDepth = 1;
       const mover = new BlockMover(arena);
       // Without a budget, a step visits one node.
-      const convert = () => lists.quick.convert(lists.root, mover);
+      const convert = () => lists.quick.convert(lists.root, mover, () => true);
       for (let i = 0; i <= converted; i++) convert();
       const cut = lists.cutRange(atFront ? 0 : 1000 - cutElements, cutElements);
       lists.settle();

@@ -1,10 +1,16 @@
 /**
- * The background work of string-compression: runs a pass over a shard whose strings are not in the wanted form
- * (conversion-pass.ts), retires the dictionaries that are no longer useful, and frees the retired ones.
+ * The background work of string-compression and list-compress-depth: runs a pass over a shard whose strings or lists
+ * are not in the wanted form (conversion-pass.ts, list-conversion-pass.ts), retires the dictionaries that are no longer
+ * useful, and frees the retired ones.
  */
 
-import { ConversionPass, targetOf } from '../../../storage/keyspace/compression/conversion-pass.ts';
+import { ConversionPass, type MayGrow, targetOf } from '../../../storage/keyspace/compression/conversion-pass.ts';
 import { COUNT } from '../../../storage/keyspace/compression/frame-counts.ts';
+import {
+  ListConversionPass,
+  listTargetOf,
+  needsListConversion,
+} from '../../../storage/keyspace/compression/list-conversion-pass.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { INTEREST, SHARD } from '../../../storage/shard/shared-memory.ts';
 import { SLOT, STATE } from '../../../storage/types/compression/dictionary-store.ts';
@@ -18,10 +24,10 @@ export const CONVERSION_INTERVAL_MS = 4;
 /** A pass that repeats an earlier one waits this many times as long as that one took, and at least MIN_REST_MS. */
 const REST_FACTOR = 9;
 const MIN_REST_MS = 1000;
-/** Strings grow only while this share of a limit stays free, so that no write fails or evicts a key because of them. */
+/** Values grow only while this share of a limit stays free, so that no write fails or evicts a key because of them. */
 const FREE_SHARE = 1 / 16;
 
-export interface StringConversionDeps {
+export interface BackgroundConversionDeps {
   access: ShardAccess;
   memory: MemoryBudget;
   defrag: ActiveDefrag;
@@ -34,20 +40,32 @@ export interface StringConversionDeps {
   uptimeMs: () => number;
 }
 
+interface Run {
+  readonly shard: number;
+  readonly pass: ConversionPass | ListConversionPass;
+  readonly beganMs: number;
+}
+
 /** Converts the shards that one thread owns. The owner of shard 0 also looks after the dictionaries. */
-export class StringConversion {
-  private readonly deps: StringConversionDeps;
-  /** The passes in progress, by shard. The first entry runs the next step. */
-  private readonly runs = new Map<number, { pass: ConversionPass; beganMs: number }>();
-  /** By shard, the uptime before which no pass is repeated. */
+export class BackgroundConversion {
+  private readonly deps: BackgroundConversionDeps;
+  /**
+   * The passes in progress, by id: the shard for its strings, and the shard plus the number of shards for its lists.
+   * The first entry runs the next step.
+   */
+  private readonly runs = new Map<number, Run>();
+  /** By id, the uptime before which no pass is repeated. */
   private readonly restsUntilMs: Float64Array;
+  /** By shard, the target of the last pass over its lists. */
+  private readonly listTargets: Float64Array;
   /** By serial number of a retired slot, the first shard that may still need it. */
   private checkedShards = new Map<number, number>();
   private erasedGeneration = 0;
 
-  constructor(deps: StringConversionDeps) {
+  constructor(deps: BackgroundConversionDeps) {
     this.deps = deps;
-    this.restsUntilMs = new Float64Array(deps.access.spaces.length);
+    this.restsUntilMs = new Float64Array(2 * deps.access.spaces.length);
+    this.listTargets = new Float64Array(deps.access.spaces.length);
   }
 
   /** Does the work that is due. Returns true if a pass has advanced. The thread must hold no latch. */
@@ -57,25 +75,26 @@ export class StringConversion {
     const { generation } = compressor.store;
     if (generation !== this.erasedGeneration) compressor.eraseBuffers();
     this.erasedGeneration = generation;
-    if (compressor.isOn) syncUsers();
+    if (compressor.isOn || access.limits.listCompressDepth !== 0) syncUsers();
     if (owns(0)) this.maintainDictionaries();
     this.plan();
+    this.planLists();
     const beganMs = uptimeMs();
     let hasAdvanced = false;
     // A Map iterator also visits reinserted entries, so deleting and reinserting each pass yields a round robin.
     let idleTurns = 0;
-    for (const [shard, run] of this.runs) {
+    for (const [id, run] of this.runs) {
       if (idleTurns >= this.runs.size || uptimeMs() - beganMs >= TICK_MS) break;
-      this.runs.delete(shard);
-      this.runs.set(shard, run);
-      const mayStep = this.mayStep(shard);
-      idleTurns = mayStep && this.tryStep(shard) ? 0 : idleTurns + 1;
+      this.runs.delete(id);
+      this.runs.set(id, run);
+      const mayStep = this.mayStep(run);
+      idleTurns = mayStep && this.tryStep(id, run) ? 0 : idleTurns + 1;
       hasAdvanced ||= mayStep;
     }
     return hasAdvanced;
   }
 
-  /** Starts the passes that are needed, and cancels those that are outdated. */
+  /** Starts the passes over strings that are needed, and cancels those that are outdated. */
   private plan(): void {
     const { access, owns, uptimeMs } = this.deps;
     const { compressor } = access;
@@ -92,46 +111,70 @@ export class StringConversion {
         ? retired.some((slot) => words[COUNT.bySlot + slot] > 0)
         : words[COUNT.strings] > 0;
       if (isNew || (hasMissed && !ks.hasDropped && uptimeMs() >= this.restsUntilMs[shard]))
-        this.runs.set(shard, { pass: new ConversionPass(ks, isNew, this.mayGrow), beganMs: uptimeMs() });
+        this.runs.set(shard, { shard, pass: new ConversionPass(ks, isNew, this.mayGrowString), beganMs: uptimeMs() });
     }
   }
 
-  private mayStep(shard: number): boolean {
+  /** Works like `plan` for lists. */
+  private planLists(): void {
+    const { access, owns, uptimeMs } = this.deps;
+    const target = listTargetOf(access.limits);
+    for (const ks of access.spaces) {
+      const { shard } = ks;
+      const id = access.spaces.length + shard;
+      const { words } = ks.frameCounts!;
+      const isNeeded = needsListConversion(words[COUNT.convertedLists], ks.values.compressedNodes.values, target);
+      if (!owns(shard) || !isNeeded || this.runs.get(id)?.pass.target !== target) this.runs.delete(id);
+      if (!owns(shard) || this.runs.has(id)) continue;
+      // Lists that grow from now on are plain, so an earlier depth needs a pass if it returns.
+      if (target === 0) words[COUNT.convertedLists] = 0;
+      const isRepeated = this.listTargets[shard] === target;
+      this.listTargets[shard] = target;
+      if (isNeeded && !(isRepeated && uptimeMs() < this.restsUntilMs[id]))
+        this.runs.set(id, { shard, pass: new ListConversionPass(ks, this.mayGrowList), beganMs: uptimeMs() });
+    }
+  }
+
+  private mayStep({ shard, pass }: Run): boolean {
     const { access, defrag, memory } = this.deps;
     // Each conversion leaves a hole in a slab, so the resident memory would grow if the pass ran ahead.
     if (!defrag.mayMove(shard) || defrag.isBehind(shard)) return false;
-    const needsMemory = !access.compressor.isOn && access.spaces[shard].frameCounts!.words[COUNT.strings] > 0;
-    return !needsMemory || this.hasRoom(memory, 0);
+    const hasStrings = access.spaces[shard].frameCounts!.words[COUNT.strings] > 0;
+    const needsMemory = pass.target === 0 && (pass instanceof ListConversionPass || hasStrings);
+    return !needsMemory || this.hasRoom(memory, 0, false);
   }
 
-  private readonly mayGrow = (db: number, key: Buffer, bytes: number): boolean => {
+  // A cache is always full, and could never free a retired dictionary if strings had to wait for free memory.
+  private readonly mayGrowString: MayGrow = (db, key, bytes) =>
+    this.mayGrow(db, key, bytes, this.deps.access.compressor.isOn);
+  private readonly mayGrowList: MayGrow = (db, key, bytes) => this.mayGrow(db, key, bytes, false);
+
+  private mayGrow(db: number, key: Buffer, bytes: number, mayEvict: boolean): boolean {
     const { memory } = this.deps;
     const rule = memory.rules.limitOf(db, key, 0, key.length);
-    return this.hasRoom(memory, bytes) && (rule === undefined || this.hasRoom(rule, bytes));
-  };
+    return this.hasRoom(memory, bytes, mayEvict) && (rule === undefined || this.hasRoom(rule, bytes, mayEvict));
+  }
 
-  private hasRoom(limit: MemoryLimit, bytes: number): boolean {
-    // A cache is always full, and could otherwise never free a retired dictionary.
-    if (this.deps.access.compressor.isOn && limit.canEvict) return !limit.isExceeded();
+  private hasRoom(limit: MemoryLimit, bytes: number, mayEvict: boolean): boolean {
+    if (mayEvict && limit.canEvict) return !limit.isExceeded();
     const maxBytes = limit.maxBytes || this.deps.memory.container.limitBytes;
     return !limit.isExceeded(bytes + FREE_SHARE * maxBytes);
   }
 
   /** Runs one step. Returns false if the latch is busy or the pass has to wait. */
-  private tryStep(shard: number): boolean {
+  private tryStep(id: number, { shard, pass, beganMs }: Run): boolean {
     const { access, defrag, syncRules, uptimeMs } = this.deps;
-    const { pass, beganMs } = this.runs.get(shard)!;
     const ks = access.spaces[shard];
     if (!access.latches[shard].acquireSpin()) return false;
     const mayMove = (access.headers[shard].i32[SHARD.interest] & INTEREST.settling) === 0 && defrag.mayMove(shard);
     if (mayMove) syncRules();
     if (mayMove && !pass.step(maxBlocksPerStep(ks.arena))) {
-      ks.frameCounts!.set(COUNT.converted, pass.target);
-      this.runs.delete(shard);
-      this.restsUntilMs[shard] = uptimeMs() + Math.max(REST_FACTOR * (uptimeMs() - beganMs), MIN_REST_MS);
+      if (pass instanceof ConversionPass) ks.frameCounts!.set(COUNT.converted, pass.target);
+      this.runs.delete(id);
+      this.restsUntilMs[id] = uptimeMs() + Math.max(REST_FACTOR * (uptimeMs() - beganMs), MIN_REST_MS);
     }
     access.latches[shard].release();
-    pass.convertLong();
+    if (pass instanceof ConversionPass) pass.convertLong();
     return mayMove;
   }
 

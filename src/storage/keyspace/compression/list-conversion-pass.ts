@@ -1,0 +1,89 @@
+/**
+ * One pass over the keys of a shard that gives its lists the form that list-compress-depth asks for. Like a move by
+ * defragmentation, a conversion produces no record, event or version.
+ */
+import { copyOf } from '../../../../native-free-shm/bytes.ts';
+import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
+import { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
+import { LIST_ENCODING } from '../../types/lists/list-value.ts';
+import type { SizeLimits } from '../../types/size-limits.ts';
+import { TYPE_LIST } from '../entry.ts';
+import { NO_KEY } from '../key-accounts.ts';
+import type { Keyspace } from '../keyspace.ts';
+import type { MayGrow } from './conversion-pass.ts';
+import { COUNT } from './frame-counts.ts';
+
+/** The value of COUNT.convertedLists from the start of a pass until one has found nothing to do. */
+const UNSETTLED = -1;
+/** Covers the nodes that one step creates. */
+const SLACK_BYTES = 1 << 20;
+
+/** Returns a number that changes whenever all lists need a visit. It is 0 while compression is off. */
+export function listTargetOf(limits: SizeLimits): number {
+  const depth = limits.listCompressDepth;
+  return depth === 0 ? 0 : depth + 2 ** 31 * (limits.blindLists().id % 2 ** 22);
+}
+
+/** Returns true if a shard may have lists that are not in the form of `target`. It needs no latch. */
+export function needsListConversion(settledTarget: number, compressedNodes: number, target: number): boolean {
+  return target === 0 ? compressedNodes > 0 : settledTarget !== target;
+}
+
+/** Call `step` under the shard's latch until it returns false. Only the shard's owner creates a pass. */
+export class ListConversionPass {
+  readonly target: number;
+  private readonly ks: Keyspace;
+  private readonly mayGrow: MayGrow;
+  private readonly mover: BlockMover;
+  private db = 0;
+  /** The entry of the list in which the last step has stopped, or 0. */
+  private interrupted: Handle = 0;
+  /** True if the pass may have missed a node. */
+  private isUnsure = false;
+
+  constructor(ks: Keyspace, mayGrow: MayGrow) {
+    this.ks = ks;
+    this.target = listTargetOf(ks.values.limits);
+    this.mayGrow = mayGrow;
+    this.mover = new BlockMover(ks.arena);
+    // No operation changes this word, so it needs neither the latch nor the undo log.
+    ks.frameCounts!.words[COUNT.convertedLists] = UNSETTLED;
+  }
+
+  /** Visits about `budget` keys or nodes. Returns true if there is more to do. */
+  step(budget: number): boolean {
+    const { ks, mover } = this;
+    mover.budget = budget;
+    const hasMore = mover.repeat((db) => {
+      this.db = db;
+      return mover.moveChains(ks.table, ks.root(db), (h) => h, this.visit) ? null : (db + 1) % ks.databases;
+    });
+    if (!hasMore && !this.isUnsure && this.interrupted === 0) ks.frameCounts!.words[COUNT.convertedLists] = this.target;
+    return hasMore;
+  }
+
+  private readonly visit = (h: Handle): boolean => {
+    const { ks, mover, db } = this;
+    mover.budget--;
+    // The traversal does not resume in an entry that has moved.
+    if (this.interrupted !== 0 && this.interrupted !== h) this.isUnsure = true;
+    this.interrupted = 0;
+    if (ks.typeOf(h) !== TYPE_LIST || ks.encodingOf(h) !== LIST_ENCODING.quick) return false;
+    if (!ks.reserve(SLACK_BYTES)) {
+      this.isUnsure = true;
+      return false;
+    }
+    ks.key(h);
+    const key = copyOf(ks.kBuf, ks.kStart, ks.kEnd);
+    const { lists } = ks.values;
+    ks.charge(db, h);
+    lists.open(ks.structure(h), LIST_ENCODING.quick);
+    lists.followKey(db, key, 0, key.length);
+    mover.hits = mover.misses = 0;
+    if (lists.quick.convert(lists.root, mover, (bytes) => this.mayGrow(db, key, bytes))) this.interrupted = h;
+    // A renamed list may be behind the cursor, so another pass follows one that has found work.
+    this.isUnsure ||= mover.hits + mover.misses > 0;
+    ks.arena.account = NO_KEY;
+    return this.interrupted !== 0;
+  };
+}
