@@ -30,6 +30,10 @@ const WRITING: NamedRuns = {
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
   rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
+  compression: [
+    'keys in the same memory with compression, on real data, and what it costs',
+    `${INSTALL} && node bench/server/compression/compression.ts`,
+  ],
   'hit-ratio': ['the cache hit ratio of each eviction policy', 'node bench/server/hit-ratio.ts'],
   footprint: [
     'startup cost and idle CPU of the server, and the cost of createServer()',

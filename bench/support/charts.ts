@@ -66,6 +66,21 @@ export function ratioChart(
   return drawBars(`CPU per operation, × ${servers[0]}. Shorter is better.`, footnote, servers, ratios, bar);
 }
 
+/** Draws a group of bars for each data set. `keys` has the number of keys of each server, Redis first. */
+export function keysChart(
+  title: string,
+  servers: readonly string[],
+  keys: ReadonlyMap<string, number[]>,
+  footnote: string,
+): string {
+  const bar = (ofSet: number[], server: number): Bar => {
+    const value = ofSet[server] / ofSet[0];
+    const count = Number(ofSet[server].toPrecision(3)).toLocaleString('en');
+    return { value, text: `${count}${server < PEERS ? '' : ` · ${value.toFixed(1)}×`}` };
+  };
+  return drawBars(title, footnote, servers, keys, bar);
+}
+
 function drawBars(
   title: string,
   footnote: string,

@@ -44,6 +44,13 @@ const PUBLISHED: Readonly<Record<string, readonly string[]>> = {
   sweep: ['Means'],
   latency: ['p99.9 in ms'],
   memory: ['Resident MB', 'Over time'],
+  compression: [
+    'Keys at the same maxmemory',
+    'Keys per resident MB',
+    'Rates',
+    'After a restart and on a replica',
+    'A backlog in a list',
+  ],
   footprint: ['The standalone server'],
   restart: [],
   library: [],
