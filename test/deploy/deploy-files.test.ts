@@ -228,6 +228,11 @@ describeWith(
       expect(all(objects, /key: \S+, path: ([\w.]+)/g)).toEqual(all(objects, /-file \/run\/secrets\/(\S+)/g));
     });
 
+    test('the chart turns on string compression only if asked', () => {
+      expect(render('stringCompression=true')).toContain(' string-compression yes\n');
+      expect(render('raft.enabled=true')).not.toContain('string-compression');
+    });
+
     test.each([
       ['tls.enabled=true', "'enabled' not allowed"],
       ['replicaCount=3', "'replicaCount' not allowed"],
@@ -271,7 +276,8 @@ describeWith(
     test('the chart renders the same objects if values.yaml lacks its later values', () => {
       const chart = mkdtempSync(join(home, 'chart-'));
       cpSync(join(PROJECT_DIRECTORY, 'deploy/helm/skein'), chart, { recursive: true });
-      const later = /^(backup|archive|restore|serviceMonitor|affinity|usersSecret|extra\w+|\w+Name):.*\n( .*\n)*/gm;
+      const later =
+        /^(backup|archive|restore|serviceMonitor|affinity|usersSecret|stringCompression|extra\w+|\w+Name):.*\n( .*\n)*/gm;
       writeFileSync(join(chart, 'values.yaml'), read('deploy/helm/skein/values.yaml').replace(later, ''));
       const enabled = ['backup', 'archive', 'serviceMonitor'].map((name) => `${name}.enabled=true`);
       for (const values of ['raft.enabled=true', ...enabled, 'restore.args={--before-flush}'])

@@ -24,6 +24,10 @@ raft:
   enabled: false
   members: 3
 
+# If true, strings such as JSON and HTML are stored compressed (docs/guide/compression.md).
+# Before you set it back to false, make sure that the uncompressed data fits.
+stringCompression: false
+
 # Lines for skein.conf. They are stored in a ConfigMap, so they must not contain passwords.
 config: ""
 

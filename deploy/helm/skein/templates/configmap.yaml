@@ -36,4 +36,7 @@ data:
     {{- end }}
     raft-peers {{ join "," $peers }}
     {{- end }}
+    {{- if .Values.stringCompression }}
+    string-compression yes
+    {{- end }}
     {{- .Values.config | default "" | nindent 4 }}

@@ -34,6 +34,18 @@ test('the parts of the memory add up to the resident size, and times are in seco
   expect(server.run('INFO', 'memory')).toContain(`mem_returns_pages:${metrics['skein_memory_returns_pages']}\r\n`);
 });
 
+test('the metrics show what compression saves', () => {
+  const server = new InProcess();
+  expect(metricsOf(server)).toMatchObject({ skein_compressed_strings: 0, skein_compressed_strings_ratio: 1 });
+  server.run('CONFIG', 'SET', 'string-compression', 'yes');
+  server.run('SET', 'key', 'value '.repeat(100));
+  const metrics = metricsOf(server);
+  const stored = metrics['skein_compressed_strings_bytes'];
+  expect(metrics).toMatchObject({ skein_compressed_strings: 1, skein_compressed_strings_original_bytes: 600 });
+  expect(metrics['skein_compressed_strings_ratio']).toBeCloseTo(600 / stored, 1);
+  expect(metrics['skein_memory_uncompressed_bytes']).toBeGreaterThan(metrics['redis_memory_used_bytes']);
+});
+
 test("the container's use is shown only while it has a limit", () => {
   const server = new InProcess();
   const shown = () => Object.entries(metricsOf(server)).filter(([name]) => name.startsWith('skein_container_'));
