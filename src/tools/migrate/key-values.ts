@@ -74,10 +74,11 @@ export class KeyValues {
   async split({ db, keys }: KeyBatch): Promise<KeyBatch[]> {
     await this.source.select(db);
     const sizes = await this.source.tryAll(keys.map((key) => ['MEMORY', 'USAGE', key]));
+    const lengths = await this.plainLengths(keys);
     const parts: string[][] = [];
     let bytes = Number.POSITIVE_INFINITY;
     for (const [i, { kind, text }] of sizes.entries()) {
-      const size = kind === 'error' ? ASSUMED_BYTES : Number(text);
+      const size = Math.max(kind === 'error' ? ASSUMED_BYTES : Number(text), lengths.get(keys[i]) ?? 0);
       bytes += size;
       if (bytes > BATCH_BYTES) {
         parts.push([]);
@@ -86,6 +87,17 @@ export class KeyValues {
       parts.at(-1)!.push(keys[i]);
     }
     return parts.map((part) => ({ db, keys: part }));
+  }
+
+  /** Returns the lengths of the strings if the source compresses them, because MEMORY USAGE then shows less. */
+  private async plainLengths(keys: readonly string[]): Promise<Map<string, number>> {
+    const { source } = this;
+    if (source.facts.get('string_compression') !== 'yes' && !Number(source.facts.get('compressed_strings')))
+      return new Map();
+    const types = await source.askAll(keys.map((key) => ['TYPE', key]));
+    const strings = keys.filter((_, i) => types[i].text === 'string');
+    const lengths = await source.tryAll(strings.map((key) => ['STRLEN', key]));
+    return new Map(lengths.map(({ kind, text }, i) => [strings[i], kind === 'error' ? ASSUMED_BYTES : Number(text)]));
   }
 
   /**

@@ -4,18 +4,22 @@ import { resolve } from 'node:path';
 import { forEachEntry } from '../../commands/generic/keys-scan.ts';
 import { systemFiles } from '../../env/files.ts';
 import { isSystemError } from '../../env/thrown.ts';
+import { NO_EXPIRY, TYPE_STRING } from '../../storage/keyspace/entry.ts';
 import { DIALECTS, type Dialect, isPeerDialectName, PEER_DIALECT_NAMES } from '../../storage/keyspace/rdb/dialects.ts';
 import { isLossyIn } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import type { OfflineData } from '../check/offline-data.ts';
 import { OTHER_STATE } from '../check/other-state.ts';
 import { isReplayError, ReplayRefusedError } from '../check/trial-replay.ts';
 import { parseOptions, UsageError } from '../cli/option-values.ts';
+import { RedisMemory, redisMemoryText } from './memory-need.ts';
 import { parseKinds } from './migrate-options.ts';
 import { counted, say } from './migrate-screen.ts';
 import { Omissions } from './omissions.ts';
 import { type DataSettings, isDataPath, loadStoppedData } from './stopped-data.ts';
 
 const UNEXPORTED = OTHER_STATE.filter(({ isExported }) => !isExported);
+/** The size of a collection is extrapolated from this many elements. */
+const SAMPLED_ELEMENTS = 100;
 
 const USAGE = `Usage: skein export --rdb <file> --for <server> [--dir <directory>] [options]
 
@@ -96,6 +100,7 @@ function exportData(options: ExportOptions): void {
     say(`This is the snapshot of ${statSync(path).mtime.toISOString()}. Later writes are not in it.`);
   if (kind === 'raft')
     say('This is the log of one member. Only the last leader is guaranteed to have all acknowledged writes.');
+  say(redisMemoryText(redisMemoryOf(data)));
 }
 
 function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): Omissions {
@@ -108,6 +113,20 @@ function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): 
     });
   }
   return omissions;
+}
+
+/** Offline data has the default settings, so nothing in it is compressed. */
+function redisMemoryOf({ access: { spaces } }: OfflineData): RedisMemory {
+  const memory = new RedisMemory();
+  for (let db = 0; db < spaces[0].databases; db++) {
+    forEachEntry(spaces, db, (ks, h) => {
+      if (ks.expiryOf(h) !== NO_EXPIRY) memory.addExpiries(1);
+      if (ks.typeOf(h) !== TYPE_STRING) return memory.addOther(ks.memoryOf(h, SAMPLED_ELEMENTS));
+      ks.key(h);
+      memory.addString(ks.kEnd - ks.kStart, ks.valueBytes(h));
+    });
+  }
+  return memory;
 }
 
 function parse(args: readonly string[]): ExportOptions {

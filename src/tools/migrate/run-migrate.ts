@@ -6,6 +6,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { UsageError } from '../cli/option-values.ts';
 import { showLines, showProgress, showSentences } from '../tune/tune-screen.ts';
 import { KeyValues } from './key-values.ts';
+import { MemorySurvey } from './memory-need.ts';
 import { MIGRATE_USAGE, type MigrateOptions, parseMigrateOptions } from './migrate-options.ts';
 import { isConfirmed, say } from './migrate-screen.ts';
 import { Omissions } from './omissions.ts';
@@ -66,7 +67,11 @@ async function migrate(options: MigrateOptions): Promise<void> {
 async function chooseTransfer(values: KeyValues, options: MigrateOptions): Promise<Transfer> {
   const { source, target } = values;
   const resumes = isFollowing(target, await sourceAddress(source, target, options));
-  const obstacles = [...(await unfitTarget(source, target, options, resumes)), ...(await surveyKeys(values))];
+  const memory = new MemorySurvey(source, target);
+  const obstacles = [...(await unfitTarget(source, target, options, resumes)), ...(await surveyKeys(values, memory))];
+  const fit = await memory.findings();
+  showSentences('Memory', fit.notes);
+  obstacles.push(...fit.obstacles);
   const plan = await choosePlan(values, options);
   if (typeof plan === 'string' && options.method === 'replica')
     obstacles.push(`The replica method is not possible: ${plan}.`);

@@ -9,6 +9,7 @@ import type { DataType } from '../../storage/keyspace/data-type.ts';
 import { DATA_TYPES, moduleIdsOf } from '../../storage/keyspace/data-type-table.ts';
 import { moduleName } from '../../storage/keyspace/rdb/rdb-unknown.ts';
 import type { KeyValues } from './key-values.ts';
+import type { MemorySurvey } from './memory-need.ts';
 import type { MigrateOptions } from './migrate-options.ts';
 import { counted } from './migrate-screen.ts';
 import { examples, keyName } from './omissions.ts';
@@ -126,9 +127,9 @@ export async function unfitTarget(
 /**
  * Finds the keys that cannot be migrated completely, and records them as omissions. Values from Redis or Valkey are
  * decoded with the same code as in the migration itself. Returns obstacles if the target lacks one of Skein's types, or
- * would reject the source's RDB version.
+ * would reject the source's RDB version. Adds the keys to `memory`.
  */
-export async function surveyKeys(values: KeyValues): Promise<string[]> {
+export async function surveyKeys(values: KeyValues, memory: MemorySurvey): Promise<string[]> {
   const { source, target, omissions } = values;
   const readable = DATA_TYPES.flatMap((type) => (type !== undefined && readsFormOf(source, type) ? type.name : []));
   const known = new Set(['none', 'string', ...readable]);
@@ -141,6 +142,7 @@ export async function surveyKeys(values: KeyValues): Promise<string[]> {
       if (!known.has(type)) omissions.recordUnknown(db, keys[i], type);
       else if (lacking.has(type)) stranded.push(`${keyName(db, keys[i])} (${type})`);
     }
+    await memory.add(keys, types);
     if (source.isSkein && !mayLose) continue;
     const read = keys.filter((_, i) => !source.isSkein || types[i] === 'hash' || types[i] === 'stream');
     for (const part of await values.split({ db, keys: read })) await values.atSource(part, !source.isSkein);
@@ -193,8 +195,6 @@ export async function notesForOperator(source: Peer, target: Peer, skewMs: numbe
     notes.push(
       `The source has cached ${counted(scripts, 'scripts')}. At the target, EVALSHA fails with NOSCRIPT until clients load them again.`,
     );
-  const [used, max] = [Number(source.facts.get('used_memory')), Number(target.facts.get('maxmemory'))];
-  if (max > 0 && used > max) notes.push(`The source uses more memory than the target's maxmemory, ${humanBytes(max)}.`);
   if (skewMs > NOTABLE_SKEW_MS)
     notes.push(
       `The clocks of the servers differ by ${Math.round(skewMs / 1000)} s. Keys will expire that much earlier or later.`,

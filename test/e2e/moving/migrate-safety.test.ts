@@ -152,11 +152,16 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
     expect(await skein('migrate', ...back)).toEqual({ code: 0, text: expect.stringContaining('All are equal') });
   });
 
+  /** Starts a target in which a cached script leaves 2 MB for data. The preflight checks do not foresee that. */
+  async function startCrowded(): Promise<ServerProcess> {
+    const options = { maxmemory: '8mb', 'maxmemory-policy': 'allkeys-random' };
+    const small = await servers.start({ command: REDIS_7.command, options });
+    await (await small.connect()).must('SCRIPT', 'LOAD', `return 1 --${'x'.repeat(5e6)}`);
+    return small;
+  }
+
   test('does not hand over to a target that evicts', async () => {
-    const small = await servers.start({
-      command: REDIS_7.command,
-      options: { maxmemory: '3mb', 'maxmemory-policy': 'allkeys-random' },
-    });
+    const small = await startCrowded();
     await atOwn.must('EVAL', "for i = 1, 5000 do redis.call('SETRANGE', i, 1000, 'x') end", 0);
     const { code, text } = await skein(
       'migrate',
@@ -173,10 +178,7 @@ describeWith([...PEER_PROGRAMS, 'python3'], 'skein migrate', () => {
   });
 
   test('does not promote a target whose data exceeds its maxmemory and would be evicted', async () => {
-    const small = await servers.start({
-      command: REDIS_7.command,
-      options: { maxmemory: '3mb', 'maxmemory-policy': 'allkeys-random' },
-    });
+    const small = await startCrowded();
     await atOwn.must('EVAL', "for i = 1, 50 do redis.call('SETRANGE', i, 100000, 'x') end", 0);
     const { code, text } = await skein('migrate', '--from', urlOf(own), '--to', urlOf(small), '--hand-over');
     expect([code, text]).toEqual([1, expect.stringMatching(/Method\n {2}replica[\s\S]*Raise its maxmemory/)]);
