@@ -11,13 +11,13 @@ export interface ServerSample {
 }
 
 /** Returns an INFO field, or the subfield `part` in a value such as `calls=3,usec=9`. Returns '' if it is missing. */
-function textOf({ info }: ServerSample, field: string, part?: string): string {
+function textOf({ info }: Pick<ServerSample, 'info'>, field: string, part?: string): string {
   const text = info.get(field) ?? '';
   return part === undefined ? text : (new RegExp(`(?:^|,)${part}=([^,]*)`).exec(text)?.[1] ?? '');
 }
 
 /** Returns the numeric value of an INFO field or of its subfield `part`, or 0 if it is missing. */
-export function numberOf(sample: ServerSample, field: string, part?: string): number {
+export function numberOf(sample: Pick<ServerSample, 'info'>, field: string, part?: string): number {
   return Number(textOf(sample, field, part)) || 0;
 }
 

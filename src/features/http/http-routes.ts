@@ -44,6 +44,7 @@ const ROUTES: ReadonlyMap<string, Route> = new Map<string, Route>([
   ...['subscribe', 'psubscribe', 'monitor'].map((name) => [name, STREAM] as const),
   ['metrics', { methods: READ, needs: 'metrics', answer: answerMetrics }],
   ['figures', { methods: READ, needs: 'info', answer: answerStats }],
+  ['compression-estimate', { methods: WRITE, needs: 'commands', answer: answerCompressionEstimate }],
 ]);
 
 const HOME: Route = { methods: READ, needs: 'nobody', answer: (exchange) => exchange.redirect('/dashboard/') };
@@ -57,6 +58,11 @@ async function answerDashboard(exchange: HttpExchange): Promise<void> {
   response.on('close', () => exchange.end());
   const { serveDashboard } = await import('./dashboard/serve-dashboard.ts');
   await serveDashboard(request, response);
+}
+
+async function answerCompressionEstimate(exchange: HttpExchange): Promise<void> {
+  const { answerEstimate } = await import('./dashboard/estimate-answer.ts');
+  await answerEstimate(exchange);
 }
 
 /** Returns the route for a path without its query. The caller must check that the route allows the method. */

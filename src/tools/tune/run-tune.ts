@@ -1,6 +1,7 @@
 /** The program `skein tune`. */
 import { constants } from 'node:os';
 import { setTimeout as pause } from 'node:timers/promises';
+import type { CompressionAdvice } from '../../diagnosis/compression-advice.ts';
 import { statusHeadline } from '../../diagnosis/diagnose.ts';
 import { alertOf, SCOPE } from '../../diagnosis/problems/problems.ts';
 import { systemFiles } from '../../env/files.ts';
@@ -100,9 +101,16 @@ async function showLive(server: CliOptions, { seconds, printsJson }: TuneOptions
     if (report.problems.length === 0) showSentences('What was checked', SCOPE);
     for (const { kind, severity, evidence, nextStep } of report.problems)
       showSentences(`${kind} (${severity})`, [evidence, `Next step: ${nextStep}`, `Runbook: ${alertOf(kind)}`]);
+    showCompression(report.compression);
     showLimit(report);
   }
   return EXIT_STATUS[report.status];
+}
+
+function showCompression(advice: CompressionAdvice | null): void {
+  if (advice === null) return;
+  const { status, evidence, nextStep } = advice;
+  showSentences(`Compression (${status})`, [evidence, ...(nextStep === null ? [] : [`Next step: ${nextStep}`])]);
 }
 
 function showLimit({ limit, evidence, notes }: DiagnosisReport): void {

@@ -40,6 +40,14 @@ export async function ask(link: ServerLink, ...words: string[]): Promise<Reply> 
   return reply;
 }
 
+/** Sends the commands in one pipeline, and returns their replies, including errors. */
+export async function askAll(link: ServerLink, commands: readonly (readonly string[])[]): Promise<Reply[]> {
+  link.sendAll(commands);
+  const replies: Reply[] = [];
+  while (replies.length < commands.length) replies.push(link.take() ?? (await withTimeout(link.next())));
+  return replies;
+}
+
 /** Returns the `name:value` lines of an INFO text. Of lines with the same name, the last one counts. */
 export function infoFields(text: string): InfoFields {
   return new Map([...text.matchAll(/^([^#:\r\n]+):(.*)$/gm)].map(([, name, value]) => [name, value]));

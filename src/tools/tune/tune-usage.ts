@@ -7,6 +7,7 @@ it runs. With --live, it only observes a server that is already running.
 
 Diagnosis of a running Skein server (changes no data and no setting)
   --live <server>        Report what is going wrong, and what limits throughput.
+                         Read a sample of the keys, to estimate the gain of compression.
                          The address, login and TLS options are those of --record.
                          Exit status: 0 no known problem, 3 warning, 4 critical, 1 unknown
   --seconds 10           How long to watch

@@ -54,7 +54,7 @@ function startProgram(seconds: number, ...more: string[]) {
   return { child, ended: once(child, 'close').then(([status]) => ({ status, text })) };
 }
 
-test('the program prints a verdict, sends only INFO and HOTKEYS, and leaves no session', async () => {
+test('the program prints a verdict, sends an empty server only INFO and HOTKEYS, and leaves no session', async () => {
   await run('CONFIG RESETSTAT');
   const text = expect.stringMatching(
     /^The server has no known problem\.\n\nWhat was checked\n.*\n\nThe (server|limit) .*Next step: .*Evidence\n.* 0 commands\/s/s,

@@ -92,7 +92,7 @@ function CurrentView({ session, route }: { session: Session; route: Route }) {
   if (route.view === 'keys') return <KeyBrowser session={session} route={route} />;
   if (route.view === 'search') return <SearchView api={session.api} chosen={route.key} />;
   if (route.view === 'console') return <ConsoleView log={session.console} />;
-  return <Overview live={session.live} />;
+  return <Overview live={session.live} api={session.api} />;
 }
 
 interface ServerStateProps {

@@ -1,4 +1,5 @@
 /** Sends commands to the server, over HTTP. */
+import type { CompressionAdvice } from '../../../../diagnosis/compression-advice.ts';
 import { type Bytes, bytesOfText, textOfBytes } from './byte-string.ts';
 
 export interface Login {
@@ -77,6 +78,11 @@ export class ServerApi {
 
   history(): Promise<unknown> {
     return this.request('/figures/history');
+  }
+
+  /** Lets the server sample its keys with this user's permissions. Returns null if it has none. */
+  async compressionEstimate(): Promise<CompressionAdvice | null> {
+    return ((await this.request('/compression-estimate', '')) as { advice: CompressionAdvice | null }).advice;
   }
 
   /** Returns the reasons why the server is not ready, from `/readyz`. Requires no permissions. */

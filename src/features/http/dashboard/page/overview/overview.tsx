@@ -3,10 +3,12 @@ import { useState } from 'preact/hooks';
 import type { Sample } from '../../load-sample.ts';
 import type { LiveStats } from '../live-stats.ts';
 import { RANGES, type Range } from '../sample-history.ts';
+import type { ServerApi } from '../server-api.ts';
 import type { InfoFields, ServerSnapshot } from '../server-snapshot.ts';
 import { percent, shortBytes, shortMicros, shortNumber } from '../units.ts';
 import { BusiestCommands } from './busiest-commands.tsx';
 import type { Line } from './chart-options.ts';
+import { CompressionCard } from './compression-card.tsx';
 import { DiagnosisCards } from './diagnosis-cards.tsx';
 import { ErrorsCard } from './errors-card.tsx';
 import { MemoryCard } from './memory-card.tsx';
@@ -38,7 +40,7 @@ const REMOVED: Line[] = [
 ];
 
 /** Shows the charts and cards of `live`, and nothing before its first snapshot. */
-export function Overview({ live }: { live: LiveStats }) {
+export function Overview({ live, api }: { live: LiveStats; api: ServerApi }) {
   const { now, before } = live.state.value;
   const [range, setRange] = useState<Range>(RANGES[0]);
   if (now === null) return null;
@@ -58,6 +60,7 @@ export function Overview({ live }: { live: LiveStats }) {
           <ShardTable before={before} now={now} />
           <WorkerTable before={before} now={now} />
           <MemoryCard info={now.info} />
+          <CompressionCard info={now.info} api={api} />
           <MemoryRules info={now.info} />
         </div>
       </div>
