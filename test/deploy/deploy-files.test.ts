@@ -230,6 +230,8 @@ describeWith(
 
     test('the chart turns on string compression only if asked', () => {
       expect(render('stringCompression=true')).toContain(' string-compression yes\n');
+      const restore = render('stringCompression=true,restore.args={--before-flush}');
+      expect(restore).toContain('"--string-compression","yes"');
       expect(render('raft.enabled=true')).not.toContain('string-compression');
     });
 

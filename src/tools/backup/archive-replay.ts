@@ -25,7 +25,7 @@ export const NO_LIMIT = Number.POSITIVE_INFINITY;
 const BLOCKS_PER_STEP = 4096;
 
 /** An archive, and what the command line says about its source. */
-export interface Archive extends Pick<RestoreOptions, 'commands' | 'databases' | 'commandFor'> {
+export interface Archive extends Pick<RestoreOptions, 'commands' | 'databases' | 'compresses' | 'commandFor'> {
   readonly host: Platform;
   readonly timelines: readonly Timeline[];
   /** Empty data that the next replay can use, so that several replays need no more memory than one. */
@@ -135,7 +135,9 @@ export class ArchiveReplay {
     const { spare } = this.archive;
     this.archive.spare = undefined;
     const fits = spare?.access.spaces[0].databases === this.databases;
-    this.data = fits ? spare : new OfflineData({ shards: 1 }, this.databases, this.archive.host);
+    this.data = fits
+      ? spare
+      : new OfflineData({ shards: 1 }, this.databases, this.archive.compresses, this.archive.host);
     const { modules } = this.data.loadRdb(path, { first: 0, end: 1 });
     if (modules.length > 0)
       this.notes.push(`WARNING: The auxiliary data of these modules is lost: ${modules.join(', ')}.`);

@@ -16,7 +16,7 @@ import type { RestoreOptions } from './restore-options.ts';
  * the lock. Throws BackupError, and the errors of `replayDataSet`.
  */
 export function replayBeforeFlush(directory: string, options: RestoreOptions): Recovered {
-  const { flushes: count, databases } = options;
+  const { flushes: count } = options;
   if (!systemFiles.exists(`${directory}/${TOP_MANIFEST}`))
     throw new BackupError(`${directory} has no AOF of a single Skein server. Restore a backup or an archive.`);
   const link = findForeignLink(directory, 2);
@@ -25,7 +25,7 @@ export function replayBeforeFlush(directory: string, options: RestoreOptions): R
   checkCommitLog(directory, true);
   let text = '';
   let total = 0;
-  const { data, skipped } = replayDataSet(directory, databases, (files) => {
+  const { data, skipped } = replayDataSet(directory, options, (files) => {
     const flushes = recordedFlushes(systemFiles, files);
     const flush = flushes.at(-count);
     total = flushes.length;

@@ -68,7 +68,7 @@ export function chooseKeys({ access }: OfflineData, choice: KeyChoice): ChosenKe
       ks.forEach(db, (entry) => {
         ks.key(entry);
         if (patterns.some((pattern) => pattern.fits(ks.kBuf, ks.kStart, ks.kEnd)))
-          keys.push({ ks, db, entry, bytes: ks.memoryOf(entry, MEMORY_SAMPLES), exists: false });
+          keys.push({ ks, db, entry, bytes: ks.uncompressedMemoryOf(entry, MEMORY_SAMPLES), exists: false });
       });
   return keys.sort((a, b) => a.db - b.db);
 }
@@ -162,11 +162,14 @@ export class KeyRestore {
     const memory = await peer.info('memory');
     const max = Number(memory.get('maxmemory'));
     const used = Number(memory.get('used_memory')) - Number(memory.get('mem_not_counted_for_evict') ?? 0);
-    const needed = keys.reduce((sum, { bytes, exists }) => sum + (exists ? 0 : bytes), 0);
+    const compresses = memory.get('string_compression') === 'yes';
+    const sizeOf = ({ ks, entry, bytes }: ChosenKey) => (compresses ? ks.memoryOf(entry, MEMORY_SAMPLES) : bytes);
+    const needed = keys.reduce((sum, key) => sum + (key.exists ? 0 : sizeOf(key)), 0);
     const evicts = memory.get('maxmemory_policy') !== 'noeviction';
     if (max > 0 && needed > 0 && used + needed > max && !(evicts && this.choice.acceptsLosses))
       obstacles.push(
         `${name} has no room for about ${counted(needed, 'bytes')}. Raise its maxmemory.` +
+          (compresses ? ' With --string-compression yes, this check counts the compressed sizes.' : '') +
           (evicts ? ' --accept-losses lets it evict other keys.' : ''),
       );
     return obstacles;

@@ -3,8 +3,9 @@ import { resolve } from 'node:path';
 import { fromByteString, toByteString } from '../../config/settings-words.ts';
 import type { CommandTable } from '../../engine/api/command.ts';
 import { COMMANDS } from '../../features/list.ts';
+import type { ReplaySettings } from '../check/data-set-replay.ts';
 import { connectionOf } from '../cli/connection-options.ts';
-import { UsageError } from '../cli/option-values.ts';
+import { isYes, UsageError } from '../cli/option-values.ts';
 import { type Endpoint, endpointOf } from '../migrate/migrate-options.ts';
 import { timeText } from './archive-files.ts';
 import { FLAG, parse, shellWord, TEXT } from './backup-options.ts';
@@ -42,6 +43,7 @@ Looking
 
 The server's settings, if they are not the defaults
   --databases <number>, --appenddirname <name>, --appendfilename <name>, --dbfilename <name>
+  --string-compression yes                 Without it, the command needs memory for the uncompressed data
   --rename-command <command>=<new name>    For an archive of Redis or Valkey. May be repeated
 `;
 
@@ -81,12 +83,11 @@ type Action =
   | { readonly kind: 'dir'; readonly files: DataFiles }
   | { readonly kind: 'into'; readonly keys: KeyChoice };
 
-export interface RestoreOptions extends StateChoice {
+export interface RestoreOptions extends StateChoice, ReplaySettings {
   /** The absolute path of the backup or of the archive, or null to use the AOF of the target directory. */
   readonly source: string | null;
   readonly action: Action;
   readonly appenddirname: string;
-  readonly databases: number | null;
   /** The commands under the names that the source has given them. */
   readonly commands: CommandTable;
   /**
@@ -99,7 +100,7 @@ export interface RestoreOptions extends StateChoice {
 const SEVERAL = { ...TEXT, multiple: true } as const;
 const ACTIONS = { dir: TEXT, into: TEXT, list: FLAG, history: TEXT };
 const STATE = { until: TEXT, 'before-flush': FLAG, flushes: TEXT, timeline: TEXT };
-const SETTINGS = { databases: TEXT, 'rename-command': SEVERAL, appenddirname: TEXT };
+const SETTINGS = { databases: TEXT, 'rename-command': SEVERAL, appenddirname: TEXT, 'string-compression': TEXT };
 const LOGIN = { 'password-file': TEXT, cacert: TEXT, cert: TEXT, key: TEXT, sni: TEXT, insecure: FLAG };
 const KEYS = { match: SEVERAL, db: TEXT, replace: FLAG, 'dry-run': FLAG, 'accept-losses': FLAG, ...LOGIN };
 const OPTIONS = { ...ACTIONS, ...STATE, ...SETTINGS, ...KEYS, appendfilename: TEXT, dbfilename: TEXT };
@@ -138,6 +139,7 @@ export function parseRestoreOptions(args: readonly string[], env: NodeJS.Process
     flushes: isBeforeFlush ? count('flushes', values.flushes ?? '1') : 0,
     timeline: timeline === undefined ? null : count('timeline', timeline),
     databases: databases === undefined ? null : count('databases', databases),
+    compresses: isYes('string-compression', values['string-compression']),
     commands: commandsOf(values['rename-command'] ?? []),
     commandFor: (state, destination) => {
       const place = destination ?? (kind === 'list' ? '--dir DIRECTORY' : null);

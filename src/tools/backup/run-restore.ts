@@ -65,8 +65,15 @@ function kindOf({ source, appenddirname, flushes, untilMs, timeline }: RestoreOp
   throw new BackupError(`${source} contains no archive and no backup of a cluster.`);
 }
 
-function archiveOf({ source, commands, databases, commandFor }: RestoreOptions): Archive {
-  return { host: systemToolHost, timelines: timelinesOf(systemFiles, source!), commands, databases, commandFor };
+function archiveOf({ source, commands, databases, compresses, commandFor }: RestoreOptions): Archive {
+  return {
+    host: systemToolHost,
+    timelines: timelinesOf(systemFiles, source!),
+    commands,
+    databases,
+    compresses,
+    commandFor,
+  };
 }
 
 function explainCluster(source: string, isList: boolean): void {
@@ -164,13 +171,13 @@ async function restoreKeys(options: RestoreOptions, kind: Kind, choice: KeyChoic
   await new KeyRestore(router, choice).run(keys).finally(() => router.close());
 }
 
-async function loadBackup({ source }: RestoreOptions, kind: Kind): Promise<Recovered> {
+async function loadBackup({ source, compresses }: RestoreOptions, kind: Kind): Promise<Recovered> {
   const paths =
     kind === 'file' ? [source!] : readClusterBackup(systemFiles, source!).map(({ file }) => join(source!, file));
   let databases = 1;
   for (const path of paths)
     databases = Math.max(databases, (await surveySnapshot(systemToolHost, path)).databasesNeeded);
-  const data = new OfflineData({ shards: 1 }, databases);
+  const data = new OfflineData({ shards: 1 }, databases, compresses);
   for (const path of paths) {
     showProgress(`Loading ${path}`);
     if (data.loadRdb(path, { first: 0, end: 1 }).endOffset !== sizeOf(systemFiles, path))

@@ -17,6 +17,7 @@ import { DamageError } from '../../storage/files/damage.ts';
 import { COMMIT_LOG, DataSetError, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { type CheckedFile, type FileTask, planCheck } from '../../storage/files/file-check.ts';
 import { readRedisManifestLines } from '../../storage/files/redis-files.ts';
+import { isYes, UsageError } from '../cli/option-values.ts';
 import { applyCuts, checkCommitLog, plannedCuts, replayDataSet } from './data-set-replay.ts';
 import { type Finding, runFileTask } from './file-tasks.ts';
 import { replayMember } from './member-replay.ts';
@@ -32,7 +33,7 @@ const MIN_BYTES_FOR_THREADS = 32 * 2 ** 20;
  */
 const JOURNAL_BYTE_COST = 1 / 32;
 
-const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] <file> ...
+const USAGE = `Usage: skein check [--replay] [--fix] [--yes] [--databases <number>] [--string-compression yes] <file> ...
 
 Verifies append-only files (written by Skein or Redis), RDB files, and manifests together with the files that they list.
 Given a directory, it verifies the manifests in it or, if there are none, its RDB files and its appendonlydir or raft
@@ -45,6 +46,8 @@ subdirectory. The exit status is 0 if all files are valid.
                 First, without confirmation, it restores missing writes from the commit log (skein.commits)
   --yes         Do not ask for confirmation
   --databases   The server's "databases" setting, if it is not 16. Not needed for a Raft member
+  --string-compression yes|no
+                The server's setting. Without it, a replay needs memory for the uncompressed data
 Stop the server first. Without --replay, two problems are detected only at server startup: a duplicate key in an RDB
 file, and a record that cannot be applied.
 `;
@@ -54,6 +57,7 @@ const OPTIONS = {
   fix: { type: 'boolean', default: false },
   yes: { type: 'boolean', default: false },
   databases: { type: 'string' },
+  'string-compression': { type: 'string', default: 'no' },
 } as const;
 
 interface Options {
@@ -62,6 +66,7 @@ interface Options {
   fix: boolean;
   yes: boolean;
   databases: number | null;
+  compresses: boolean;
 }
 
 type Pool = ToolPool<FileTask, Finding>;
@@ -240,7 +245,9 @@ function enclosingData(file: string): string[] {
 function checkRecords(directory: string, options: Options): boolean {
   process.stdout.write(`${directory}\n`);
   try {
-    const replayed = isNodeDirectory(directory) ? replayMember(directory) : replayDataSet(directory, options.databases);
+    const replayed = isNodeDirectory(directory)
+      ? replayMember(directory, options.compresses)
+      : replayDataSet(directory, options);
     return reportReplay(replayed, options);
   } catch (error) {
     if (!isReplayError(error)) throw error;
@@ -298,9 +305,16 @@ function parse(args: readonly string[]): Options | null {
   try {
     const { values, positionals: paths } = parseArgs({ args: [...args], options: OPTIONS, allowPositionals: true });
     if (paths.length === 0 || !/^[1-9]\d{0,8}$/.test(values.databases ?? '1')) return null;
-    return { ...values, paths, databases: values.databases === undefined ? null : Number(values.databases) };
+    const compresses = isYes('string-compression', values['string-compression']);
+    return {
+      ...values,
+      paths,
+      compresses,
+      databases: values.databases === undefined ? null : Number(values.databases),
+    };
   } catch (error) {
-    if (!(error as NodeJS.ErrnoException).code?.startsWith('ERR_PARSE_ARGS')) throw error;
+    if (!(error instanceof UsageError || (error as NodeJS.ErrnoException).code?.startsWith('ERR_PARSE_ARGS')))
+      throw error;
     return null;
   }
 }

@@ -29,22 +29,27 @@ import { type Replayed, ReplayRefusedError, replayByTrial, type Trial } from './
 
 const DEFAULT_DATABASES = 16;
 
+/** The server's settings that its files do not record. */
+export interface ReplaySettings {
+  /** Null if the operator has not specified it. */
+  readonly databases: number | null;
+  readonly compresses: boolean;
+}
+
 /**
- * Replays the records of the data set in `directory`, as the server does at startup. `databases` is the server's
- * setting, or null if the operator has not specified it. `shorten` can cut the files of each shard.
- * Throws ReplayRefusedError, and any error that loading can
- * throw at startup.
+ * Replays the records of the data set in `directory`, as the server does at startup. `shorten` can cut the files of
+ * each shard. Throws ReplayRefusedError, and any error that loading can throw at startup.
  */
 export function replayDataSet(
   directory: string,
-  databases: number | null,
+  { databases, compresses }: ReplaySettings,
   shorten = (files: readonly FileRange[]) => files,
 ): Replayed {
   const location = locationOfDirectory(directory);
   const dataSet = readTopManifest(directory);
   const shardFiles = filesToReplay(location, dataSet).map((files) => shorten(files));
   return replayByTrial((trial) => {
-    const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES);
+    const data = new OfflineData(dataSet, databases ?? DEFAULT_DATABASES, compresses);
     for (const [shard, files] of shardFiles.entries()) {
       const records = new JournalRecords(data.executor, data.access, shard);
       for (const file of files) replayFile(data, shard, records, file, trial);

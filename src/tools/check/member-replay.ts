@@ -44,11 +44,11 @@ const PLAN =
  * Replays all log entries in the member's directory, including entries that may be uncommitted. Throws
  * ReplayRefusedError, and any error that loading can throw at startup.
  */
-export function replayMember(directory: string): Replayed {
+export function replayMember(directory: string, compresses: boolean): Replayed {
   const member = new MemberFiles(directory);
   const { shards, databases } = member.identity.group;
   return replayByTrial((trial) => {
-    const data = new OfflineData({ shards }, databases);
+    const data = new OfflineData({ shards }, databases, compresses);
     data.users = readUsers(systemFiles, directory)?.users.lines ?? [];
     const failing = member.regions.filter((region) => !member.replayRegion(region, data, trial));
     const [lacking] = member.emptyRegions;

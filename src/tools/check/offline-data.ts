@@ -54,7 +54,13 @@ export class OfflineData implements StoredState {
     },
   );
 
-  constructor({ shards, isStriped = false }: Sharding, databases: number, platform = systemPlatform) {
+  /** `compresses` is the server's `string-compression`, without which its data may not fit into the same memory. */
+  constructor(
+    { shards, isStriped = false }: Sharding,
+    databases: number,
+    compresses = false,
+    platform = systemPlatform,
+  ) {
     const { realClock: clock, machine } = (this.platform = platform);
     const random32 = platform.random.uint32;
     const hashKey: [number, number] = [random32() | 0, random32() | 0];
@@ -62,10 +68,11 @@ export class OfflineData implements StoredState {
     const shared = createSharedMemory({ shards, isStriped, workers: 1, databases, ...capacity, hashKey });
     const access = new ShardAccess(shared, FIRST_WORKER, FIRST_WORKER, platform);
     const counters = new Float64Array(COUNTER_NAMES.length);
+    // The other defaults are sufficient, because records do not depend on settings.
+    const settings = SettingsStore.create({ 'string-compression': compresses ? 'yes' : 'no' });
     const ctx = new OperationContext({
       access,
-      // The defaults are sufficient, because records do not depend on settings.
-      settings: new CommandSettings(new SettingsStore(SettingsStore.create({})), access),
+      settings: new CommandSettings(new SettingsStore(settings), access),
       counters,
       random32,
       args: new Args(),

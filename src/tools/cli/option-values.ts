@@ -53,3 +53,9 @@ const REASONS: Readonly<Record<string, string>> = {
 export function systemReason(error: Error): string {
   return REASONS[(error as NodeJS.ErrnoException).code ?? ''] ?? error.message;
 }
+
+/** Parses the value of an option that stands for a yes-or-no setting of the server. Throws UsageError. */
+export function isYes(option: string, text = 'no'): boolean {
+  if (!/^(yes|no)$/i.test(text)) throw new UsageError(`--${option} takes yes or no.`);
+  return text.toLowerCase() === 'yes';
+}

@@ -10,7 +10,7 @@ import { isLossyIn } from '../../storage/keyspace/rdb/rdb-payload.ts';
 import type { OfflineData } from '../check/offline-data.ts';
 import { OTHER_STATE } from '../check/other-state.ts';
 import { isReplayError, ReplayRefusedError } from '../check/trial-replay.ts';
-import { parseOptions, UsageError } from '../cli/option-values.ts';
+import { isYes, parseOptions, UsageError } from '../cli/option-values.ts';
 import { RedisMemory, redisMemoryText } from './memory-need.ts';
 import { parseKinds } from './migrate-options.ts';
 import { counted, say } from './migrate-screen.ts';
@@ -35,7 +35,7 @@ It changes no data in the server's directory, and needs as much memory as the se
                      Continue without these kinds of items, which other servers do not load from the file,
                      and list them: ${UNEXPORTED.map(({ name }) => name).join(',')}
   --replace          Overwrite the file if it exists
-  --appendonly yes|no, --databases <number>, --appenddirname <name>, --dbfilename <name>
+  --appendonly yes|no, --databases <number>, --appenddirname <name>, --dbfilename <name>, --string-compression yes|no
                      The server's settings. --appendonly is required if both append-only files and an RDB file exist
 
 To load the file, start Redis or Valkey in a new directory that contains it, named dump.rdb (with appendonly no) or
@@ -50,6 +50,7 @@ const OPTIONS = {
   dir: TEXT,
   appendonly: TEXT,
   databases: TEXT,
+  'string-compression': TEXT,
   appenddirname: TEXT,
   dbfilename: TEXT,
   'accept-losses': FLAG,
@@ -115,13 +116,12 @@ function lossesOf({ access: { spaces } }: OfflineData, options: ExportOptions): 
   return omissions;
 }
 
-/** Offline data has the default settings, so nothing in it is compressed. */
 function redisMemoryOf({ access: { spaces } }: OfflineData): RedisMemory {
   const memory = new RedisMemory();
   for (let db = 0; db < spaces[0].databases; db++) {
     forEachEntry(spaces, db, (ks, h) => {
       if (ks.expiryOf(h) !== NO_EXPIRY) memory.addExpiries(1);
-      if (ks.typeOf(h) !== TYPE_STRING) return memory.addOther(ks.memoryOf(h, SAMPLED_ELEMENTS));
+      if (ks.typeOf(h) !== TYPE_STRING) return memory.addOther(ks.uncompressedMemoryOf(h, SAMPLED_ELEMENTS));
       ks.key(h);
       memory.addString(ks.kEnd - ks.kStart, ks.valueBytes(h));
     });
@@ -135,7 +135,6 @@ function parse(args: readonly string[]): ExportOptions {
   if (rdb === undefined) throw new UsageError('Specify the output file with --rdb.');
   if (values.for === undefined || !isPeerDialectName(values.for))
     throw new UsageError(`--for takes one of ${PEER_DIALECT_NAMES.join(', ')}.`);
-  if (appendonly !== undefined && !/^(yes|no)$/.test(appendonly)) throw new UsageError('--appendonly takes yes or no.');
   if (databases !== undefined && !/^[1-9]\d{0,8}$/.test(databases)) throw new UsageError('--databases takes a number.');
   return {
     file: resolve(rdb),
@@ -143,7 +142,8 @@ function parse(args: readonly string[]): ExportOptions {
     dir,
     appenddirname,
     dbfilename,
-    appendonly: appendonly === undefined ? null : appendonly === 'yes',
+    appendonly: appendonly === undefined ? null : isYes('appendonly', appendonly),
+    compresses: isYes('string-compression', values['string-compression']),
     databases: databases === undefined ? null : Number(databases),
     acceptsLosses: values['accept-losses'] === true,
     acceptedMissing: parseKinds(values['accept-missing']),

@@ -12,7 +12,7 @@ import { IDENTITY_FILE } from '../../features/raft/store/node-identity.ts';
 import { Claims } from '../../server/persistence/directory-claim.ts';
 import { TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { isFinalSnapshot } from '../../storage/files/final-snapshot.ts';
-import { checkCommitLog, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
+import { checkCommitLog, type ReplaySettings, refuseForeignFiles, replayDataSet } from '../check/data-set-replay.ts';
 import { replayMember } from '../check/member-replay.ts';
 import { OfflineData } from '../check/offline-data.ts';
 import { type Replayed, ReplayRefusedError } from '../check/trial-replay.ts';
@@ -20,12 +20,11 @@ import { type Replayed, ReplayRefusedError } from '../check/trial-replay.ts';
 const DEFAULT_DATABASES = 16;
 
 /** The server settings that locate its data. Null means that the operator has not specified the setting. */
-export interface DataSettings {
+export interface DataSettings extends ReplaySettings {
   readonly dir: string;
   readonly appenddirname: string;
   readonly dbfilename: string;
   readonly appendonly: boolean | null;
-  readonly databases: number | null;
 }
 
 export interface StoppedData {
@@ -77,14 +76,14 @@ function keepServersOut(claims: Claims, directory: string): void {
 }
 
 function loadClaimed(settings: DataSettings): StoppedData {
-  const { dir, databases } = settings;
+  const { dir, databases, compresses } = settings;
   const raft = raftDirectory(dir);
   const [journals, snapshot] = [resolve(dir, settings.appenddirname), resolve(dir, settings.dbfilename)];
   if (systemFiles.exists(`${raft}/${IDENTITY_FILE}`))
-    return { data: wholeData(raft, replayMember(raft)), path: raft, kind: 'raft' };
+    return { data: wholeData(raft, replayMember(raft, compresses)), path: raft, kind: 'raft' };
   if (choosesJournals(journals, snapshot, settings.appendonly))
-    return { data: loadJournals(journals, databases), path: journals, kind: 'journals' };
-  const data = new OfflineData({ shards: 1 }, databases ?? DEFAULT_DATABASES);
+    return { data: loadJournals(journals, settings), path: journals, kind: 'journals' };
+  const data = new OfflineData({ shards: 1 }, databases ?? DEFAULT_DATABASES, compresses);
   data.loadRdb(snapshot, { first: 0, end: 1 });
   return { data, path: snapshot, kind: 'snapshot' };
 }
@@ -104,13 +103,13 @@ function choosesJournals(journals: string, snapshot: string, appendonly: boolean
   throw new ReplayRefusedError(`There is no Skein data in ${isChosen ? journals : dirname(snapshot)}.`);
 }
 
-function loadJournals(directory: string, databases: number | null): OfflineData {
+function loadJournals(directory: string, settings: ReplaySettings): OfflineData {
   refuseForeignFiles(directory);
   if (checkCommitLog(directory, false) > 0)
     throw new ReplayRefusedError(
       `After a crash the newest writes are only in the commit log. First run: skein check --fix ${directory}`,
     );
-  return wholeData(directory, replayDataSet(directory, databases));
+  return wholeData(directory, replayDataSet(directory, settings));
 }
 
 function wholeData(directory: string, { data, skipped, gap }: Replayed): OfflineData {

@@ -57,6 +57,8 @@ describeWith([REDIS_8.command.program], 'the memory at the target', () => {
       'export',
       '--dir',
       own.directory,
+      '--string-compression',
+      'yes',
       '--for',
       'redis-8',
       '--rdb',
@@ -66,6 +68,23 @@ describeWith([REDIS_8.command.program], 'the memory at the target', () => {
     const actual = await usedMb(servers.add(await empty.restart()));
     for (const { text } of [checked, exported])
       expect(Math.abs(predictedMb(text) / actual - 1), text).toBeLessThan(margin);
+  });
+
+  test('restore --into counts compressed sizes only if both the command and the target compress', async () => {
+    const own = await startWithRecords();
+    await (await own.connect()).must('SAVE');
+    const target = await startOwn({ maxmemory: '8mb' });
+    const client = await target.connect();
+    const restore = (...args: string[]) =>
+      skein('restore', join(own.directory, 'dump.rdb'), '--into', urlOf(target), '--match', '*', ...args);
+    const refused = { code: 1, text: expect.stringContaining('has no room') };
+    expect(await restore('--string-compression', 'yes')).toEqual(refused);
+    await client.must('CONFIG', 'SET', 'string-compression', 'yes');
+    expect(await restore()).toEqual(refused);
+    expect(await restore('--string-compression', 'yes')).toMatchObject({ code: 0 });
+    const keys = ['order:0', 'order:15000', 'order:29999'];
+    expect(await client.must('MGET', ...keys)).toEqual(await (await own.connect()).must('MGET', ...keys));
+    expect(await client.must('DBSIZE')).toBe(30_000);
   });
 
   test('stops a migration before its first write if the data fits only compressed', async () => {

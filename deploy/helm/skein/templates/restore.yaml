@@ -11,7 +11,7 @@ The operator renders it with `helm template`, in which `lookup` finds nothing, n
 {{- $stores := include "skein.stores" . | fromJsonArray }}
 {{- $config := index (include (print .Template.BasePath "/configmap.yaml") . | fromYaml).data "skein.conf" }}
 {{- $command := list "skein" "restore" }}
-{{- range $name := list "dir" "databases" "appenddirname" "appendfilename" "dbfilename" }}
+{{- range $name := list "dir" "databases" "appenddirname" "appendfilename" "dbfilename" "string-compression" }}
   {{- with include "skein.setting" (list $config $name) }}{{ $command = concat $command (list (print "--" $name) .) }}{{ end }}
 {{- end }}
 {{- if .Values.restore.newVolume }}

@@ -104,7 +104,7 @@ export class ToolMachine {
 
   /** Loads an RDB file as a server would. */
   read(host: ToolHost, path: string): State {
-    const data = new OfflineData({ shards: 1 }, DATABASES, host);
+    const data = new OfflineData({ shards: 1 }, DATABASES, false, host);
     data.loadRdb(path, { first: 0, end: 1 });
     return this.run.probe.values.readAll(data.access.spaces);
   }
