@@ -200,6 +200,17 @@ export class History {
     return request;
   }
 
+  /** Returns the executions that have accessed each key, by `keyId` and in order. */
+  executionsByKey(): Map<string, Execution[]> {
+    const users = new Map<string, Execution[]>();
+    for (const execution of this.executions)
+      for (const id of execution.accesses.keys()) {
+        if (!users.has(id)) users.set(id, []);
+        users.get(id)!.push(execution);
+      }
+    return users;
+  }
+
   /** Returns true if a fault has delayed messages or threads at some time in a range. */
   isDelayed(fromMs: number, toMs: number): boolean {
     return this.delays.some(([from, to]) => from < toMs && to > fromMs);

@@ -13,7 +13,6 @@ import {
 import type { Life, Server } from '../server.ts';
 import type { Endpoint } from '../world/network.ts';
 import type { Twin } from './twin.ts';
-import { ABSENT } from './values.ts';
 
 /** The time within which a member passes news on to the leader, unless a fault delays it. */
 const FORWARDING_MS = 200;
@@ -184,6 +183,7 @@ export function checkWholeTransactions(history: History): void {
 
 /** A transaction must not run if a watched key has changed since the WATCH. */
 export function checkWatches(history: History, twin: Twin): void {
+  const users = history.executionsByKey();
   for (const [watch, request] of history.requests.flatMap((one) => one.watches.map((of) => [of, one]))) {
     // A redirected transaction is sent again without its WATCH, which the first EXEC has ended.
     if (request.attempts !== 1 || watch.endpoint !== request.endpoint) continue;
@@ -192,13 +192,13 @@ export function checkWatches(history: History, twin: Twin): void {
       continue;
     const [id] = from.accesses.keys();
     const changes = (other: Execution): boolean => {
-      const { seq, before, after } = other.accesses.get(id) ?? { seq: 0, before: ABSENT, after: ABSENT };
+      const { seq, before, after } = other.accesses.get(id)!;
       return (
         seq > from.seq && seq < to.seq && fateOf(other) === 'lasts' && !twin.isSame(before, after, other.horizonMs)
       );
     };
     history.reach('a watched transaction runs');
-    const other = history.executions.find(changes);
+    const other = users.get(id)?.find(changes);
     if (other)
       history.fail('WATCH', `request #${request.id} ran, although #${other.request!.id} had changed ${id}`, [id]);
   }

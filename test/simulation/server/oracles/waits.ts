@@ -30,6 +30,7 @@ export function recordWait({ plan, servers, probe, history }: Run, request: Requ
 }
 
 export function checkWaits(history: History, twin: Twin): void {
+  const users = history.executionsByKey();
   for (const { request, copies, replicas, horizonMs } of history.waits.splice(0)) {
     const earlier = history.requests.filter(({ id, endpoint }) => id < request.id && endpoint === request.endpoint);
     for (const write of earlier.flatMap((one) => finalExecution(one) ?? [])) {
@@ -40,9 +41,8 @@ export function checkWaits(history: History, twin: Twin): void {
           history.reach(`WAIT may count a replica without a write because of ${loss.cause}`);
           continue;
         }
-        const versions = history.executions
-          .flatMap(({ accesses }) => accesses.get(id) ?? [])
-          .filter((one) => one.seq >= seq);
+        const executions = users.get(id)!;
+        const versions = executions.map(({ accesses }) => accesses.get(id)!).filter((one) => one.seq >= seq);
         const hasWrite = (value: Value, nowMs: number): boolean =>
           versions.some((version) => twin.isSameCopy(version.after, value, nowMs));
         const holders = replicas.filter(({ state }) => hasWrite(state.get(id) ?? ABSENT, horizonMs));
@@ -52,7 +52,7 @@ export function checkWaits(history: History, twin: Twin): void {
         if (holders.length < copies) return history.fail('WAIT', `${counted}, but fewer have ${theWrite}`, [id]);
         // A replica that was not counted may have an equal value by chance.
         for (const { loadSeq } of holders.length === copies ? holders : []) {
-          const use = findUseAsMaster(history, id, loadSeq, request.answeredSeq);
+          const use = findUseAsMaster(history, executions, id, loadSeq, request.answeredSeq);
           if (use === undefined) continue;
           history.reach('a promoted replica uses a key that WAIT has confirmed');
           if (hasWrite(use.accesses.get(id)!.before, use.horizonMs)) continue;
@@ -65,10 +65,16 @@ export function checkWaits(history: History, twin: Twin): void {
 }
 
 /** Returns the first use of a key, after `fromSeq`, by the master that a replica has become with the same data. */
-function findUseAsMaster(history: History, id: string, loadSeq: number, fromSeq: number): Execution | undefined {
+function findUseAsMaster(
+  history: History,
+  executions: readonly Execution[],
+  id: string,
+  loadSeq: number,
+  fromSeq: number,
+): Execution | undefined {
   const isUse = (one: Execution): boolean =>
     one.loadSeq === loadSeq && one.seq > fromSeq && !one.isStale && one.accesses.get(id)?.isNamed === true;
-  const use = history.executions.find((one) => isUse(one) && fateOf(one) === 'lasts');
+  const use = executions.find((one) => isUse(one) && fateOf(one) === 'lasts');
   const mayLose = history.lossWindows.some(
     (one) => !isBetweenProcesses(one) && one.toSeq > fromSeq && one.includes(id),
   );
