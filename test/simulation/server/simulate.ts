@@ -28,6 +28,8 @@ const USAGE = `npm run simulate -- [options]
 /** A measurement has this many mutants, and gives the seeds this much CPU time for each. */
 const MUTANTS = 40;
 const MUTANT_CPU_SECONDS = 100;
+/** More seeds than fit into that time. */
+const SEEDS_PER_MUTANT = 1000;
 /** The list has spare mutants, which replace the harmless ones. */
 const LISTED_MUTANTS = 2 * MUTANTS;
 
@@ -51,7 +53,7 @@ const { values: options } = parseArgs({
     help: flag,
   },
 });
-const first = Number(options.seed ?? options.from ?? randomInt(2 ** 30));
+const firstSeed = Number(options.seed ?? options.from ?? randomInt(2 ** 30));
 const endsByTime = options.seconds !== undefined || options.mutants !== undefined;
 const count = options.seed === undefined ? Number(options.seeds ?? (endsByTime ? Infinity : 100)) : 1;
 const shrinkSeconds = Number(options.shrink ?? (options.seed === undefined ? 0 : 60));
@@ -74,7 +76,7 @@ async function passes(seed: number): Promise<boolean> {
 }
 
 /** With `plants`, the run ends with the first seed that fails only with them. */
-async function runSeeds(plants: readonly Plant[], maxCpuSeconds = Infinity): Promise<Outcome> {
+async function runSeeds(plants: readonly Plant[], maxCpuSeconds = Infinity, first = firstSeed): Promise<Outcome> {
   const beganMs = performance.now();
   const seconds = (): number => (performance.now() - beganMs) / 1000;
   const reports: SeedReport[] = [];
@@ -114,7 +116,7 @@ async function runSeeds(plants: readonly Plant[], maxCpuSeconds = Infinity): Pro
 
 /** Returns true if all seeds pass. */
 async function simulate(): Promise<boolean> {
-  if (count > 1) console.log(`The seeds begin at ${first}. Repeat one with: npm run simulate -- --seed N`);
+  if (count > 1) console.log(`The seeds begin at ${firstSeed}. Repeat one with: npm run simulate -- --seed N`);
   const { reports, coverages, seconds, catalog } = await runSeeds([]);
   const failed = reports.filter(({ failure }) => failure !== null).length;
   if (options.report !== undefined) writeFileSync(options.report, `${formatReport(reports, catalog, coverages)}\n`);
@@ -147,10 +149,11 @@ async function measureMutants(seed: number, harmless: string | undefined): Promi
   if (!omitted.every((number) => number - 1 in listed))
     throw new Error('--harmless needs numbers of the list, or none');
   const mutants = listed.filter((_, i) => !omitted.includes(i + 1)).slice(0, MUTANTS);
-  console.log(`The seeds begin at ${first}.`);
+  console.log(`The seeds begin at ${firstSeed}.`);
   let found = 0;
-  for (const mutant of mutants) {
-    const { reports } = await runSeeds([mutant.plant], MUTANT_CPU_SECONDS);
+  for (const [i, mutant] of mutants.entries()) {
+    // Each mutant has its own seeds, so that the rate does not depend on the luck of one range.
+    const { reports } = await runSeeds([mutant.plant], MUTANT_CPU_SECONDS, firstSeed + i * SEEDS_PER_MUTANT);
     const isFound = reports.some(({ failure }) => failure !== null);
     found += Number(isFound);
     console.log(`${isFound ? 'found' : 'MISSED'} after ${Math.round(cpuSecondsOf(reports))} s of CPU: ${line(mutant)}`);
