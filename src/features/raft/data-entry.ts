@@ -26,10 +26,13 @@ export const ADVICE_FOR_BAD_ENTRIES =
 export class BadEntryError extends Error {
   /** The offset of the bad record in the bytes of the log entry. */
   readonly offset: number;
+  /** True if the log entry may be valid, and this node has lacked the memory for it. */
+  readonly lacksMemory: boolean;
 
-  constructor(message: string, offset = 0) {
+  constructor(message: string, offset = 0, lacksMemory = false) {
     super(message);
     this.offset = offset;
+    this.lacksMemory = lacksMemory;
   }
 }
 

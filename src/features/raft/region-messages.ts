@@ -65,11 +65,8 @@ export interface ApplyRequest extends RegionRequest {
 export interface RegionOutcome {
   errorText?: string;
   needsRebuild?: boolean;
-  /**
-   * The log entry at `position` in the ApplyRequest cannot be applied. `offset` and `message` are copied from the
-   * BadEntryError.
-   */
-  failed?: { position: number; offset: number; message: string };
+  /** The log entry at `position` in the ApplyRequest cannot be applied. The other fields are the BadEntryError's. */
+  failed?: { position: number; offset: number; message: string; lacksMemory: boolean };
   /**
    * A snapshot has started at these journal heads of the region's shards. A second outcome follows when it finishes.
    */

@@ -29,6 +29,8 @@ export interface ApplyFailure {
   readonly offset: number;
   /** Names the command and its error. */
   readonly message: string;
+  /** True if the log entry may be valid, and this node has lacked the memory for it. */
+  readonly lacksMemory: boolean;
 }
 
 export interface StoredSnapshot {

@@ -593,7 +593,7 @@ export const STORIES = {
   },
 
   'nodes that have lacked memory exit if no leader repairs them, and then apply the log entry'(group) {
-    group.applyError = 'SET "k" in database 0: OOM not enough memory is left in the shard of this key';
+    group.applyError = { message: 'SET "k" in database 0: OOM', lacksMemory: true };
     group.holdSnapshots();
     group.writeBadEntry(5);
     group.untilDiscarded(2, 3);

@@ -35,7 +35,7 @@ export class SimulatedGroup {
   /** Returns true for log entries that no node can apply, even after a restart. */
   isBadEntry: (entry: LogEntry) => boolean = () => false;
   /** The error of the log entries that cannot be applied. */
-  applyError = 'a bad record';
+  applyError = { message: 'a bad record', lacksMemory: false };
 
   constructor(time: VirtualTime, conditions: Conditions, parts: NodeDeps) {
     this.time = time;

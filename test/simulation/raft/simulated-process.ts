@@ -92,7 +92,7 @@ export class SimulatedProcess implements RegionHost {
   splitAtFailure(entries: readonly LogEntry[]): { applied: readonly LogEntry[]; failure: ApplyFailure | null } {
     const position = entries.findIndex(this.cannotApply);
     if (position < 0) return { applied: entries, failure: null };
-    const failure = { index: entries[position].index, offset: 0, message: this.group.applyError };
+    const failure = { index: entries[position].index, offset: 0, ...this.group.applyError };
     return { applied: entries.slice(0, position), failure };
   }
 

@@ -178,8 +178,8 @@ class LinkedRegion implements RegionData {
       );
     const take = ({ failed }: RegionOutcome): void => {
       if (failed === undefined) return done(null);
-      const { position, offset, message } = failed;
-      this.ask({ kind: 'discard' }, () => done({ index: entries[position].index, offset, message }));
+      const { position, ...cause } = failed;
+      this.ask({ kind: 'discard' }, () => done({ index: entries[position].index, ...cause }));
     };
     const send = (): void => {
       // Wait until new regions are open: a log entry that fails to apply changes its region's mode, and that must not

@@ -237,7 +237,7 @@ export class EntryApplier {
   private failToParse(error: unknown, offset: number): never {
     if (!isAllocationFailure(error)) throw error;
     this.reader.forget();
-    const failure = new BadEntryError('there is not enough memory for the arguments of a record', offset);
+    const failure = new BadEntryError('there is not enough memory for the arguments of a record', offset, true);
     this.onBadRecord(failure);
     throw failure;
   }
@@ -249,8 +249,9 @@ export class EntryApplier {
   private run(command: Command | null, args: Args, shard: number, db: number, offset: number): void {
     const { executor } = this;
     const error = this.applier.route(command, args, db, shard) ?? this.runRouted(command!, args, db, offset);
-    if (error !== null)
-      this.onBadRecord(new BadEntryError(describeFailedRecord(executor, command, args, db, error), offset));
+    if (error === null) return;
+    const message = describeFailedRecord(executor, command, args, db, error);
+    this.onBadRecord(new BadEntryError(message, offset, error.startsWith('OOM ')));
   }
 
   private runPartRecord(args: Args, shard: number, db: number, offset: number): void {

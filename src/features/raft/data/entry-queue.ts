@@ -93,11 +93,10 @@ export class EntryQueue {
   }
 
   /** Reports the failure and discards the rest of the oldest request. The requests of other regions continue. */
-  private abandonRequest({ offset, message }: BadEntryError): void {
+  private abandonRequest({ offset, message, lacksMemory }: BadEntryError): void {
     const { id } = this.requests.shift()!;
-    this.port.postMessage({ id, failed: { position: this.next, offset, message } } satisfies RegionOutcome & {
-      id: number;
-    });
+    const failed = { position: this.next, offset, message, lacksMemory };
+    this.port.postMessage({ id, failed } satisfies RegionOutcome & { id: number });
     this.applier.endEntry(this.worker.cleanup);
     this.next = this.attempts = 0;
     this.worker.doorbell.ring();

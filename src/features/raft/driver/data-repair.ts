@@ -18,8 +18,6 @@ import type { DriverContext } from './driver-context.ts';
  */
 const STUCK_ELECTIONS = 5;
 const REMINDER_MS = 60_000;
-/** Matches the message of a failure for which memory was lacking. */
-const NO_MEMORY = /: OOM |not enough memory/;
 
 /**
  * The repair state of one region, on the Raft thread. A repair lasts from `begin` until a snapshot covers the failed
@@ -78,7 +76,7 @@ export class DataRepair {
     if (core.role === 'follower' && core.leader !== NOBODY) this.postponeReminder(nowMs);
     if (nowMs < this.remindAtMs) return;
     this.remindAtMs = nowMs + REMINDER_MS;
-    if (NO_MEMORY.test(failure.message)) {
+    if (failure.lacksMemory) {
       const cause = `no memory was left for Raft log entry ${failure.index}, and no leader can send a snapshot`;
       return region.fail(
         new FatalAllocationError(`${OUT_OF_MEMORY}${cause}. If this recurs: ${ADVICE_FOR_BAD_ENTRIES}`),

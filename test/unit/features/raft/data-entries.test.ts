@@ -1,4 +1,4 @@
-import { describe, expect, test, vi } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { GATE } from '../../../../src/engine/api/session/verdict.ts';
 import { MAX_AHEAD_MS } from '../../../../src/features/raft/data/entry-applier.ts';
 import { QuorumWaits } from '../../../../src/features/raft/data/quorum-waits.ts';
@@ -8,6 +8,7 @@ import { MODE, READ_MODE, STATUS, TICKET } from '../../../../src/features/raft/r
 import { Args } from '../../../../src/resp/args.ts';
 import { RequestReader } from '../../../../src/resp/request-reader.ts';
 import { JournalWords } from '../../../../src/storage/journal/journal-memory.ts';
+import { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
 import { frame } from '../../../support/resp-client.ts';
 import { ALL, DataRig } from './data-rig.ts';
 
@@ -127,6 +128,21 @@ describe('a log entry', () => {
     expect(() => follower.apply(leader.cut())).toThrow(`INCR "${A}" in database 0: ERR value is not an integer`);
   });
 
+  test('reports a lack of memory by the error of its record, not by the name of the key', () => {
+    const [leader, follower] = pair();
+    const key = 'job: OOM not enough memory';
+    leader.send('SET', key, 'text');
+    follower.apply(leader.cut());
+    leader.send('DEL', key);
+    leader.cut();
+    leader.send('RPUSH', key, 'element');
+    expect(() => follower.apply(leader.cut())).toThrow(expect.objectContaining({ lacksMemory: false }));
+    leader.send('SET', A, 'text');
+    const reserve = vi.spyOn(Keyspace.prototype, 'reserve').mockReturnValue(false);
+    onTestFinished(() => reserve.mockRestore());
+    expect(() => follower.apply(leader.cut())).toThrow(expect.objectContaining({ lacksMemory: true }));
+  });
+
   test.each(['member', 'RESTORE'])(
     'fails and releases its latches if its arguments cannot be allocated: %s',
     (word) => {
@@ -136,7 +152,7 @@ describe('a log entry', () => {
       const grow = vi.spyOn(Args.prototype, 'grow').mockImplementationOnce(() => {
         throw new RangeError('Array buffer allocation failed');
       });
-      expect(() => follower.apply(entry)).toThrow(BadEntryError);
+      expect(() => follower.apply(entry)).toThrow(expect.objectContaining({ lacksMemory: true }));
       grow.mockRestore();
       follower.worker.access.mustHoldNothing();
     },
