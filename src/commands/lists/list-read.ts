@@ -2,11 +2,10 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { longArgument, signedCountArgument } from '../../engine/api/integer-arguments.ts';
 import { replyListpack } from '../../engine/api/listpack-replies.ts';
 import { typedRead } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
-import { parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { TYPE_LIST } from '../../storage/keyspace/entry.ts';
 import type { Lists } from '../../storage/types/lists/list-value.ts';
@@ -81,7 +80,7 @@ class PositionOptions {
     for (let i = 3; i < args.count; i += 2) {
       const hasValue = i + 1 < args.count;
       if (hasValue && args.equalsIgnoreCase(i, 'rank')) {
-        this.rank = rankArgument(args, i + 1, reply);
+        this.rank = signedCountArgument(args, i + 1, reply);
         if (Number.isNaN(this.rank)) return false;
         if (this.rank !== 0) continue;
         reply.error(RANK_ZERO);
@@ -98,17 +97,6 @@ class PositionOptions {
     }
     return true;
   }
-}
-
-/** Parses the RANK of LPOS: any int64 except -2^63, losing precision beyond ±2^53. Returns NaN after an error reply. */
-function rankArgument(args: Args, index: number, reply: ReplyWriter): number {
-  const rank = parseInt64(args.buf, args.starts[index], args.ends[index]);
-  if (rank === null || rank === -(2n ** 63n)) {
-    if (rank === null) reply.error(ERR.NOT_INTEGER);
-    else reply.error('ERR value is out of range, value must between -9223372036854775807 and 9223372036854775807');
-    return Number.NaN;
-  }
-  return Number(rank);
 }
 
 export function lpos(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -2,7 +2,7 @@
 
 import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
-import { longArgument } from '../../engine/api/integer-arguments.ts';
+import { longArgument, signedCountArgument } from '../../engine/api/integer-arguments.ts';
 import { typedWrite } from '../../engine/api/typed-entry.ts';
 import type { Args } from '../../resp/args.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
@@ -109,7 +109,8 @@ export function lmpop(ctx: CommandContext, args: Args, reply: ReplyWriter): void
 }
 
 export function lrem(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
-  const count = longArgument(args, 2, reply);
+  // A record may have the count -2^63, which Redis 7 and earlier versions of Skein accept.
+  const count = ctx.isRecord ? longArgument(args, 2, reply) : signedCountArgument(args, 2, reply);
   if (Number.isNaN(count) || !typedWrite(ctx, 1, TYPE_LIST, reply)) return;
   const { ks, entry } = ctx;
   if (entry === 0) return reply.integer(0);

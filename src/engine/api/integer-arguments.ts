@@ -1,12 +1,13 @@
 /** Numeric arguments with Redis's checks. On errors these functions return NaN, and most write the error reply. */
 import type { Args } from '../../resp/args.ts';
-import { parseFloatStrict, parseInt64, parseLong } from '../../resp/numbers.ts';
+import { MIN_INT64, parseFloatStrict, parseInt64, parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
 
 const INT32_MIN = -2147483648;
 const INT32_MAX = 2147483647;
+const SIGNED_COUNT_RANGE = `ERR value is out of range, value must between ${MIN_INT64 + 1n} and ${-MIN_INT64 - 1n}`;
 
 /** Parses an integer like `longArgument`, but writes no reply. A missing argument gives NaN. */
 export function longAt(args: Args, index: number): number {
@@ -56,6 +57,13 @@ export function longArgument(
   const value = parseLong(args.buf, args.starts[index], args.ends[index]);
   if (Number.isNaN(value)) reply.error(errorText);
   return value;
+}
+
+/** Works like `longArgument`, but rejects -2^63, whose absolute value does not fit into a signed 64-bit integer. */
+export function signedCountArgument(args: Args, index: number, reply: ReplyWriter): number {
+  const count = longArgument(args, index, reply);
+  const isTooLow = count === -(2 ** 63) && parseInt64(args.buf, args.starts[index], args.ends[index]) === MIN_INT64;
+  return isTooLow ? reply.reject(SIGNED_COUNT_RANGE, Number.NaN) : count;
 }
 
 /** Parses the index of a database, which must be below `databases`. */

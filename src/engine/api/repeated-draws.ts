@@ -5,16 +5,13 @@
  * would exceed the limit even with empty elements is rejected immediately.
  */
 import type { Args } from '../../resp/args.ts';
-import { MIN_INT64, parseInt64 } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { CommandContext } from './command-context.ts';
 import { ERR } from './errors.ts';
-import { longArgument } from './integer-arguments.ts';
+import { signedCountArgument } from './integer-arguments.ts';
 
 /** The largest count allowed with WITHVALUES or WITHSCORES, for which Redis doubles the count. */
 const MAX_PAIRS = 2 ** 62;
-/** Redis's error for the count MIN_INT64, whose absolute value does not fit into a signed 64-bit integer. */
-const COUNT_RANGE = `ERR value is out of range, value must between ${MIN_INT64 + 1n} and ${-MIN_INT64 - 1n}`;
 const MAX_BYTES = 128 * 1024 * 1024;
 /** The size of an empty element, `$0\r\n\r\n`. */
 const MIN_ELEMENT_BYTES = 6;
@@ -25,11 +22,10 @@ const TOO_LONG = `ERR the reply would be longer than ${MAX_BYTES} bytes`;
  * follow the count to request pairs (WITHVALUES, WITHSCORES).
  */
 export function drawnCount(args: Args, pairs: string, reply: ReplyWriter): number {
-  const count = longArgument(args, 2, reply);
+  const count = signedCountArgument(args, 2, reply);
   if (Number.isNaN(count)) return count;
   let errorText: string | null = null;
-  if (count === -(2 ** 63) && parseInt64(args.buf, args.starts[2], args.ends[2]) === MIN_INT64) errorText = COUNT_RANGE;
-  else if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, pairs))) errorText = ERR.SYNTAX;
+  if (args.count > 4 || (args.count === 4 && !args.equalsIgnoreCase(3, pairs))) errorText = ERR.SYNTAX;
   else if (args.count === 4 && Math.abs(count) > MAX_PAIRS) errorText = ERR.OUT_OF_RANGE;
   if (errorText === null) return count;
   return reply.reject(errorText, Number.NaN);

@@ -174,6 +174,14 @@ describe('changing in the middle', () => {
     expect(run('LINSERT', 'l', 'BESIDE', 'a', 'y')).toBe('-ERR syntax error\r\n');
   });
 
+  test('LREM rejects the count -2^63, except in a record', () => {
+    const replica = new InProcess({ replays: true });
+    for (const one of [server, replica]) one.run('RPUSH', 'l', 'a', 'a');
+    expect(run('LREM', 'l', '-9223372036854775808', 'a')).toMatch(/^-ERR value is out of range, value must between/);
+    expect(run('LREM', 'l', '-9223372036854775807', 'a')).toBe(':2\r\n');
+    expect(replica.run('LREM', 'l', '-9223372036854775808', 'a')).toBe(':2\r\n');
+  });
+
   test('LREM removes matches from the head or the tail, and deletes an empty list', () => {
     run('RPUSH', 'l', 'a', 'b', 'a', 'c', 'a', 1, '01');
     expect(run('LREM', 'l', 1, 'a')).toBe(':1\r\n');
