@@ -12,7 +12,7 @@ import { InProcess } from '../../../unit/commands/in-process.ts';
 import { type Point, resultOf, SampleModel } from '../../../unit/features/time-series/sample-model.ts';
 import { type History, shownCommands } from '../history.ts';
 import { ABSENT, parseKeyId, type Value } from '../oracles/values.ts';
-import { type Outcome, repliesOf } from './outcomes.ts';
+import { formOf, type Outcome, repliesOf } from './outcomes.ts';
 import { rdbTypeOf } from './redis-differences.ts';
 
 interface Options {
@@ -187,7 +187,8 @@ export class SeriesCheck {
       if (series !== undefined) afters.set(parseKeyId(id).key, after);
     }
     // A script that has failed hides its replies, and a rule refuses a change that it cannot follow.
-    if (replies.length !== unit.lines.length || outcome.reply.includes('cannot compute this bucket')) keys.clear();
+    const hasFailed = formOf(unit) !== 'command' && decodeReply(outcome.reply) instanceof ReplyError;
+    if (hasFailed || outcome.reply.includes('cannot compute this bucket')) keys.clear();
     for (const [i, words] of unit.lines.entries()) {
       const [name, key, ...rest] = words;
       const match = keys.has(key) ? PATTERNS.get(name)?.exec(['', ...rest].join(' ')) : null;
