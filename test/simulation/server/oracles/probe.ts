@@ -7,6 +7,7 @@
  */
 import type { Command } from '../../../../src/engine/api/command.ts';
 import type { DataHandler } from '../../../../src/engine/api/command-spec.ts';
+import type { Steps } from '../../../../src/engine/api/command-steps.ts';
 import { OperationContext } from '../../../../src/engine/api/operation-context.ts';
 import type { CommandInfo } from '../../../../src/engine/api/spec/command-info.ts';
 import { FLAG } from '../../../../src/engine/api/spec/spec.ts';
@@ -24,6 +25,7 @@ import type { Access, Execution, History, Request } from '../history.ts';
 import { LIVES, type Life } from '../server.ts';
 import { EPOCH_MS, THREADS } from '../world/machine.ts';
 import type { EventLoop, Scheduler } from '../world/scheduler.ts';
+import { judgeQuery, observedSteps } from './queries.ts';
 import { ABSENT, keyId, type State, type Value, ValueReader } from './values.ts';
 
 /** The start of the DUMP payload of a hash without fields. */
@@ -154,6 +156,7 @@ export class Probe {
     const read = (): State => (isWide ? this.values.readAll(ctx.spaces) : this.readKeys(ctx, command, db, keys));
     const isNamed = (id: string): boolean => named.some((key) => id === keyId(db, key));
     const before = read();
+    judgeQuery(execution, ctx, command, call[3].stepsResult);
     for (const [id, value] of before) {
       const access = this.access(execution, id, value);
       access.isNamed ||= isNamed(id);
@@ -181,6 +184,14 @@ export class Probe {
     // As in Redis, PFCOUNT updates its cache without counting as the first write of a script.
     if (command.fullName !== 'pfcount') execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
     if (ctx.isBatch) this.afterWriteInBatch(life);
+  }
+
+  /** Returns the steps of a query, with an observer of the keys that they may read. */
+  observeSteps(command: Command, steps: Steps<unknown>, ctx: OperationContext, args: Args): Steps<unknown> {
+    const named = this.keysOf(ctx, command, args);
+    const keys = (): string[] =>
+      named.length === 0 ? seriesKeys(ctx) : named.flatMap((key) => [key, ...linkedKeys(ctx, key)]);
+    return observedSteps(steps, ctx, () => this.readKeys(ctx, command, ctx.db, keys()));
   }
 
   /** Records a deletion outside of a handler: an eviction, a step of FT.DROPINDEX with DD, or the end of a move. */
@@ -323,6 +334,18 @@ function linkedKeys(ctx: OperationContext, key: string): string[] {
   return destinations.concat(links.sourceOf(series.root) ?? []);
 }
 
+/** Returns the keys of all time series of the command's database. */
+function seriesKeys({ spaces, db }: OperationContext): string[] {
+  const keys: string[] = [];
+  for (const ks of spaces)
+    ks.forEach(db, (entry) => {
+      if (seriesAt(ks, entry) === null) return;
+      ks.key(entry);
+      keys.push(ks.kBuf.toString('latin1', ks.kStart, ks.kEnd));
+    });
+  return keys;
+}
+
 /** Returns true if the running command uses a shard that the member does not lead, as a read-only transaction may. */
 function isFollower(ctx: OperationContext): boolean {
   return [...ctx.commandShards].some((shard) => ctx.mayUse(shard) && !ctx.leads(shard));
@@ -347,6 +370,16 @@ for (const command of COMMANDS.byId) {
   const observed: DataHandler = (...call) =>
     active === null ? run(...call) : active.runHandler(command, run, ...call);
   for (const form of [command, command.wide]) if (form !== null) Object.assign(form, { run: observed });
+}
+
+for (const command of COMMANDS.byId) {
+  const { spec } = command;
+  const { steps } = spec;
+  // The other queries in steps are not repeatable, or check in their handlers that their results still hold.
+  if (steps === undefined || spec.group !== 'timeseries') continue;
+  const observed: typeof steps = (...call) =>
+    active?.observeSteps(command, steps(...call), call[0] as OperationContext, call[1]) ?? steps(...call);
+  Object.assign(spec, { steps: observed });
 }
 
 const { restorePart } = ShardRouter.prototype;

@@ -23,6 +23,7 @@ import { COMPARED } from '../report.ts';
 import { COMMON_SETTINGS } from '../workload/settings.ts';
 import { RUN_COMMANDS, RUNNER_LIBRARY } from '../workload/units.ts';
 import { EPOCH_MS } from '../world/machine.ts';
+import { exemptionOfQuery } from './queries.ts';
 import { isValidReply, LOCAL_STREAM_FIELDS } from './replies.ts';
 import {
   ABSENT,
@@ -254,6 +255,8 @@ export function exemptionOf(request: Request, reply: string, history: History, s
   const { unit } = request;
   if (unit.hasOwnRules) return 'it has rules of its own';
   if (!unit.lines.every((words) => isRepeatable(words, seesAllKeys))) return 'it is not repeatable';
+  const ofQuery = exemptionOfQuery(finalExecution(request));
+  if (ofQuery !== undefined) return ofQuery;
   // refusals.ts checks the causes of these two.
   if (REFUSAL.test(reply)) return 'a part was refused';
   if (hasAbortedExec(request)) return 'it was aborted';
