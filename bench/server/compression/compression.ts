@@ -99,7 +99,8 @@ async function keys(): Promise<void> {
     const figures = [set.values.length, meanBytes(set), ...counts].map(integer);
     page.add(tableLine([set.title, set.kind, ...figures, fixed(ratio), atLeast(ratio, KEY_GOALS[set.kind])]));
     const format = set.kind === 'HTML pages' ? 'HTML' : 'JSON';
-    if (set.name !== 'random')
+    // The example webhooks share whole objects, so they shrink more than the responses of a real API would.
+    if (set.name !== 'random' && set.name !== 'webhooks')
       chart.set(`${set.title}\n${format}, ${integer(meanBytes(set))} bytes`, counts.toSpliced(2, 1));
   }
   const footnote = 'Real data, except for the generated sessions. Skein samples its dictionaries by itself.';
