@@ -2,7 +2,6 @@
  * One pass over the keys of a shard that gives its lists the form that list-compress-depth asks for. Like a move by
  * defragmentation, a conversion produces no record, event or version.
  */
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { LIST_ENCODING } from '../../types/lists/list-value.ts';
@@ -74,7 +73,8 @@ export class ListConversionPass {
       return false;
     }
     ks.key(h);
-    const key = copyOf(ks.kBuf, ks.kStart, ks.kEnd);
+    // The entry stays where it is, so the key needs no copy, which could be refused.
+    const key = ks.kBuf.subarray(ks.kStart, ks.kEnd);
     const { lists } = ks.values;
     ks.charge(db, h);
     lists.open(ks.structure(h), LIST_ENCODING.quick);
