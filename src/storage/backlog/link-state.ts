@@ -17,6 +17,7 @@ const SYNC_TOTAL = 4;
 const SYNC_READ = 5;
 /** 0 for a stream that Skein writes, and otherwise 1 plus the major version of Redis. */
 const WRITER = 6;
+const DURABLE_OFFSET = 7;
 
 export interface LinkStats {
   /**
@@ -84,6 +85,15 @@ export class LinkState {
 
   set writer({ isForeign, redisVersion }) {
     this.f64[WRITER] = isForeign ? redisVersion + 1 : 0;
+  }
+
+  /** The offset up to which the master's writes are as durable as this server's fsync policies require. */
+  get durableOffset(): number {
+    return this.f64[DURABLE_OFFSET];
+  }
+
+  set durableOffset(offset: number) {
+    this.f64[DURABLE_OFFSET] = offset;
   }
 
   recordDown(nowMs: number): void {

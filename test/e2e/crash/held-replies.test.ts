@@ -15,19 +15,10 @@ import { infoNumber } from '../../support/worker-churn.ts';
 import { dice } from '../checkers/concurrent-clients.ts';
 import { PATIENT_SENDERS } from '../clients/patient-senders.ts';
 import { describeSkein } from './data-files.ts';
+import { HELD_SYNCS } from './held-syncs.ts';
 
 const directory = mkdtempSync(join(tmpdir(), 'skein-held-'));
 const HOLD = join(directory, 'hold');
-/**
- * Replaces fsync with a wait that lasts until the file HOLD is removed. Every sync takes at least 3 ms, so no worker
- * syncs on its own thread.
- */
-const HELD_SYNCS: Plant = {
-  file: 'src/env/files.ts',
-  text: 'fs.fdatasyncSync(fd);',
-  replacement: `do Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 3);
-    while (fs.existsSync(process.env.SKEIN_HOLD));`,
-};
 
 /**
  * A test scenario. A line is a list of commands separated by semicolons, and each `held` line is sent by its own

@@ -132,7 +132,7 @@ export class BusNode {
       const masterSilenceMs = time.nowMs - this.masterHeardAt;
       this.take({
         type: 'tick',
-        facts: { offset: this.offset, masterSilenceMs, isStuck: this.isStuck, hasApplyError: false },
+        facts: { offset: this.offset, isSyncing: false, masterSilenceMs, isStuck: this.isStuck, hasApplyError: false },
       });
       if (this.takesWrites) this.offset++;
     }

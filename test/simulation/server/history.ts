@@ -95,7 +95,6 @@ export interface Execution {
 /** After these events, a server may have older data than another one had. A process that keeps its data loses none. */
 const LOSSES_BETWEEN_PROCESSES = [
   'a crash',
-  'a power loss right after a promotion',
   'a forced failover',
   'an unfinished failover',
   'an election of the cluster',

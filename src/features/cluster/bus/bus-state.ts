@@ -44,7 +44,7 @@ export interface Election {
 export class BusState {
   settings: BusSettings;
   readonly random: () => number;
-  facts: LocalFacts = { offset: 0, masterSilenceMs: Infinity, isStuck: false, hasApplyError: false };
+  facts: LocalFacts = { offset: 0, isSyncing: false, masterSilenceMs: Infinity, isStuck: false, hasApplyError: false };
   /** The outputs of the current step. */
   outputs: BusOutput[] = [];
 

@@ -89,6 +89,8 @@ export interface LocalFacts {
    * applied from its current master, or 0 before the first synchronization.
    */
   offset: number;
+  /** True if this replica has applied writes that still wait for an fsync under the policy `always`. */
+  isSyncing: boolean;
   /**
    * Milliseconds since this replica last received data from its master, or since the replication link went down.
    * Infinity if the link was never up.

@@ -50,13 +50,13 @@ export function recordFinalOffset(state: BusState, sender: KnownNode, { isPaused
 
 /**
  * Returns true if a manual failover is in progress and may start its election: it is forced, or this replica has
- * reached the master's final offset.
+ * reached the master's final offset, and a power loss would take no write that its fsync policy protects.
  */
 export function isManualFailoverReady({ manualFailover: attempt, facts, now }: BusState): boolean {
   if (attempt === null || now > attempt.endsAt) return false;
   // Equal offsets are not enough: a replica that never synchronized is at offset 0, and so is a master that never had a
   // replica.
-  return attempt.isForced || (attempt.offset === facts.offset && facts.masterSilenceMs < Infinity);
+  return attempt.isForced || (attempt.offset === facts.offset && !facts.isSyncing && facts.masterSilenceMs < Infinity);
 }
 
 /** Returns true if this replica has received its paused master's final offset and has not scheduled an election yet. */

@@ -23,7 +23,7 @@ const SHORTEST_STALL_MS = 2000;
  * are still served.
  */
 const SHORTEST_ACCEPTOR_STALL_MS = 5000;
-const NO_DATA = { offset: 0, masterSilenceMs: Number.POSITIVE_INFINITY };
+const NO_DATA = { offset: 0, isSyncing: false, masterSilenceMs: Number.POSITIVE_INFINITY };
 
 /** Supplies the LocalFacts for the protocol core. Calls `warn` once each time a stall begins. */
 export class LocalWatch {
@@ -73,7 +73,8 @@ export class LocalWatch {
     // meanwhile.
     const isStuck = this.isStuck || (bits & STATE.shuttingDown) !== 0;
     const hasApplyError = this.stream.isStopped;
-    if (this.group === null) return { isStuck, hasApplyError, offset: this.stream.headNow(), masterSilenceMs: 0 };
+    if (this.group === null)
+      return { isStuck, hasApplyError, offset: this.stream.headNow(), isSyncing: false, masterSilenceMs: 0 };
     // A replica with an apply error reports offset 0, so that its rank does not delay the election of the other
     // replicas.
     const hasData = !isLoading && this.hasDataOfMaster() && !hasApplyError;
@@ -108,13 +109,15 @@ export class LocalWatch {
     return stream.follows && this.move === null && !stream.link.isDataDropped;
   }
 
-  private replicaFacts(): Pick<LocalFacts, 'offset' | 'masterSilenceMs'> {
+  private replicaFacts(): Pick<LocalFacts, 'offset' | 'isSyncing' | 'masterSilenceMs'> {
     const { link } = this.stream;
     const { state } = link;
     const { inputMs, downMs } = link.stats();
     const heardMs = state === LINK.connected ? inputMs : downMs;
+    const offset = this.stream.headNow();
     return {
-      offset: this.stream.headNow(),
+      offset,
+      isSyncing: link.durableOffset < offset,
       masterSilenceMs: heardMs === 0 ? Number.POSITIVE_INFINITY : this.clock.monotonicMs() - heardMs,
     };
   }

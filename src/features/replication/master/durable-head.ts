@@ -1,7 +1,8 @@
 /**
  * Computes how much of the replication stream may be sent (rule "durable before visible"). With `appendfsync always`,
  * replicas receive only what is on the master's disk. An operation publishes to its journals before it appends to the
- * stream, so journal end positions that are read after the stream's head cover that head.
+ * stream, so journal end positions that are read after the stream's head cover that head. A replica acknowledges up to
+ * the same offset.
  *
  * With Raft, durable means committed. When the server loses leadership, its durable positions skip over uncommitted
  * changes. The replication history ends before that happens, so the caller must check the history after each call.

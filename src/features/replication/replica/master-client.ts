@@ -12,6 +12,7 @@ import { addressText } from '../../../env/addresses.ts';
 import { socketFd } from '../../../server/net/node-internals/handles.ts';
 import { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { DurableHead } from '../master/durable-head.ts';
 import { SyncedOffset } from '../synced-offset.ts';
 import type { ApplyErrors } from './apply-errors.ts';
 import { MasterCommands, STOP } from './master-commands.ts';
@@ -33,6 +34,7 @@ export class MasterClient {
   private readonly session: Session;
   private readonly commands: MasterCommands;
   private readonly synced: SyncedOffset;
+  private readonly durableHead: DurableHead;
   private readonly applyErrors: ApplyErrors;
   private readonly resume: () => void;
   /** The stream offset of the first byte of the input. */
@@ -46,6 +48,11 @@ export class MasterClient {
    */
   private asked = -1;
   private reportedSynced = -1;
+  /** The offset that is as durable as the fsync policies require. No ACK reports more. */
+  private durable = 0;
+  /** `owed` is the applied offset at the last `acknowledge`, and `reported` is the last ACK offset sent. */
+  private owed = 0;
+  private reported = 0;
 
   /** `resume` must cause another call of `apply`. */
   constructor(
@@ -62,6 +69,7 @@ export class MasterClient {
     this.resume = resume;
     this.offset = log.headNow();
     this.synced = new SyncedOffset(-1, (positions) => areSynced(worker.durability.journals, positions));
+    this.durableHead = new DurableHead({ log, durability: worker.durability, ctx: executor.ctx });
     const session = (this.session = openSession(worker, socket));
     this.commands = new MasterCommands({
       executor,
@@ -109,6 +117,8 @@ export class MasterClient {
     const mayRun = socket.bytes > 0 && this.spentMs < turnMs && !this.isKilled && !this.waitsForDisk();
     if (!mayRun) this.commands.leavePriority();
     const needsMore = mayRun && this.runTurn(turnMs);
+    this.updateDurable();
+    if (this.reported < Math.min(this.durable, this.owed)) this.sendAck();
     if (this.asked > this.reportedSynced) this.reportSynced();
     return needsMore || this.hasStopped;
   }
@@ -175,7 +185,6 @@ export class MasterClient {
     const { durability, dispatcher, clientRecords, replication } = this.worker;
     const { record, nowMs, lastCommand, db } = this.session;
     durability.drainAll();
-    if (durability.journals.some(({ shard }) => durability.isAlways(shard))) durability.control.requestSync();
     clientRecords.touch(record, nowMs, lastCommand, db);
     clientRecords.countCommands(record, this.session.takeNewCommands());
     dispatcher.notifyThreads();
@@ -192,20 +201,36 @@ export class MasterClient {
     const { durability, replication, start } = this.worker;
     if (!durability.journals[0].enabled) return;
     durability.control.register(start.thread);
-    if (this.syncedUpTo(replication.headNow()) > this.reportedSynced) this.acknowledge();
+    if (this.syncedUpTo(replication.headNow()) > this.reportedSynced) this.sendAck();
   }
 
+  /** Advances `durable`. If that takes an fsync, requests it, and `apply` is called again after it. */
+  private updateDurable(): void {
+    if (!this.waitsForDisk()) this.durable = this.durableHead.now();
+    this.worker.replication.link.durableOffset = this.durable;
+  }
+
+  /**
+   * Sends an ACK now, and further ones until they cover what has been applied so far. Under the policy `always`, an ACK
+   * covers only synced writes, as in Redis, because FAILOVER and WAIT rely on it (rule "durable before visible").
+   */
   acknowledge(): void {
+    this.owed = this.worker.replication.headNow();
+    this.sendAck();
+  }
+
+  private sendAck(): void {
     const { durability, replication } = this.worker;
     // Write the journals to their files first: acknowledged data must survive a crash of the process.
     durability.drainAllBlocking();
-    const offset = replication.headNow();
-    this.reportedSynced = this.syncedUpTo(offset);
+    this.updateDurable();
+    this.reportedSynced = this.syncedUpTo(replication.headNow());
+    this.reported = Math.max(this.durable, this.reportedSynced);
     const synced = this.reportedSynced < 0 ? [] : ['FACK', this.reportedSynced];
     // With STOPPED, a Skein master excludes this replica from min-replicas-to-write. Redis and Valkey ignore these two
     // arguments.
     const stopped = replication.applyError.exists ? ['STOPPED', 1] : [];
-    const bytes = this.socket.send(['REPLCONF', 'ACK', offset, ...synced, ...stopped]);
+    const bytes = this.socket.send(['REPLCONF', 'ACK', this.reported, ...synced, ...stopped]);
     this.worker.clientRecords.countSent(this.session.record, bytes);
   }
 

@@ -58,19 +58,6 @@ function periodsWithAof({ periods }: Life): SettingsPeriod[] {
   return later.every(({ fromSeq }) => without.every((off) => fromSeq > off.fromSeq)) ? later : [];
 }
 
-/**
- * Returns true if a power loss may take what a promoted replica has received. A replica does not wait for its syncs, so
- * that data is certain only once a later write is, which no data survives without.
- */
-export function mayLoseReceivedData(life: Life, { executions }: History): boolean {
-  const hasSyncedWrite = (execution: Execution): boolean =>
-    execution.life === life &&
-    execution.seq > life.promoted!.seq &&
-    fateOf(execution) === 'lasts' &&
-    execution.accesses.entries().some(([id, { before, after }]) => before !== after && !mayLose(life, id));
-  return !executions.some(hasSyncedWrite);
-}
-
 /** Compares the data that `next` has loaded with the history of the process that served before it. */
 export function checkRecovery(next: Life, history: History, twin: Twin): void {
   const between: Life[] = [];

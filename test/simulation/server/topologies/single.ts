@@ -1,7 +1,7 @@
 /** One server. */
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { History } from '../history.ts';
-import { mayLose, mayLoseReceivedData } from '../oracles/recovery.ts';
+import { mayLose } from '../oracles/recovery.ts';
 import type { Settings } from '../plan.ts';
 import type { Run } from '../run.ts';
 import type { Life, Server } from '../server.ts';
@@ -14,10 +14,8 @@ export function ipOf(server: number): string {
 
 /** Allows the loss of the keys that the files of an ended process need not contain. */
 export function allowLossOf(life: Life, history: History): void {
-  const windows = [history.allowLoss('a crash', (id) => mayLose(life, id))];
-  if (life.promoted !== null && life.ending?.how === 'power loss')
-    windows.push(history.allowLoss('a power loss right after a promotion', () => mayLoseReceivedData(life, history)));
-  for (const window of windows) window.toSeq = window.fromSeq;
+  const window = history.allowLoss('a crash', (id) => mayLose(life, id));
+  window.toSeq = window.fromSeq;
 }
 
 export class SingleServer implements Topology {
