@@ -1,9 +1,11 @@
 /** An application that uses the library's `db` on the thread of the server's first worker, beside the clients. */
+import { PipeSocket } from '../../../../src/embedded/adapters/pipe-socket.ts';
 import { createDb } from '../../../../src/embedded/db/create-db.ts';
 import { LocalRunner } from '../../../../src/embedded/db/local-runner.ts';
 import type { EmbeddedHost } from '../../../../src/embedded/embedded-host.ts';
 import { ServerEndedError } from '../../../../src/env/host.ts';
 import { isAllocationFailure } from '../../../../src/env/thrown.ts';
+import type { WorkerThread } from '../../../../src/server/worker/worker-thread.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { type Request, shown, shownCommands } from '../history.ts';
 import type { Unit } from '../plan.ts';
@@ -14,6 +16,17 @@ type Db = ReturnType<typeof createDb>;
 
 const ROLL_BACK = new Error('the application has rolled the transaction back');
 const ABORT = new Error('the application has aborted the call');
+
+/** For each worker with a `db`, a function that returns true while the task of another thread runs. */
+const IS_AWAY = new WeakMap<WorkerThread, () => boolean>();
+
+// All threads share one microtask queue, so the microtasks of a worker that is stopped or blocked run after the task of
+// another thread. Their requests must not reach the worker in the middle of its command.
+const { receive } = PipeSocket.prototype;
+PipeSocket.prototype.receive = function (this: PipeSocket, message) {
+  if (IS_AWAY.get(this['worker'])?.()) this['defer'](message);
+  else receive.call(this, message);
+};
 
 export class LibraryClient {
   private readonly run: Run;
@@ -109,9 +122,13 @@ export class LibraryClient {
       this.run.history.fail('library', String((error as Error).stack));
   }
 
+  /** Returns the `db` of a process. It must be called on the thread of the first worker. */
   private dbOf(life: Life): Db {
     if (!this.dbs.has(life)) {
       const [worker] = life.workers;
+      const { scheduler } = this.run;
+      const loop = scheduler.current;
+      IS_AWAY.set(worker, () => scheduler.current !== loop);
       const fail = (error: unknown): never => worker.control.die(error);
       const host = { ...worker.host, hasEnded: false, fail } as unknown as EmbeddedHost;
       this.dbs.set(life, createDb(new LocalRunner(worker, life.acceptor!, host)));
