@@ -1,3 +1,5 @@
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { ask, RaftGroup } from './raft-group.ts';
@@ -32,6 +34,16 @@ test("the first member's rules apply to all: `everysec` needs no majority, `none
   await Promise.all([first.kill(), second.kill()]);
   const alone = await group.restart(first);
   expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));
+});
+
+test('a leader that saves at its shutdown first reloads the data that its transfer of leadership discards', async () => {
+  const leader = await group.add({ 'durability-rule': ['cache:*', 'none'], 'shutdown-on-sigterm': 'save' });
+  await group.add();
+  await group.untilVoters(2);
+  await ask(leader, 'SET', 'committed', 1);
+  leader.signal('SIGTERM');
+  expect(await leader.exit()).toEqual({ code: 0, signal: null });
+  expect(readFileSync(join(leader.directory, 'dump.rdb'), 'latin1')).toContain('committed');
 });
 
 test('a joining member receives a rule with a non-ASCII pattern unchanged', async () => {

@@ -10,10 +10,14 @@ import { WATCH_EVERY_MS } from '../../../server/persistence/directory-watch.ts';
 import { awaitedElsewhere } from '../../../server/threads/message-handlers.ts';
 import { refuseStripedData } from '../../nodes/striped-data.ts';
 import { beginProof } from '../data/data-proof.ts';
-import { createGatedRaftMemory, SharedRaftState } from '../raft-memory.ts';
+import { createGatedRaftMemory, MODE, SharedRaftState } from '../raft-memory.ts';
 import { UserChanges } from '../users/user-changes.ts';
 import type { RaftNode } from './raft-node.ts';
 import { prepareRaft } from './raft-start.ts';
+
+/** SHUTDOWN SAVE waits at most this long for the data of a member to be complete. */
+const CATCH_UP_MS = 10_000;
+const POLL_MS = 2;
 
 /**
  * Determines this member's identity and group, on which the layout of the shared memory depends. Terminates the server
@@ -71,8 +75,22 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
     },
     // Do not stop workers while a region is incomplete, because a worker may be loading its shards.
     mayEndWorkers: () => !words.isIncomplete,
-    handOver: () => node.shutdownStep('retire'),
+    async handOver({ save }) {
+      await node.shutdownStep('retire');
+      if (save === true) await untilComplete(words, acceptor.host);
+    },
     cancelStop: () => void node.shutdownStep('resume'),
     beforeStop: () => node.shutdownStep('stop'),
   };
+}
+
+/**
+ * Waits until a snapshot can be saved, or for CATCH_UP_MS. After a transfer of leadership the data is incomplete for a
+ * moment, or is loaded again, so a save would fail.
+ */
+async function untilComplete(words: SharedRaftState, host: Host): Promise<void> {
+  const isSteppingDown = (): boolean =>
+    words.regions.some(({ mode, description }) => mode >= MODE.paused && description.read()?.role !== 'leader');
+  const endMs = host.clock.uptimeMs() + CATCH_UP_MS;
+  while ((isSteppingDown() || words.isBehind) && host.clock.uptimeMs() < endMs) await host.pause(POLL_MS);
 }
