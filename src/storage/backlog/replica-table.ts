@@ -53,6 +53,7 @@ export interface ReplicaKind {
 }
 
 export interface ReplicaStats extends ReplicaRef {
+  isForeign: boolean;
   isArchiver: boolean;
   /** The address on which the replica listens. */
   ip: string;
@@ -216,6 +217,7 @@ export class ReplicaTable {
       found.push({
         index,
         client: f64[first + CLIENT],
+        isForeign: i32[at + FOREIGN] === 1,
         isArchiver: this.isArchiver(index),
         ip: this.bytes.toString('latin1', ipAt, ipAt + i32[at + ADDRESS_LENGTH]),
         port: i32[at + PORT],

@@ -7,6 +7,7 @@ import type { RespClient } from '../../support/resp-client.ts';
 import { type ServerCommand, SKEIN, STOCK } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+import { FakeReplica } from './fake-replica.ts';
 
 /** Starts a proxy for a local port. It closes its connection in place of the first chunk with `lostText`. */
 async function startLossyProxy(targetPort: () => number, lostText: string): Promise<number> {
@@ -115,6 +116,23 @@ describeWith(['redis-server'], 'FAILOVER', () => {
     expect(await field(a, 'master_failover_state')).toBe('failover-in-progress');
     await a.must('FAILOVER', 'ABORT');
     expect([await field(a, 'role'), await a.call('GET', 'key')]).toEqual(['master', 'kept']);
+  });
+
+  test('waits until a Skein replica has the whole stream, so that the old master needs no full sync', async () => {
+    const master = await start(SKEIN, { 'repl-diskless-sync-delay': '0', 'repl-ping-replica-period': '3600' });
+    const admin = await master.connect();
+    const replica = new FakeReplica(master.port, 'capa', 'skein');
+    onTestFinished(() => void replica.socket.destroy());
+    replica.send('REPLCONF', 'ACK', (await replica.takeSnapshot()).offset);
+    await waitUntil('it is online', async () => (await field(admin, 'slave0'))?.includes('state=online') === true);
+    await admin.must('FAILOVER', 'TIMEOUT', 200);
+    expect(await replica.takeCommands(1)).toEqual(['REPLCONF GETACK *']);
+    await waitUntil('it has ended', () => master.log().includes('FAILOVER has failed'));
+    expect(master.log()).toContain('no replica caught up before the timeout');
+
+    replica.send('REPLCONF', 'ACK', (await field(admin, 'master_repl_offset'))!);
+    await admin.must('FAILOVER');
+    await waitUntil('the handover', () => master.log().includes('is synced, failing over'));
   });
 
   test('with an unresponsive replica, writes resume after the timeout or after ABORT', async () => {

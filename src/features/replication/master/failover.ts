@@ -64,7 +64,13 @@ export class Failover {
     const statsOf = ({ client }: { client: number }) => replicas.find((replica) => replica.client === client);
     const fit = order.candidates.filter((one) => order.force || statsOf(one)?.lacksWrites !== true);
     if (fit.length === 0) return this.end('the replicas lack data that their dialect cannot express');
-    const complete = fit.find((one) => (statsOf(one)?.acked ?? -1) >= offset);
+    // The target must have the GETACK too, or this server's PSYNC is ahead of it and gets a full sync. Redis and Valkey
+    // report the offset before the GETACK, but read it on the thread that handles the PSYNC.
+    const head = stream.headNow();
+    const complete = fit.find((one) => {
+      const stats = statsOf(one);
+      return stats !== undefined && stats.acked >= (stats.isForeign ? offset : head);
+    });
     const isLate = host.clock.uptimeMs() >= this.endMs;
     if (complete !== undefined && !isMovingKeys) host.watch(this.handOver(complete.address, 'is synced'));
     else if (isLate && order.force) host.watch(this.handOver(order.candidates[0].address, 'time out exceeded'));

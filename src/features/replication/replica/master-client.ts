@@ -48,6 +48,8 @@ export class MasterClient {
    */
   private asked = -1;
   private reportedSynced = -1;
+  /** True if a REPLCONF GETACK has not been answered. The answer follows the turn, so that it covers the GETACK too. */
+  private isAsked = false;
   /** The offset that is as durable as the fsync policies require. No ACK reports more. */
   private durable = 0;
   /** `owed` is the applied offset at the last `acknowledge`, and `reported` is the last ACK offset sent. */
@@ -92,7 +94,7 @@ export class MasterClient {
       failed: (error) => this.reportFailure(error),
       askedForAck: () => {
         this.asked = log.headNow();
-        this.acknowledge();
+        this.isAsked = true;
       },
     });
   }
@@ -154,8 +156,8 @@ export class MasterClient {
     this.offset += bytes;
     worker.clientRecords.countRead(this.session.record, bytes);
     if (bytes > 0) this.endBatch();
-    if (this.hasStopped) this.acknowledge();
-    else if (bytes > 0) this.applyErrors.recordApplied(worker.replication.headNow());
+    if (this.hasStopped || this.isAsked) this.acknowledge();
+    if (!this.hasStopped && bytes > 0) this.applyErrors.recordApplied(worker.replication.headNow());
     if (commands.stop === STOP.malformed) {
       this.applyErrors.report(`the stream of the master cannot be read: ${commands.reader.error}`);
       throw new LinkError(commands.reader.error);
@@ -215,6 +217,7 @@ export class MasterClient {
    * covers only synced writes, as in Redis, because FAILOVER and WAIT rely on it (rule "durable before visible").
    */
   acknowledge(): void {
+    this.isAsked = false;
     this.owed = this.worker.replication.headNow();
     this.sendAck();
   }
