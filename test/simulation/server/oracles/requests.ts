@@ -198,7 +198,14 @@ export function checkWatches(history: History, twin: Twin): void {
       );
     };
     history.reach('a watched transaction runs');
-    const other = users.get(id)?.find(changes);
+    if (to.isStale) {
+      // A write of another server counts only once it has arrived, which shows in the values.
+      history.reach('a watched transaction on a replica may precede a write of the master');
+      const [seen, found] = [from, to].map(({ accesses }) => accesses.get(id)?.before);
+      if (seen !== undefined && found !== undefined && !twin.isSame(seen, found, to.horizonMs))
+        history.fail('WATCH', `request #${request.id} ran, although ${id} had changed on its replica`, [id]);
+    }
+    const other = users.get(id)?.find((one) => (!to.isStale || one.life === to.life) && changes(one));
     if (other)
       history.fail('WATCH', `request #${request.id} ran, although #${other.request!.id} had changed ${id}`, [id]);
   }
