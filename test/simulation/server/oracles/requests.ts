@@ -25,6 +25,7 @@ const GREETING_MS = 300;
 const LATCH_WAIT_MS = 5;
 const MAX_AWAITED_TIMEOUT_MS = 2000;
 const ANY_REGION = -1;
+const ADDS_SAMPLES = /^TS\.(M?ADD|INCRBY|DECRBY)$/i;
 const REFUSED_BY_STATE = /^(OOM command not allowed|MISCONF|READONLY|NOREPLICAS|NOSPACE)/;
 
 export function isBlocking({ unit: { commands } }: Request): boolean {
@@ -169,15 +170,20 @@ function entryLifeOf({ endpoint, sentSeq }: Request, servers: readonly Server[])
 /** A transaction or a script that has begun to write must run to its end (docs/guide/server.md). */
 export function checkWholeTransactions(history: History): void {
   for (const request of history.requests) {
-    const { firstChangeAt = Infinity } = finalExecution(request) ?? {};
+    const { firstChangeAt = Infinity, accesses } = finalExecution(request) ?? {};
     if (firstChangeAt === Infinity || request.unit.lines.length < 2 || request.unit.hasOwnRules) continue;
     const replies = request.replies === null ? null : decodeReply(request.replies[request.unit.resultAt]);
     const isRefusal = (reply: Reply) => reply instanceof ReplyError && REFUSED_BY_STATE.test(reply.message);
     // If the first write was refused as well, the reply belongs to a later attempt, which has reached no handler.
     if (!Array.isArray(replies) || isRefusal(replies[firstChangeAt])) continue;
-    const refusal = replies.slice(firstChangeAt + 1).find(isRefusal);
-    if (refusal instanceof ReplyError)
-      history.fail('atomicity', `request #${request.id} was stopped after a write: ${refusal.message}`);
+    for (const [index, reply] of replies.entries()) {
+      if (index <= firstChangeAt || !isRefusal(reply)) continue;
+      const { message } = reply as ReplyError;
+      // As time-series.md says, the memory rule of a compaction's destination is checked for each sample.
+      if (accesses!.size > 1 && message.includes('memory-rule') && ADDS_SAMPLES.test(request.unit.lines[index]?.[0]))
+        history.reach('the memory rule of a destination refuses a sample in a transaction');
+      else history.fail('atomicity', `request #${request.id} was stopped after a write: ${message}`);
+    }
   }
 }
 
