@@ -9,6 +9,7 @@
 # SUITE_ONLY=regex: only the tests whose name matches. SUITE_LOG=directory keeps the full output. SUITE_BASEPORT: the first of 90 ports.
 # SUITE_CLIENTS=3: that many units at a time. SUITE_SHORT=1: the longest random loops get a fifth of their iterations, as in CI.
 # SUITE_ROUTING=even: connections are distributed round-robin over all workers. By default one worker serves the light load of most tests.
+# TEST_COMPRESSION=yes: with string-compression.
 # SUITE_TLS=1: over TLS, as the unit `tls` always is. That needs openssl and Tcl's package tls (Debian: tcl-tls).
 set -euo pipefail
 cd "$(dirname "${BASH_SOURCE[0]}")/../.."
@@ -46,7 +47,8 @@ prepare() { # prepare [tls]
   sed -n 's/^- `\(.*\)`: .*/\1/p' test/compat/SKIPS.md >"$work/skips"
   # Disable the reconnection backoff, because the replication tests abort many full syncs in a row.
   [[ $kind == stock ]] || printf '\n%s\n' 'repl-sync-max-backoff 0' ${SUITE_ROUTING:+"connection-routing $SUITE_ROUTING"} \
-    ${TEST_IO_BACKEND:+"io-backend $TEST_IO_BACKEND"} >>"$work/tests/assets/default.conf"
+    ${TEST_IO_BACKEND:+"io-backend $TEST_IO_BACKEND"} ${TEST_COMPRESSION:+"string-compression $TEST_COMPRESSION"} \
+    >>"$work/tests/assets/default.conf"
   [[ $# -gt 0 ]] || return 0
   sed -n 's/^- over TLS, `\(.*\)`: .*/\1/p' test/compat/SKIPS.md >>"$work/skips"
   mkdir -p "$work/tests/tls"

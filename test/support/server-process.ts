@@ -65,6 +65,7 @@ function syncOptions({ command, env }: StartOptions): Options {
 /** See choose-settings.ts. Benchmarks run without vitest, and get the defaults. */
 const ROUTING: Options = process.env['TEST_ROUTING'] === 'even' ? { 'connection-routing': 'even' } : {};
 const TRANSPORT: Options = process.env['TEST_IO_BACKEND'] === 'node' ? { 'io-backend': 'node' } : {};
+const COMPRESSION: Options = process.env['TEST_COMPRESSION'] === 'yes' ? { 'string-compression': 'yes' } : {};
 /** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: privateCompileCache(process.env) ?? join(PROJECT_DIRECTORY, 'node_modules/.cache/servers-code'),
@@ -282,7 +283,9 @@ function commandLine(start: StartOptions, port: number, directory: string): [str
     args.push(file);
   }
   const options = {
-    ...(start.hasDefaults ? {} : { ...QUIET, ...syncOptions(start), ...(skein ? { ...ROUTING, ...TRANSPORT } : {}) }),
+    ...(start.hasDefaults
+      ? {}
+      : { ...QUIET, ...syncOptions(start), ...(skein ? { ...ROUTING, ...TRANSPORT, ...COMPRESSION } : {}) }),
     ...start.options,
     ...(skein ? start.skeinOptions : {}),
   };

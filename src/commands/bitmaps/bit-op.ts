@@ -54,6 +54,7 @@ function readSources(ctx: CommandContext, args: Args, reply: ReplyWriter): boole
     if (h === 0) {
       sources.add(NO_BYTES, 0, 0);
     } else {
+      if (ks.isCompressed(h)) ctx.budget.hold(ks.valueBytes(h));
       ks.keptValue(h);
       sources.add(ks.vBuf, ks.vStart, ks.vEnd);
     }

@@ -15,13 +15,12 @@
  * Invariant 2: `active` is false between commands. If a command is parked, its private blocks are stored with it
  *              (`detachPrivates`, `attachPrivates`).
  */
-import { copyOf } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { Args } from '../../resp/args.ts';
 import { type BulkSource, bulkBytes, type ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { DetachedFrame } from '../../storage/types/compression/string-frames.ts';
+import { boundedCopy, DetachedFrame } from '../../storage/types/compression/string-frames.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 
 /**
@@ -76,7 +75,7 @@ export class LargeValues {
     const { vBuf, vStart, vEnd } = ks;
     if (reply.isTruncated) return reply.truncate(this.pinnedBytes + to - from);
     const block = vEnd - vStart > THRESHOLDS.latchedCopyBytes ? ks.largeBlock(h) : 0;
-    const frame = block === 0 ? copyOf(vBuf, vStart, vEnd) : vBuf.subarray(vStart, vEnd);
+    const frame = block === 0 ? boundedCopy(vBuf, vStart, vEnd) : vBuf.subarray(vStart, vEnd);
     this.replyBlock(ks.arena, block, new DetachedFrame(ks.compressor!.decoder, frame), from, to, reply);
   }
 

@@ -7,12 +7,13 @@
  * compressed string is decompressed into a buffer of the thread, which the next such string of any shard overwrites.
  */
 
-import { copyByView, copyOf, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
+import { copyByView, LastView, MAX_VIEW_COPY } from '../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import type { BlockMover } from '../../../native-free-shm/tables/block-mover.ts';
 import type { StringCompressor } from '../types/compression/string-compressor.ts';
 import {
+  boundedCopy,
   isLongFrame,
   MAX_COMPRESSED_STRING_BYTES,
   stringBytesOfFrame,
@@ -217,7 +218,7 @@ export class EntryBlocks {
   keptValue(h: Handle): void {
     if (!this.storedValue(h)) return;
     this.decompress(0, MAX_COMPRESSED_STRING_BYTES);
-    this.vBuf = copyOf(this.vBuf, 0, this.vEnd);
+    this.vBuf = boundedCopy(this.vBuf, 0, this.vEnd);
     this.vView = viewOf(this.vBuf);
   }
 
@@ -322,10 +323,10 @@ export class EntryBlocks {
 
   /**
    * Reuses the block of `old` for a string of `length` bytes, which the caller then writes to the v registers. Returns
-   * the old length, or -1 if the string or `expiry` does not fit, or `old` is compressed. The caller also sets a new
-   * expiry time.
+   * the old length, or -1 if the string or `expiry` does not fit, or `old` is not compressed exactly if `isFrame`. The
+   * caller also sets a new expiry time.
    */
-  protected overwrite(old: Handle, expiry: number, length: number, raw: boolean): number {
+  protected overwrite(old: Handle, expiry: number, length: number, raw: boolean, isFrame = false): number {
     const arena = this.arena;
     const segment = segmentOf(old);
     const base = byteIndex(old);
@@ -334,7 +335,7 @@ export class EntryBlocks {
     const meta = i32[w + WORD_META];
     if (((meta >>> TYPE_SHIFT) & TYPE_MASK) !== TYPE_STRING || (meta & LARGE) !== 0 || !canEmbed(meta, length))
       return -1;
-    if (isCompressed(i32, w, meta)) return -1;
+    if (isCompressed(i32, w, meta) !== isFrame) return -1;
     if (expiry >= 0 ? !canHoldExpiry(meta, expiry) : expiry === NO_EXPIRY && (meta & HAS_EXPIRY) !== 0) return -1;
     const at = base + headerBytesOf(meta) + keyBytesOf(i32, base >> 2, meta);
     const oldBytes = valueWordOf(i32, w, meta);

@@ -28,6 +28,7 @@ import { type Handle, segmentOf, wordIndex } from '../../../native-free-shm/memo
 import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.ts';
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
+import { stringBytesOfFrame } from '../types/compression/string-frames.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
 import type { FrameCounts } from './compression/frame-counts.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
@@ -357,8 +358,10 @@ export class Keyspace extends EntryBlocks {
     expiry: number,
     old: Handle,
   ): Handle {
-    if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
     this.accounts.charge(db, kBuf, kStart, kEnd);
+    if (isFrame && old !== 0 && this.overwriteFrame(db, old, bytes, length, expiry))
+      return expiry >= 0 ? this.setExpiry(db, old, expiry) : old;
+    if (expiry === KEEP_EXPIRY) expiry = old === 0 ? NO_EXPIRY : this.expiryOf(old);
     const h = this.newString(hash, kBuf, kStart, kEnd, length, expiry, false);
     this.fillValue(bytes, 0, length);
     if (isFrame) {
@@ -367,6 +370,19 @@ export class Keyspace extends EntryBlocks {
     }
     this.link(db, hash, h, expiry, old);
     return h;
+  }
+
+  /** Replaces the frame of `old` with frame[0, length). Returns false unless it has one, and the new one fits. */
+  private overwriteFrame(db: number, old: Handle, frame: Buffer, length: number, expiry: number): boolean {
+    const oldLength = this.overwrite(old, expiry, length, false, true);
+    if (oldLength < 0) return false;
+    const { vView, vStart, vEnd } = this;
+    const oldClass = sizeClass(stringBytesOfFrame(vView, vStart));
+    this.frameCounts!.addFrame(vView, vStart, vStart + oldLength, -1);
+    this.fillValue(frame, 0, length);
+    this.frameCounts!.addFrame(vView, vStart, vEnd, 1);
+    this.sizes.move(db, TYPE_STRING, oldClass, sizeClass(stringBytesOfFrame(vView, vStart)));
+    return true;
   }
 
   /**

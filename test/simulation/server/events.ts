@@ -327,6 +327,12 @@ export const EVENTS = {
     return run.call(server, 'CLIENT', 'PAUSE', String(ms), mode);
   }),
   'CONFIG SET': operation((run, server, choice) => run.configure(server, drawChange(choice, run.plan.features))),
+  'toggle string compression': {
+    ...operation((run, server) =>
+      run.configure(server, { 'string-compression': server.settings['string-compression'] === 'yes' ? 'no' : 'yes' }),
+    ),
+    needs: ['string compression'],
+  },
   'toggle the AOF': operation(toggleAof, ['single', 'replicas']),
   failover: operation((run, _, choice) => run.topology.failOver!(choice), GROUPS),
   'forced failover': operation((run, _, choice) => run.topology.forceFailOver!(choice), ['replicas']),

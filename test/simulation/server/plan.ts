@@ -8,7 +8,7 @@ import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Payloads, Words } from '../../e2e/fuzz/sample-keys.ts';
 import type { CompanionName } from './companions/list.ts';
 import { EVENTS, type EventKind, type EventName } from './events.ts';
-import { drawThresholds, type Thresholds } from './thresholds.ts';
+import { COMPRESSION_THRESHOLDS, drawThresholds, type Thresholds } from './thresholds.ts';
 import { TOPOLOGIES, type TopologyName } from './topologies/list.ts';
 import { APPLICATIONS } from './workload/applications.ts';
 import { withGarbage } from './workload/garbage.ts';
@@ -183,7 +183,10 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
       windowBytes: choice.one([2 ** 11, 2 ** 16, 2 ** 22]),
       splitChance: choice.one([0, 0.1, 0.5]),
     },
-    thresholds: features.includes('tiny thresholds') ? drawThresholds(choice) : {},
+    thresholds: {
+      ...(features.includes('string compression') && COMPRESSION_THRESHOLDS),
+      ...(features.includes('tiny thresholds') && drawThresholds(choice)),
+    },
     counterLimit: features.includes('old counters') ? choice.one([2 ** 31, 2 ** 32]) : 0,
     clients: [...clients, ...consumers],
     rounds: Array.from({ length: choice.between(1, 2) }, () => ({

@@ -47,6 +47,7 @@ import { TOPOLOGIES, type Topology } from './topologies/list.ts';
 import { ipOf } from './topologies/single.ts';
 import { Bursts } from './workload/bursts.ts';
 import { Client } from './workload/client.ts';
+import { countingCompression } from './workload/compression.ts';
 import { callAll } from './workload/connection.ts';
 import { LibraryClient } from './workload/library-client.ts';
 import { readAtReplicas } from './workload/replica-readers.ts';
@@ -161,7 +162,11 @@ export class Run {
     this.probe.during(() =>
       new MemoryWatch(this).during(() =>
         this.bursts.during(() =>
-          this.overlaps.during(() => this.snapshots.during(() => this.savedFiles.during(() => scheduler.run()))),
+          this.overlaps.during(() =>
+            this.snapshots.during(() =>
+              this.savedFiles.during(() => countingCompression(this.history, () => scheduler.run())),
+            ),
+          ),
         ),
       ),
     );

@@ -11,6 +11,15 @@ const USUAL = { ...THRESHOLDS, ...FEATURE_THRESHOLDS, ...SHM_THRESHOLDS };
 type Name = keyof typeof USUAL;
 export type Thresholds = Readonly<Partial<Record<Name, number>>>;
 
+/** Every run with string compression has these, because its values would otherwise fill no dictionary. */
+export const COMPRESSION_THRESHOLDS: Thresholds = {
+  minCompressedBytes: 8,
+  lz77StringBytes: 256,
+  compressedChunkBytes: 1024,
+  dictionaryBytes: 200,
+  dictionaryTrialValues: 1,
+};
+
 /** The least values. Those of one entry depend on each other, so they are lowered together. */
 const TINY: readonly Thresholds[] = [
   { replyBufferBytes: 256, keptReplyBytes: 512, worthKeepingReplyBytes: 64 },
@@ -29,6 +38,7 @@ const TINY: readonly Thresholds[] = [
   { minRemovedForCopy: 2 },
   { maxPendingToMove: 1 },
   { expiredFieldsPerCommand: 1 },
+  COMPRESSION_THRESHOLDS,
   { membersPerRecord: 2 },
   { idsPerRecord: 2 },
   { longRecordBytes: 2048 },

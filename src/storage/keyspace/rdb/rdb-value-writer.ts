@@ -4,13 +4,12 @@
  * for long.
  */
 
-import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Arena } from '../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { BlockView } from '../../../../native-free-shm/snapshots/block-view.ts';
 import type { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { THRESHOLDS } from '../../../thresholds.ts';
-import { DetachedFrame, type FrameDecoder, isLongFrame } from '../../types/compression/string-frames.ts';
+import { boundedCopy, DetachedFrame, type FrameDecoder, isLongFrame } from '../../types/compression/string-frames.ts';
 import type { RdbWriter } from '../../types/encodings/rdb-writer.ts';
 import type { StructureWriter } from '../data-type.ts';
 import { dataTypeOf } from '../data-type-table.ts';
@@ -100,7 +99,7 @@ export class RdbValueWriter extends ViewedEntry {
     this.pinnedBlock = 0;
     if (this.isCompressed && this.word <= THRESHOLDS.latchedCopyBytes) {
       const start = this.openString();
-      this.pinnedBytes = copyOf(blocks.buf, start, start + this.word);
+      this.pinnedBytes = boundedCopy(blocks.buf, start, start + this.word);
       return;
     }
     const block = blocks.i32[(this.keyEnd + 3) >> 2] as Handle;
@@ -117,7 +116,7 @@ export class RdbValueWriter extends ViewedEntry {
     if (!this.isCompressed) return this.pinnedBytes;
     const bytes = new DetachedFrame(this.decoder!, this.pinnedBytes).bytes();
     // The output may keep the buffer.
-    return copyOf(bytes, 0, bytes.length);
+    return boundedCopy(bytes, 0, bytes.length);
   }
 
   /** Releases the block that `pinString` has pinned. It needs no latch. */

@@ -17,7 +17,7 @@ import { INDEXED_DICTIONARY_BYTES, Lz77Dictionary } from './lz77.ts';
 export const MAX_SLOT = 127;
 export const STATE = { free: 0, candidate: 1, active: 2, retired: 3 } as const;
 
-/** The words of a slot. dictionary-trainer.ts describes those from `lane` on. */
+/** The words of a slot. Those from `lane` on are for candidates (dictionary-trainer.ts). */
 export const SLOT = {
   state: 0,
   /** Identifies this use of the slot. A newer dictionary has a higher number, by signed difference. */
@@ -28,9 +28,12 @@ export const SLOT = {
   rules: 3,
   scope: 4,
   lane: 5,
-  interval: 6,
+  /** The number of candidates of this lane that have failed in a row. */
+  failures: 6,
+  /** The bytes of samples, and how many more dissimilar samples are refused. */
   filled: 7,
-  refused: 8,
+  patience: 8,
+  /** The trial: the samples that were offered and tried, and the compressed bytes without and with the candidate. */
   offered: 9,
   tried: 10,
   bytesBefore: 11,

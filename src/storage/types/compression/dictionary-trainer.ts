@@ -34,11 +34,14 @@ export const ONE_SCOPE: ScopeRules = { id: 0, maxDictionaries: MAX_DICTIONARIES,
 
 const PROBES = 16;
 /** A dictionary covers a value if it contains this many probes. Up to a tenth of the probes are false positives. */
-const COVERED_PROBES = 5;
+const COVERED_PROBES = 8;
 /** A sample is similar to the seeds if they contain this many probes. */
-const SIMILAR_PROBES = 2;
-/** After this many dissimilar samples in a row, the next becomes another seed, so that the candidate fills. */
-const MAX_REFUSED = 32;
+const SIMILAR_PROBES = 3;
+/**
+ * After this many dissimilar samples in a row, the next becomes another seed, so that the candidate fills. A kind that
+ * has recurred gets more time, because a dictionary of two kinds serves both worse.
+ */
+const PATIENCE = { afterSeed: 64, afterSimilar: 512 } as const;
 /** A trial fails if it needs more than this many samples for each one that suits the candidate. */
 const MAX_OFFERED_PER_TRIED = 32;
 /** The share of the compressed bytes that a candidate must save. */
@@ -46,9 +49,12 @@ const MIN_SAVING = 1 / 8;
 
 const UNCOVERED = 0;
 const COVERED = 1;
-/** The least and the greatest mean distance between two samples, by lane. */
-const FIRST_INTERVAL = [1, 4];
+/** By lane: the mean distance between two samples, how much it grows with each failed candidate, and its maximum. */
+const FIRST_INTERVAL = [1, 2];
+const INTERVAL_PER_FAILURE = [0.5, 2];
 const MAX_INTERVAL = [64, 256];
+/** With this many failures, both lanes are at their maximum. */
+const MAX_FAILURES = 128;
 /** The number of values after which a lane that got no slot asks again. */
 const RETRY_INTERVAL = 1024;
 
@@ -96,7 +102,7 @@ export class DictionaryTrainer {
       if (countdowns[lane] > 0) continue;
       const number = scope.candidates[lane];
       // A random distance does not resonate with kinds that alternate.
-      countdowns[lane] = number === 0 ? 0 : this.randomBelow(2 * this.store.get(number, SLOT.interval));
+      countdowns[lane] = number === 0 ? 0 : this.randomBelow(2 * this.intervalOf(number, lane));
       if (lane !== own || active.length > rules.maxDictionaries || !this.store.tryLock()) continue;
       if (this.store.version === this.version) this.sample(scope, id, lane, best);
       this.store.unlock();
@@ -120,13 +126,18 @@ export class DictionaryTrainer {
     }
   }
 
+  private intervalOf(candidate: number, lane: number): number {
+    const failures = this.store.get(candidate, SLOT.failures);
+    return Math.min(FIRST_INTERVAL[lane] + failures * INTERVAL_PER_FAILURE[lane], MAX_INTERVAL[lane]);
+  }
+
   /** A xorshift generator. */
   private randomBelow(limit: number): number {
     let x = this.random;
     x ^= x << 13;
     x ^= x >>> 17;
     this.random = x ^ (x << 5);
-    return (this.random >>> 8) % Math.max(limit, 1);
+    return (this.random >>> 8) % limit;
   }
 
   /** Computes the probes, and returns the newest of the dictionaries that contain most of them. */
@@ -134,7 +145,7 @@ export class DictionaryTrainer {
     const { probes } = this;
     const { inputView, length } = this.encoder;
     const span = Math.max(length - 8, 0);
-    for (let i = 0; i < PROBES; i++) probes[i] = longHash(inputView, ((i * span) / PROBES) | 0);
+    for (let i = 0; i < PROBES; i++) probes[i] = longHash(inputView, (((i + 0.5) * span) / PROBES) | 0);
     let best: Slot | null = null;
     this.score = 0;
     for (let i = 0; i < active.length; i++) {
@@ -149,16 +160,10 @@ export class DictionaryTrainer {
   /** Offers the value to the candidate of a lane. The lock is held, and `scope` is up to date. */
   private sample(scope: Scope, id: number, lane: number, best: Slot | null): void {
     const { store } = this;
-    const number = scope.candidates[lane] || this.startLane(id, lane, FIRST_INTERVAL[lane]);
+    const number = scope.candidates[lane] || store.allocate(this.rules.id, id, lane);
     if (number === 0) scope.countdowns[lane] = RETRY_INTERVAL;
     else if (store.get(number, SLOT.filled) < THRESHOLDS.dictionaryBytes) this.fill(store.slot(number));
     else this.tryOut(scope, lane, store.slot(number), best);
-  }
-
-  private startLane(id: number, lane: number, interval: number): number {
-    const number = this.store.allocate(this.rules.id, id, lane);
-    if (number !== 0) this.store.set(number, SLOT.interval, interval);
-    return number;
   }
 
   private fill(candidate: Slot): void {
@@ -167,7 +172,7 @@ export class DictionaryTrainer {
     const { input, inputView, length } = this.encoder;
     const filled = store.get(number, SLOT.filled);
     const isSeed = seedFilter.count(this.probes) < SIMILAR_PROBES;
-    if (isSeed && filled > 0 && store.add(number, SLOT.refused, 1) <= MAX_REFUSED) return;
+    if (isSeed && store.add(number, SLOT.patience, -1) >= 0) return;
     const bytes = Math.min(length, THRESHOLDS.dictionaryBytes - filled);
     candidate.write(filled, input.subarray(0, bytes));
     for (let at = 0; at + 8 <= bytes; at++) {
@@ -176,14 +181,14 @@ export class DictionaryTrainer {
       if (isSeed) seedFilter.add(hash);
     }
     store.set(number, SLOT.filled, filled + bytes);
-    store.set(number, SLOT.refused, 0);
+    store.set(number, SLOT.patience, isSeed ? PATIENCE.afterSeed : PATIENCE.afterSimilar);
   }
 
   /** Compares a full candidate with the best active dictionary, if the value would get the candidate. */
   private tryOut(scope: Scope, lane: number, candidate: Slot, best: Slot | null): void {
     const { store, encoder } = this;
     const { number } = candidate;
-    if (candidate.filter.count(this.probes) >= this.score + (lane === UNCOVERED ? SIMILAR_PROBES + 1 : 0)) {
+    if (candidate.filter.count(this.probes) >= this.score + (lane === UNCOVERED ? SIMILAR_PROBES : 0)) {
       store.add(number, SLOT.tried, 1);
       store.add(number, SLOT.bytesBefore, encoder.encode(best, 0, MAX_LZ77_BYTES));
       store.add(number, SLOT.bytesAfter, encoder.encode(candidate, 0, MAX_LZ77_BYTES));
@@ -191,23 +196,22 @@ export class DictionaryTrainer {
     const isComplete = store.get(number, SLOT.tried) >= THRESHOLDS.dictionaryTrialValues;
     if (!isComplete && store.add(number, SLOT.offered, 1) < MAX_OFFERED_PER_TRIED * THRESHOLDS.dictionaryTrialValues)
       return;
-    const interval = Math.min(2 * store.get(number, SLOT.interval), MAX_INTERVAL[lane]);
     if (isComplete && store.get(number, SLOT.bytesAfter) <= (1 - MIN_SAVING) * store.get(number, SLOT.bytesBefore)) {
-      this.activate(scope, lane, number, interval);
+      this.activate(scope, lane, number);
     } else {
       candidate.erase();
       for (let word: number = SLOT.filled; word <= SLOT.bytesAfter; word++) store.set(number, word, 0);
-      store.set(number, SLOT.interval, interval);
+      store.set(number, SLOT.failures, Math.min(store.get(number, SLOT.failures) + 1, MAX_FAILURES));
     }
   }
 
-  private activate(scope: Scope, lane: number, number: number, interval: number): void {
+  private activate(scope: Scope, lane: number, number: number): void {
     const { store } = this;
     store.publish(number, STATE.active);
-    // More new kinds may follow this one, and its first dictionary may come from an untypical run of values.
-    const isEager = lane === UNCOVERED && scope.active.length < this.rules.maxDictionaries;
-    this.startLane(store.get(number, SLOT.scope), lane, isEager ? FIRST_INTERVAL[lane] : interval);
-    if (isEager && scope.candidates[COVERED] !== 0)
-      store.set(scope.candidates[COVERED], SLOT.interval, FIRST_INTERVAL[COVERED]);
+    // The data has changed, so more may be gained. But in a full scope, each new dictionary displaces another.
+    const failures = scope.active.length < this.rules.maxDictionaries ? 0 : MAX_FAILURES;
+    const next = store.allocate(this.rules.id, store.get(number, SLOT.scope), lane);
+    for (const candidate of [next, scope.candidates[UNCOVERED + COVERED - lane]])
+      if (candidate !== 0) store.set(candidate, SLOT.failures, failures);
   }
 }

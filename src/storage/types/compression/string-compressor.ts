@@ -77,8 +77,7 @@ export class StringCompressor {
 
   /** Returns the frame of a long string that `mayCompress` accepts, or null if it gains too little. Needs no latch. */
   longFrame(bytes: Buffer): Buffer | null {
-    const frame = longFrameOf(bytes, this.store.newFrameSerial());
-    return frame.length > maxFrameBytes(bytes.length) ? null : frame;
+    return longFrameOf(bytes, this.store.newFrameSerial(), maxFrameBytes(bytes.length));
   }
 
   private createParts(): NonNullable<StringCompressor['parts']> {

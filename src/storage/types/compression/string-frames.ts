@@ -8,7 +8,6 @@
  * costs at most two chunks. The serial number is unique in the server, and identifies the string in the decoder's
  * cache.
  */
-import { joinBuffers } from '../../../../native-free-shm/available-memory.ts';
 import { THRESHOLDS } from '../../../thresholds.ts';
 import type { DictionaryStore } from './dictionary-store.ts';
 import { LZ77_SLACK_BYTES, lz77Decode, MAX_LZ77_BYTES } from './lz77.ts';
@@ -42,18 +41,32 @@ export function writeShortHeader(view: DataView, slot: number, length: number): 
   view.setUint16(1, length, true);
 }
 
-/** Returns the long frame of a string. */
-export function longFrameOf(bytes: Buffer, serial: number): Buffer {
+/** Returns the long frame of a string, or null if it is longer than `maxBytes`, which is less than the string. */
+export function longFrameOf(bytes: Buffer, serial: number, maxBytes: number): Buffer | null {
   const chunks: Buffer[] = [];
   for (let at = 0; at < bytes.length; at += THRESHOLDS.compressedChunkBytes)
     chunks.push(zstdEncode(bytes.subarray(at, at + THRESHOLDS.compressedChunkBytes)));
   let end = CHUNK_ENDS_AT + 4 * chunks.length;
-  const frame = joinBuffers([new Uint8Array(CHUNK_ENDS_AT), ...chunks.map(() => new Uint8Array(4)), ...chunks]);
+  const frameBytes = chunks.reduce((sum, { length }) => sum + length, end);
+  if (frameBytes > maxBytes) return null;
+  const frame = boundedBuffer(frameBytes);
   frame[0] = LONG_FRAME;
   frame.writeUInt32LE(bytes.length, 1);
   frame.writeDoubleLE(serial, SERIAL_AT);
-  for (const [i, chunk] of chunks.entries()) frame.writeUInt32LE((end += chunk.length), CHUNK_ENDS_AT + 4 * i);
+  for (const [i, chunk] of chunks.entries())
+    frame.writeUInt32LE((end += chunk.copy(frame, end)), CHUNK_ENDS_AT + 4 * i);
   return frame;
+}
+
+function boundedBuffer(bytes: number): Buffer {
+  return Buffer.allocUnsafe(Math.min(bytes, MAX_COMPRESSED_STRING_BYTES));
+}
+
+/** Copies a frame or its string. Their size is bounded, so this is never refused (rule "refuse or exit"). */
+export function boundedCopy(buf: Buffer, start: number, end: number): Buffer {
+  const copy = boundedBuffer(end - start);
+  buf.copy(copy, 0, start, end);
+  return copy;
 }
 
 /** Returns a new view of the same bytes. */

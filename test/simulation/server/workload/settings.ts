@@ -58,6 +58,7 @@ const FEATURE_SETTINGS = {
     'active-defrag-threshold-lower': ['0'],
     'active-defrag-max-scan-fields': ['2', '1000'],
   },
+  'string compression': { 'string-compression': ['yes', 'yes', 'yes', 'no'] },
   'small encodings': ENCODING_LIMITS,
   'compressed lists': { 'list-compress-depth': ['1', '1', '1', '2', '0'], 'list-max-listpack-size': ['1', '2', '3'] },
   'automatic rewrites': { 'auto-aof-rewrite-min-size': ['1kb', '20kb'], 'auto-aof-rewrite-percentage': ['10', '100'] },

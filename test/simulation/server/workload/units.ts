@@ -2,6 +2,7 @@
  * Generates what clients send. The commands come from the command table (test/e2e/fuzz/command-generator.ts), so a new
  * command is simulated without an edit here. Each run uses a random subset of them, on a few keys.
  */
+
 import { createHash } from 'node:crypto';
 import type { Command } from '../../../../src/engine/api/command.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
@@ -10,6 +11,7 @@ import { LEFT_OUT, weightOf } from '../../../e2e/fuzz/command-generator.ts';
 import { type Payloads, PREFIXES, TYPES, typeOfGroup, type Words } from '../../../e2e/fuzz/sample-keys.ts';
 import type { ClientPlan, Feature, Unit } from '../plan.ts';
 import type { Application } from './applications.ts';
+import { compressibleLine } from './compression.ts';
 import { KEY, Targets } from './targets.ts';
 
 export const CLIENT_FEATURES = [
@@ -391,6 +393,7 @@ export class UnitGenerator {
     const command = this.drawCommand(targets.type, isAllowed);
     // The oracles copy a value for each command on it, so a few keys must not collect hundreds of these writes.
     if (this.draws('large values', this.isHealthy ? 0.008 : 0.025)) return this.largeWrite();
+    if (this.draws('string compression', 0.1)) return compressibleLine(choice, () => this.key('string'), ++this.serial);
     if (this.has('expiry') && choice.chance(0.03))
       return ['PEXPIRE', this.key(targets.type), choice.one(['1', '10', '100', '1000'])];
     if (command === undefined || choice.chance(this.uniqueShare)) return this.uniqueWrite();
