@@ -328,9 +328,13 @@ export const EVENTS = {
   }),
   'CONFIG SET': operation((run, server, choice) => run.configure(server, drawChange(choice, run.plan.features))),
   'toggle string compression': {
-    ...operation((run, server) =>
-      run.configure(server, { 'string-compression': server.settings['string-compression'] === 'yes' ? 'no' : 'yes' }),
-    ),
+    ...operation(async (run, server, choice) => {
+      const toggle = (): Promise<boolean> =>
+        run.configure(server, { 'string-compression': server.settings['string-compression'] === 'yes' ? 'no' : 'yes' });
+      if (!(await toggle())) return false;
+      await run.sleep(choice.one([1, 150, 400]));
+      return choice.chance(0.3) || toggle();
+    }),
     needs: ['string compression'],
   },
   'toggle the AOF': operation(toggleAof, ['single', 'replicas']),

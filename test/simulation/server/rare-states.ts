@@ -1,6 +1,8 @@
 /** What the fixed seeds must reach, because an oracle or an operation would otherwise be tested by nothing. */
+
 import { referenceServer } from '../../support/server-command.ts';
 import type { Catalog, SeedReport } from './seed-process.ts';
+import { COMPRESSION_STATES } from './workload/compression.ts';
 
 const TOPOLOGIES = ['single', 'replicas', 'raft', 'cluster'];
 /** The entries of `History.states` that are not in the catalog. */
@@ -43,6 +45,7 @@ const RARE_STATES = [
   'the recovery of a promoted replica is checked',
   'a snapshot shows the old value of a changed key',
   'a write meets a snapshot',
+  ...Object.values(COMPRESSION_STATES),
   'a command meets an expiry time',
   ...['a snapshot', 'a defragmentation', 'the expansion of a list node', 'a conversion of lists'].map(
     (work) => `a burst is sent during ${work}`,

@@ -14,6 +14,7 @@ import {
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { INTEREST, SHARD } from '../../../storage/shard/shared-memory.ts';
 import { SLOT, STATE } from '../../../storage/types/compression/dictionary-store.ts';
+import { MAX_FAILURES } from '../../../storage/types/compression/dictionary-trainer.ts';
 import type { MemoryBudget, MemoryLimit } from '../memory/memory-budget.ts';
 import { type ActiveDefrag, maxBlocksPerStep } from './active-defrag.ts';
 
@@ -26,6 +27,8 @@ const REST_FACTOR = 9;
 const MIN_REST_MS = 1000;
 /** Values grow only while this share of a limit stays free, so that no write fails or evicts a key because of them. */
 const FREE_SHARE = 1 / 16;
+/** A dictionary with a greater share of its scope's values belongs to a kind that is still in use. */
+const LIVE_SHARE = 1 / 64;
 
 export interface BackgroundConversionDeps {
   access: ShardAccess;
@@ -192,7 +195,7 @@ export class BackgroundConversion {
       if (isUnused && store.get(slot, SLOT.serial) === serial && store.stateOf(slot) === STATE.retired)
         store.free(slot);
     }
-    for (const slot of this.uselessSlots()) store.set(slot, SLOT.state, STATE.retired);
+    this.retireUseless();
     store.unlock();
   }
 
@@ -212,24 +215,26 @@ export class BackgroundConversion {
     return shard;
   }
 
-  /**
-   * Returns the slots of outdated rules, and in each scope the least used dictionary if it has no values or the scope
-   * has too many. The newest dictionary has had no time to get values, so it stays.
-   */
-  private uselessSlots(): number[] {
+  /** Retires the slots of outdated rules, and the least used dictionary of a scope that has no need or room for it. */
+  private retireUseless(): void {
     const { compressor, spaces } = this.deps.access;
     const { store } = compressor;
     const slots = store.list(STATE.candidate, STATE.active);
-    if (slots.length === 0) return [];
+    if (slots.length === 0) return;
     const rules = compressor.rules();
-    const useless = slots.filter((slot) => store.get(slot, SLOT.rules) !== rules.id);
-    const active = slots.filter((slot) => !useless.includes(slot) && store.stateOf(slot) === STATE.active);
+    const retire = (slot: number): void => store.set(slot, SLOT.state, STATE.retired);
+    for (const slot of slots) if (store.get(slot, SLOT.rules) !== rules.id) retire(slot);
     const uses = (slot: number): number =>
       spaces.reduce((sum, ks) => sum + ks.frameCounts!.words[COUNT.bySlot + slot], 0);
-    for (const [, ...older] of Map.groupBy(active, (slot) => store.get(slot, SLOT.scope)).values()) {
-      const [least] = older.sort((a, b) => uses(a) - uses(b));
-      if (least !== undefined && (uses(least) === 0 || older.length >= rules.maxDictionaries)) useless.push(least);
+    for (const scope of Map.groupBy(slots, (slot) => store.get(slot, SLOT.scope)).values()) {
+      const active = scope.filter((slot) => store.stateOf(slot) === STATE.active);
+      // The newest dictionary has had no time to get values.
+      const [least] = active.slice(1).sort((a, b) => uses(a) - uses(b));
+      if (least === undefined || (uses(least) > 0 && active.length <= rules.maxDictionaries)) continue;
+      retire(least);
+      // With more kinds than dictionaries, eager sampling would displace one after the other.
+      if (uses(least) > LIVE_SHARE * active.reduce((sum, slot) => sum + uses(slot), 0))
+        for (const slot of scope) store.set(slot, SLOT.failures, MAX_FAILURES);
     }
-    return useless;
   }
 }

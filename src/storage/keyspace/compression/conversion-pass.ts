@@ -5,12 +5,13 @@
  * A long string is converted in three parts: a step copies it, `convertLong` works on the copy without the latch, and
  * the next step stores the result if the key still has the same bytes.
  */
+import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { STATE } from '../../types/compression/dictionary-store.ts';
 import { isLong, mayCompress, type StringCompressor } from '../../types/compression/string-compressor.ts';
-import { DetachedFrame, isLongFrame, slotOfFrame } from '../../types/compression/string-frames.ts';
+import { boundedCopy, DetachedFrame, isLongFrame, slotOfFrame } from '../../types/compression/string-frames.ts';
 import { KEEP_EXPIRY, TYPE_STRING } from '../entry.ts';
 import type { Keyspace } from '../keyspace.ts';
 
@@ -94,10 +95,11 @@ export class ConversionPass {
     const length = ks.valueBytes(h);
     this.mover.budget -= Math.floor(length / BYTES_PER_COST);
     ks.key(h);
-    const key = copyOf(ks.kBuf, ks.kStart, ks.kEnd);
+    let key = ks.kBuf.subarray(ks.kStart, ks.kEnd);
     if (isLong(length)) {
+      if (!tryAllocate(() => (key = copyOf(key, 0, key.length)))) return;
       ks.storedValue(h);
-      const before = copyOf(ks.vBuf, ks.vStart, ks.vEnd);
+      const before = boundedCopy(ks.vBuf, ks.vStart, ks.vEnd);
       this.long.push({ db, key, wasCompressed: ks.isCompressed(h), before, after: null });
       return;
     }
@@ -116,7 +118,7 @@ export class ConversionPass {
         string.after ??= compressor.longFrame(string.before);
       } else if (string.after === null) {
         const bytes = new DetachedFrame(compressor.decoder, string.before).bytes();
-        string.after = copyOf(bytes, 0, bytes.length);
+        string.after = boundedCopy(bytes, 0, bytes.length);
       }
     }
   }

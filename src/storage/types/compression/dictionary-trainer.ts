@@ -54,7 +54,7 @@ const FIRST_INTERVAL = [1, 2];
 const INTERVAL_PER_FAILURE = [0.5, 2];
 const MAX_INTERVAL = [64, 256];
 /** With this many failures, both lanes are at their maximum. */
-const MAX_FAILURES = 128;
+export const MAX_FAILURES = 128;
 /** The number of values after which a lane that got no slot asks again. */
 const RETRY_INTERVAL = 1024;
 
@@ -208,10 +208,9 @@ export class DictionaryTrainer {
   private activate(scope: Scope, lane: number, number: number): void {
     const { store } = this;
     store.publish(number, STATE.active);
-    // The data has changed, so more may be gained. But in a full scope, each new dictionary displaces another.
-    const failures = scope.active.length < this.rules.maxDictionaries ? 0 : MAX_FAILURES;
-    const next = store.allocate(this.rules.id, store.get(number, SLOT.scope), lane);
-    for (const candidate of [next, scope.candidates[UNCOVERED + COVERED - lane]])
-      if (candidate !== 0) store.set(candidate, SLOT.failures, failures);
+    store.allocate(this.rules.id, store.get(number, SLOT.scope), lane);
+    // The data has changed, so the other lane may also find more.
+    const other = scope.candidates[UNCOVERED + COVERED - lane];
+    if (other !== 0) store.set(other, SLOT.failures, 0);
   }
 }

@@ -2,9 +2,11 @@
  * Sends bursts of writes at the moment when a server really begins background work. With so little data that work
  * takes a millisecond, and requests at planned times would rarely fall into it.
  */
+
 import { CopyOnWriteStore } from '../../../../native-free-shm/snapshots/copy-on-write-store.ts';
 import { KeyMoves } from '../../../../src/features/migrate/key-moves.ts';
 import { LeaderTasks } from '../../../../src/features/raft/driver/leader-tasks.ts';
+import { ConversionPass } from '../../../../src/storage/keyspace/compression/conversion-pass.ts';
 import { DefragPass } from '../../../../src/storage/keyspace/defrag-pass.ts';
 import { CompressedNodes } from '../../../../src/storage/types/lists/compressed-nodes.ts';
 import { QuickList } from '../../../../src/storage/types/lists/quick-list.ts';
@@ -81,5 +83,6 @@ observe(CopyOnWriteStore.prototype, 'begin', 'a snapshot');
 observe(DefragPass.prototype, 'step', 'a defragmentation');
 observe(CompressedNodes.prototype, 'expand', 'the expansion of a list node');
 observe(QuickList.prototype, 'convert', 'a conversion of lists');
+observe(ConversionPass.prototype, 'step', 'a conversion of strings');
 observe(KeyMoves.prototype, 'run', 'a move of keys');
 observe(LeaderTasks.prototype, 'split', 'a split of a region');

@@ -1,28 +1,25 @@
 /** An in-process server with string-compression, whose background work runs on demand. */
 import { ActiveDefrag } from '../../../../src/engine/dispatch/maintenance/active-defrag.ts';
-import { StringConversion } from '../../../../src/engine/dispatch/maintenance/string-conversion.ts';
+import { BackgroundConversion } from '../../../../src/engine/dispatch/maintenance/background-conversion.ts';
 import { record } from '../../../support/record-kinds.ts';
 import { InProcess, WITH_DEBUG } from '../../commands/in-process.ts';
 
 export class CompressionRig extends InProcess {
-  private readonly conversion: StringConversion;
+  private readonly conversion: BackgroundConversion;
+  private tickMs = 0;
 
   constructor(settings: Record<string, string> = {}) {
     super({ shards: 2, journalled: false, settings: { ...WITH_DEBUG, 'string-compression': 'yes', ...settings } });
-    let nowMs = 0;
-    const common = { access: this.access, owns: () => true, uptimeMs: () => (nowMs += 0.1) };
+    const common = { access: this.access, owns: () => true, uptimeMs: () => (this.tickMs += 0.1) };
     const counters = this.server.ownCounters;
-    this.conversion = new StringConversion({
+    this.conversion = new BackgroundConversion({
       ...common,
       defrag: new ActiveDefrag({ ...common, settings: this.settings, counters, isLoading: () => false }),
       memory: this.parts().executor.memory,
       syncUsers: () => this.server.users.sync(),
       syncRules: () => this.evictor.followRules(false),
     });
-    this.skipRest = () => (nowMs += 100_000);
   }
-
-  private readonly skipRest: () => void;
 
   /** Stores `count` records of a kind under `prefix` and their number. */
   fill(prefix: string, kind: number, count = 300): void {
@@ -34,10 +31,10 @@ export class CompressionRig extends InProcess {
     for (let round = 0; round < 3; round++) {
       for (const ks of this.access.spaces) {
         this.access.latches[ks.shard].acquireSpin();
-        while (ks.freeDropped(1000));
+        while (ks.freeDropped(1000) || this.access.versions[ks.shard].blocks.collect(1000));
         this.access.latches[ks.shard].release();
       }
-      this.skipRest();
+      this.tickMs += 100_000;
       while (this.conversion.tick());
     }
   }
