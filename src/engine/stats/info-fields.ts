@@ -49,6 +49,17 @@ export const CORE_DESCRIPTIONS: Readonly<Record<string, FieldDescriptions>> = {
   },
   memory: {
     'memory_rule_<n>': 'The used bytes, limit, policy and pattern of a `memory-rule`.',
+    string_compression: 'The setting `string-compression`.',
+    compressed_strings: 'Strings that are stored compressed.',
+    compressed_strings_bytes: 'Their compressed size.',
+    compressed_strings_original_bytes: 'Their size without compression.',
+    compressed_strings_ratio: 'Their compression ratio, or 1.00 if there are none.',
+    used_memory_uncompressed: 'About what `used_memory` would be if no string or list were compressed.',
+    compression_dictionaries: 'The dictionaries with which new strings are compressed.',
+    compression_dictionaries_bytes: 'The memory of all dictionaries, including unfinished and retired ones.',
+    compression_dictionary_scope:
+      'How ACL users limit the dictionaries: `all`, `per-acl-pattern`, `partial` or `none`.',
+    compression_converting: '1 while strings wait for their conversion in the background.',
     compressed_list_nodes: 'The list nodes that `list-compress-depth` has compressed.',
     compressed_list_nodes_bytes: 'Their memory.',
     compressed_list_nodes_original_bytes: 'The memory that they would need without compression.',

@@ -29,6 +29,7 @@ export class CompressionRig extends InProcess {
   /** Frees the garbage, and runs the background work until none is left. */
   settle(): void {
     for (let round = 0; round < 3; round++) {
+      while (!this.server.cleanup.isDone) this.server.cleanup.work();
       for (const ks of this.access.spaces) {
         this.access.latches[ks.shard].acquireSpin();
         while (ks.freeDropped(1000) || this.access.versions[ks.shard].blocks.collect(1000));
