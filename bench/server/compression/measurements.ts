@@ -74,9 +74,9 @@ export function ratesOf(specs: readonly ServerSpec[], set: DataSet, plan: RatePl
       for (const pipeline of [1, 16]) {
         const load = loadOf(command, pipeline, set, keys);
         for (const { process: server, command: program } of servers)
-          if (program.kind === 'skein') await generator.measure(server, load, WARM_UP_MS, 0);
-        const medians = await alternate(servers, rounds, async ({ process: server }) => {
-          const { perSecond, cpuMicros } = await generator.measure(server, load, roundMs, SETTLING_SHARE * roundMs);
+          if (program.kind === 'skein') await generator.measure({ port: server.port }, load, WARM_UP_MS, 0);
+        const medians = await alternate(servers, rounds, async ({ process: { port } }) => {
+          const { perSecond, cpuMicros } = await generator.measure({ port }, load, roundMs, SETTLING_SHARE * roundMs);
           return { perSecond, cpuMicros };
         });
         rates.set(
