@@ -32,7 +32,10 @@ export function recordWait({ plan, servers, probe, history }: Run, request: Requ
 export function checkWaits(history: History, twin: Twin): void {
   const users = history.executionsByKey();
   for (const { request, copies, replicas, horizonMs } of history.waits.splice(0)) {
-    const earlier = history.requests.filter(({ id, endpoint }) => id < request.id && endpoint === request.endpoint);
+    // A request that is sent again keeps its ID, so only the replies show the order on the connection.
+    const earlier = history.requests.filter(
+      ({ answeredSeq, endpoint }) => answeredSeq < request.answeredSeq && endpoint === request.endpoint,
+    );
     for (const write of earlier.flatMap((one) => finalExecution(one) ?? [])) {
       for (const [id, { seq, before, after }] of fateOf(write) === 'lasts' ? write.accesses : []) {
         if (before === after || isServersOwn(id)) continue;
