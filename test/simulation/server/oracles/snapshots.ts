@@ -129,6 +129,7 @@ export class SnapshotReader {
     if (life.hadMemoryError && /memory/.test(error)) return 'refused memory';
     if (error.startsWith('SNAPSHOT') && hasLimit) return 'snapshot-memory';
     if (/^(MOVED|SNAPSHOT)/.test(error) && plan.topology === 'raft') return 'a region with another leader';
+    if (error.startsWith('MOVED') && life.acceptor!.stream.follows) return 'a replica in a cluster';
     return REFUSAL.test(`-${error}`) && history.firstEventSeq !== Infinity ? 'an event' : null;
   }
 }
