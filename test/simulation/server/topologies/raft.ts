@@ -138,10 +138,14 @@ export class RaftGroup implements Topology {
     const id = (await run.info(server, 'raft'))['raft_node_id'];
     const reply = id === undefined ? null : await run.call(choice.one(run.servers), 'CLUSTER', 'FORGET', id);
     await run.sleep(choice.one([20, 1000]));
+    // Consumers keep sending further pops, and each of those waits for a leader until `raft-wait` ends.
+    const lastId = run.history.requests.length;
     if (reply === 'OK')
       await run.until(`${server.name} to release its clients`, async () => {
         const knows = (await run.info(server, 'raft'))['raft_voters'] === String(run.servers.length - 1);
-        const request = run.waitingRequests.find((one) => one.endpoint!.peer.machine === server.ip && isBlocking(one));
+        const request = run.waitingRequests.find(
+          (one) => one.id <= lastId && one.endpoint!.peer.machine === server.ip && isBlocking(one),
+        );
         const waits = knows && server.life === life && request !== undefined;
         return waits ? `${request.client} waits for #${request.id}` : null;
       });
