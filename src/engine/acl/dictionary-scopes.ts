@@ -28,6 +28,8 @@ const SHARED_SLOTS = 96;
 const CANDIDATES = 2;
 /** The commands outside @string and @bitmap that can put a chosen string under a key. */
 const OTHER_STORES = ['restore', 'restore-asking', 'copy', 'rename', 'renamenx', 'move'];
+/** The writes in @string that only count or delete. */
+const NO_STORES = ['incr', 'incrby', 'decr', 'decrby', 'getdel', 'getex', 'delex', 'delifeq'];
 
 const NO_SCOPES: ScopeRules = { id: 1, maxDictionaries: 0, coverage: 'none', scopeOf: () => NO_SCOPE };
 
@@ -42,7 +44,7 @@ export interface Area {
 export function scopeRulesOf(selectors: Iterable<Selector>, catalog: CommandCatalog): ScopeRules {
   const writes = new Set(catalog.inCategory('write'));
   const stores = [...catalog.inCategory('string')!, ...catalog.inCategory('bitmap')!]
-    .filter((command) => writes.has(command))
+    .filter((command) => writes.has(command) && !NO_STORES.includes(command.fullName))
     .concat(OTHER_STORES.flatMap((name) => catalog.find(name) ?? []));
   const get = catalog.find('get');
   const areas = new Map<string, Area>();

@@ -258,7 +258,10 @@ export class SnapshotWriter {
 
   private writeLongString(): void {
     const { value, output } = this;
-    output.longString(value.pinnedString());
+    const bytes = value.pinnedString();
+    // A compressed string comes here even if it is shorter. The file must not depend on that.
+    if (bytes.length > COPIED_BYTES) output.longString(bytes);
+    else output.out.string(bytes, 0, bytes.length);
     value.unpinString(this.shard.keyspace.arena);
   }
 }

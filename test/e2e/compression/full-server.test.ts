@@ -1,4 +1,6 @@
 /** A full server with string-compression: its data fits again after a load, and survives a change of the setting. */
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { page, record } from '../../support/record-kinds.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -61,15 +63,22 @@ test('data that has changed its kind three times fits within a tenth on a replic
 });
 
 test('turning it off in a full server keeps the keys and the limit, and finishes once there is room', async () => {
-  const client = await (await start({ 'string-compression': 'no' })).connect();
+  const server = await start({ 'string-compression': 'no' });
+  const client = await server.connect();
+  const savedBytes = async (): Promise<number> => {
+    await client.must('SAVE');
+    return statSync(join(server.directory, 'dump.rdb')).size;
+  };
   await fill(client, 0, 6 * MB);
   for (const [n, bytes] of [5000, 20_000, 300_000, MB, MB + 1].entries())
     await client.must('SET', `page:${n}`, page(n, bytes), 'EX', 1000);
   const [plain, keys] = [await info(client, 'used_memory'), await client.must('DBSIZE')];
   const digest = await client.must('DEBUG', 'DIGEST');
+  const fileBytes = await savedBytes();
 
   await client.must('CONFIG', 'SET', 'string-compression', 'yes');
   await converted(client);
+  expect(Math.abs((await savedBytes()) - fileBytes)).toBeLessThan(100);
   expect(await info(client, 'compressed_strings')).toBeGreaterThan(0.98 * Number(keys));
   expect(await info(client, 'used_memory')).toBeLessThan(plain / 2);
   expect(await client.must('MEMORY', 'USAGE', 'page:3')).toBeLessThan(MB / 4);

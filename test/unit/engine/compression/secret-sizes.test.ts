@@ -22,6 +22,7 @@ function confirmsGuess(rig: CompressionRig, key: string): boolean {
 test.each([
   ['~* +@all -flushall', 'all', true],
   ['+ping +info', 'all', true],
+  ['~* +incr +expire', 'all', true],
   ['~* +@read', 'all', true],
   ['~mine:* +@all', 'per-acl-pattern', false],
   ['%R~mine:* +@all', 'per-acl-pattern', false],
