@@ -56,7 +56,9 @@ export class CommandValues {
     const isNegative = buf[pos] === 45;
     if (isNegative) pos++;
     let n = 0;
-    for (let byte = buf[pos]; byte !== CR; byte = buf[++pos]) n = n * 10 + byte - 48;
+    for (let byte = buf[pos]; byte !== CR; byte = buf[++pos]) n = n * 10 + (byte - 48);
+    // The sum of the digits would be rounded at each step, and Redis rounds once.
+    if (n > Number.MAX_SAFE_INTEGER) n = Math.abs(Number(buf.toString('latin1', this.pos, pos)));
     this.pos = pos + 2;
     return isNegative ? -n : n;
   }
