@@ -51,6 +51,7 @@ const MAX_WAIT_MS = 20;
 interface Operation {
   /** The sequence number of its last acquisition or publication. */
   sinceSeq: number;
+  acquisition?: { readonly task: number; readonly seq: number };
   /** The batch that has tickets. `reordering` is set at its first overlap. */
   queued: { readonly batch: PipelineBatch; readonly pipeline: PipelineReader; reordering?: Reordering } | null;
 }
@@ -112,6 +113,17 @@ export class Overlaps {
     // The twin's operations take no sequence numbers, because their count depends on the seeds that ran before.
     if (this.run.probe.currentLife() === null) return;
     this.operation.sinceSeq = this.run.history.nextSeq();
+  }
+
+  noteAcquisition(): void {
+    const { operation } = this;
+    operation.acquisition = { task: this.run.scheduler.task, seq: operation.sinceSeq };
+  }
+
+  /** The sequence number at which the running task has last taken latches or tickets, if the workers may overlap. */
+  get acquiredSeq(): number | undefined {
+    const { acquisition } = this.operation;
+    return acquisition?.task === this.run.scheduler.task ? acquisition.seq : undefined;
   }
 
   endBatch(): void {
@@ -244,6 +256,7 @@ for (const name of ['acquire', 'acquireShared', 'takeTickets'])
   wrap(CommandLatches, name, (overlaps, call) => {
     overlaps.pass('before an acquisition');
     overlaps.beginOperation();
+    overlaps.noteAcquisition();
     return call();
   });
 wrap(OperationContext, 'publish', (overlaps, call) => {

@@ -41,6 +41,8 @@ interface Call {
   readonly keys: readonly string[];
   /** True if the handler's session had the user. A blocked or forwarded request may have no such session. */
   readonly hasUser: boolean;
+  /** When its batch took its latches or tickets. The batch is atomic, so a later change of the rules follows it. */
+  readonly admittedSeq: number;
 }
 
 export class AclChanges implements Companion {
@@ -62,7 +64,8 @@ export class AclChanges implements Companion {
     run.probe.beforeHandler.push(({ session }, execution, command, keys) => {
       const { request } = execution;
       if (!isRestricted(request)) return;
-      this.calls.push({ execution, command, keys, hasUser: session?.user.name === USER });
+      const admittedSeq = Math.min(run.overlaps.acquiredSeq ?? Infinity, execution.seq);
+      this.calls.push({ execution, command, keys, hasUser: session?.user.name === USER, admittedSeq });
       // Each user has its own sessions of CLIENT ONCE, so a retry does not find that of an attempt after a failed AUTH.
       if (!request!.unit.isOnce || session?.user.name !== 'default') return;
       request!.mayRepeat = true;
@@ -189,7 +192,7 @@ export class AclChanges implements Companion {
     return plan.topology === 'raft' && (hasFault || servers.some(({ lives }) => lives.length > 1));
   }
 
-  private checkCall({ execution, command, keys }: Call): void {
+  private checkCall({ execution, command, keys, admittedSeq }: Call): void {
     const { history, twin } = this.run;
     const { request, life, seq, accesses, horizonMs } = execution;
     const { commands, lines } = request!.unit;
@@ -199,7 +202,7 @@ export class AclChanges implements Companion {
       fateOf(execution) === 'lasts' && changed.some(([id]) => !history.findLoss(id, seq, seq)) && !execution.isStale;
     const isLagging = this.mayLag && !isCommitted;
     if (isLagging) history.reach('the ACL oracle allows earlier rules: a Raft member may lag');
-    const possible = this.rulesAt(life.server, isLagging ? 0 : seq, seq);
+    const possible = this.rulesAt(life.server, isLagging ? 0 : admittedSeq, seq);
     // With several lines, another line may have made the change, such as FLUSHDB. As in Redis, XREADGROUP needs only
     // the permission to read its streams.
     const written =
@@ -213,6 +216,8 @@ export class AclChanges implements Companion {
     if (!possible.includes(ALL_RIGHTS)) history.reach('a handler runs under restricted rules');
     if (!possible.some(allows))
       history.fail('ACL', `${command.fullName} of request #${request!.id} has run under ${shownRules(possible)}`);
+    else if (!isLagging && possible.length > 1 && !this.rulesAt(life.server, seq, seq).some(allows))
+      history.reach('the ACL oracle allows earlier rules: the batch had begun');
   }
 
   private checkReplies(request: Request): void {
