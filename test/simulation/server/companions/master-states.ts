@@ -2,6 +2,7 @@
  * The states that the masters of a run have had. An *era* is the time in which one process is the source of one
  * replication history, so the data at its beginning and the later executions of that process give all its states.
  */
+import { StreamLog } from '../../../../src/storage/backlog/stream-log.ts';
 import { type Execution, fateOf } from '../history.ts';
 import { ABSENT, type State, type Value } from '../oracles/values.ts';
 import type { Run } from '../run.ts';
@@ -28,6 +29,14 @@ interface Version {
 }
 
 const MAX_SHOWN = 400;
+
+/** How often each Raft member has ceased to lead. Its replication id stays if its stream has had no reader. */
+const STANDBY_COUNTS = new WeakMap<StreamLog, number>();
+const { beginStandby } = StreamLog.prototype;
+StreamLog.prototype.beginStandby = function (this: StreamLog, next) {
+  STANDBY_COUNTS.set(this, (STANDBY_COUNTS.get(this) ?? 0) + 1);
+  beginStandby.call(this, next);
+};
 
 const acknowledgedMs = (execution: Execution): number =>
   fateOf(execution) === 'lasts' ? execution.request!.answeredMs : Infinity;
@@ -63,7 +72,8 @@ export class MasterStates {
   private observe(life: Life): void {
     if (!isSource(life)) return;
     const { history, probe, scheduler } = this.run;
-    const { id } = life.acceptor!.stream;
+    const { stream } = life.acceptor!;
+    const id = `${stream.id} ${STANDBY_COUNTS.get(stream) ?? 0}`;
     const last = this.eras.findLast((era) => era.life === life);
     if (last?.id === id) return;
     const seq = history.nextSeq();
