@@ -163,7 +163,9 @@ export class FeedConsumer implements Companion {
     const lives = servers.flatMap((one) => one.lives.filter(({ endSeq }) => endSeq > start.seq));
     const streams = lives.flatMap(({ acceptor }) => acceptor?.stream ?? []);
     const sources = lives.filter(isSource);
-    const isReplica = plan.topology === 'replicas' && (server.settings['replicaof'] !== '' || events.has('failover'));
+    // A server that the operator has promoted may not have received the command.
+    const hasFailedOver = events.has('failover') || events.has('forced failover');
+    const isReplica = plan.topology === 'replicas' && (server.settings['replicaof'] !== '' || hasFailedOver);
     const hasReloaded = lives.some(({ loadSeq }) => loadSeq > start.seq) || events.has('DEBUG RELOAD');
     const isBeyond = streams.some(
       (one) => one.headNow() - position.offset > Number(server.settings['feed-backlog-size']),
