@@ -14,6 +14,8 @@ export type Vocabulary = ReadonlyMap<string, ReadonlySet<string>>;
 
 /** Skein stores later expiry times as 2^53 ms. */
 const LATE_MS = 2 ** 52;
+/** Redis loads no field that expires after 2^48 ms, but RESTORE in Skein does, as in Valkey. The replay shifts times. */
+const LATE_FIELD_MS = 2 ** 47;
 /** A lifetime above this may come from an absolute time, which the replay shifts as if it were relative. */
 const LONG_LIFE_MS = 10 ** 10;
 const TIME_REPLY = /^H?(P?)(TTL|EXPIRETIME)$/;
@@ -39,9 +41,14 @@ const MASKS: readonly (readonly [commands: RegExp, part: RegExp, replace: (all: 
   [/^XINFO/, /((?:radix-tree|[pi]ids)-\w+\r\n):\d+/g, (_, name) => `${name}:0`],
   // Only the compact encoding stores the score -0 as 0.
   [/^B?Z/, /(\$2\r\n|,)-0\r\n/g, (_, type) => (type === ',' ? ',0\r\n' : '$1\r\n0\r\n')],
+  // Redis does not always find the fewest digits of a score.
+  [/^B?Z/, /(?:\$\d+\r\n|,)(-?(?:\d{17}0{2,}|[\d.]+e[+-]\d+))\r\n/g, (_, number) => `,${Number(number)}\r\n`],
 ];
 
 export const rdbTypeOf = ({ payload }: Value): number => payload.charCodeAt(0);
+
+/** Returns true for the texts that SORT may take for numbers in Skein and Redis 7, but not in Redis 8. */
+export const isLenientNumber = (text: string): boolean => /^$|^\s+\S|\0/.test(text);
 
 /** Returns the reason why Redis cannot repeat a request, or null. */
 export function findOmission({ unit, accesses, serverMs }: Outcome, vocabulary: Vocabulary): string | null {
@@ -56,6 +63,7 @@ export function findOmission({ unit, accesses, serverMs }: Outcome, vocabulary: 
   const firstFieldMs = ({ payload }: Value): number =>
     Number(Buffer.from(payload.slice(1, 9), 'latin1').readBigInt64LE());
   if (timedHashes.some((hash) => firstFieldMs(hash) <= serverMs)) return 'a field has expired';
+  if (timedHashes.some((hash) => firstFieldMs(hash) > LATE_FIELD_MS)) return 'a field expires too late for Redis';
   const comparesTimes = unit.lines.some(
     (words) => /EXPIRE/.test(words[0]) && words.some((word) => /^(GT|LT)$/.test(word)),
   );
@@ -79,7 +87,7 @@ function findOmittedLine(words: Words, vocabulary: Vocabulary): string | null {
   if (option !== undefined) return `Redis lacks ${name} with ${option}`;
   if (spec.keys.length === 0) return 'it uses all keys';
   if (isExcluded(words, 'redis-8.8')) return 'its result is undefined';
-  const line = words.map((word) => word.slice(0, 20).replaceAll(' ', '_') || '_').join(' ');
+  const line = words.map((word) => word.slice(0, 20).replace(/\s/g, '_') || '_').join(' ');
   return Object.keys(OMITTED_LINES).find((reason) => OMITTED_LINES[reason].test(line)) ?? null;
 }
 
@@ -103,12 +111,15 @@ export function agreesWithRedis(
   if (left instanceof ReplyError && right instanceof ReplyError)
     return left.message.split(' ')[0] === right.message.split(' ')[0];
   const time = TIME_REPLY.exec(words[0]);
-  if (time !== null && !words[0].startsWith('H'))
-    return isSameTime(Number(left), Number(right), shiftMs, time[1] ? 1 : 1000);
+  if (time !== null && !words[0].startsWith('H')) {
+    // A script rounds the latest times up to 2^63, which overflows in its reply.
+    const theirTime = isInScript && Number(left) === -(2 ** 63) ? 2 ** 63 : Number(left);
+    return isSameTime(theirTime, Number(right), shiftMs, time[1] ? 1 : 1000);
+  }
   const normal = (reply: Buffer): Buffer => {
-    const exact = isInScript ? withoutRounded(reply) : reply;
-    const [, pattern, replace] = MASKS.find(([commands]) => commands.test(words[0])) ?? [];
-    return pattern ? Buffer.from(exact.toString('latin1').replace(pattern, replace!), 'latin1') : exact;
+    let text = (isInScript ? withoutRounded(reply) : reply).toString('latin1');
+    for (const [commands, part, replace] of MASKS) if (commands.test(words[0])) text = text.replace(part, replace);
+    return Buffer.from(text, 'latin1');
   };
   return newerRepliesAgree(words, normal(theirs), normal(ours));
 }

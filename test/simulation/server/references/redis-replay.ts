@@ -20,7 +20,14 @@ import { ABSENT, parseKeyId, type Value } from '../oracles/values.ts';
 import { COMMON_SETTINGS } from '../workload/settings.ts';
 import { RUN_COMMANDS } from '../workload/units.ts';
 import { elementsIn, formOf, type Outcome, repliesOf } from './outcomes.ts';
-import { agreesWithRedis, findOmission, isSameTime, rdbTypeOf, type Vocabulary } from './redis-differences.ts';
+import {
+  agreesWithRedis,
+  findOmission,
+  isLenientNumber,
+  isSameTime,
+  rdbTypeOf,
+  type Vocabulary,
+} from './redis-differences.ts';
 
 const REDIS = referenceServer('redis-8.8');
 /** The requests of one pipeline. If Redis crashes, they are omitted. */
@@ -100,6 +107,8 @@ export class RedisReplay {
         const { id, unit, accesses } = transaction.outcome;
         const difference = transaction.findDifference(replies.splice(0, transaction.commands.length));
         if (difference === null) history.reach('Redis agrees with a request');
+        else if (transaction.sortsLenientNumber && difference.includes("can't be converted into double"))
+          history.reach('the replay excuses a difference: SORT parses numbers as in Redis 7');
         else history.fail('Redis', `request #${id}, ${shownCommands(unit.lines)}: ${difference}`, [...accesses.keys()]);
       }
     }
@@ -119,6 +128,8 @@ type Check = (replies: Buffer[]) => string | null;
 class Transaction {
   readonly outcome: Outcome;
   readonly commands: Words[] = [['MULTI']];
+  /** True if SORT may have met a text that only Skein takes for a number. `findDifference` completes it. */
+  sortsLenientNumber: boolean;
   private readonly checks: [count: number, check: Check][] = [];
   private db = -1;
   /** The amount by which the clock of Redis is ahead of the simulated one. */
@@ -132,11 +143,19 @@ class Transaction {
       ['PEXPIRETIME', CLOCK],
     ];
     this.add(clock, ([, , time]) => void (this.shiftMs = Number(decodeReply(time)) - 1 - serverMs));
-    for (const [id, { before }] of accesses) {
+    const sorts = unit.lines.some(([name]) => name.startsWith('SORT'));
+    this.sortsLenientNumber = sorts && unit.lines.flat().some(isLenientNumber);
+    for (const [id, { before, isNamed }] of accesses) {
       if (!this.exists(before)) continue;
       const { db, key } = parseKeyId(id);
       this.select(db);
       this.restore(key, before, before.expiresAt === Infinity ? 0 : before.expiresAt - serverMs);
+      if (sorts && isNamed)
+        this.add([['SORT_RO', key, 'BY', 'nosort']], ([reply]) => {
+          const elements = decodeReply(reply);
+          this.sortsLenientNumber ||= Array.isArray(elements) && elements.map(String).some(isLenientNumber);
+          return null;
+        });
     }
     this.select(outcome.db);
     if (formOf(unit) !== 'script') this.add(unit.lines, (replies) => this.compareReplies(replies));
