@@ -161,6 +161,9 @@ export function drawPlan(seed: number, payloads: Payloads): Plan {
   const needed = events.flatMap((name) => kindOf(name).needs ?? []);
   const wanted = [...application.features, ...needed, ...(isHealthy ? HEALTHY.features : [])];
   const features = drawFeatures(choice, wanted).filter(isPossible);
+  // Strings are rarely converted unless the setting changes.
+  if (features.includes('string compression') && !isHealthy && events.length > 0)
+    events.push('toggle string compression');
   const settings = TOPOLOGIES[topology].configure(choice, () => drawServerSettings(choice, features));
   const isSplit = topology === 'cluster' || Number(settings[0]['raft-regions'] ?? 1) > 1;
   const layout = { isSplit, hasDatabases: topology !== 'cluster', hasReadOnlyServers: topology === 'replicas' };
