@@ -150,12 +150,12 @@ export class Run {
     if (plan.features.includes('preemption')) this.probe.afterWriteInBatch = (life) => this.races.preempt(life);
   }
 
-  /** Runs the plan to its end or to its first failure. It must not be called from a microtask. */
-  execute(): void {
+  /** Runs the plan, or another script, to its end or to its first failure. It must not be called from a microtask. */
+  execute(script?: (run: Run) => Promise<void>): void {
     const { scheduler } = this;
     let hasFinished = false;
     this.loop.post(async () => {
-      await this.runAll();
+      await (script?.(this) ?? this.runAll());
       hasFinished = true;
       scheduler.stop();
     });

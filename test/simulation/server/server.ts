@@ -164,6 +164,8 @@ export class Server {
   downMs = RESTART_MS;
   /** The number of disk faults that are in effect, and how many of them cause errors. */
   readonly diskFaults = { all: 0, errors: 0 };
+  /** Matches the log lines that a drill provokes, which would otherwise mean a defect. The server may then exit too. */
+  provoked: RegExp | null = null;
   private readonly history: History;
   private readonly listener: ServerListener;
 
@@ -250,7 +252,8 @@ export class Server {
     // A replica that cannot apply a record says so, and tries again.
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF|not enough memory)/.test(line);
     if (isExpected) this.history.reach('a replica cannot apply a record after a disk error or refused memory');
-    if (DEFECT_IN_LOG.test(line) && !isExpected) this.history.fail('log', `${this.name} logs: ${line}`);
+    if (DEFECT_IN_LOG.test(line) && !isExpected && !this.provoked?.test(line))
+      this.history.fail('log', `${this.name} logs: ${line}`);
     this.listener.onLog(text);
   }
 
@@ -273,6 +276,7 @@ export class Server {
 function findReasonToExit(life: Life, { code, cause }: { code: number; cause: string }): string | null {
   const { isStopping, isReady, hadDiskError } = life;
   if (isStopping && code === 0) return 'a shutdown';
+  if (code !== 0 && life.server.provoked !== null) return 'a drill';
   if (hadDiskError && cause.startsWith("Fatal: can't update cluster config file")) return 'a disk error in nodes.conf';
   const hasRegions = Number(life.server.settings['raft-regions']) > 1;
   if (hasRegions && life.process.hadFailedSync && cause.startsWith('Raft cannot go on: EIO'))

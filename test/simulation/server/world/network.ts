@@ -54,6 +54,8 @@ export class Endpoint {
   private hasSentEnd = false;
   private readonly inTransit: (() => void)[] = [];
   private stalledSinceMs = 0;
+  /** What `hold` keeps from being sent, or null. */
+  private held: (() => void)[] | null = null;
 
   constructor(network: Network, machine: string, local: Address, remote: Address) {
     this.network = network;
@@ -76,6 +78,7 @@ export class Endpoint {
     if (this.isClosed) return;
     const { choice, traits } = this.network;
     const copy = Buffer.from(bytes);
+    this.network.onWrite?.(this, copy);
     const split = choice.chance(traits.splitChance) ? choice.between(0, copy.length) : 0;
     this.unreadBytes += copy.length;
     for (const part of [copy.subarray(0, split), copy.subarray(split)])
@@ -138,7 +141,19 @@ export class Endpoint {
 
   /** Calls `arrive` at the peer, after everything that was sent before. */
   send(arrive: () => void): void {
-    if (this.inTransit.push(arrive) === 1) this.transmit(this.network.drawLatencyMs());
+    if (this.held !== null) this.held.push(arrive);
+    else if (this.inTransit.push(arrive) === 1) this.transmit(this.network.drawLatencyMs());
+  }
+
+  /** Delays all that is sent from now on, until `release`. */
+  hold(): void {
+    this.held = [];
+  }
+
+  release(): void {
+    const held = this.held!;
+    this.held = null;
+    for (const arrive of held) this.send(arrive);
   }
 
   /** Node.js stops a socket's handle before it passes the handle to another thread. */
@@ -187,6 +202,8 @@ export class Network {
   readonly silent = new Set<string>();
   /** Multiplies all delays. */
   slowdown = 1;
+  /** Sees each write before it is sent. */
+  onWrite: ((endpoint: Endpoint, bytes: Buffer) => void) | null = null;
   private readonly listeners = new Map<string, (endpoint: Endpoint) => void>();
   private readonly cuts = new Set<string>();
   private nextPort = 40_000;
