@@ -123,7 +123,9 @@ export class GroupRequests {
     this.askLeader({ kind: 'move', node: id, address })
       .then(() => (this.hasAnnounced = true))
       .catch(({ message }: Error) => {
-        this.thread.warn(`The group does not know the new address of this node yet: ${message}`);
+        // The announcement after a start often meets an election. It is repeated, and usually tells nothing new.
+        if (!hasAddress(known, address))
+          this.thread.warn(`The group does not know the new address of this node yet: ${message}`);
         return this.thread.host.pause(timing.electionMs);
       })
       .finally(() => (this.isAnnouncing = false));
