@@ -416,12 +416,25 @@ export class Run {
     for (const server of this.servers) server.start();
     await this.settle();
     await Promise.all(this.companions.values().map((companion) => companion.endRound()));
-    await this.until('the replies', () => this.findWaitingClient());
+    await this.untilAnswered();
     for (const client of this.clients) client.leave('close');
     // A client that has vanished is noticed only by TCP keepalive.
     for (const endpoint of this.network.endpoints) if (endpoint.peer.isForgotten) endpoint.fail('ETIMEDOUT');
     // As in Redis, a server runs the backlog of a client that has left.
     await this.until('the servers to close the connections of the clients', () => this.findOpenConnection(), 'leaks');
+  }
+
+  /** Slow snapshots can throttle the writes of a long backlog for minutes. Then each reply begins a new wait. */
+  private async untilAnswered(): Promise<void> {
+    const isSlow = this.plan.features.includes('slow snapshots');
+    const beganMs = this.scheduler.nowMs;
+    for (let oldest: string | null; (oldest = this.findWaitingClient()) !== null; ) {
+      await this.until('the replies', () => {
+        const waiting = this.findWaitingClient();
+        return isSlow && waiting !== oldest && this.scheduler.nowMs > beganMs + LIVENESS_MS / 2 ? null : waiting;
+      });
+    }
+    if (this.scheduler.nowMs > beganMs + LIVENESS_MS) this.history.reach('slow snapshots delay a backlog for long');
   }
 
   private findOpenConnection(): string | null {
