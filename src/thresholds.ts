@@ -287,6 +287,8 @@ export const THRESHOLDS = {
    * after each write.
    */
   linkWriteBytes: 256 * 1024,
+  /** A synchronous call of the library throws SKEIN_MUST_WAIT if it cannot start within this time. */
+  synchronousWaitMs: 5000,
 
   // ---- initial values. A test starts them just below 2^31 or 2^32 (rule "counters outlast 32 bits")
 

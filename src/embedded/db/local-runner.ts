@@ -26,6 +26,7 @@ import { MAX_CLIENT_ARGUMENTS } from '../../server/net/connection-limits.ts';
 import { SinkSocket } from '../../server/net/local-socket.ts';
 import type { WorkerThread } from '../../server/worker/worker-thread.ts';
 import { ACCEPTOR, PAUSE_BITS, PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import type { EmbeddedHost } from '../embedded-host.ts';
 import { replyError, serverClosed, skeinError } from '../errors.ts';
 import { mustWait } from './command-forms.ts';
@@ -40,8 +41,6 @@ import { Request } from './request.ts';
 import { checkSize, SMALL_BYTES } from './request-size.ts';
 import { LocalTransaction, type LocalTransactionDeps } from './transactions/local-transaction.ts';
 
-/** A call throws SKEIN_MUST_WAIT if it cannot start within this time. */
-const MAX_WAIT_MS = 5000;
 /** The number of times that a waiting call polls before it starts to sleep between attempts. */
 const EAGER_ATTEMPTS = 16;
 const SLEEP_MS = 0.1;
@@ -408,7 +407,8 @@ export class LocalRunner implements CommandRunner {
     if ((bits & STATE.shuttingDown) !== 0) return serverClosed();
     if ((bits & PAUSE_BITS) !== 0) return mustWait('clients are paused');
     if ((bits & STATE.briefLoad) !== 0) return replyError(LOADING);
-    return mayGiveUp && waitedMs > MAX_WAIT_MS ? mustWait(`the server has been busy for ${MAX_WAIT_MS} ms`) : null;
+    const maxMs = THRESHOLDS.synchronousWaitMs;
+    return mayGiveUp && waitedMs > maxMs ? mustWait(`the server has been busy for ${maxMs} ms`) : null;
   }
 
   /** Cancels the waiting command by closing the connection, as if the client had disconnected. Returns `error`. */

@@ -44,7 +44,16 @@ export class LibraryClient {
 
   /** Runs the lines of a unit: one as a call, and several as a transaction, which throws at its end if `rollsBack`. */
   call(life: Life, unit: Unit, rollsBack: boolean): void {
-    this.submit(life, unit, (lines, answer) => answer(this.attempt(this.dbOf(life), lines, rollsBack)));
+    const { history, scheduler } = this.run;
+    this.submit(life, unit, (lines, answer) => {
+      const beganMs = scheduler.nowMs;
+      const reply = this.attempt(this.dbOf(life), lines, rollsBack);
+      if (reply.includes('the server has been busy')) {
+        history.reach('a synchronous call gives up waiting');
+        history.delays.push([beganMs, scheduler.nowMs]);
+      }
+      answer(reply);
+    });
   }
 
   /** Runs a command through `db.async`. A call that rejects with the reason of its signal must have had no effect. */
