@@ -8,7 +8,8 @@
  * The lower worker cannot continue before the task above it ends, so that task must not wait for it in place:
  * - Between the runs of a sorted batch, the rest of the batch is run for the lower worker, as in the diagram.
  * - Elsewhere, a batch that queues behind the lower worker's tickets gives up, as it may after its time to spin.
- * - Any other wait, such as that of `underAllLatches`, ends the run, which is repeated up to that overlap.
+ * - Any other wait, such as that of `underAllLatches`, ends the run, which is repeated up to that overlap. So does
+ *   a later wait in place for the latch priority of another worker.
  *
  * All threads share the state of the modules. No point is inside a handler, so only the read buffer and the counters of
  * Lua are in use there.
@@ -85,7 +86,10 @@ export class Overlaps {
     this.chances = Object.fromEntries(Object.entries(POINTS).map(([name, max]) => [name, max * choice.one([0.3, 1])]));
     this.maxMs = choice.one([5, 20, 40]);
     this.intruders = new Intruders(run, choice);
-    run.scheduler.beforeBlock = () => this.finishLowerBatch();
+    run.scheduler.beforeBlock = () => {
+      this.finishLowerBatch();
+      this.checkPriority();
+    };
   }
 
   /** Lets the workers overlap while `run` runs, if the plan has that feature. */
@@ -212,6 +216,23 @@ export class Overlaps {
     this.count++;
     if (lower.isMet || executions.length > executionsBefore) history.reach(`workers overlap ${point}`);
     THREADS.get(loop)!.mustRun();
+  }
+
+  /**
+   * Ends the run if a worker waits in place for the latch priority that an overlap has left with another worker, which
+   * cannot run above it.
+   */
+  private checkPriority(): void {
+    const { scheduler, probe, history } = this.run;
+    const loop = scheduler.current!;
+    if (this.count === 0 || !loop.isExclusive || history.failure !== null) return;
+    const priorities = (probe.currentLife()?.workers ?? []).flatMap((worker) =>
+      worker ? [{ isOwn: worker.host.files === THREADS.get(loop)!.host.files, of: worker.access.latchPriority }] : [],
+    );
+    if (!priorities.some(({ isOwn, of }) => isOwn && of.requested())) return;
+    if (!priorities.some(({ isOwn, of }) => !isOwn && of.mine())) return;
+    this.stuckAfter = this.count - 1;
+    history.fail('hang', 'a worker waits in place for the latch priority of another worker');
   }
 
   /** Does the rest of `PipelineBatch.runSorted` for the lower worker, which later finds nothing left to do. */
