@@ -161,7 +161,7 @@ export function thresholdsOf({ thresholds, counterLimit, garbageLimitBytes }: Pl
     checkedBufferBytes: 1,
     // A sleeping save stays on the stack, so it could not pass its latch priority to a worker that blocks above it.
     napsBeforePriority: Number.POSITIVE_INFINITY,
-    // While a call blocks its worker, no other worker or save runs, so the call may wait in vain, and stalls all servers.
+    // No other worker or save runs while a call blocks its worker, so the call may stall all servers in vain.
     synchronousWaitMs: 300,
   };
 }
