@@ -19,6 +19,7 @@ export interface Catalog {
   /** The operations of calm seeds. `success` is an entry of `History.states`, as each of `logStates` is. */
   readonly operations: readonly { success: string; topologies: readonly string[] }[];
   readonly logStates: readonly string[];
+  readonly drillStates: readonly string[];
   readonly commands: readonly string[];
 }
 
@@ -30,6 +31,8 @@ export interface SeedOrder {
   readonly shrinkSeconds: number;
   /** Returns the whole history, with the servers' logs, even if the seed passes. */
   readonly traces: boolean;
+  /** Omits the seed's load, and runs only its drill. */
+  readonly onlyDrill?: boolean;
 }
 
 export interface SeedReport extends Omit<Result, 'trace'> {
@@ -49,21 +52,23 @@ const options = JSON.parse(process.argv[2]) as ProcessOptions;
 const takeCoverage = options.measuresLines ? await startCoverage() : null;
 // The cache saves most of the start. It would make the coverage imprecise.
 if (!options.measuresLines) enableCompileCache();
-const { CATALOG, planOf, simulate } = await import('./simulator.ts');
+const { CATALOG, planOf, simulate, simulateDrill } = await import('./simulator.ts');
+const { drillPlanOf } = await import('./drills/list.ts');
 // The process is ended with SIGKILL, so it would never write the cache by itself.
 flushCompileCache();
 
 new Worker(new URL('./watchdog.ts', import.meta.url), { workerData: PROGRESS });
 
-async function runSeed({ seed, twice, shrinkSeconds, traces }: SeedOrder): Promise<SeedReport> {
+async function runSeed({ seed, twice, shrinkSeconds, traces, onlyDrill }: SeedOrder): Promise<SeedReport> {
   const usage = process.cpuUsage();
-  let plan = planOf(seed);
-  let result = await simulate(plan);
+  let plan = (onlyDrill ? drillPlanOf : planOf)(seed);
+  const run = (): Promise<Result> => (onlyDrill ? simulateDrill(seed) : simulate(plan));
+  let result = await run();
   let { failure } = result;
   const { hash, events } = result;
-  if (twice && failure === null && (await simulate(plan)).hash !== hash)
+  if (twice && failure === null && (await run()).hash !== hash)
     failure = { oracle: 'determinism', text: 'a second run has given other bytes', keys: [] };
-  if (result.failure !== null && shrinkSeconds > 0) {
+  if (result.failure !== null && shrinkSeconds > 0 && !onlyDrill) {
     const { oracle } = result.failure;
     const endMs = performance.now() + 1000 * shrinkSeconds;
     const stillFails = async (one: Plan): Promise<boolean> => (await simulate(one)).failure?.oracle === oracle;

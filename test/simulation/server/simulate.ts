@@ -5,6 +5,7 @@ import { parseArgs } from 'node:util';
 import type { Plant } from '../../support/planted-server.ts';
 import { referenceServer } from '../../support/server-command.ts';
 import type { LineCoverage } from './coverage.ts';
+import { DRILL_STEP } from './drills/step.ts';
 import { drawMutants, type Mutant } from './mutants.ts';
 import { PAST_DEFECTS } from './past-defects.ts';
 import { countFaults, describeDensity, formatReport } from './report.ts';
@@ -17,6 +18,7 @@ const USAGE = `npm run simulate -- [options]
   --shrink S      shrinks each failure for up to S seconds (60 with --seed, otherwise 0)
   --seeds COUNT   runs this many consecutive seeds (100), from a random one or --from N
   --step 4        runs only every fourth seed, which all have one topology
+  --drills        omits the load, and runs only the drills, which every third seed has
   --seconds S     starts no seed after this time
   --jobs J        the number of processes (1)
   --twice         runs each seed twice, and compares all replies and files
@@ -48,6 +50,7 @@ const { values: options } = parseArgs({
     defect: text,
     mutants: text,
     harmless: text,
+    drills: flag,
     twice: flag,
     trace: flag,
     help: flag,
@@ -92,8 +95,14 @@ async function runSeeds(plants: readonly Plant[], maxCpuSeconds = Infinity, firs
     (plants.length > 0 && reports.some(({ failure }) => failure));
   const work = async (runner: SeedRunner): Promise<void> => {
     while (!isDone()) {
-      const seed = first + Number(options.step ?? 1) * started++;
-      const report = await runner.run({ seed, twice: options.twice, traces: options.trace, shrinkSeconds });
+      const seed = first + Number(options.step ?? (options.drills ? DRILL_STEP : 1)) * started++;
+      const report = await runner.run({
+        seed,
+        twice: options.twice,
+        traces: options.trace,
+        shrinkSeconds,
+        onlyDrill: options.drills,
+      });
       const { history, failure, topology } = report;
       if (plants.length > 0 && failure !== null && !(await passes(seed))) {
         console.log(`Seed ${seed} (${topology}) fails without the defect too.`);
@@ -122,7 +131,7 @@ async function simulate(): Promise<boolean> {
   if (options.report !== undefined) writeFileSync(options.report, `${formatReport(reports, catalog, coverages)}\n`);
   const rate = Math.round((3600 * reports.length) / seconds);
   console.log(`${countFaults(reports, catalog)} faults in ${Math.round(seconds)} s, ${rate} seeds per hour`);
-  console.log(describeDensity(reports));
+  if (!options.drills) console.log(describeDensity(reports));
   console.log(`${reports.length - failed} passed, ${failed} failed`);
   return failed === 0;
 }

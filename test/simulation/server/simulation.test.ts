@@ -2,6 +2,7 @@
 import { expect, onTestFinished, test } from 'vitest';
 import type { Plant } from '../../support/planted-server.ts';
 import { copyOnWriteStates } from './copy-on-write-sites.ts';
+import { DRILL_STEP } from './drills/step.ts';
 import { isCalm } from './operations/calm-seeds.ts';
 import { reachedStates, requiredStates } from './rare-states.ts';
 import type { SeedOrder } from './seed-process.ts';
@@ -34,6 +35,17 @@ test('the fixed seeds pass, replay byte for byte, and reach every topology, feat
   }
   expect(missing).toEqual([]);
 }, 900_000);
+
+test('each drill passes', async () => {
+  const runner = newRunner();
+  const reached: string[] = [];
+  for (let turn = 0; turn < (runner.catalog?.drillStates.length ?? 1); turn++) {
+    const { failure, states } = await runner.run({ ...ONCE, seed: DRILL_STEP * turn, onlyDrill: true });
+    expect(failure?.text, `npm run simulate -- --drills --seed ${DRILL_STEP * turn}`).toBeUndefined();
+    reached.push(...Object.keys(states));
+  }
+  expect(reached).toEqual(expect.arrayContaining([...runner.catalog!.drillStates]));
+});
 
 test('each copy-on-write site runs during a snapshot', async () => {
   const runner = newRunner();

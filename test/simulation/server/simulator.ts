@@ -9,6 +9,7 @@ import { collectPayloads } from '../../e2e/fuzz/sample-keys.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';
 import { COMPANION_NAMES, withCompanions } from './companions/list.ts';
+import { DRILL_STATES, drillPlanOf, hasDrill, performDrill } from './drills/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { type Failure, outcomeOf, type TraceLine } from './history.ts';
 import { loseLatchesIf } from './lost-latches.ts';
@@ -57,6 +58,7 @@ export const CATALOG: Catalog = {
     topologies,
   })),
   logStates: LOG_STATES,
+  drillStates: DRILL_STATES,
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 
@@ -73,17 +75,41 @@ export function planOf(seed: number): Plan {
   return withLargeStructures(extend(drawPlan(seed, payloads)));
 }
 
+/** Runs a plan, and then the drill of its seed, if it has one. */
 export async function simulate(plan: Plan): Promise<Result> {
-  // The scheduler runs the microtasks itself, which is possible only outside of a microtask.
-  const run = await new Promise<Run>((resolve) => setImmediate(() => resolve(simulateNow(plan))));
+  const run = await simulateSoon(plan);
   await checkReferences(run);
-  return resultOf(run);
+  const result = resultOf(run);
+  if (result.failure !== null || !hasDrill(plan.seed)) return result;
+  const { failure, hash, states, trace } = await simulateDrill(plan.seed);
+  return {
+    ...result,
+    failure,
+    hash: result.hash + hash,
+    // The other states count only if the load has reached them.
+    states: {
+      ...result.states,
+      ...Object.fromEntries(Object.entries(states).filter(([name]) => DRILL_STATES.includes(name))),
+    },
+    trace: failure === null ? result.trace : trace,
+  };
+}
+
+export async function simulateDrill(seed: number): Promise<Result> {
+  return resultOf(await simulateSoon(drillPlanOf(seed), performDrill));
+}
+
+type Script = (run: Run) => Promise<void>;
+
+/** The scheduler runs the microtasks itself, which is possible only outside of a microtask. */
+function simulateSoon(plan: Plan, script?: Script): Promise<Run> {
+  return new Promise((resolve) => setImmediate(() => resolve(simulateNow(plan, script))));
 }
 
 /** A group commit naps for a while if a thread is preempted inside an epoch. */
 const MAX_WAITS_PER_TASK = 100;
 
-function simulateNow(plan: Plan): Run {
+function simulateNow(plan: Plan, script?: Script): Run {
   const run = new Run(plan, twin);
   const { scheduler, history } = run;
   const { nextTick } = process;
@@ -122,7 +148,7 @@ function simulateNow(plan: Plan): Run {
   const restoreMemory = simulateSystemMemory(run);
   loseLatchesIf(() => run.races.losesLatch());
   try {
-    run.execute();
+    run.execute(script);
   } finally {
     process.off('uncaughtException', onError);
     unwatchRejections();

@@ -1,0 +1,83 @@
+/**
+ * A *drill* is a short script for new, idle servers. It provokes what random load seldom does, such as a lost step of a
+ * protocol or a peer that misbehaves, and checks what the guides promise for that case. Some seeds end with one.
+ */
+import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
+import type { Plan } from '../plan.ts';
+import type { Run } from '../run.ts';
+import { drawThresholds } from '../thresholds.ts';
+import { COMMON_SETTINGS, draw } from '../workload/settings.ts';
+import { Bench, type Drill } from './bench.ts';
+import { FEED_DRILLS } from './feed.ts';
+import { MIGRATE_DRILLS } from './migrate.ts';
+import { RAFT_DRILLS } from './raft.ts';
+import { MASTER_DRILLS } from './scripted-master.ts';
+import { REPLICA_DRILLS } from './scripted-replicas.ts';
+import { SLOT_DRILLS } from './slot-migration.ts';
+import { DRILL_STEP } from './step.ts';
+
+const DRILLS: Readonly<Record<string, Drill>> = {
+  ...MIGRATE_DRILLS,
+  ...SLOT_DRILLS,
+  ...MASTER_DRILLS,
+  ...REPLICA_DRILLS,
+  ...FEED_DRILLS,
+  ...RAFT_DRILLS,
+};
+const NAMES = Object.keys(DRILLS);
+
+const stateOf = (name: string): string => `the drill "${name}" ends`;
+/** The entries of `History.states` that count the drills. */
+export const DRILL_STATES = NAMES.map(stateOf);
+
+const PLAIN_SETTINGS = {
+  ...COMMON_SETTINGS,
+  'protected-mode': 'no',
+  'io-backend': 'node',
+  maxclients: '200',
+  save: '',
+};
+const DRAWN_SETTINGS = { shards: ['1', '2'], workers: ['1', '1', '2'] };
+
+/** These seeds take the drills in turn. The seeds that a mutant gets are enough for one turn (mutants.ts). */
+export const hasDrill = (seed: number): boolean => seed % DRILL_STEP === 0;
+const nameOf = (seed: number): string => NAMES[Math.floor(seed / DRILL_STEP) % NAMES.length];
+
+/** Returns the world of a seed's drill. Its delays are short, so that a drill can check the times of timeouts. */
+export function drillPlanOf(seed: number): Plan {
+  const choice = new SeededChoice(seed + 11);
+  const { topology = 'single', servers } = DRILLS[nameOf(seed)];
+  const common = { ...PLAIN_SETTINGS, ...draw(choice, DRAWN_SETTINGS) };
+  const traits = { cores: 4, syncMs: choice.one([0.3, 1]), readAheadBytes: 2 ** 20 };
+  return {
+    seed,
+    topology,
+    isHealthy: false,
+    features: [],
+    servers: servers(choice).map((own) => ({ settings: { ...common, ...own }, traits })),
+    pace: { clockReadMs: choice.one([0.0005, 0.002]), wakeMs: choice.one([0.02, 0.2]) },
+    network: { latencyMs: choice.one([0.1, 1]), windowBytes: 2 ** 16, splitChance: choice.one([0, 0.5]) },
+    thresholds: { ...(choice.chance(0.3) && drawThresholds(choice)), latchedCopyBytes: 16_384 },
+    counterLimit: choice.one([0, 2 ** 32]),
+    garbageLimitBytes: 2 ** 20,
+    clients: [],
+    rounds: [],
+  };
+}
+
+/** The script of a run whose plan comes from `drillPlanOf`. */
+export async function performDrill(run: Run): Promise<void> {
+  const { plan, history, topology, servers } = run;
+  const name = nameOf(plan.seed);
+  const bench = new Bench(run, name, new SeededChoice(plan.seed + 12));
+  run.log.allowAll('a drill');
+  for (const server of servers) history.note(server.name, `has for the drill ${JSON.stringify(server.settings)}`);
+  if (DRILLS[name].topology !== undefined) {
+    await bench.start(...servers);
+    await topology.form!();
+    await bench.until('the servers to connect', () => topology.settle());
+  }
+  await DRILLS[name].script(bench, ...servers);
+  await bench.end();
+  history.reach(stateOf(name));
+}
