@@ -28,6 +28,7 @@ const OMITTED_LINES: Readonly<Record<string, RegExp>> = {
   'the limit of its timeout depends on the clock': /^XREAD\w* (.* )?BLOCK 922337\d{13} /s,
   'Redis allocates memory for its whole COUNT': /^XAUTOCLAIM .* COUNT \d{9,18}( |$)/s,
   'Skein rounds its delivery count up': /^X\w+ .* RETRYCOUNT \d{15,16}( |$)/s,
+  'it stores some of the members at equal distances': /^GEO(?=.*STORE ).* COUNT /s,
   'it cannot run in a transaction': /^WATCH /,
   'it uses the clock of a stream':
     /^(XADD .* \*( |$)|XADD .* IDMP|XIDMPRECORD|X\w+ .* (IDLE|CLAIM) |X(AUTO)?CLAIM \S+ \S+ \S+ [^0])/s,
