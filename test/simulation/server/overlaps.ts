@@ -27,6 +27,7 @@ import { ReadBuffer } from '../../../src/server/net/socket-adoption.ts';
 import { LatchSet } from '../../../src/storage/shard/latch-set.ts';
 import type { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import type { Reordering } from './oracles/isolation.ts';
+import { hasStalledEnough } from './races.ts';
 import type { Run } from './run.ts';
 import type { Life } from './server.ts';
 import { Intruders } from './workload/intruders.ts';
@@ -150,7 +151,8 @@ export class Overlaps {
     const loop = scheduler.current;
     // Inside a microtask, the promises of the other threads could not settle.
     if (!loop?.isExclusive || scheduler.heldTurns !== null || scheduler.isInMicrotasks || probe.isInHandler) return;
-    if (!run.isUnderLoad || this.count === run.plan.maxOverlaps || !choice.chance(this.chances[point])) return;
+    if (!run.isUnderLoad || this.count === run.plan.maxOverlaps || hasStalledEnough(run)) return;
+    if (!choice.chance(this.chances[point])) return;
     const life = probe.currentLife();
     if (!life?.isReady || life.isStopping || life.acceptor!.access.owners.running().length < 2) return;
     const { files } = THREADS.get(loop)!.host;
@@ -210,7 +212,7 @@ export class Overlaps {
     this.lower = deadline.run = null;
     Object.assign(luaCounters, counters);
     history.note(server.name, 'lets that worker continue', 'data');
-    history.delays.push([beganMs, scheduler.nowMs]);
+    history.delays.push([loop.taskBeganMs, scheduler.nowMs]);
     if (unpublished !== null) unpublished.serialSeq = history.nextSeq();
     if (history.failure?.oracle === 'hang') this.stuckAfter = this.count;
     this.count++;

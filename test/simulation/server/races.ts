@@ -7,6 +7,13 @@ import { THREADS } from './world/machine.ts';
 const SHORT_PREEMPTION_MS = 5;
 /** During an event, some operations last long enough for the event to have its effects meanwhile. */
 const LONG_PREEMPTION_MS = 1500;
+/** Without an event, a task is not stopped again after this time. No server notices such a delay. */
+const MAX_CALM_TASK_MS = 50;
+
+/** Returns true if the running task has kept the threads of all servers waiting for long enough. */
+export function hasStalledEnough({ scheduler, hasEvents }: Run): boolean {
+  return !hasEvents && scheduler.nowMs > scheduler.current!.taskBeganMs + MAX_CALM_TASK_MS;
+}
 
 export class Races {
   private readonly run: Run;
@@ -29,11 +36,11 @@ export class Races {
     const { scheduler, history, hasEvents } = this.run;
     const { choice } = this;
     const loop = scheduler.current!;
-    if (!loop.isExclusive || scheduler.blockedThreads > 0 || choice.chance(0.5)) return;
+    if (!loop.isExclusive || scheduler.blockedThreads > 0 || hasStalledEnough(this.run) || choice.chance(0.5)) return;
     const isLong = hasEvents && choice.chance(0.15);
     const ms = (isLong ? LONG_PREEMPTION_MS : SHORT_PREEMPTION_MS) * choice.fraction();
     history.note(server.name, `is preempted for ${ms.toFixed(1)} ms`, 'data');
-    history.delays.push([scheduler.nowMs, scheduler.nowMs + ms]);
+    history.delays.push([loop.taskBeganMs, scheduler.nowMs + ms]);
     scheduler.preempt(ms);
     THREADS.get(loop)!.mustRun();
   }

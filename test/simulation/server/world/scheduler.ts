@@ -51,7 +51,7 @@ export class EventLoop {
   takesNoLatch = false;
   tasks = 0;
   /** The time at which the running task began, or NaN between tasks. */
-  private taskBeganMs = Number.NaN;
+  taskBeganMs = Number.NaN;
   private earlierTasksMs = 0;
   private readonly scheduler: Scheduler;
   private readonly ready: (() => void)[] = [];
