@@ -5,6 +5,7 @@
 import { systemMemory } from '../../../native-free-shm/available-memory.ts';
 import { OUT_OF_MEMORY } from '../../../src/env/thrown.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
+import { JournalControl } from '../../../src/storage/journal/journal-control.ts';
 import type { History } from './history.ts';
 import type { Run } from './run.ts';
 import type { Life } from './server.ts';
@@ -14,6 +15,9 @@ const MIN_LONG_WRITE_BYTES = 500;
 /** The end of the line for an allocation that the server has declared, or for a thread that has no clients. */
 const DECLARED = / (for [^,]+|in the Raft thread$)/;
 const CANNOT_LOAD = /^The data cannot be loaded: .*(out of memory|Not enough memory|allocation failed|OOM)/;
+
+/** The duration of a nap on the acceptor of a process that was refused memory. */
+const NAP_MS = 25;
 
 let isSparing = false;
 
@@ -29,7 +33,7 @@ export function sparing<T>(allocate: () => T): T {
 }
 
 /** Lets each process of `run` decide which allocations it gets, until the returned function is called. */
-export function simulateSystemMemory({ probe, history }: Run): () => void {
+export function simulateSystemMemory({ probe, history, scheduler }: Run): () => void {
   const real = { ...systemMemory };
   systemMemory.grow = (...call) => probe.currentLife()?.isOutOfMemory !== true && real.grow(...call);
   systemMemory.hasBuffers = (bytes, isAhead) => {
@@ -39,7 +43,19 @@ export function simulateSystemMemory({ probe, history }: Run): () => void {
     history.note(life.server.name, `is refused ${bytes} bytes`, 'data');
     return false;
   };
-  return () => void Object.assign(systemMemory, real);
+  // If a worker has died inside an epoch, the exit waits a second for it. Other naps take no virtual time.
+  const { nap } = JournalControl.prototype;
+  JournalControl.prototype.nap = function (this: JournalControl) {
+    if (scheduler.current?.name === 'main' && probe.currentLife()?.hadMemoryError) {
+      history.delays.push([scheduler.current.taskBeganMs, scheduler.nowMs + NAP_MS]);
+      scheduler.nowMs += NAP_MS;
+    }
+    nap.call(this);
+  };
+  return () => {
+    Object.assign(systemMemory, real);
+    JournalControl.prototype.nap = nap;
+  };
 }
 
 /**
