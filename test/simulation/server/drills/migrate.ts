@@ -129,6 +129,25 @@ async function meetScriptedTarget(bench: Bench, source: Server): Promise<void> {
     await link.ends();
   }
   await other.expect(['INCR k', 2]);
+
+  bench.begin('an idle connection');
+  await (await begin('k 0 5000 COPY')).gets(/^\[ 'RESTORE'/);
+  target!.write(OK);
+  await client.gets('OK');
+  await target!.staysSilent(9900);
+  await target!.ends();
+  await bench.shows(source, 'stats', { migrate_cached_sockets: 0 });
+
+  bench.begin('a shutdown waits for a key in flight');
+  link = await begin('k 0 5000');
+  await link.gets(/^\[ 'RESTORE'/);
+  source.downMs = Number.MAX_SAFE_INTEGER;
+  source.stop();
+  await link.staysSilent(50);
+  fromMs = bench.nowMs;
+  link.write(OK);
+  await bench.until('the exit', () => (source.life.ending === null ? 'it runs' : null));
+  bench.took('the shutdown', fromMs, 0, 500);
 }
 
 export const MIGRATE_DRILLS = {

@@ -14,11 +14,14 @@ import { type Exchange, type Expected, frames } from './wire.ts';
 const SLOTS = [11298, 11299, 15495];
 const RANGES = '11298 11299 15495 15495';
 const NODE_TIMEOUT_MS = 300;
+/** A limit that is not reached must not stop an import. */
+const AMPLE_MEMORY = '1gb';
 const NODE: Settings = {
   'cluster-enabled': 'yes',
   'cluster-node-timeout': String(NODE_TIMEOUT_MS),
   'cluster-require-full-coverage': 'no',
   'repl-diskless-sync-delay': '0',
+  maxmemory: AMPLE_MEMORY,
   appendonly: 'yes',
   appendfsync: 'always',
 };
@@ -184,7 +187,7 @@ const BEFORE_THE_SWITCH: Cases = {
     await bench.configure(move.target, { maxmemory: '1' });
     held.release();
     await move.reports(move.source, 'failed', 'OOM');
-    await bench.configure(move.target, { maxmemory: '0' });
+    await bench.configure(move.target, { maxmemory: AMPLE_MEMORY });
     await move.fails('OOM', 'OOM');
   },
   async 'too many changes'(move, bench) {
