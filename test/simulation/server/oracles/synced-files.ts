@@ -13,6 +13,7 @@ import { Client } from '../workload/client.ts';
 import { single } from '../workload/units.ts';
 import { policyOf } from './recovery.ts';
 import { keyId } from './values.ts';
+import { countRepeatedLinks, replicaLinks } from './waits.ts';
 
 const MAX_MARKS = 12;
 const TIMEOUT_MS = 1500;
@@ -56,15 +57,22 @@ async function writeMark(run: Run, client: Client, choice: SeededChoice): Promis
   const key = `plain:mark{${choice.one([...'abc'])}}`;
   const [local, copies] = choice.one(['10', '10', ...(servers.length > 1 ? ['01', '11', '02'] : [])]);
   const words = plan.topology === 'raft' && local === '0' ? ['WAIT', copies] : ['WAITAOF', local, copies];
+  const links = replicaLinks(servers);
   const [write, wait] = client.send([
     single(['SET', key, `<mark ${history.nextSeq()}>`]),
     { ...single([...words, String(choice.one([20, 200, TIMEOUT_MS]))]), key },
   ]);
   while (client.waiting.length > 0 && run.isUnderLoad) await run.nextReply(TIMEOUT_MS);
-  return wait?.replies && write.endpoint === wait.endpoint && write.attempts === 1 ? checkMark(run, write, wait) : null;
+  if (!wait?.replies || write.endpoint !== wait.endpoint || write.attempts !== 1) return null;
+  return checkMark(run, write, wait, countRepeatedLinks(run, wait.endpoint!.peer.machine, links));
 }
 
-function checkMark({ history, servers, plan }: Run, write: Request, wait: Request): Server | null {
+function checkMark(
+  { history, servers, plan }: Run,
+  write: Request,
+  wait: Request,
+  repeatedLinks: number,
+): Server | null {
   const execution = finalExecution(write);
   const reply = decodeReply(wait.replies![0]);
   const [local, copies] = Array.isArray(reply) ? reply : [0, reply];
@@ -91,7 +99,7 @@ function checkMark({ history, servers, plan }: Run, write: Request, wait: Reques
     history.reach(`${wait.unit.commands[0][0]} confirms a write on the disk of a ${isGroup ? 'follower' : 'replica'}`);
   if (local === 1 && !isGroup && !mayHaveMark(own))
     history.fail('WAITAOF', `${confirmed}, but no synced file of ${own.name} has it`, [id]);
-  const wanted = copies + (isGroup ? Number(local) : 0);
+  const wanted = Math.max(copies - repeatedLinks, Math.min(copies, 1)) + (isGroup ? Number(local) : 0);
   if (wanted > 0 && others.filter(mayHaveMark).length < wanted)
     history.fail('WAITAOF', `${confirmed} on ${wanted} disks, but fewer have it in a synced file`, [id]);
   return local === 1 ? own : null;

@@ -1,6 +1,8 @@
 /** Checks that the replicas which WAIT counts have the earlier writes of its connection, and keep them if promoted. */
+import type { ReplicaStats } from '../../../../src/storage/backlog/replica-table.ts';
 import { type Execution, fateOf, finalExecution, type History, isBetweenProcesses, type Request } from '../history.ts';
 import type { Run } from '../run.ts';
+import type { Server } from '../server.ts';
 import type { Twin } from './twin.ts';
 import { ABSENT, isServersOwn, type State, type Value } from './values.ts';
 
@@ -12,10 +14,35 @@ export interface Sighting {
   readonly horizonMs: number;
 }
 
+/** Returns the replicas' links to all servers. */
+export function replicaLinks(servers: readonly Server[]): ReplicaStats[][] {
+  return servers.map(({ isServing, life }) => (isServing ? life.acceptor!.stream.replicas.all() : []));
+}
+
+/**
+ * Returns how many links to a server came from a replica that has a further one, now or in the `earlier` links. As in
+ * Redis, WAIT counts each link, also one whose end the master has not noticed.
+ */
+export function countRepeatedLinks(
+  { servers, history }: Pick<Run, 'servers' | 'history'>,
+  ip: string,
+  earlier: readonly ReplicaStats[][] = [],
+): number {
+  const index = servers.findIndex((server) => server.ip === ip);
+  const links = [...(earlier[index] ?? []), ...replicaLinks(servers)[index]];
+  const count = new Set(links.map(({ client }) => client)).size - new Set(links.map((link) => link.ip)).size;
+  if (count > 0) history.reach('WAIT may count two links of one replica');
+  return Math.max(count, 0);
+}
+
 /** Records the data of all replicas, if a request is a WAIT that has counted some. */
 export function recordWait({ plan, servers, probe, history }: Run, request: Request): void {
   if (request.unit.commands[0][0] !== 'WAIT' || plan.topology !== 'replicas') return;
-  const copies = Number(/^:(\d+)/.exec(String(request.replies![0]))?.[1] ?? 0);
+  const counted = Number(/^:(\d+)/.exec(String(request.replies![0]))?.[1] ?? 0);
+  const copies =
+    counted > 1
+      ? Math.max(counted - countRepeatedLinks({ servers, history }, request.endpoint!.peer.machine), 1)
+      : counted;
   const replicas = servers.filter(({ ip }) => ip !== request.endpoint!.peer.machine);
   // A replica that has restarted or begun a full synchronization since it was counted may have less.
   const isSteady = replicas.every(({ isServing, life }) => isServing && life.loadSeq < request.sentSeq);
