@@ -236,7 +236,7 @@ export class History {
 
 /** Errors that say that the request has changed nothing, and that depend on the server's state, not on the data. */
 export const REFUSAL =
-  /^-(EXECABORT )?.*?\b(OOM(?! the command needs more memory than the heap)|MISCONF|READONLY|CLUSTERDOWN|MOVED|ASK|TRYAGAIN|LOADING|NOREPLICAS|MASTERDOWN|BUSY|NOSPACE|CROSSSLOT|NOSCRIPT|UNBLOCKED|SNAPSHOT|NOPERM|ACL failure|insufficient ACL|max number of clients)\b/m;
+  /^-(EXECABORT )?.*?\b(OOM(?! the command needs more memory than the heap)|MISCONF|READONLY|CLUSTERDOWN|MOVED|ASK|TRYAGAIN|LOADING|NOREPLICAS|MASTERDOWN|BUSY|NOSPACE|CROSSSLOT|NOSCRIPT|UNBLOCKED|SNAPSHOT|NOPERM|ACL failure|insufficient ACL|max number of clients|leader was stuck)\b/m;
 /** Errors that leave the outcome open. */
 export const UNCERTAIN = /^-(UNSAVED|UNKNOWN|NOREPLY)\b/m;
 

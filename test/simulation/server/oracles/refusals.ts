@@ -45,6 +45,7 @@ const CAUSES_OF_ERRORS: Readonly<Record<string, readonly Cause[]>> = {
   MASTERDOWN: ['an event in a group'],
   UNBLOCKED: ['an event in a group'],
   TRYAGAIN: ['an event in a group'],
+  'leader was stuck': ['an event in a group'],
   NOREPLY: ['a retry under CLIENT ONCE', 'an event in a group'],
   UNKNOWN: ['an event in a group', 'a lost call of the library'],
   LOADING: ['an event'],
