@@ -3,6 +3,7 @@
  * and the garbage limit (rule "garbage has a bound"). The data is measured by walking the keys.
  */
 import { UndoLog } from '../../../../native-free-shm/snapshots/undo-log.ts';
+import { LargeValues } from '../../../../src/engine/api/large-values.ts';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { Executor } from '../../../../src/engine/dispatch/run/executor.ts';
 import { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
@@ -107,6 +108,14 @@ const { flush } = Keyspace.prototype;
 Keyspace.prototype.flush = function (this: Keyspace, db) {
   active?.measure();
   return flush.call(this, db);
+};
+
+// A large argument is copied before its command decides whether to store it, as MSETNX may not.
+const { prepare } = LargeValues.prototype;
+LargeValues.prototype.prepare = function (this: LargeValues, ...call) {
+  const isAllocated = prepare.apply(this, call);
+  active?.countData(() => this.privateBytes);
+  return isAllocated;
 };
 
 // A value can be dropped without ever having had a key.
