@@ -14,7 +14,7 @@ export type Vocabulary = ReadonlyMap<string, ReadonlySet<string>>;
 
 /** Skein stores later expiry times as 2^53 ms. */
 const LATE_MS = 2 ** 52;
-/** Redis loads no field that expires after 2^48 ms, but RESTORE in Skein does, as in Valkey. The replay shifts times. */
+/** Redis loads no field that expires after 2^48 ms, unlike Skein and Valkey. The replay needs room to shift it. */
 const LATE_FIELD_MS = 2 ** 47;
 /** A lifetime above this may come from an absolute time, which the replay shifts as if it were relative. */
 const LONG_LIFE_MS = 10 ** 10;
