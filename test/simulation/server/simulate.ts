@@ -18,7 +18,7 @@ const USAGE = `npm run simulate -- [options]
   --shrink S      shrinks each failure for up to S seconds (60 with --seed, otherwise 0)
   --seeds COUNT   runs this many consecutive seeds (100), from a random one or --from N
   --step 4        runs only every fourth seed, which all have one topology
-  --drills        omits the load, and runs only the drills, which every third seed has
+  --drills        omits the load, and runs only the drills of every third seed
   --seconds S     starts no seed after this time
   --jobs J        the number of processes (1)
   --twice         runs each seed twice, and compares all replies and files

@@ -2,7 +2,6 @@
 import { expect, onTestFinished, test } from 'vitest';
 import type { Plant } from '../../support/planted-server.ts';
 import { copyOnWriteStates } from './copy-on-write-sites.ts';
-import { DRILL_STEP } from './drills/step.ts';
 import { isCalm } from './operations/calm-seeds.ts';
 import { reachedStates, requiredStates } from './rare-states.ts';
 import type { SeedOrder } from './seed-process.ts';
@@ -39,9 +38,10 @@ test('the fixed seeds pass, replay byte for byte, and reach every topology, feat
 test('each drill passes', async () => {
   const runner = newRunner();
   const reached: string[] = [];
-  for (let turn = 0; turn < (runner.catalog?.drillStates.length ?? 1); turn++) {
-    const { failure, states } = await runner.run({ ...ONCE, seed: DRILL_STEP * turn, onlyDrill: true });
-    expect(failure?.text, `npm run simulate -- --drills --seed ${DRILL_STEP * turn}`).toBeUndefined();
+  // A mutant gets about this many seeds.
+  for (let seed = 0; seed < 40; seed++) {
+    const { failure, states } = await runner.run({ ...ONCE, seed, onlyDrill: true });
+    expect(failure?.text, `npm run simulate -- --drills --seed ${seed}`).toBeUndefined();
     reached.push(...Object.keys(states));
   }
   expect(reached).toEqual(expect.arrayContaining([...runner.catalog!.drillStates]));

@@ -9,6 +9,7 @@ import { collectPayloads } from '../../e2e/fuzz/sample-keys.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';
 import { COMPANION_NAMES, withCompanions } from './companions/list.ts';
+import { LAB_STATES, labPlanOf, performLabDrills } from './drills/lab/list.ts';
 import { DRILL_STATES, drillPlanOf, hasDrill, performDrill } from './drills/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { type Failure, outcomeOf, type TraceLine } from './history.ts';
@@ -58,7 +59,7 @@ export const CATALOG: Catalog = {
     topologies,
   })),
   logStates: LOG_STATES,
-  drillStates: DRILL_STATES,
+  drillStates: [...DRILL_STATES, ...LAB_STATES],
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 
@@ -75,28 +76,34 @@ export function planOf(seed: number): Plan {
   return withLargeStructures(extend(drawPlan(seed, payloads)));
 }
 
-/** Runs a plan, and then the drill of its seed, if it has one. */
+/** Runs a plan, and then the drills of its seed. */
 export async function simulate(plan: Plan): Promise<Result> {
   const run = await simulateSoon(plan);
   await checkReferences(run);
-  const result = resultOf(run);
-  if (result.failure !== null || !hasDrill(plan.seed)) return result;
-  const { failure, hash, states, trace } = await simulateDrill(plan.seed);
+  return followedBy(resultOf(run), () => simulateDrill(plan.seed));
+}
+
+export async function simulateDrill(seed: number): Promise<Result> {
+  const lab = resultOf(await simulateSoon(labPlanOf(seed), performLabDrills));
+  if (!hasDrill(seed)) return lab;
+  const other = resultOf(await simulateSoon(drillPlanOf(seed), performDrill));
+  const result = await followedBy(lab, async () => other);
+  return result.failure === null ? { ...result, trace: [...lab.trace, ...other.trace] } : result;
+}
+
+/** Adds the result of drills, unless the first run has failed. */
+async function followedBy(result: Result, performDrills: () => Promise<Result>): Promise<Result> {
+  if (result.failure !== null) return result;
+  const { failure, hash, states, trace } = await performDrills();
+  // The other states count only if the load has reached them.
+  const drills = Object.entries(states).filter(([name]) => CATALOG.drillStates.includes(name));
   return {
     ...result,
     failure,
     hash: result.hash + hash,
-    // The other states count only if the load has reached them.
-    states: {
-      ...result.states,
-      ...Object.fromEntries(Object.entries(states).filter(([name]) => DRILL_STATES.includes(name))),
-    },
+    states: { ...result.states, ...Object.fromEntries(drills) },
     trace: failure === null ? result.trace : trace,
   };
-}
-
-export async function simulateDrill(seed: number): Promise<Result> {
-  return resultOf(await simulateSoon(drillPlanOf(seed), performDrill));
 }
 
 type Script = (run: Run) => Promise<void>;

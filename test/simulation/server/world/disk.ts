@@ -45,6 +45,8 @@ interface Change {
 export class File {
   readonly ino: number;
   mode = 0o600;
+  /** The disk keeps no times. A drill sets this one to make a file newer than the others. */
+  ctimeMs = 0;
   links = 0;
   descriptors = 0;
   content = new Content();
@@ -123,6 +125,8 @@ export class Disk {
   capacityBytes = 2 ** 34;
   /** The number of bytes by which files may still grow. */
   freeBytes = Number.POSITIVE_INFINITY;
+  /** The locked names, each with the directory that had its lock file. The end of a process releases them. */
+  readonly locks = new Map<string, Directory>();
   private inos = 1;
   private readonly root = new Directory(this.inos++);
   private nameChanges: NameChange[] = [];

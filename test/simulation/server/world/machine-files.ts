@@ -103,8 +103,12 @@ export function simulatedFiles(context: FileContext): FileSystem {
     realDirectory: (path) => (disk.find(path) instanceof Directory ? resolve(path) : null),
     findForeignLink: () => null,
     identity: (path) => String(disk.find(path)?.ino ?? ''),
-    // A machine runs one process at a time.
-    lock: () => ({ isLost: () => false, release() {} }),
+    lock(parent, name) {
+      const [path, directory] = [resolve(parent, name), disk.directory(parent, 'bind')];
+      if (disk.locks.get(path) === directory) return null;
+      disk.locks.set(path, directory);
+      return { isLost: () => disk.find(parent) !== directory, release: () => void disk.locks.delete(path) };
+    },
   };
   const pooled = <Args extends unknown[], Result>(call: (...args: Args) => Result) => {
     return (...args: Args) => context.inPool(() => call(...args));
@@ -138,8 +142,7 @@ function statusOf(entry: Entry): FileStatus {
     size: isFile ? entry.content.size : 4096,
     mode: entry.mode | (isFile ? constants.S_IFREG : constants.S_IFDIR),
     dev: 1,
-    // The simulated disk keeps no times.
-    ctimeMs: 0,
+    ctimeMs: isFile ? entry.ctimeMs : 0,
     ino: entry.ino,
     nlink: isFile ? entry.links : 2,
     isFile: () => isFile,

@@ -169,6 +169,7 @@ export class Process {
     for (const endpoint of machine.network.endpointsOf(machine.ip)) endpoint.close();
     for (const file of this.descriptors.values()) machine.disk.close(file);
     this.descriptors.clear();
+    machine.disk.locks.clear();
     this.observer.onEnd(ending);
   }
 
