@@ -33,8 +33,8 @@ export const SLOT = {
   /** The bytes of samples, and how many more dissimilar samples are refused. */
   filled: 7,
   patience: 8,
-  /** The trial: the samples that were offered and tried, and the compressed bytes without and with the candidate. */
-  offered: 9,
+  /** The trial: samples skipped in a row, samples tried, and their compressed bytes without and with the candidate. */
+  skipped: 9,
   tried: 10,
   bytesBefore: 11,
   bytesAfter: 12,
@@ -66,7 +66,12 @@ export function createDictionaryMemory(): DictionaryMemory {
   };
 }
 
-/** A set of `longHash` values with one bit each, so it has false positives. */
+/** Returns a multiplicative hash of the eight bytes at `at`. Use its high bits. */
+export function filterHash(view: DataView, at: number): number {
+  return Math.imul(Math.imul(view.getInt32(at, true), 0x9e3779b1 | 0) ^ view.getInt32(at + 4, true), 0x85ebca6b | 0);
+}
+
+/** A set of `filterHash` values with one bit each, so it has false positives. */
 export class HashFilter {
   private readonly words: Int32Array;
   private readonly shift: number;

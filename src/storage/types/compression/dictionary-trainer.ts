@@ -11,8 +11,8 @@
  * dictionary for the others. A lane samples less and less often while it finds nothing.
  */
 import { THRESHOLDS } from '../../../thresholds.ts';
-import { type DictionaryStore, SLOT, type Slot, STATE } from './dictionary-store.ts';
-import { type Lz77Encoder, longHash, MAX_LZ77_BYTES } from './lz77.ts';
+import { type DictionaryStore, filterHash, SLOT, type Slot, STATE } from './dictionary-store.ts';
+import { type Lz77Encoder, MAX_LZ77_BYTES } from './lz77.ts';
 
 /** The scope of values that must not be sampled, nor compressed with a dictionary. */
 export const NO_SCOPE = -1;
@@ -42,8 +42,8 @@ const SIMILAR_PROBES = 3;
  * has recurred gets more time, because a dictionary of two kinds serves both worse.
  */
 const PATIENCE = { afterSeed: 64, afterSimilar: 512 } as const;
-/** A trial fails if it needs more than this many samples for each one that suits the candidate. */
-const MAX_OFFERED_PER_TRIED = 32;
+/** A trial fails after a run of unsuitable samples that is this many times as long as a trial, as after a new kind. */
+const MAX_SKIPPED_RUN = 4;
 /** The share of the compressed bytes that a candidate must save. */
 const MIN_SAVING = 1 / 8;
 
@@ -55,6 +55,11 @@ const INTERVAL_PER_FAILURE = [0.5, 2];
 const MAX_INTERVAL = [64, 256];
 /** With this many failures, both lanes are at their maximum. */
 export const MAX_FAILURES = 128;
+/**
+ * Probes cost a fifth as much as compressing a record. So while all values are covered, the distance between two
+ * searches for an uncovered one grows by this much with each search, up to a maximum.
+ */
+const QUIET_INTERVAL = { growth: 1 / 8, max: 16 } as const;
 /** The number of values after which a lane that got no slot asks again. */
 const RETRY_INTERVAL = 1024;
 
@@ -65,6 +70,8 @@ class Scope {
   /** By lane: the number of the candidate or 0, and the number of values until the next sample. */
   readonly candidates = [0, 0];
   readonly countdowns = [0, 0];
+  /** The least mean distance between two searches for an uncovered value. See QUIET_INTERVAL. */
+  quietInterval = 0;
 }
 
 /** Each thread has one trainer. In a server, it is called under the latch of a shard. */
@@ -98,11 +105,14 @@ export class DictionaryTrainer {
     const best = this.best(active);
     if (!isDue) return best;
     const own = this.score < COVERED_PROBES ? UNCOVERED : COVERED;
+    scope.quietInterval =
+      own === UNCOVERED ? 0 : Math.min(scope.quietInterval + QUIET_INTERVAL.growth, QUIET_INTERVAL.max);
     for (let lane = UNCOVERED; lane <= COVERED; lane++) {
       if (countdowns[lane] > 0) continue;
-      const number = scope.candidates[lane];
+      const least = lane === UNCOVERED ? scope.quietInterval : 0;
+      const interval = Math.max(this.intervalOf(scope.candidates[lane], lane), least);
       // A random distance does not resonate with kinds that alternate.
-      countdowns[lane] = number === 0 ? 0 : this.randomBelow(2 * this.intervalOf(number, lane));
+      countdowns[lane] = this.randomBelow(Math.ceil(2 * interval));
       if (lane !== own || active.length > rules.maxDictionaries || !this.store.tryLock()) continue;
       if (this.store.version === this.version) this.sample(scope, id, lane, best);
       this.store.unlock();
@@ -127,7 +137,7 @@ export class DictionaryTrainer {
   }
 
   private intervalOf(candidate: number, lane: number): number {
-    const failures = this.store.get(candidate, SLOT.failures);
+    const failures = candidate === 0 ? 0 : this.store.get(candidate, SLOT.failures);
     return Math.min(FIRST_INTERVAL[lane] + failures * INTERVAL_PER_FAILURE[lane], MAX_INTERVAL[lane]);
   }
 
@@ -145,7 +155,7 @@ export class DictionaryTrainer {
     const { probes } = this;
     const { inputView, length } = this.encoder;
     const span = Math.max(length - 8, 0);
-    for (let i = 0; i < PROBES; i++) probes[i] = longHash(inputView, (((i + 0.5) * span) / PROBES) | 0);
+    for (let i = 0; i < PROBES; i++) probes[i] = filterHash(inputView, (((i + 0.5) * span) / PROBES) | 0);
     let best: Slot | null = null;
     this.score = 0;
     for (let i = 0; i < active.length; i++) {
@@ -176,7 +186,7 @@ export class DictionaryTrainer {
     const bytes = Math.min(length, THRESHOLDS.dictionaryBytes - filled);
     candidate.write(filled, input.subarray(0, bytes));
     for (let at = 0; at + 8 <= bytes; at++) {
-      const hash = longHash(inputView, at);
+      const hash = filterHash(inputView, at);
       filter.add(hash);
       if (isSeed) seedFilter.add(hash);
     }
@@ -184,18 +194,21 @@ export class DictionaryTrainer {
     store.set(number, SLOT.patience, isSeed ? PATIENCE.afterSeed : PATIENCE.afterSimilar);
   }
 
-  /** Compares a full candidate with the best active dictionary, if the value would get the candidate. */
+  /**
+   * Compares a full candidate with the best active dictionary, if the value is of its kind and would get it. A trial
+   * only on the values that suit it best would admit more dictionaries for a kind, which cost time and save nothing.
+   */
   private tryOut(scope: Scope, lane: number, candidate: Slot, best: Slot | null): void {
     const { store, encoder } = this;
     const { number } = candidate;
-    if (candidate.filter.count(this.probes) >= this.score + (lane === UNCOVERED ? SIMILAR_PROBES : 0)) {
+    if (candidate.filter.count(this.probes) >= Math.max(this.score, SIMILAR_PROBES)) {
       store.add(number, SLOT.tried, 1);
+      store.set(number, SLOT.skipped, 0);
       store.add(number, SLOT.bytesBefore, encoder.encode(best, 0, MAX_LZ77_BYTES));
       store.add(number, SLOT.bytesAfter, encoder.encode(candidate, 0, MAX_LZ77_BYTES));
     }
     const isComplete = store.get(number, SLOT.tried) >= THRESHOLDS.dictionaryTrialValues;
-    if (!isComplete && store.add(number, SLOT.offered, 1) < MAX_OFFERED_PER_TRIED * THRESHOLDS.dictionaryTrialValues)
-      return;
+    if (!isComplete && store.add(number, SLOT.skipped, 1) <= MAX_SKIPPED_RUN * THRESHOLDS.dictionaryTrialValues) return;
     if (isComplete && store.get(number, SLOT.bytesAfter) <= (1 - MIN_SAVING) * store.get(number, SLOT.bytesBefore)) {
       this.activate(scope, lane, number);
     } else {

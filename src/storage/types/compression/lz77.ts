@@ -31,60 +31,79 @@ const DISTANCE_BITS = 13;
 const MAX_MATCH_FIELD = 31;
 const PLAIN_MAX_MATCH_FIELD = 63;
 
-const LONG_BITS = 15;
-const SHORT_BITS = 14;
+const INDEX_BITS = 15;
 const RECENT_BITS = 12;
-const LONG_AT = DICTIONARY_BYTES + 64;
-const SHORT_AT = LONG_AT + (2 << LONG_BITS);
+/** The encoder reads up to this many bytes after a value or a dictionary. They are zeros. */
+const PADDING_BYTES = 16;
+const LONG_AT = DICTIONARY_BYTES + PADDING_BYTES;
+const SHORT_AT = LONG_AT + (2 << INDEX_BITS);
 /** The size of a dictionary with its index. */
-export const INDEXED_DICTIONARY_BYTES = SHORT_AT + (2 << SHORT_BITS);
+export const INDEXED_DICTIONARY_BYTES = SHORT_AT + (2 << INDEX_BITS);
 
 /** Returns a multiplicative hash of four bytes. Use its high bits. */
-function shortHash(word: number): number {
+function wordHash(word: number): number {
   return Math.imul(word, 0x9e3779b1 | 0);
 }
 
-/** Returns a multiplicative hash of the eight bytes at `at`. Use its high bits. */
-export function longHash(view: DataView, at: number): number {
-  return Math.imul(shortHash(view.getInt32(at, true)) ^ view.getInt32(at + 4, true), 0x85ebca6b | 0);
+/** Returns the offset in a dictionary of the index entry for the 6 bytes at `at`, which begin with `word`. */
+function shortEntry(view: DataView, at: number, word: number): number {
+  const hash = wordHash(word) ^ Math.imul(view.getInt32(at + 2, true), 0x85ebca6b | 0);
+  return SHORT_AT + 2 * (hash >>> (32 - INDEX_BITS));
+}
+
+/** Works like `shortEntry` for 16 bytes. */
+function longEntry(view: DataView, at: number, word: number): number {
+  const hash =
+    wordHash(word) ^
+    Math.imul(view.getInt32(at + 4, true), 0x85ebca6b | 0) ^
+    Math.imul(view.getInt32(at + 8, true), 0xc2b2ae35 | 0) ^
+    Math.imul(view.getInt32(at + 12, true), 0x27d4eb2f | 0);
+  return LONG_AT + 2 * (hash >>> (32 - INDEX_BITS));
 }
 
 /**
- * The bytes of a dictionary, and two hash tables of the positions of its 8-byte and 4-byte strings, as in the "double
- * fast" strategy of Zstandard. It must not change while a value that was compressed with it exists.
+ * The bytes of a dictionary, and an index of two hash tables, as in the "double fast" strategy of Zstandard. It must
+ * not change while a value that was compressed with it exists.
+ *
+ * The tables have the positions of its strings of 6 and of 16 bytes. Shorter strings would suit records worse: `85,"`
+ * or `null,"ad` also occurs in other fields, where the match ends early and splits the name of the next field.
  */
 export class Lz77Dictionary {
+  /** The bytes, and then the index. */
   readonly view: DataView;
-  readonly long: Uint16Array;
-  readonly short: Uint16Array;
   private readonly bytes: Uint8Array;
 
   /** Uses INDEXED_DICTIONARY_BYTES of `memory` from offset `at`, which are zeros for an empty dictionary. */
   constructor(memory: ArrayBufferLike, at: number) {
-    this.view = new DataView(memory, at, LONG_AT);
+    this.view = new DataView(memory, at, INDEXED_DICTIONARY_BYTES);
     this.bytes = new Uint8Array(memory, at, DICTIONARY_BYTES);
-    this.long = new Uint16Array(memory, at + LONG_AT, 1 << LONG_BITS);
-    this.short = new Uint16Array(memory, at + SHORT_AT, 1 << SHORT_BITS);
   }
 
   /** Writes `sample` at position `at`, and indexes it. */
   write(at: number, sample: Uint8Array): void {
-    const { view, long, short } = this;
+    const { view } = this;
     this.bytes.set(sample, at);
     for (let i = at, last = at + sample.length - MIN_MATCH; i <= last; i++) {
-      long[longHash(view, i) >>> (32 - LONG_BITS)] = i;
-      short[shortHash(view.getInt32(i, true)) >>> (32 - SHORT_BITS)] = i;
+      const word = view.getInt32(i, true);
+      view.setUint16(shortEntry(view, i, word), i, true);
+      view.setUint16(longEntry(view, i, word), i, true);
     }
   }
 }
 
-/** Returns the number of equal bytes, at most `max`. Reads up to three bytes more. */
+/** Returns the number of zero bits below the lowest one bit, or 32. */
+function trailingZeros(word: number): number {
+  return 32 - Math.clz32(~word & (word - 1));
+}
+
+/** Returns the number of equal bytes, at most `max`. Reads up to 15 bytes more. */
 function commonBytes(a: DataView, aAt: number, b: DataView, bAt: number, max: number): number {
-  for (let n = 0; n < max; n += 4) {
-    const difference = a.getInt32(aAt + n, true) ^ b.getInt32(bAt + n, true);
-    if (difference !== 0) return Math.min(n + ((31 - Math.clz32(difference & -difference)) >> 3), max);
-  }
-  return max;
+  let n = 0;
+  while (n < max && a.getBigInt64(aAt + n, true) === b.getBigInt64(bAt + n, true)) n += 8;
+  const low = trailingZeros(a.getInt32(aAt + n, true) ^ b.getInt32(bAt + n, true));
+  const high = trailingZeros(a.getInt32(aAt + n + 4, true) ^ b.getInt32(bAt + n + 4, true));
+  // `high` counts only if `low` is 32. A branch would be mispredicted half of the time.
+  return Math.min(n + ((low + high * (low >> 5)) >> 3), max);
 }
 
 function writeVarint(out: DataView, at: number, value: number): number {
@@ -98,8 +117,8 @@ function writeVarint(out: DataView, at: number, value: number): number {
  * on the value and the dictionary, never on earlier values.
  */
 export class Lz77Encoder {
-  /** The loaded value is input[0, length), followed by eight zeros. */
-  readonly input = Buffer.alloc(MAX_LZ77_BYTES + 16);
+  /** The loaded value is input[0, length), followed by PADDING_BYTES zeros. */
+  readonly input = Buffer.alloc(MAX_LZ77_BYTES + PADDING_BYTES);
   readonly inputView = new DataView(this.input.buffer, this.input.byteOffset, this.input.length);
   length = 0;
   readonly output = Buffer.alloc(MAX_LZ77_BYTES + 64);
@@ -107,12 +126,13 @@ export class Lz77Encoder {
   /** The positions of the value's own 4-byte strings, plus `base`. Lower entries are those of earlier values. */
   private readonly recent = new Int32Array(1 << RECENT_BITS);
   private base = 1;
+  /** Is searched if there is no dictionary, which is faster than a test for that at each position. */
+  private readonly empty = new Lz77Dictionary(new ArrayBuffer(INDEXED_DICTIONARY_BYTES), 0);
 
   /** Copies buf[start, end), at most MAX_LZ77_BYTES, to `input`. */
   load(buf: Buffer, start: number, end: number): void {
     this.length = buf.copy(this.input, 0, start, end);
-    this.inputView.setInt32(this.length, 0);
-    this.inputView.setInt32(this.length + 4, 0);
+    for (let i = 0; i < PADDING_BYTES; i += 4) this.inputView.setInt32(this.length + i, 0);
   }
 
   /**
@@ -123,24 +143,42 @@ export class Lz77Encoder {
     const { inputView: input, length, recent } = this;
     const base = this.nextBase();
     const isPlain = dictionary === null;
-    // Without a dictionary a match can begin only at a position that was hashed, so fewer of them may be skipped.
+    // The steps grow in bytes that do not compress. Without a dictionary a match can begin only at a position that was
+    // hashed, so they grow more slowly.
     const skipShift = isPlain ? 6 : 4;
+    const { view } = dictionary ?? this.empty;
+    const last = length - MIN_MATCH;
     let literalsAt = 0;
-    for (let at = 0; at + MIN_MATCH <= length; ) {
-      const word = input.getInt32(at, true);
-      const hash = shortHash(word);
-      let best = 0;
+    for (let at = 0; ; ) {
+      // Find the next position whose word is also in the dictionary at `address`, or in the value at `earlier`. This is
+      // a loop of its own, because V8 moves its checks of the buffers only out of an innermost loop.
+      let word = 0;
       let address = 0;
-      if (dictionary !== null) {
-        const { view } = dictionary;
-        address = dictionary.long[longHash(input, at) >>> (32 - LONG_BITS)];
-        if (view.getInt32(address, true) !== word) address = dictionary.short[hash >>> (32 - SHORT_BITS)];
-        if (view.getInt32(address, true) === word)
-          best = commonBytes(view, address, input, at, Math.min(length - at, DICTIONARY_BYTES - address));
+      let earlier = 0;
+      for (; at <= last; at += 1 + ((at - literalsAt) >> skipShift)) {
+        word = input.getInt32(at, true);
+        const entry = wordHash(word) >>> (32 - RECENT_BITS);
+        earlier = recent[entry] - base;
+        recent[entry] = base + at;
+        address = view.getUint16(shortEntry(input, at, word), true);
+        if (view.getInt32(address, true) === word) break;
+        if (earlier >= 0 && input.getInt32(earlier, true) === word) break;
       }
-      const earlier = recent[hash >>> (32 - RECENT_BITS)] - base;
-      recent[hash >>> (32 - RECENT_BITS)] = base + at;
-      if (earlier >= 0 && at - earlier <= WINDOW_BYTES && input.getInt32(earlier, true) === word) {
+      if (at > last) break;
+
+      let best = 0;
+      if (!isPlain && view.getInt32(address, true) === word) {
+        const long = view.getUint16(longEntry(input, at, word), true);
+        if (view.getInt32(long + 12, true) === input.getInt32(at + 12, true) && view.getInt32(long, true) === word)
+          address = long;
+        best = commonBytes(view, address, input, at, Math.min(length - at, DICTIONARY_BYTES - address));
+      }
+      // A longer match must also have the byte at which the first one ends.
+      if (
+        earlier >= 0 &&
+        at - earlier <= WINDOW_BYTES &&
+        input.getUint8(earlier + best) === input.getUint8(at + best)
+      ) {
         const bytes = commonBytes(input, earlier, input, at, length - at);
         if (bytes > best) {
           best = bytes;
@@ -148,13 +186,11 @@ export class Lz77Encoder {
         }
       }
       if (best < MIN_MATCH) {
-        // Take longer steps through bytes that do not compress.
-        at += 1 + ((at - literalsAt) >> skipShift);
+        at++;
         continue;
       }
       const end = at + best;
       if (address < DICTIONARY_BYTES) {
-        const { view } = dictionary!;
         for (; at > literalsAt && address > 0 && view.getUint8(address - 1) === input.getUint8(at - 1); at--) address--;
       } else {
         const distance = at - earlier;
