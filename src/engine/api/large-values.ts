@@ -75,6 +75,11 @@ export class LargeValues {
     const { vBuf, vStart, vEnd } = ks;
     if (reply.isTruncated) return reply.truncate(this.pinnedBytes + to - from);
     const block = vEnd - vStart > THRESHOLDS.latchedCopyBytes ? ks.largeBlock(h) : 0;
+    // No copy may be longer than its part of the reply, because only the reply limit bounds the sum of the copies.
+    if (block === 0 && to - from < vEnd - vStart) {
+      ks.valuePart(h, from, to);
+      return reply.bulkView(ks.vView, ks.vBuf, from, to);
+    }
     const frame = block === 0 ? boundedCopy(vBuf, vStart, vEnd) : vBuf.subarray(vStart, vEnd);
     this.replyBlock(ks.arena, block, new DetachedFrame(ks.compressor!.decoder, frame), from, to, reply);
   }

@@ -103,3 +103,14 @@ test('turning it off in a full server keeps the keys and the limit, and finishes
   expect(await client.must('DEBUG', 'DIGEST')).toEqual(digest);
   expect(await client.must('TTL', 'page:3')).toBeGreaterThan(0);
 });
+
+test('a transaction of short GETRANGEs of a long string needs little memory', async () => {
+  const client = await (await start()).connect();
+  const text = page(0, 300_000);
+  await client.must('SET', 'page', text);
+  const before = await info(client, 'used_memory_rss');
+  const reads = Array.from({ length: 10_000 }, (_, n) => ['GETRANGE', 'page', 29 * n, 29 * n + 1]);
+  const replies = await client.pipeline([['MULTI'], ...reads, ['EXEC']]);
+  expect(replies.at(-1)).toEqual(reads.map((_, n) => text.slice(29 * n, 29 * n + 2)));
+  expect((await info(client, 'used_memory_rss')) - before).toBeLessThan(100 * MB);
+});
