@@ -188,8 +188,10 @@ function runReads(ctx: CommandContext, operations: readonly FieldOperation[], re
   const ks = ctx.ks;
   if (!isStringOrAbsent(ks, h, reply)) return;
   reply.array(operations.length);
+  // Only a long frame is read in parts. A short one would be decompressed as a whole for each field.
+  const isInParts = h !== 0 && !ks.quickValue(h);
   for (const operation of operations) {
-    if (h !== 0)
+    if (isInParts)
       ks.valuePart(h, Math.floor(operation.bitOffset / 8), Math.ceil((operation.bitOffset + operation.bits) / 8));
     if (h === 0) replyField(reply, NO_BYTES, 0, 0, operation);
     else replyField(reply, ks.vBuf, ks.vStart, ks.vEnd, operation);

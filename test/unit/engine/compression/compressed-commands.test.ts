@@ -1,7 +1,7 @@
 /** Compares the commands on compressed strings with those of a server without compression. */
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { page, record } from '../../../support/record-kinds.ts';
 import { CompressionRig } from './compression-rig.ts';
 
@@ -9,8 +9,15 @@ const key = fc.constantFrom('a', 'b', '{a}c', 'd', 'k'.repeat(300));
 const LENGTHS = [63, 64, 400, 4095, 4096, 4097, 16_384, 16_385, 131_072, 140_000];
 const TEXTS = [0, 1].map((n) => page(n, 140_000));
 const value = fc.oneof(
-  { weight: 8, arbitrary: fc.tuple(fc.constantFrom(...TEXTS), fc.constantFrom(...LENGTHS)).map(([text, n]) => text.slice(0, n)) },
-  fc.constantFrom('0'.repeat(99) + '1.5', '\0'.repeat(140_000), `HYLL\x01${'\0'.repeat(10)}\x80${'\x40\x7f'.repeat(128)}`),
+  {
+    weight: 8,
+    arbitrary: fc.tuple(fc.constantFrom(...TEXTS), fc.constantFrom(...LENGTHS)).map(([text, n]) => text.slice(0, n)),
+  },
+  fc.constantFrom(
+    '0'.repeat(99) + '1.5',
+    '\0'.repeat(140_000),
+    `HYLL\x01${'\0'.repeat(10)}\x80${'\x40\x7f'.repeat(128)}`,
+  ),
 );
 const offset = fc.constantFrom(0, 5, 4090, 131_071, 131_073, -1, -9000);
 const bit = fc.constantFrom(7, 800, 8 * 131_072 - 3, 8 * 135_000);
@@ -20,7 +27,10 @@ const line = (...words: (string | number | fc.Arbitrary<string | number>)[]) =>
 const command = fc.oneof(
   { weight: 8, arbitrary: line('SET', key, value, fc.constantFrom('GET', 'KEEPTTL')) },
   { weight: 2, arbitrary: line('MSET', key, value, key, value) },
-  { weight: 3, arbitrary: line(fc.constantFrom('GET', 'STRLEN', 'DUMP', 'PERSIST', 'PFCOUNT', 'GETDEL', 'DIGEST'), key) },
+  {
+    weight: 3,
+    arbitrary: line(fc.constantFrom('GET', 'STRLEN', 'DUMP', 'PERSIST', 'PFCOUNT', 'GETDEL', 'DIGEST'), key),
+  },
   { weight: 2, arbitrary: line(fc.constantFrom('RENAME', 'MGET', 'COPY'), key, key) },
   { weight: 2, arbitrary: line(fc.constantFrom('GETRANGE', 'BITCOUNT'), key, offset, offset) },
   line('OBJECT', 'ENCODING', key),
@@ -70,7 +80,10 @@ test('strings of 64 bytes to 1 MiB are compressed, unless they are random or hav
   expect(lengths.map((length) => isCompressed('SET', 'k', 'x'.repeat(length)))).toEqual([false, true, true, false]);
   expect([400, 100_000].map((length) => isCompressed('SET', 'k', randomBytes(length)))).toEqual([false, false]);
   rig.run('SET', 'k', page(0, 200_000));
-  const payload = rig.run('DUMP', 'k').replace(/^\$\d+\r\n/, '').slice(0, -2);
+  const payload = rig
+    .run('DUMP', 'k')
+    .replace(/^\$\d+\r\n/, '')
+    .slice(0, -2);
   expect(isCompressed('APPEND', 'k', '!')).toBe(false);
   expect(isCompressed('RESTORE', 'k', '0', payload, 'REPLACE')).toBe(true);
   expect(rig.run('GET', 'k') === `$200000\r\n${page(0, 200_000)}\r\n`).toBe(true);
@@ -96,4 +109,14 @@ test('the least used of too many dictionaries is retired, and its values stay re
   rig.settle();
   expect([rig.info('compression_dictionaries'), rig.info('compression_converting')]).toEqual(['16', '0']);
   expect(rig.digest()).toBe(digest);
+});
+
+test('BITFIELD_RO decompresses a short string once for all its fields', () => {
+  const rig = new CompressionRig();
+  rig.run('SET', 'k', 'a'.repeat(16_000));
+  const decode = vi.spyOn(rig.access.compressor.decoder, 'decode');
+  rig.run('BITFIELD_RO', 'k', 'GET', 'u8', 0);
+  const callsForOne = decode.mock.calls.length;
+  expect(rig.run('BITFIELD_RO', 'k', 'GET', 'u8', 0, 'GET', 'u8', 80_000)).toBe('*2\r\n:97\r\n:97\r\n');
+  expect(decode).toHaveBeenCalledTimes(2 * callsForOne);
 });
