@@ -342,7 +342,9 @@ export class Keyspace extends EntryBlocks {
     const { compressor } = this;
     if (compressor?.isOn !== true || vEnd - vStart < THRESHOLDS.minCompressedBytes) return 0;
     const rules = compressor.rules();
-    return compressor.compress(vBuf, vStart, vEnd, rules.scopeOf(db, kBuf, kStart, kEnd), rules);
+    // A full sync loads into hidden databases, whose keys get the permissions of the visible ones.
+    const scope = rules.scopeOf(db % this.databases, kBuf, kStart, kEnd);
+    return compressor.compress(vBuf, vStart, vEnd, scope, rules);
   }
 
   /** Like `setString`, but stores bytes[0, length) as they are. `isFrame` is true if they are a compressed string. */

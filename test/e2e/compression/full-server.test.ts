@@ -114,3 +114,17 @@ test('a transaction of short GETRANGEs of a long string needs little memory', as
   expect(replies.at(-1)).toEqual(reads.map((_, n) => text.slice(29 * n, 29 * n + 2)));
   expect((await info(client, 'used_memory_rss')) - before).toBeLessThan(100 * MB);
 });
+
+test('a full sync keeps the dictionaries of users with different databases apart', async () => {
+  const master = await start({ shards: 1 });
+  const client = await master.connect();
+  await client.pipeline(Array.from({ length: 2000 }, (_, n) => ['SET', n, record(0, n)]));
+  await client.must('SELECT', 1);
+  await client.must('SET', 'guess', record(0, 0));
+  const replica = await (await start({ shards: 1 })).connect();
+  await replica.must('ACL', 'SETUSER', 'other', 'on', 'nopass', '~*', '+@all', 'db=1');
+  await replica.must('REPLICAOF', '127.0.0.1', master.port);
+  await waitUntil('the link is up', async () => String(await replica.must('INFO')).includes('master_link_status:up'));
+  await replica.must('SELECT', 1);
+  expect(await replica.must('MEMORY', 'USAGE', 'guess')).toBeGreaterThan(200);
+});
