@@ -55,10 +55,16 @@ function freeSome(ctx: CommandContext, args: Args): void {
   }
 }
 
+function forgetSamples(ctx: CommandContext): void {
+  const { replaysRecords, obeysUpstream } = ctx.origin;
+  ctx.spaceOf(ctx.commandShards.ids[0]).forgetSamples(replaysRecords && !obeysUpstream);
+}
+
 export function flushdb(ctx: CommandContext, args: Args, reply: ReplyWriter): void {
   if (!isValidFlushMode(args)) return reply.error(ERR.SYNTAX);
   ctx.effectInAll(ctx.db, 1).argText('FLUSHDB');
   for (const shard of ctx.commandShards) flushDatabase(ctx, ctx.spaceOf(shard), ctx.db);
+  if (ctx.spaces.every((ks) => ks.openDatabases.length === 0)) forgetSamples(ctx);
   ctx.countChanges();
   freeSome(ctx, args);
   reply.ok();
@@ -71,6 +77,7 @@ export function flushall(ctx: CommandContext, args: Args, reply: ReplyWriter): v
     const ks = ctx.spaceOf(shard);
     for (let db = 0; db < ks.databases; db++) flushDatabase(ctx, ks, db);
   }
+  forgetSamples(ctx);
   ctx.signalFlushAll();
   ctx.countChanges();
   freeSome(ctx, args);

@@ -30,7 +30,7 @@ import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 import { stringBytesOfFrame } from '../types/compression/string-frames.ts';
 import type { SizeLimits } from '../types/size-limits.ts';
-import type { FrameCounts } from './compression/frame-counts.ts';
+import { COUNT, type FrameCounts } from './compression/frame-counts.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
 import {
@@ -648,12 +648,19 @@ export class Keyspace extends EntryBlocks {
     this.slots?.clear(db);
     this.sizes.clear(db);
     this.setRoot(db, 0);
-    // Dictionaries hold samples of the deleted values.
-    if (db < this.databases && this.compressor?.isOn === true && this.openDatabases.length === 0)
-      this.compressor.store.retireAll();
     const keys = this.dropped.add(table, db);
     this.garbage.update(this.hasDropped);
     return keys;
+  }
+
+  /**
+   * Retires the dictionaries of all shards, because they hold samples of flushed values. With `afterLoad`, that waits
+   * for the end of the load: each shard replays a flush by itself, and the others would have to learn again each time.
+   */
+  forgetSamples(afterLoad = false): void {
+    if (this.compressor?.isOn !== true) return;
+    if (afterLoad) this.frameCounts!.set(COUNT.hasReplayedFlush, 1);
+    else this.compressor.store.retireAll();
   }
 
   /**

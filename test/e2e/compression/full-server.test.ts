@@ -128,3 +128,18 @@ test('a full sync keeps the dictionaries of users with different databases apart
   await replica.must('SELECT', 1);
   expect(await replica.must('MEMORY', 'USAGE', 'guess')).toBeGreaterThan(200);
 });
+
+test('an AOF with FLUSHALL needs no more memory during its load, and leaves no sample of the flushed values', async () => {
+  const server = await start({ shards: 16, appendonly: 'yes', 'auto-aof-rewrite-percentage': 0 });
+  const client = await server.connect();
+  await client.pipeline([...Array.from({ length: 1000 }, (_, n) => ['SET', n, record(9, n)]), ['FLUSHALL']]);
+  await client.pipeline(Array.from({ length: 30_000 }, (_, n) => ['SET', n, record(n % 3, n)]));
+  const stored = await info(client, 'compressed_strings_bytes');
+  await server.kill();
+  const restarted = await group.add(await server.restart()).connect();
+  expect(await info(restarted, 'compressed_strings_bytes')).toBeLessThan(1.3 * stored);
+  await waitUntil('the flushed kind has no dictionary', async () => {
+    await restarted.must('SET', 'guess', record(9, 0));
+    return Number(await restarted.must('MEMORY', 'USAGE', 'guess')) > 200;
+  });
+});

@@ -12,7 +12,7 @@ import {
   needsListConversion,
 } from '../../../storage/keyspace/compression/list-conversion-pass.ts';
 import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
-import { INTEREST, SHARD } from '../../../storage/shard/shared-memory.ts';
+import { INTEREST, LOADING_BITS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import { SLOT, STATE } from '../../../storage/types/compression/dictionary-store.ts';
 import { MAX_FAILURES } from '../../../storage/types/compression/dictionary-trainer.ts';
 import type { MemoryBudget, MemoryLimit } from '../memory/memory-budget.ts';
@@ -185,6 +185,7 @@ export class BackgroundConversion {
 
   private maintainDictionaries(): void {
     const { store } = this.deps.access.compressor;
+    this.forgetReplayedSamples();
     const serials = new Map(store.list(STATE.retired).map((slot) => [slot, store.get(slot, SLOT.serial)]));
     // Read the states again, because an earlier owner of shard 0 may have freed a slot meanwhile.
     const retired = [...serials].filter(([slot]) => store.stateOf(slot) === STATE.retired);
@@ -197,6 +198,16 @@ export class BackgroundConversion {
     }
     this.retireUseless();
     store.unlock();
+  }
+
+  /** Retires all dictionaries once a load that has replayed a flush has ended. */
+  private forgetReplayedSamples(): void {
+    const { access } = this.deps;
+    const flushed = access.spaces.filter((ks) => ks.frameCounts!.words[COUNT.hasReplayedFlush] !== 0);
+    if (flushed.length === 0 || (access.stateBits() & LOADING_BITS) !== 0) return;
+    // Only a load sets these words, so they need neither the latch nor the undo log.
+    for (const ks of flushed) ks.frameCounts!.words[COUNT.hasReplayedFlush] = 0;
+    access.compressor.store.retireAll();
   }
 
   /**

@@ -65,6 +65,7 @@ async function removeKeys(worker: WorkerThread, { first, end }: ShardRange): Pro
     for (const ks of ctx.spaces.slice(first, end)) {
       access.versions[ks.shard].reset();
       access.headers[ks.shard].i32[SHARD.openParts] = OPEN_PARTS.none;
+      if (ks.openDatabases.length > 0) ks.forgetSamples();
       for (let db = 0; db < ks.databases; db++) ctx.flush(ks, db);
     }
     if (first === 0) scripting.store.flushGlobals();

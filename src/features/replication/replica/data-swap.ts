@@ -38,6 +38,7 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
 
 function swapDatabases(ctx: OperationContext): void {
   for (const ks of ctx.spaces) {
+    if (ks.openDatabases.length > 0) ks.forgetSamples();
     for (let db = 0; db < ks.databases; db++) {
       ctx.flush(ks, db);
       // Count only the new keys as changes. Otherwise, after a failed load, a save point would overwrite the last

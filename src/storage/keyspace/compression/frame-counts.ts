@@ -12,8 +12,10 @@ export const COUNT = {
   converted: 3,
   /** The `listTargetOf` that the last ListConversionPass has found in place. */
   convertedLists: 4,
+  /** 1 if the dictionaries must be retired when the load has ended (Keyspace.forgetSamples). */
+  hasReplayedFlush: 5,
   /** Add the slot of a dictionary, from 1, for the number of strings that need it. */
-  bySlot: 5,
+  bySlot: 6,
 } as const;
 
 /** Creates the shared memory of one shard's counts. */

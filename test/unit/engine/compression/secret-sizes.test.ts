@@ -91,3 +91,15 @@ test.each([20, 300])('FLUSHALL after %i values leaves no sample, and an earlier 
   expect(rig.info('compression_dictionaries_bytes')).toBe('0');
   expect(confirmsGuess(rig, 'guess')).toBe(false);
 });
+
+test('FLUSHDB keeps the dictionaries that other databases use, also if it empties a shard', () => {
+  const rig = new CompressionRig();
+  rig.fill('{a}', 0);
+  rig.run('SELECT', 1);
+  rig.run('MSET', 'a', 1, 'b', 2);
+  rig.run('FLUSHDB');
+  expect(rig.info('compression_dictionaries')).toBe('1');
+  rig.run('SELECT', 0);
+  rig.run('FLUSHDB');
+  expect(rig.info('compression_dictionaries')).toBe('0');
+});
