@@ -10,8 +10,10 @@
 import { type Handle, type HandleArray, segmentOf, wordIndex } from '../../../native-free-shm/memory/handle.ts';
 import { guessWords } from '../../../native-free-shm/memory/segment-views.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
+import { guessLongStringBytes } from '../types/compression/string-frames.ts';
 import {
   headerBytesOf,
+  isCompressed,
   keyBytesOf,
   LARGE,
   TYPE_MASK,
@@ -38,6 +40,15 @@ function touchValue(words: Int32Array, at: number, meta: number): number {
   for (let word = Math.min((bytes - 1) >> 2, MAX_TOUCHED_WORDS); word > LINE_WORDS / 2; word -= LINE_WORDS)
     seen ^= words[at + word];
   return seen;
+}
+
+/** Returns true if the compressed string whose entry begins at words[at] is probably too long to copy under a latch. */
+function expandsToLarge({ arena }: Keyspace, words: Int32Array, at: number, meta: number): boolean {
+  const keyEnd = at * 4 + headerBytesOf(meta) + keyBytesOf(words, at, meta);
+  if ((meta & LARGE) === 0) return guessLongStringBytes(words, keyEnd) > THRESHOLDS.latchedCopyBytes;
+  const block = words[(keyEnd + 3) >> 2] as Handle;
+  const frame = guessWords(arena.i32, block);
+  return frame !== undefined && guessLongStringBytes(frame, wordIndex(block) * 4) > THRESHOLDS.latchedCopyBytes;
 }
 
 /**
@@ -117,8 +128,11 @@ export class Prefetcher {
       if ((meta & NOT_STRING) !== 0) {
         buckets[i] = words[at + WORD_VALUE] as Handle;
         structures++;
-      } else if ((meta & LARGE) === 0) seen ^= touchValue(words, at, meta);
+        continue;
+      }
+      if ((meta & LARGE) === 0) seen ^= touchValue(words, at, meta);
       else if (words[at + WORD_VALUE] > THRESHOLDS.latchedCopyBytes) this.hasSeenLarge = true;
+      if (isCompressed(words, at, meta) && expandsToLarge(spaces[i], words, at, meta)) this.hasSeenLarge = true;
     }
     if (structures > 0) seen ^= this.touchStructures(count);
     this.seen = seen;

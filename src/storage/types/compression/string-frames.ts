@@ -35,6 +35,17 @@ export function stringBytesOfFrame(view: DataView, at: number): number {
   return isLongFrame(view, at) ? view.getUint32(at + 1, true) : view.getUint16(at + 1, true);
 }
 
+/**
+ * Returns the length of the string if byte `at` of `words` begins a long frame, else 0. It never throws, so the frame
+ * may be changing.
+ */
+export function guessLongStringBytes(words: Int32Array, at: number): number {
+  const shift = (at & 3) * 8;
+  // A shift by 32 would shift by 0.
+  const head = (words[at >> 2] >>> shift) | ((words[(at >> 2) + 1] << 1) << (31 - shift));
+  return (head & 0xff) === LONG_FRAME ? head >>> 8 : 0;
+}
+
 /** Writes the header of a short frame at offset 0. */
 export function writeShortHeader(view: DataView, slot: number, length: number): void {
   view.setUint8(0, slot);

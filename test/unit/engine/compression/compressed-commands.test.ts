@@ -2,6 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
+import { Prefetcher } from '../../../../src/storage/keyspace/prefetcher.ts';
 import { page, record } from '../../../support/record-kinds.ts';
 import { CompressionRig } from './compression-rig.ts';
 
@@ -119,4 +120,17 @@ test('BITFIELD_RO decompresses a short string once for all its fields', () => {
   const callsForOne = decode.mock.calls.length;
   expect(rig.run('BITFIELD_RO', 'k', 'GET', 'u8', 0, 'GET', 'u8', 80_000)).toBe('*2\r\n:97\r\n:97\r\n');
   expect(decode).toHaveBeenCalledTimes(2 * callsForOne);
+});
+
+test.each(['k', 'ke', 'key', 'keys'])('a pipeline foresees a long reply by the original size of %s', (name) => {
+  const rig = new CompressionRig();
+  const isForeseen = (text: string): boolean => {
+    rig.run('SET', name, text);
+    const prefetcher = new Prefetcher(2);
+    for (const ks of rig.access.spaces) prefetcher.add(ks, 0, ks.hasher.hash(Buffer.from(name), 0, name.length));
+    prefetcher.run();
+    return prefetcher.hasSeenLarge;
+  };
+  for (const bytes of [400, 16_000, 65_536, 65_537, 200_000])
+    expect([page(0, bytes), 'x'.repeat(bytes)].map(isForeseen)).toEqual([bytes > 65_536, bytes > 65_536]);
 });
