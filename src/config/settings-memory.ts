@@ -4,13 +4,17 @@ import { choice, custom, INT_MAX, INT_MIN, integer, LONG_MAX, size, ULONG_MAX, y
 import { Refusal, YesNoCodec } from './settings-codec.ts';
 import { EVICTION_POLICIES } from './settings-codec-rules.ts';
 
-/** Accepts `yes` only if node:zlib has Zstandard. */
+/** Returns why this process cannot compress strings, or null if node:zlib has Zstandard. */
+export function compressionRefusal(): string | null {
+  return 'zstdCompressSync' in zlib ? null : 'compression needs Node.js 22.15 or later';
+}
+
+/** Accepts `yes` only if this process can compress strings. */
 class CompressionCodec extends YesNoCodec {
   override parse(words: string[]): number | Refusal {
     const value = super.parse(words);
-    return value === 1 && !('zstdCompressSync' in zlib)
-      ? new Refusal('compression needs Node.js 22.15 or later')
-      : value;
+    const reason = value === 1 ? compressionRefusal() : null;
+    return reason === null ? value : new Refusal(reason);
   }
 }
 
