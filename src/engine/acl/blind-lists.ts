@@ -5,7 +5,7 @@
 import { crc32 } from 'node:zlib';
 import { type BlindKeys, NO_BLIND_KEYS } from '../../storage/types/size-limits.ts';
 import type { CommandCatalog } from './command-catalog.ts';
-import { type Area, areaName, isInArea, isReadable } from './dictionary-scopes.ts';
+import { type Area, type AreaPolicy, areaName, isInArea, isReadable } from './dictionary-scopes.ts';
 import { KEY_USE, type Selector } from './selector.ts';
 
 const MOVES = ['lmove', 'blmove', 'lmovem', 'blmovem', 'rpoplpush', 'brpoplpush'];
@@ -17,24 +17,25 @@ const MAX_AREAS = 30;
 
 const ALL_KEYS: BlindKeys = { id: 1, has: () => true };
 
-/** Returns the keys on which one of these selectors allows adding list elements, but not reading them. */
-export function blindListsOf(selectors: Iterable<Selector>, catalog: CommandCatalog): BlindKeys {
+/** Returns the policy whose result is the keys on which a user may add list elements, but not read them. */
+export function blindListPolicy(catalog: CommandCatalog): AreaPolicy<BlindKeys> {
   const [stores, reads] = [STORES, READS].map((names) => names.flatMap((name) => catalog.find(name)?.id ?? []));
-  const named = new Map<string, Area>();
-  for (const selector of selectors) {
-    if (!stores.some((id) => selector.allowsCommand(id) || selector.hasFirstArgs(id))) continue;
-    const { databases } = selector;
+  const areasOf = (selector: Selector): Area[] => {
+    if (!stores.some((id) => selector.allowsCommand(id) || selector.hasFirstArgs(id))) return [];
     const mayRead = reads.some((id) => selector.allowsCommand(id));
-    for (const { pattern, use } of selector.keyGrants) {
-      if ((use & KEY_USE.write) !== 0 && !(mayRead && isReadable(selector, pattern, use)))
-        named.set(areaName(pattern, databases), { pattern, databases, isBlind: true });
-    }
-    if (named.size > MAX_AREAS) return ALL_KEYS;
-  }
-  if (named.size === 0) return NO_BLIND_KEYS;
-  const areas = [...named.values()];
+    return selector.keyGrants
+      .filter(({ pattern, use }) => (use & KEY_USE.write) !== 0 && !(mayRead && isReadable(selector, pattern, use)))
+      .map(({ pattern }) => ({ pattern, databases: selector.databases, isBlind: true }));
+  };
+  return { areasOf, resultOf: blindKeysOf };
+}
+
+function blindKeysOf(distinct: Iterable<Area>): BlindKeys {
+  const areas: Area[] = [];
+  for (const area of distinct) if (areas.push(area) > MAX_AREAS) return ALL_KEYS;
+  if (areas.length === 0) return NO_BLIND_KEYS;
   return {
-    id: crc32([...named.keys()].sort().join('\n')),
+    id: crc32(areas.map(areaName).sort().join('\n')),
     has(db, buf, start, end) {
       for (let i = 0; i < areas.length; i++) if (isInArea(areas[i], db, buf, start, end)) return true;
       return false;

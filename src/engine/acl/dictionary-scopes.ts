@@ -40,32 +40,43 @@ export interface Area {
   readonly isBlind: boolean;
 }
 
-/** Returns the scopes that keep the users with these selectors apart. */
-export function scopeRulesOf(selectors: Iterable<Selector>, catalog: CommandCatalog): ScopeRules {
+/** Says which areas of a selector matter, and what follows from the distinct areas of all users. */
+export interface AreaPolicy<Result> {
+  areasOf(selector: Selector): Area[];
+  resultOf(areas: Iterable<Area>): Result;
+}
+
+/** Returns the policy whose result is the scopes that keep the users apart. */
+export function scopePolicy(catalog: CommandCatalog): AreaPolicy<ScopeRules> {
   const writes = new Set(catalog.inCategory('write'));
   const stores = [...catalog.inCategory('string')!, ...catalog.inCategory('bitmap')!]
     .filter((command) => writes.has(command) && !NO_STORES.includes(command.fullName))
     .concat(OTHER_STORES.flatMap((name) => catalog.find(name) ?? []));
   const get = catalog.find('get');
-  const areas = new Map<string, Area>();
-  for (const selector of selectors) {
+  const areasOf = (selector: Selector): Area[] => {
     const { databases } = selector;
     const mayStore = stores.some(({ id }) => selector.allowsCommand(id) || selector.hasFirstArgs(id));
     const mayGet = get !== null && selector.allowsCommand(get.id);
-    for (const { pattern, use } of selector.keyGrants) {
+    return selector.keyGrants.flatMap(({ pattern, use }) => {
       const isBlind = mayStore && (use & KEY_USE.write) !== 0 && !(mayGet && isReadable(selector, pattern, use));
-      const name = areaName(pattern, databases);
-      if (isBlind || (!areas.has(name) && (pattern !== null || !databases.isComplete)))
-        areas.set(name, { pattern, databases, isBlind });
-    }
-    if (areas.size > MAX_AREAS) return NO_SCOPES;
-  }
-  if (areas.size === 0) return ONE_SCOPE;
-  return new AreaRules([...areas].sort(([a], [b]) => (a < b ? -1 : 1)));
+      return isBlind || pattern !== null || !databases.isComplete ? { pattern, databases, isBlind } : [];
+    });
+  };
+  return { areasOf, resultOf: scopeRulesOf };
 }
 
-/** Returns a text that is the same for equal areas. */
-export function areaName(pattern: NamePattern | null, databases: DatabaseSet): string {
+function scopeRulesOf(areas: Iterable<Area>): ScopeRules {
+  const named = new Map<string, Area>();
+  for (const area of areas) {
+    if (area.isBlind || !named.has(areaName(area))) named.set(areaName(area), area);
+    if (named.size > MAX_AREAS) return NO_SCOPES;
+  }
+  if (named.size === 0) return ONE_SCOPE;
+  return new AreaRules([...named].sort(([a], [b]) => (a < b ? -1 : 1)));
+}
+
+/** Returns a text that is the same for areas with the same keys. */
+export function areaName({ pattern, databases }: Area): string {
   return `${databases.isComplete ? '' : databases.text} ${pattern === null ? '' : `~${pattern.text}`}`;
 }
 

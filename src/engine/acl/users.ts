@@ -19,11 +19,12 @@ import { HEAP_SHARE } from '../../../native-free-shm/heap-budget.ts';
 import { type LogRecord, RECORD_LOG_WORDS, SharedRecordLog } from '../../../native-free-shm/sync/shared-record-log.ts';
 import type { ScopeRules } from '../../storage/types/compression/dictionary-trainer.ts';
 import type { BlindKeys } from '../../storage/types/size-limits.ts';
-import { blindListsOf } from './blind-lists.ts';
+import { AreaTally } from './area-tally.ts';
+import { blindListPolicy } from './blind-lists.ts';
 import type { CommandCatalog } from './command-catalog.ts';
 import { DerivedKeys } from './derived-keys.ts';
-import { scopeRulesOf } from './dictionary-scopes.ts';
-import { isOneWord, type Selector } from './selector.ts';
+import { scopePolicy } from './dictionary-scopes.ts';
+import { isOneWord } from './selector.ts';
 import { type RuleError, User } from './user.ts';
 
 const LOG_BYTES = 1 << 28;
@@ -125,9 +126,9 @@ export class Users {
   private readonly objects = new Map<number, WeakRef<User>>();
   /** The estimated heap size if a User object existed for every user. */
   private heapBytes = 0;
-  /** The results of `scopeRules` and `blindLists`, or null if a user has changed since. */
-  private scopes: ScopeRules | null = null;
-  private blind: BlindKeys | null = null;
+  /** The sources of `scopeRules` and `blindLists`, or null until they are needed. */
+  private scopes: AreaTally<ScopeRules> | null = null;
+  private blind: AreaTally<BlindKeys> | null = null;
 
   constructor(deps: UsersDeps) {
     this.deps = deps;
@@ -139,7 +140,8 @@ export class Users {
     this.server.apply(OPEN_TO_ALL, false);
     this.log = new SharedRecordLog(this.words, deps.memory.log, {
       apply: (kind, name, _body, at) => {
-        this.scopes = this.blind = null;
+        this.scopes?.markChanged(name);
+        this.blind?.markChanged(name);
         if (kind === RECORD.set) this.indexRecord(name, at);
         else if (kind === RECORD.history) this.derivedKeys.addHistoryPattern(name);
         else this.forget(name);
@@ -199,21 +201,27 @@ export class Users {
 
   /** The scopes of string compression that keep the users apart. */
   get scopeRules(): ScopeRules {
-    return this.scopes ?? (this.scopes = scopeRulesOf(this.distinctSelectors(), this.deps.catalog));
+    return this.scopes?.result ?? this.update(() => (this.scopes ??= new AreaTally(scopePolicy(this.deps.catalog))));
   }
 
   /** The keys whose lists a user can add to but not read. */
   get blindLists(): BlindKeys {
-    return this.blind ?? (this.blind = blindListsOf(this.distinctSelectors(), this.deps.catalog));
+    return this.blind?.result ?? this.update(() => (this.blind ??= new AreaTally(blindListPolicy(this.deps.catalog))));
   }
 
-  /** Yields the selectors of all users. Of users that differ only in their passwords, it parses one. */
-  private *distinctSelectors(): Generator<Selector> {
-    for (const text of new Set(this.all().map(({ text }) => text.replaceAll(/ #\w+/g, '')))) {
-      const user = this.newUser('', SERVER_NUMBER);
-      user.replace(text);
-      yield* user.selectors;
-    }
+  /** `tally` is called under the lock, because reading a rewritten log discards the tallies. */
+  private update<Result>(tally: () => AreaTally<Result>): Result {
+    return this.log.whileUnchanged(() =>
+      tally().update({
+        names: () => [DEFAULT_USER, ...this.bodies.keys()],
+        textOf: (name) => this.read(name)?.text ?? null,
+        selectorsOf: (text) => {
+          const user = this.newUser('', SERVER_NUMBER);
+          user.replace(text);
+          return user.selectors;
+        },
+      }),
+    );
   }
 
   private newUser(name: string, number: number): User {

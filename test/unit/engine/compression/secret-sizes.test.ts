@@ -1,5 +1,6 @@
 /** Tests the rule "sizes keep secrets", and that FLUSHALL leaves no sample behind. */
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { User } from '../../../../src/engine/acl/user.ts';
 import { record } from '../../../support/record-kinds.ts';
 import { CompressionRig } from './compression-rig.ts';
 
@@ -102,4 +103,23 @@ test('FLUSHDB keeps the dictionaries that other databases use, also if it emptie
   rig.run('SELECT', 0);
   rig.run('FLUSHDB');
   expect(rig.info('compression_dictionaries')).toBe('0');
+});
+
+test('a write after a change of one user reads only that user, and the scope follows each change', () => {
+  const rig = new CompressionRig();
+  const scopeAfter = (line: string): string => {
+    rig.run('ACL', ...line.split(' '));
+    rig.run('SET', 'k', SECRET);
+    return rig.info('compression_dictionary_scope');
+  };
+  for (let n = 0; n < 100; n++) scopeAfter(`SETUSER user${n} ~* &channel${n} +@all`);
+  const parse = vi.spyOn(User.prototype, 'replace');
+  onTestFinished(() => parse.mockRestore());
+  expect(scopeAfter('SETUSER a ~mine:* +@all')).toBe('per-acl-pattern');
+  expect(parse.mock.calls.length).toBeLessThan(10);
+  expect(scopeAfter('SETUSER b ~mine:* +set')).toBe('partial');
+  expect(scopeAfter('SETUSER b +get')).toBe('per-acl-pattern');
+  expect(scopeAfter('DELUSER a')).toBe('per-acl-pattern');
+  expect(scopeAfter('DELUSER b')).toBe('all');
+  expect(scopeAfter('SETUSER default -get')).toBe('none');
 });
