@@ -132,9 +132,9 @@ export class DictionaryStore {
     this.memory = new GrowingMemory(slots);
   }
 
-  /** Changes whenever the state of a slot changes. */
+  /** Changes whenever the state of a slot changes, and at the same instant as the generation. */
   get version(): number {
-    return Atomics.load(this.words, VERSION);
+    return (Atomics.load(this.words, VERSION) + this.generation) | 0;
   }
 
   get generation(): number {
@@ -213,7 +213,6 @@ export class DictionaryStore {
   /** Retires all slots. It needs no lock. */
   retireAll(): void {
     Atomics.add(this.words, GENERATION, 1);
-    Atomics.add(this.words, VERSION, 1);
   }
 
   /** Erases a retired slot, and frees it. See invariant 2. */
