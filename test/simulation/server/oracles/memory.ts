@@ -7,6 +7,7 @@ import { LargeValues } from '../../../../src/engine/api/large-values.ts';
 import { ShardMaintenance } from '../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { Executor } from '../../../../src/engine/dispatch/run/executor.ts';
 import { Keyspace } from '../../../../src/storage/keyspace/keyspace.ts';
+import { PayloadBuild } from '../../../../src/storage/keyspace/rdb/payload-build.ts';
 import { Values } from '../../../../src/storage/keyspace/values.ts';
 import type { ShardAccess } from '../../../../src/storage/shard/shard-access.ts';
 import type { Run } from '../run.ts';
@@ -116,6 +117,17 @@ LargeValues.prototype.prepare = function (this: LargeValues, ...call) {
   const isAllocated = prepare.apply(this, call);
   active?.countData(() => this.privateBytes);
   return isAllocated;
+};
+
+// Other commands run while a value is built in steps, and a log entry's values are built before its first record runs.
+const builtBytes = new WeakMap<PayloadBuild, number>();
+const { step } = PayloadBuild.prototype;
+PayloadBuild.prototype.step = function (this: PayloadBuild) {
+  const otherBytes = this.ks.arena.liveBytes() - (builtBytes.get(this) ?? 0);
+  step.call(this);
+  const bytes = this.ks.arena.liveBytes() - otherBytes;
+  builtBytes.set(this, bytes);
+  active?.countData(() => bytes);
 };
 
 // A value can be dropped without ever having had a key.
