@@ -165,6 +165,13 @@ export class Leadership {
     return able[0]?.id ?? NOBODY;
   }
 
+  /** Returns true if the node has all committed log entries, or keeps up as closely as a learner that is promoted. */
+  hasCaughtUp(id: NodeId, nowMs: number): boolean {
+    const follower = this.follower(id);
+    if (follower === undefined) return id === this.options.id;
+    return follower.match >= this.log.committed || follower.caughtUpAtMs >= nowMs - this.options.timing.heartbeatMs;
+  }
+
   caughtUpLearner(nowMs: number): NodeId {
     const sinceMs = nowMs - this.options.timing.heartbeatMs;
     for (const { id, isVoter, removedAtMs, caughtUpAtMs } of this.followers)

@@ -151,6 +151,8 @@ export class LeaderTasks {
       hasMajority(withoutMember(members, id), (voter) => leadership.isReachable(voter, host.nowMs()));
     if (![rest, ...dependents!].every(goesOn)) return 'too few of the remaining voters are reachable';
     if (id === core.id) yield () => this.leads(leadership) && !this.isNeededForRepair(leadership);
+    // The new majority applies at once, so nothing would commit until its lagging voters have caught up.
+    yield () => this.leads(leadership) && hasMajority(rest, (voter) => leadership.hasCaughtUp(voter, host.nowMs()));
     if (id === core.id) yield this.drain(leadership);
     yield* this.changeMembers(leadership, () => rest);
     if (id === core.id) yield () => !this.leads(leadership);
