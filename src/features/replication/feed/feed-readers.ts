@@ -37,11 +37,15 @@ export class FeedReaders {
     // Read again after registering, to find changes that arrived before the registration
     // (rule "register, then check again").
     replication.countFeeder(this.worker, 1);
-    if (read.advance()) {
-      replication.countFeeder(this.worker, -1);
-      return this.answer(session, read, reply);
+    let isBlocked = false;
+    try {
+      if (read.advance()) return this.answer(session, read, reply);
+      // This throws if there is no memory for a copy of the arguments.
+      this.blocked.blockUntil(session, args, timeoutMs, (to) => this.answerLate(blocked, read, to), null, reply);
+      isBlocked = true;
+    } finally {
+      if (!isBlocked) replication.countFeeder(this.worker, -1);
     }
-    this.blocked.blockUntil(session, args, timeoutMs, (to) => this.answerLate(blocked, read, to), null, reply);
     const blocked = session.blocked!;
     this.waiting.set(blocked, read);
     if (this.waiting.size < this.purgeAt) return;
