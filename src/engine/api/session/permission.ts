@@ -192,6 +192,7 @@ function isRealKey({ flags }: KeySpec): boolean {
  * predict the database of the later commands in a transaction.
  */
 export function databaseAfter({ server }: Session, command: CommandInfo, args: Args, db: number): number {
+  if (command.fullName === 'reset') return 0;
   if (command.fullName !== 'select' || server.placement?.splitsBySlot) return db;
   const chosen = numberAt(args, 1);
   return chosen >= 0 && chosen < server.databases ? chosen : db;

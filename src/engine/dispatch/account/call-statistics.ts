@@ -12,6 +12,7 @@
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { databaseAfter } from '../../api/session/permission.ts';
 import type { ServerContext, Session } from '../../api/session/session.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { isSecretArgument } from '../../api/spec/secret-arguments.ts';
@@ -177,7 +178,8 @@ export class CallStatistics {
     const address = session.isUnixSocket ? `unix:${session.addr.replace(/:0$/, '')}` : session.addr;
     const origin = caller === SCRIPT ? 'lua' : address;
     const micros = this.server.clockMicros();
-    const { db } = session;
+    // Redis prints the line after the command, so SELECT and RESET appear under the database that they choose.
+    const db = databaseAfter(session, command, args, session.db);
     this.reports.addWithArgs(args, (shown) =>
       appendMonitorLine(this.eventLog, micros, db, origin, shown, (arg) => isSecretArgument(command, shown, arg)),
     );

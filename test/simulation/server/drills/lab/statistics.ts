@@ -156,12 +156,13 @@ export const STATISTICS_DRILLS: Record<string, Drill> = {
       HOTKEYS START METRICS 2 CPU NET COUNT 1; GET n; GET long; GET n; HOTKEYS STOP
       HOTKEYS GET → …by-net-bytes [long 200…]…
       c: MONITOR
-      CONFIG GET hz; SELECT 1; MULTI; EVAL "redis.call('GET', 'a')" 0; EXEC; AUTH u secret → …
-      c: → … "SELECT" "1"
+      CONFIG GET hz; SELECT 1; MULTI; EVAL "redis.call('SELECT', 2)" 0; EXEC; AUTH u secret; RESET → …
+      c: → … [1 192.0.2.100:…] "SELECT" "1"
       c: → … [1 192.0.2.100:…] "MULTI"
       c: → … "EVAL" …
-      c: → … [1 lua] "GET" "a"
-      c: → … "EXEC"
-      c: → … "AUTH" "(redacted)" "(redacted)"`);
+      c: → … [2 lua] "SELECT" "2"
+      c: → … [1 192.0.2.100:…] "EXEC"
+      c: → … "AUTH" "(redacted)" "(redacted)"
+      c: → … [0 192.0.2.100:…] "RESET"`);
   },
 };
