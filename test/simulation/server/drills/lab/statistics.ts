@@ -7,7 +7,8 @@ import { type Drill, type Lab, textOf } from './lab.ts';
 const RUNS_ALL = `local replies = {}
 for i = 1, #ARGV, 2 do replies[#replies + 1] = redis.pcall(ARGV[i], ARGV[i + 1]) end
 return replies`;
-const KEYS = [...'abcdefghijkl'];
+/** Of eight shards, these letters use the odd ones and the digits the even ones, so two workers own them in turn. */
+const KEYS = [...'a0b1c2d3e4f5'];
 const WRONG_TYPE = '-WRONGTYPE Operation against a key holding the wrong kind of value';
 
 /** A plain model of counters, and of the statistics that their commands leave. */
@@ -129,6 +130,7 @@ export const STATISTICS_DRILLS: Record<string, Drill> = {
     const entries = ((await lab.call('SLOWLOG GET -1')) as unknown[][]).filter((entry) => entry[5] === 'sender');
     lab.require(entries.length === 5 * KEYS.length + 1, `SLOWLOG has ${entries.length} entries of the client`);
     await lab.play(each((key) => `APPEND ${key} y; PEXPIRE ${key} 999000`));
+    lab.require(Number((await lab.info())['forwarded_commands']) > 0, 'no command is forwarded');
     await lab.expectDurable();
     whileSenderWaits = () => {};
   },
