@@ -166,7 +166,7 @@ function simulateNow(plan: Plan, script?: Script): Run {
     loseLatchesIf(() => false);
     forgetServers();
   }
-  if (run.overlaps.stuckAfter !== null) return simulateNow({ ...plan, maxOverlaps: run.overlaps.stuckAfter });
+  if (run.overlaps.stuckAfter !== null) return simulateNow({ ...plan, maxOverlaps: run.overlaps.stuckAfter }, script);
   return run;
 }
 
