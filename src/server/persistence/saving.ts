@@ -175,16 +175,18 @@ export class Saving {
     this.hasHistory ||= this.deps.settings.flag('aof-disable-auto-gc');
     if ((access.stateBits() & (LOADING_BITS | STATE.shuttingDown)) !== 0 || snapshots.running) return;
     this.collectHistory();
-    if (this.scheduled) {
+    // A save would fail while committed data is missing in memory, so it stays due.
+    const maySave = !snapshots.isBehind;
+    if (maySave && this.scheduled) {
       this.scheduled = false;
       host.watch(snapshots.save(() => {}));
-    } else if (saves[SAVE.owedByFlush] !== 0) {
+    } else if (maySave && saves[SAVE.owedByFlush] !== 0) {
       saves[SAVE.owedByFlush] = 0;
       // As in Redis, a failure does not stop writes: no save point is due, so none would soon allow them again.
       host.watch(snapshots.save(() => {}, false));
     } else if (saves[SAVE.rewriteScheduled] !== 0 || this.isRewriteDue()) {
       host.watch(this.rewrite(null));
-    } else {
+    } else if (maySave) {
       this.checkSavePoints();
     }
   }

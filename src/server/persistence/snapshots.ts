@@ -176,6 +176,11 @@ export class Snapshots {
     return this.busy;
   }
 
+  /** True while `save` would fail, because committed data is missing in memory. */
+  get isBehind(): boolean {
+    return this.deps.isBehind();
+  }
+
   /** Returns the number of changes since the last save. */
   unsavedChanges(): number {
     return this.deps.changes() - this.deps.saves[SAVE.changesThen];
@@ -205,7 +210,7 @@ export class Snapshots {
     let cut: Cut | null;
     try {
       cut = await this.cut(() => {
-        if (this.deps.isBehind()) return false;
+        if (this.isBehind) return false;
         saves[SAVE.saver] = inBackground ? SAVER.background : SAVER.client;
         return true;
       });
