@@ -2,16 +2,24 @@
  * An LZ77 codec with a preset dictionary, for values so short that a call of node:zlib would cost more than the work.
  * The format exists only in memory. It is a series of byte-aligned sequences, like that of LZ4:
  *
- *   | literal count: 3 bits, match length - 4: 5 bits | rest of count | literals | address: 16 bits | rest of length |
+ *   | token | rest of the literal count | literals | address: 16 bits | rest of the match length |
  *
- * A rest follows only if its bit field is at its maximum, and is a varint of up to three bytes. An address below
- * DICTIONARY_BYTES is a position in the dictionary; the others are distances into the output. The last sequence may end
- * after its literals. The format does not store the uncompressed length.
+ *   high 4 bits of the token   literals             field for the match length - 4
+ *   0 … 3                      none                 the low 6 bits
+ *   4                          none                 the low 4 bits; one byte of distance replaces the address
+ *   5 … 8                      1 … 4 bytes          the low 4 bits
+ *   9 … 15                     2 … 8 *numerals*     the low 4 bits
  *
- * Without a dictionary the three high bits of an address would always be set. They then hold the high bits of the match
- * length instead, so that fewer sequences need a rest:
+ * Numerals are the 16 characters `,-./0123456789:;`, and take four bits each, because most of what a dictionary lacks
+ * of a record is numbers and dates. The low halves of their bytes hold the first half of them, and the high halves the
+ * others.
  *
- *   | literal count: 5 bits, match length - 4: low 3 bits | … | distance - 1: 13 bits, high 3 bits of the length | … |
+ * A rest follows only if the count or the field is at its maximum, and is a varint of up to three bytes. An address
+ * below DICTIONARY_BYTES is a position in the dictionary; the others are distances into the output. The last sequence
+ * may end after its literals. The format does not store the uncompressed length.
+ *
+ * Without a dictionary the three high bits of an address would always be set. They then hold three more high bits of
+ * the field instead, so that fewer sequences need a rest.
  */
 
 /** The capacity of a dictionary. The remaining 16-bit addresses are the window. */
@@ -23,13 +31,23 @@ export const MAX_LZ77_BYTES = 65535;
 export const LZ77_SLACK_BYTES = 8;
 
 const MIN_MATCH = 4;
-/** The bits of the match length in the first byte of a sequence, with and without a dictionary. */
-const TOKEN_MATCH_BITS = 5;
-const PLAIN_TOKEN_MATCH_BITS = 3;
+/** The high 4 bits of a token: for a near match, the first and the last code for bytes, and those for numerals. */
+const NEAR_CODE = 4;
+const BYTES_CODE = 5;
+const LAST_BYTES_CODE = 8;
+const NUMERALS_CODE = 9;
+const LAST_NUMERALS_CODE = 15;
+const MIN_NUMERALS = 2;
+const NEAR_BYTES = 256;
+/** The first numeral, and the mask of a numeral's four bits, in each byte of a word. */
+const FIRST_NUMERALS = 0x2c2c2c2c;
+const LOW_HALVES = 0x0f0f0f0f;
+/** The bits of the match length in a token with a code from NEAR_CODE on, and in the others. */
+const MATCH_BITS = 4;
+const BARE_MATCH_BITS = 6;
+/** Without a dictionary, the bits of an address that hold the distance, and those that extend the match length. */
 const DISTANCE_BITS = 13;
-/** The maximum of the bit field for the match length, with and without a dictionary. */
-const MAX_MATCH_FIELD = 31;
-const PLAIN_MAX_MATCH_FIELD = 63;
+const ADDRESS_MATCH_BITS = 16 - DISTANCE_BITS;
 
 const INDEX_BITS = 15;
 const RECENT_BITS = 12;
@@ -104,6 +122,21 @@ function commonBytes(a: DataView, aAt: number, b: DataView, bAt: number, max: nu
   const high = trailingZeros(a.getInt32(aAt + n + 4, true) ^ b.getInt32(bAt + n + 4, true));
   // `high` counts only if `low` is 32. A branch would be mispredicted half of the time.
   return Math.min(n + ((low + high * (low >> 5)) >> 3), max);
+}
+
+/** Returns true if the `count` bytes at `at` are numerals. Reads up to 3 bytes more. */
+function areNumerals(view: DataView, at: number, count: number): boolean {
+  for (let i = 0; i < count; i += 4) {
+    // Only a byte that is no numeral borrows from the next one.
+    const others = (view.getInt32(at + i, true) - FIRST_NUMERALS) & ~LOW_HALVES;
+    if (others !== 0) return i + (trailingZeros(others) >> 3) >= count;
+  }
+  return true;
+}
+
+/** Returns the maximum of the field for the match length, of which the token has `matchBits`. */
+function maxFieldOf(matchBits: number, isExtended: boolean): number {
+  return (1 << (isExtended ? matchBits + ADDRESS_MATCH_BITS : matchBits)) - 1;
 }
 
 function writeVarint(out: DataView, at: number, value: number): number {
@@ -224,20 +257,45 @@ export class Lz77Encoder {
     match: number,
     isPlain: boolean,
   ): number {
-    const { inputView: input, outputView: output } = this;
+    const { outputView: output } = this;
     const extra = Math.max(match - MIN_MATCH, 0);
-    const matchBits = isPlain ? PLAIN_TOKEN_MATCH_BITS : TOKEN_MATCH_BITS;
-    const maxLiterals = 255 >> matchBits;
-    const maxField = isPlain ? PLAIN_MAX_MATCH_FIELD : MAX_MATCH_FIELD;
+    if (literals === 0 && (address - DICTIONARY_BYTES) >>> 0 < NEAR_BYTES) {
+      const max = maxFieldOf(MATCH_BITS, false);
+      output.setUint8(out, (NEAR_CODE << MATCH_BITS) | Math.min(extra, max));
+      output.setUint8(out + 1, address - DICTIONARY_BYTES);
+      return extra >= max ? writeVarint(output, out + 2, extra - max) : out + 2;
+    }
+    const matchBits = literals === 0 ? BARE_MATCH_BITS : MATCH_BITS;
+    const maxField = maxFieldOf(matchBits, isPlain);
     const field = Math.min(extra, maxField);
-    output.setUint8(out++, (Math.min(literals, maxLiterals) << matchBits) | (field & ((1 << matchBits) - 1)));
-    if (literals >= maxLiterals) out = writeVarint(output, out, literals - maxLiterals);
-    for (let i = 0; i < literals; i += 8) output.setBigInt64(out + i, input.getBigInt64(literalsAt + i, true), true);
-    out += literals;
+    const token = field & ((1 << matchBits) - 1);
+    if (literals === 0) output.setUint8(out++, token);
+    else out = this.writeLiterals(out, token, literalsAt, literals);
     if (match === 0) return out;
     if (isPlain) address = (address - DICTIONARY_BYTES) | ((field >> matchBits) << DISTANCE_BITS);
     output.setUint16(out, address, true);
     return extra >= maxField ? writeVarint(output, out + 2, extra - maxField) : out + 2;
+  }
+
+  /** Writes a token with the low bits `token`, and then input[at, at + count). Returns their end. */
+  private writeLiterals(out: number, token: number, at: number, count: number): number {
+    const { inputView: input, outputView: output } = this;
+    const isNumeric = count >= MIN_NUMERALS && areNumerals(input, at, count);
+    const code = isNumeric ? NUMERALS_CODE + count - MIN_NUMERALS : BYTES_CODE + count - 1;
+    const lastCode = isNumeric ? LAST_NUMERALS_CODE : LAST_BYTES_CODE;
+    output.setUint8(out++, (Math.min(code, lastCode) << MATCH_BITS) | token);
+    if (code >= lastCode) out = writeVarint(output, out, code - lastCode);
+    if (!isNumeric) {
+      for (let i = 0; i < count; i += 8) output.setBigInt64(out + i, input.getBigInt64(at + i, true), true);
+      return out + count;
+    }
+    const half = (count + 1) >> 1;
+    for (let i = 0; i < half; i += 4) {
+      const low = (input.getInt32(at + i, true) - FIRST_NUMERALS) & LOW_HALVES;
+      const high = (input.getInt32(at + half + i, true) - FIRST_NUMERALS) & LOW_HALVES;
+      output.setInt32(out + i, low | (high << 4), true);
+    }
+    return out + half;
   }
 }
 
@@ -250,6 +308,21 @@ function readVarint(source: DataView, at: number, end: number): number {
     if (byte < 128) return (value << 2) | (i + 1);
   }
   return -1;
+}
+
+/** Expands the `half` bytes of numerals at `at`, reading only below `end`. Writes up to 3 bytes after twice as many. */
+function readNumerals(source: DataView, at: number, end: number, half: number, output: DataView, out: number): void {
+  if (half <= 4 && at + 4 <= end) {
+    const word = source.getInt32(at, true);
+    output.setInt32(out, (word & LOW_HALVES) + FIRST_NUMERALS, true);
+    output.setInt32(out + half, ((word >> 4) & LOW_HALVES) + FIRST_NUMERALS, true);
+    return;
+  }
+  for (let i = 0; i < half; i++) {
+    const byte = source.getUint8(at + i);
+    output.setUint8(out + i, (byte & 15) + FIRST_NUMERALS);
+    output.setUint8(out + half + i, (byte >> 4) + FIRST_NUMERALS);
+  }
 }
 
 /**
@@ -267,34 +340,41 @@ export function lz77Decode(
   length: number,
 ): boolean {
   const outEnd = start + length;
-  const matchBits = dictionary === null ? PLAIN_TOKEN_MATCH_BITS : TOKEN_MATCH_BITS;
-  const maxField = dictionary === null ? PLAIN_MAX_MATCH_FIELD : MAX_MATCH_FIELD;
   let out = start;
   while (at < end) {
     const token = source.getUint8(at++);
-    let bytes = token >> matchBits;
-    if (bytes === 255 >> matchBits) {
-      const rest = readVarint(source, at, end);
-      if (rest < 0) return false;
-      bytes += rest >> 2;
-      at += rest & 3;
+    const code = token >> MATCH_BITS;
+    if (code >= BYTES_CODE) {
+      const isNumeric = code >= NUMERALS_CODE;
+      let count = isNumeric ? code - NUMERALS_CODE + MIN_NUMERALS : code - BYTES_CODE + 1;
+      if (code === LAST_BYTES_CODE || code === LAST_NUMERALS_CODE) {
+        const rest = readVarint(source, at, end);
+        if (rest < 0) return false;
+        count += rest >> 2;
+        at += rest & 3;
+      }
+      const stored = isNumeric ? (count + 1) >> 1 : count;
+      if (at + stored > end || out + count > outEnd) return false;
+      if (isNumeric) readNumerals(source, at, end, stored, output, out);
+      else if (at + count + 8 <= end)
+        for (let i = 0; i < count; i += 8) output.setBigInt64(out + i, source.getBigInt64(at + i, true), true);
+      else for (let i = 0; i < count; i++) output.setUint8(out + i, source.getUint8(at + i));
+      at += stored;
+      out += count;
     }
-    if (at + bytes > end || out + bytes > outEnd) return false;
-    if (at + bytes + 8 <= end)
-      for (let i = 0; i < bytes; i += 8) output.setBigInt64(out + i, source.getBigInt64(at + i, true), true);
-    else for (let i = 0; i < bytes; i++) output.setUint8(out + i, source.getUint8(at + i));
-    at += bytes;
-    out += bytes;
-    if (at + 2 > end) break;
 
-    let address = source.getUint16(at, true);
-    at += 2;
-    bytes = (token & ((1 << matchBits) - 1)) + MIN_MATCH;
-    if (dictionary === null) {
+    const isNear = code === NEAR_CODE;
+    if (at + (isNear ? 1 : 2) > end) break;
+    let address = isNear ? DICTIONARY_BYTES + source.getUint8(at) : source.getUint16(at, true);
+    at += isNear ? 1 : 2;
+    const matchBits = code < NEAR_CODE ? BARE_MATCH_BITS : MATCH_BITS;
+    const isExtended = dictionary === null && !isNear;
+    let bytes = (token & ((1 << matchBits) - 1)) + MIN_MATCH;
+    if (isExtended) {
       bytes += (address >> DISTANCE_BITS) << matchBits;
       address |= DICTIONARY_BYTES;
     }
-    if (bytes === maxField + MIN_MATCH) {
+    if (bytes === maxFieldOf(matchBits, isExtended) + MIN_MATCH) {
       const rest = readVarint(source, at, end);
       if (rest < 0) return false;
       bytes += rest >> 2;

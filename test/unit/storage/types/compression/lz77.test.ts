@@ -16,19 +16,24 @@ const RUNS = FUZZ_MS === 0 ? { numRuns: 300 } : { numRuns: Number.MAX_SAFE_INTEG
 const GUARD = 0xa5;
 const OUTPUT_AT = 16;
 
+/** Any bytes, or numerals with a rare neighbour of their range. */
+const piece = fc.oneof(
+  fc.uint8Array({ minLength: 1, maxLength: 40 }),
+  fc.uint8Array({ minLength: 1, maxLength: 40, min: 0x2c, max: 0x3b }),
+  fc.uint8Array({ minLength: 1, maxLength: 12, min: 0x2b, max: 0x3c }),
+);
+
 /** A dictionary and a value that are made of the same pieces, some of them repeated into long runs. */
-const cases = fc
-  .array(fc.uint8Array({ minLength: 1, maxLength: 40 }), { minLength: 1, maxLength: 8 })
-  .chain((pieces) => {
-    const run = fc.tuple(fc.constantFrom(...pieces), fc.oneof({ arbitrary: fc.constant(1), weight: 8 }, fc.nat(1500)));
-    const text = fc
-      .array(run, { maxLength: 30, size: 'max' })
-      .map((runs) => Buffer.concat(runs.map(([piece, times]) => Buffer.alloc(piece.length * times, piece))));
-    return fc.record({ sample: fc.option(text), isAtEnd: fc.boolean(), text }).map(({ sample, isAtEnd, text }) => ({
-      dictionary: sample && dictionaryOf(sample.subarray(0, 2000), isAtEnd),
-      value: text.subarray(0, MAX_LZ77_BYTES - 1000),
-    }));
-  });
+const cases = fc.array(piece, { minLength: 1, maxLength: 8 }).chain((pieces) => {
+  const run = fc.tuple(fc.constantFrom(...pieces), fc.oneof({ arbitrary: fc.constant(1), weight: 8 }, fc.nat(1500)));
+  const text = fc
+    .array(run, { maxLength: 30, size: 'max' })
+    .map((runs) => Buffer.concat(runs.map(([piece, times]) => Buffer.alloc(piece.length * times, piece))));
+  return fc.record({ sample: fc.option(text), isAtEnd: fc.boolean(), text }).map(({ sample, isAtEnd, text }) => ({
+    dictionary: sample && dictionaryOf(sample.subarray(0, 2000), isAtEnd),
+    value: text.subarray(0, MAX_LZ77_BYTES - 1000),
+  }));
+});
 
 function dictionaryOf(sample: Buffer, isAtEnd: boolean): Lz77Dictionary {
   const dictionary = new Lz77Dictionary(new ArrayBuffer(INDEXED_DICTIONARY_BYTES), 0);
@@ -82,4 +87,13 @@ test('arbitrary bytes are decoded or rejected within their bounds', () => {
     expect(decode(input, dictionary, length)?.length ?? length).toBe(length);
   });
   fc.assert(property, RUNS);
+});
+
+test('numerals take half a byte each, and a near match two bytes', () => {
+  const dictionary = dictionaryOf(Buffer.from('{"time":0,"place":"'), false);
+  const bytesOf = (text: string): number => encode(used, Buffer.from(text), dictionary).length;
+  const rest = bytesOf('{"time":9,"place":"') - 1;
+  for (const numerals of ['-7', '12:45', '3.14159'])
+    expect(bytesOf(`{"time":${numerals},"place":"`) - rest).toBe(Math.ceil(numerals.length / 2));
+  expect(bytesOf('Oslo{"time":Oslo') - bytesOf('Oslo{"time":')).toBe(2);
 });
