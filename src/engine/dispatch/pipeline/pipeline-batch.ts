@@ -53,6 +53,11 @@ const BATCHED = CALLER.batched;
 const NO_OPEN_CALL = -1;
 /** One in this many batches measures how long it holds its latches. A prime does not resonate with pipeline lengths. */
 const BATCHES_PER_SAMPLE = 7;
+/**
+ * With a memory limit, a batch in program order stops once it has allocated this much, because keys are evicted only
+ * between batches. It is twice the longest input of a batch, so it takes commands that expand or pad a value.
+ */
+const MAX_GROWTH_BYTES = 256 * 1024;
 
 /** The counters of INFO for the orders. */
 const COUNTER_OF_ORDER: Record<Exclude<Order, 'unsorted'>, number> = {
@@ -255,15 +260,18 @@ export class PipelineBatch {
   }
 
   /**
-   * Runs the commands in program order. Stops after a reply that is an error or large. Returns the index of the first
-   * command that did not run.
+   * Runs the commands in program order. Stops after a reply that is an error or large, and after MAX_GROWTH_BYTES.
+   * Returns the index of the first command that did not run.
    */
   runInOrder(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
     const { executor, reply, calls } = this;
-    const { from, end } = this.plan;
+    const { from, end, writes } = this.plan;
+    const countsGrowth = writes && executor.memory.isLimited;
+    let grownBytes = 0;
     for (let i = from; ; ) {
       const command = commands[i]!;
       const args = all[i];
+      if (countsGrowth) grownBytes -= this.liveBytesOf(args);
       const start = (this.lastReplyAt = reply.pos);
       const began = calls.timing.begin(command.id, this.followsTimed);
       const result = this.runCommand(command, args, 0);
@@ -275,7 +283,18 @@ export class PipelineBatch {
       i++;
       if (!this.endInOrder(session, command, args, began)) return i;
       if (i === end || reply.pos > stopAt || this.mustStop || this.mustYield()) return i;
+      if (countsGrowth && (grownBytes += this.liveBytesOf(args)) > MAX_GROWTH_BYTES) return i;
     }
+  }
+
+  /** Returns the used bytes of the shards that a command of the plan may change. */
+  private liveBytesOf({ keyShard }: Args): number {
+    const { spaces } = this.ctx;
+    if (keyShard >= 0) return spaces[keyShard].arena.liveBytes();
+    const { ids, count } = this.plan.shards;
+    let bytes = 0;
+    for (let i = 0; i < count; i++) bytes += spaces[ids[i]].arena.liveBytes();
+    return bytes;
   }
 
   /** Works like `runInOrder` for whole transactions, and stops only between two of them. */
