@@ -29,8 +29,9 @@ import type { HalfSipHash } from '../../../native-free-shm/tables/half-siphash.t
 import { HashTable } from '../../../native-free-shm/tables/hash-table.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
 import { stringBytesOfFrame } from '../types/compression/string-frames.ts';
-import type { SizeLimits } from '../types/size-limits.ts';
-import { COUNT, type FrameCounts } from './compression/frame-counts.ts';
+import { LIST_ENCODING } from '../types/lists/list-value.ts';
+import { NO_BLIND_KEYS, type SizeLimits } from '../types/size-limits.ts';
+import { COUNT, type FrameCounts, LISTS } from './compression/frame-counts.ts';
 import { DatabaseExpiries } from './database-expiries.ts';
 import { DROPPED_TABLE_WORDS, DroppedTables, NO_DATABASE } from './dropped-tables.ts';
 import {
@@ -476,7 +477,19 @@ export class Keyspace extends EntryBlocks {
     this.link(db, hash, h, expiry, old);
     if (type === TYPE_HASH) this.fieldExpiries.attach(db, h);
     else this.values.kind(type).afterLink?.(root, hash);
+    if (type === TYPE_LIST) this.checkListForm(db, h, kBuf, kStart, kEnd);
     return h;
+  }
+
+  /**
+   * Asks for a ListConversionPass if the list `h`, which was built without regard to its key, may have compressed nodes
+   * although it must stay plain (rule "sizes keep secrets").
+   */
+  private checkListForm(db: number, h: Handle, kBuf: Buffer, kStart: number, kEnd: number): void {
+    const { compressedNodes, limits, lists } = this.values;
+    if (compressedNodes.values === 0 || this.encodingOf(h) !== LIST_ENCODING.quick) return;
+    if (limits.blindLists().has(db, kBuf, kStart, kEnd) && lists.quick.mayHaveCompressed(this.structure(h)))
+      this.frameCounts?.set(COUNT.convertedLists, LISTS.outdated);
   }
 
   /**
@@ -575,6 +588,7 @@ export class Keyspace extends EntryBlocks {
     this.fieldExpiries.attach(dbTo, next);
     if (this.typeOf(next) !== TYPE_STRING)
       this.values.kind(this.typeOf(next)).afterLink?.(this.structure(next), newHash);
+    if (this.typeOf(next) === TYPE_LIST) this.checkListForm(dbTo, next, kBuf, kStart, kEnd);
     return next;
   }
 
@@ -631,6 +645,9 @@ export class Keyspace extends EntryBlocks {
     this.fieldExpiries.swap(a, b);
     this.slots?.swap(a, b);
     this.sizes.swap(a, b);
+    // The lists get other permissions, or become visible to a ListConversionPass.
+    if (this.values.compressedNodes.values > 0 && this.values.limits.blindLists() !== NO_BLIND_KEYS)
+      this.frameCounts?.set(COUNT.convertedLists, LISTS.outdated);
     if (isCounted) for (const db of [a, b]) this.countKeys(db, 1);
   }
 

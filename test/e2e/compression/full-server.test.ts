@@ -104,6 +104,17 @@ test('turning it off in a full server keeps the keys and the limit, and finishes
   expect(await client.must('TTL', 'page:3')).toBeGreaterThan(0);
 });
 
+test('a conversion that a memory rule has stopped continues when the rule is raised', async () => {
+  const client = await (await start({ 'memory-rule': 'key:* 700kb noeviction' })).connect();
+  await client.pipeline(Array.from({ length: 3000 }, (_, n) => ['SET', `key:${n}`, record(0, n)]));
+  await client.must('ACL', 'SETUSER', 'other', '%W~key:*', '+@all');
+  await waitUntil('the rule is nearly full', async () => (await info(client, 'used_memory_dataset')) > 600_000);
+  await pauseFor(300);
+  expect(await info(client, 'compression_converting')).toBe(1);
+  await client.must('CONFIG', 'SET', 'memory-rule', 'key:* 7mb noeviction');
+  await converted(client);
+});
+
 test('a transaction of short GETRANGEs of a long string needs little memory', async () => {
   const client = await (await start()).connect();
   const text = page(0, 300_000);

@@ -68,6 +68,18 @@ test('a backlog fits within a tenth on a replica and after each kind of restart'
   await expectSame(await loaded.connect());
 });
 
+test('a full sync leaves the lists plain that a user of the replica can only push to', async () => {
+  const start = () => group.start({ command: SKEIN, skeinOptions: { ...settings(1), shards: 2 } });
+  const master = await start();
+  await fill(await master.connect());
+  const replica = await (await start()).connect();
+  await replica.must('ACL', 'SETUSER', 'producer', '~mail:*', '+lpush');
+  await waitUntil('the first pass has ended', async () => (await field(replica, 'compression_converting')) === 0);
+  await replica.must('REPLICAOF', '127.0.0.1', master.port);
+  await waitUntil('the link is up', async () => String(await replica.must('INFO')).includes('master_link_status:up'));
+  expect(await plainNodes(replica)).toEqual([2, 2, 'all']);
+});
+
 test('existing lists follow the depth and the ACL rules, and expand only within maxmemory', async () => {
   const skeinOptions = { ...settings(0), shards: 4, 'memory-rule': 'mail:* 100mb noeviction' };
   const client = await (await group.start({ command: SKEIN, skeinOptions })).connect();

@@ -4,8 +4,8 @@
  * useful, and frees the retired ones.
  */
 
-import { ConversionPass, type MayGrow, targetOf } from '../../../storage/keyspace/compression/conversion-pass.ts';
-import { COUNT } from '../../../storage/keyspace/compression/frame-counts.ts';
+import { ConversionPass, targetOf } from '../../../storage/keyspace/compression/conversion-pass.ts';
+import { COUNT, LISTS } from '../../../storage/keyspace/compression/frame-counts.ts';
 import {
   ListConversionPass,
   listTargetOf,
@@ -15,18 +15,20 @@ import type { ShardAccess } from '../../../storage/shard/shard-access.ts';
 import { INTEREST, LOADING_BITS, SHARD } from '../../../storage/shard/shared-memory.ts';
 import { SLOT, STATE } from '../../../storage/types/compression/dictionary-store.ts';
 import { MAX_FAILURES } from '../../../storage/types/compression/dictionary-trainer.ts';
-import type { MemoryBudget, MemoryLimit } from '../memory/memory-budget.ts';
+import type { MemoryBudget } from '../memory/memory-budget.ts';
 import { type ActiveDefrag, maxBlocksPerStep } from './active-defrag.ts';
+import { ConversionRoom, hasSpareRoom } from './conversion-room.ts';
 
 /** No new step starts after this time. */
 const TICK_MS = 1;
 /** The interval between the ticks of a pass, which thus takes about a quarter of the thread's time. */
 export const CONVERSION_INTERVAL_MS = 4;
-/** A pass that repeats an earlier one waits this many times as long as that one took, and at least MIN_REST_MS. */
-const REST_FACTOR = 9;
+/**
+ * A pass is repeated after MIN_REST_MS at the earliest. Unless it has visited all strings, its rest also lasts this
+ * many times as long as it took, so that repetitions take at most a twelfth of the thread's time.
+ */
+const REST_FACTOR = 2;
 const MIN_REST_MS = 1000;
-/** Values grow only while this share of a limit stays free, so that no write fails or evicts a key because of them. */
-const FREE_SHARE = 1 / 16;
 /** A dictionary with a greater share of its scope's values belongs to a kind that is still in use. */
 const LIVE_SHARE = 1 / 64;
 
@@ -59,6 +61,8 @@ export class BackgroundConversion {
   private readonly runs = new Map<number, Run>();
   /** By id, the uptime before which no pass is repeated. */
   private readonly restsUntilMs: Float64Array;
+  /** By id, the memory that the passes for the current target may use. */
+  private readonly rooms: ConversionRoom[];
   /** By shard, the target of the last pass over its lists. */
   private readonly listTargets: Float64Array;
   /** By serial number of a retired slot, the first shard that may still need it. */
@@ -68,6 +72,7 @@ export class BackgroundConversion {
   constructor(deps: BackgroundConversionDeps) {
     this.deps = deps;
     this.restsUntilMs = new Float64Array(2 * deps.access.spaces.length);
+    this.rooms = Array.from(this.restsUntilMs, () => new ConversionRoom(deps.memory));
     this.listTargets = new Float64Array(deps.access.spaces.length);
   }
 
@@ -99,7 +104,7 @@ export class BackgroundConversion {
 
   /** Starts the passes over strings that are needed, and cancels those that are outdated. */
   private plan(): void {
-    const { access, owns, uptimeMs } = this.deps;
+    const { access, owns } = this.deps;
     const { compressor } = access;
     const target = targetOf(compressor);
     const retired = compressor.store.list(STATE.retired);
@@ -113,14 +118,16 @@ export class BackgroundConversion {
       const hasMissed = compressor.isOn
         ? retired.some((slot) => words[COUNT.bySlot + slot] > 0)
         : words[COUNT.strings] > 0;
-      if (isNew || (hasMissed && !ks.hasDropped && uptimeMs() >= this.restsUntilMs[shard]))
-        this.runs.set(shard, { shard, pass: new ConversionPass(ks, isNew, this.mayGrowString), beganMs: uptimeMs() });
+      const room = this.rooms[shard];
+      if (isNew || !hasMissed) room.reset();
+      if (isNew || (hasMissed && !ks.hasDropped && this.mayRepeat(shard)))
+        this.begin(shard, shard, new ConversionPass(ks, isNew, room));
     }
   }
 
   /** Works like `plan` for lists. */
   private planLists(): void {
-    const { access, owns, uptimeMs } = this.deps;
+    const { access, owns } = this.deps;
     const target = listTargetOf(access.limits);
     for (const ks of access.spaces) {
       const { shard } = ks;
@@ -133,9 +140,19 @@ export class BackgroundConversion {
       if (target === 0) words[COUNT.convertedLists] = 0;
       const isRepeated = this.listTargets[shard] === target;
       this.listTargets[shard] = target;
-      if (isNeeded && !(isRepeated && uptimeMs() < this.restsUntilMs[id]))
-        this.runs.set(id, { shard, pass: new ListConversionPass(ks, this.mayGrowList), beganMs: uptimeMs() });
+      if (!isRepeated || words[COUNT.convertedLists] === LISTS.outdated) this.rooms[id].reset();
+      if (isNeeded && (!isRepeated || this.mayRepeat(id)))
+        this.begin(id, shard, new ListConversionPass(ks, this.rooms[id]));
     }
+  }
+
+  private mayRepeat(id: number): boolean {
+    return this.deps.uptimeMs() >= this.restsUntilMs[id] && !this.rooms[id].isExhausted;
+  }
+
+  private begin(id: number, shard: number, pass: Run['pass']): void {
+    this.rooms[id].beginPass();
+    this.runs.set(id, { shard, pass, beganMs: this.deps.uptimeMs() });
   }
 
   private mayStep({ shard, pass }: Run): boolean {
@@ -144,24 +161,7 @@ export class BackgroundConversion {
     if (!defrag.mayMove(shard) || defrag.isBehind(shard)) return false;
     const hasStrings = access.spaces[shard].frameCounts!.words[COUNT.strings] > 0;
     const needsMemory = pass.target === 0 && (pass instanceof ListConversionPass || hasStrings);
-    return !needsMemory || this.hasRoom(memory, 0, false);
-  }
-
-  // A cache is always full, and could never free a retired dictionary if strings had to wait for free memory.
-  private readonly mayGrowString: MayGrow = (db, key, bytes) =>
-    this.mayGrow(db, key, bytes, this.deps.access.compressor.isOn);
-  private readonly mayGrowList: MayGrow = (db, key, bytes) => this.mayGrow(db, key, bytes, false);
-
-  private mayGrow(db: number, key: Buffer, bytes: number, mayEvict: boolean): boolean {
-    const { memory } = this.deps;
-    const rule = memory.rules.limitOf(db, key, 0, key.length);
-    return this.hasRoom(memory, bytes, mayEvict) && (rule === undefined || this.hasRoom(rule, bytes, mayEvict));
-  }
-
-  private hasRoom(limit: MemoryLimit, bytes: number, mayEvict: boolean): boolean {
-    if (mayEvict && limit.canEvict) return !limit.isExceeded();
-    const maxBytes = limit.maxBytes || this.deps.memory.container.limitBytes;
-    return !limit.isExceeded(bytes + FREE_SHARE * maxBytes);
+    return !needsMemory || hasSpareRoom(memory, memory, 0);
   }
 
   /** Runs one step. Returns false if the latch is busy or the pass has to wait. */
@@ -174,7 +174,8 @@ export class BackgroundConversion {
     if (mayMove && !pass.step(maxBlocksPerStep(ks.arena))) {
       if (pass instanceof ConversionPass) ks.frameCounts!.set(COUNT.converted, pass.target);
       this.runs.delete(id);
-      this.restsUntilMs[id] = uptimeMs() + Math.max(REST_FACTOR * (uptimeMs() - beganMs), MIN_REST_MS);
+      const restMs = pass instanceof ConversionPass && pass.visitsAll ? 0 : REST_FACTOR * (uptimeMs() - beganMs);
+      this.restsUntilMs[id] = uptimeMs() + Math.max(restMs, MIN_REST_MS);
     }
     access.latches[shard].release();
     if (pass instanceof ConversionPass) pass.convertLong();
@@ -186,16 +187,16 @@ export class BackgroundConversion {
   private maintainDictionaries(): void {
     const { store } = this.deps.access.compressor;
     this.forgetReplayedSamples();
-    const serials = new Map(store.list(STATE.retired).map((slot) => [slot, store.get(slot, SLOT.serial)]));
-    // Read the states again, because an earlier owner of shard 0 may have freed a slot meanwhile.
-    const retired = [...serials].filter(([slot]) => store.stateOf(slot) === STATE.retired);
-    this.checkedShards = new Map(retired.map(([slot, serial]) => [serial, this.firstShardThatNeeds(slot, serial)]));
+    // Under the lock no thread is between retiring a slot and announcing that, nor freeing one.
     if (!store.tryLock()) return;
-    for (const [slot, serial] of retired) {
-      const isUnused = this.checkedShards.get(serial) === this.deps.access.spaces.length;
-      if (isUnused && store.get(slot, SLOT.serial) === serial && store.stateOf(slot) === STATE.retired)
-        store.free(slot);
+    const checkedShards = new Map<number, number>();
+    for (const slot of store.list(STATE.retired)) {
+      const serial = store.get(slot, SLOT.serial);
+      const shard = this.firstShardThatNeeds(slot, serial);
+      if (shard === this.deps.access.spaces.length) store.free(slot);
+      else checkedShards.set(serial, shard);
     }
+    this.checkedShards = checkedShards;
     this.retireUseless();
     store.unlock();
   }

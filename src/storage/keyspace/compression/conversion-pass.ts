@@ -7,7 +7,8 @@
  */
 import { tryAllocate } from '../../../../native-free-shm/available-memory.ts';
 import { copyOf } from '../../../../native-free-shm/bytes.ts';
-import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
+import { byteIndex, type Handle } from '../../../../native-free-shm/memory/handle.ts';
+import { blockBytesFor } from '../../../../native-free-shm/memory/size-classes.ts';
 import { BlockMover } from '../../../../native-free-shm/tables/block-mover.ts';
 import { STATE } from '../../types/compression/dictionary-store.ts';
 import { isLong, mayCompress, type StringCompressor } from '../../types/compression/string-compressor.ts';
@@ -28,8 +29,13 @@ export function targetOf(compressor: StringCompressor): number {
   return compressor.isOn ? 1 + (compressor.rules().id >>> 0) + 2 ** 32 * (compressor.store.generation & 0xfffff) : 0;
 }
 
-/** Returns true if the value of `key` may take `bytes` more memory. */
-export type MayGrow = (db: number, key: Buffer, bytes: number) => boolean;
+/** Decides whether the values of a pass may grow. */
+export interface Growth {
+  /** Returns true if the value of `key` may take `bytes` more memory. With `mayEvict`, other keys may make room. */
+  allows(db: number, key: Buffer, bytes: number, mayEvict: boolean): boolean;
+  /** Counts the bytes that a new dictionary has freed for a string, or taken if they are negative. */
+  addSaved(bytes: number): void;
+}
 
 interface LongString {
   readonly db: number;
@@ -45,20 +51,20 @@ export class ConversionPass {
   readonly target: number;
   private readonly ks: Keyspace;
   private readonly compressor: StringCompressor;
-  private readonly mayGrow: MayGrow;
+  private readonly growth: Growth;
   /** False if the pass only moves strings away from retired dictionaries. */
-  private readonly visitsAll: boolean;
+  readonly visitsAll: boolean;
   private readonly mover: BlockMover;
   private db = 0;
   private isWalking = true;
   private long: LongString[] = [];
 
-  constructor(ks: Keyspace, visitsAll: boolean, mayGrow: MayGrow) {
+  constructor(ks: Keyspace, visitsAll: boolean, growth: Growth) {
     this.ks = ks;
     this.compressor = ks.compressor!;
     this.target = targetOf(this.compressor);
     this.visitsAll = visitsAll;
-    this.mayGrow = mayGrow;
+    this.growth = growth;
     this.mover = new BlockMover(ks.arena);
   }
 
@@ -133,11 +139,16 @@ export class ConversionPass {
   }
 
   private store(db: number, key: Buffer, h: Handle, bytes: Buffer, isFrame: boolean): void {
-    const { ks } = this;
-    ks.storedValue(h);
-    const growth = bytes.length - (ks.vEnd - ks.vStart);
-    if (growth > 0 && !this.mayGrow(db, key, growth)) return;
-    if (ks.reserve(key.length + bytes.length + SLACK_BYTES))
-      ks.setStored(db, ks.hashOf(h), key, 0, key.length, bytes, bytes.length, isFrame, KEEP_EXPIRY, h);
+    const { ks, growth, compressor } = this;
+    const wasCompressed = ks.storedValue(h);
+    const before = ks.memoryOf(h, 0);
+    // An inline value may grow within its block.
+    const used = ks.largeBlock(h) === 0 ? ks.vEnd - byteIndex(h) : ks.vEnd - ks.vStart;
+    const added = blockBytesFor(used + bytes.length - (ks.vEnd - ks.vStart)) - blockBytesFor(used);
+    // A cache is always full, and could never free a retired dictionary if strings had to wait for free memory.
+    if (added > 0 && !growth.allows(db, key, added, compressor.isOn)) return;
+    if (!ks.reserve(key.length + bytes.length + SLACK_BYTES)) return;
+    const stored = ks.setStored(db, ks.hashOf(h), key, 0, key.length, bytes, bytes.length, isFrame, KEEP_EXPIRY, h);
+    if (wasCompressed) growth.addSaved(before - ks.memoryOf(stored, 0));
   }
 }

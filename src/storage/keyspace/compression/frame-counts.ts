@@ -10,12 +10,20 @@ export const COUNT = {
   originalBytes: 2,
   /** The `targetOf` for which the last complete ConversionPass began. */
   converted: 3,
-  /** The `listTargetOf` that the last ListConversionPass has found in place. */
+  /** The `listTargetOf` that the last ListConversionPass has found in place, or a value of LISTS. */
   convertedLists: 4,
   /** 1 if the dictionaries must be retired when the load has ended (Keyspace.forgetSamples). */
   hasReplayedFlush: 5,
   /** Add the slot of a dictionary, from 1, for the number of strings that need it. */
   bySlot: 6,
+} as const;
+
+/** The values of COUNT.convertedLists that are no target. */
+export const LISTS = {
+  /** From the start of a pass until one has found nothing to do. */
+  unsettled: -1,
+  /** A list has arrived in the wrong form since the last pass began. */
+  outdated: -2,
 } as const;
 
 /** Creates the shared memory of one shard's counts. */

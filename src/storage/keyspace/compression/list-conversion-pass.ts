@@ -9,11 +9,9 @@ import type { SizeLimits } from '../../types/size-limits.ts';
 import { TYPE_LIST } from '../entry.ts';
 import { NO_KEY } from '../key-accounts.ts';
 import type { Keyspace } from '../keyspace.ts';
-import type { MayGrow } from './conversion-pass.ts';
-import { COUNT } from './frame-counts.ts';
+import type { Growth } from './conversion-pass.ts';
+import { COUNT, LISTS } from './frame-counts.ts';
 
-/** The value of COUNT.convertedLists from the start of a pass until one has found nothing to do. */
-const UNSETTLED = -1;
 /** Covers the nodes that one step creates. */
 const SLACK_BYTES = 1 << 20;
 
@@ -32,7 +30,7 @@ export function needsListConversion(settledTarget: number, compressedNodes: numb
 export class ListConversionPass {
   readonly target: number;
   private readonly ks: Keyspace;
-  private readonly mayGrow: MayGrow;
+  private readonly growth: Growth;
   private readonly mover: BlockMover;
   private db = 0;
   /** The entry of the list in which the last step has stopped, or 0. */
@@ -40,24 +38,26 @@ export class ListConversionPass {
   /** True if the pass may have missed a node. */
   private isUnsure = false;
 
-  constructor(ks: Keyspace, mayGrow: MayGrow) {
+  constructor(ks: Keyspace, growth: Growth) {
     this.ks = ks;
     this.target = listTargetOf(ks.values.limits);
-    this.mayGrow = mayGrow;
+    this.growth = growth;
     this.mover = new BlockMover(ks.arena);
-    // No operation changes this word, so it needs neither the latch nor the undo log.
-    ks.frameCounts!.words[COUNT.convertedLists] = UNSETTLED;
+    // This needs no latch: the pass will visit any list for which an operation changes the word before the first step.
+    ks.frameCounts!.words[COUNT.convertedLists] = LISTS.unsettled;
   }
 
   /** Visits about `budget` keys or nodes. Returns true if there is more to do. */
   step(budget: number): boolean {
     const { ks, mover } = this;
+    const { words } = ks.frameCounts!;
     mover.budget = budget;
     const hasMore = mover.repeat((db) => {
       this.db = db;
       return mover.moveChains(ks.table, ks.root(db), (h) => h, this.visit) ? null : (db + 1) % ks.databases;
     });
-    if (!hasMore && !this.isUnsure && this.interrupted === 0) ks.frameCounts!.words[COUNT.convertedLists] = this.target;
+    this.isUnsure ||= words[COUNT.convertedLists] === LISTS.outdated;
+    if (!hasMore && !this.isUnsure && this.interrupted === 0) words[COUNT.convertedLists] = this.target;
     return hasMore;
   }
 
@@ -80,7 +80,14 @@ export class ListConversionPass {
     lists.open(ks.structure(h), LIST_ENCODING.quick);
     lists.followKey(db, key, 0, key.length);
     mover.hits = mover.misses = 0;
-    if (lists.quick.convert(lists.root, mover, (bytes) => this.mayGrow(db, key, bytes))) this.interrupted = h;
+    const { quick } = lists;
+    const mayGrow = (bytes: number): boolean => {
+      // A cache is always full, so a list that must stay plain cannot wait for free memory.
+      const isAllowed = this.growth.allows(db, key, bytes, quick.staysPlain);
+      this.isUnsure ||= !isAllowed;
+      return isAllowed;
+    };
+    if (quick.convert(lists.root, mover, mayGrow)) this.interrupted = h;
     // A renamed list may be behind the cursor, so another pass follows one that has found work.
     this.isUnsure ||= mover.hits + mover.misses > 0;
     ks.arena.account = NO_KEY;

@@ -63,6 +63,8 @@ const MAX_INSERTED_NODES = 2;
 /** Converting this many bytes, or following this many links, counts as one block of a BlockMover's budget. */
 const CONVERTED_BYTES_PER_COST = 128;
 const LINKS_PER_COST = 16;
+/** Bounds the time for which `mayHaveCompressed` holds the latch. */
+const CHECKED_NODES = 256;
 
 /** Returns the maximum bytes of a node. */
 function limitBytes(limit: number): number {
@@ -660,6 +662,13 @@ export class QuickList {
       return true;
     }
     this.arena.release(root);
+    return false;
+  }
+
+  /** Returns false if a list has no compressed node. A list of more than CHECKED_NODES may always have one. */
+  mayHaveCompressed(root: Handle): boolean {
+    if (this.nodeCount(root) > CHECKED_NODES) return true;
+    for (let node = this.first(root); node !== 0; node = this.next(node)) if (this.compressed.has(node)) return true;
     return false;
   }
 

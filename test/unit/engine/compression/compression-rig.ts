@@ -28,6 +28,8 @@ export class CompressionRig extends InProcess {
 
   /** Frees the garbage, and runs the background work until none is left. */
   settle(): void {
+    // A change of the settings takes effect with the next command.
+    this.run('PING');
     for (let round = 0; round < 3; round++) {
       while (!this.server.cleanup.isDone) this.server.cleanup.work();
       for (const ks of this.access.spaces) {
@@ -38,6 +40,12 @@ export class CompressionRig extends InProcess {
       this.tickMs += 100_000;
       while (this.conversion.tick());
     }
+  }
+
+  /** Runs the background work once, after a long pause. Returns true if a pass has advanced. */
+  resume(): boolean {
+    this.tickMs += 100_000;
+    return this.conversion.tick();
   }
 
   info(field: string): string {
