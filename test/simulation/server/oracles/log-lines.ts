@@ -40,6 +40,8 @@ const HARMLESS_EVENTS: readonly EventName[] = ['BGSAVE', 'SAVE', 'BGREWRITEAOF',
 const AFTERMATH_MS = 200;
 /** No server notices a shorter delay. */
 const STALL_MS = 100;
+/** A server reports repeated waits of this length for its disk (docs/guide/health.md). */
+const SLOW_WAIT_MS = 100;
 
 interface Cause {
   readonly name: string;
@@ -89,7 +91,8 @@ export class LogWatch {
     const { history } = this.run;
     const kind = ALL_KINDS.find((one) => KINDS[one].test(line));
     if (kind === undefined) return;
-    const cause = kind === 'a save point' ? this.findSavePoint(server) : this.findCause(kind);
+    const cause =
+      kind === 'a save point' ? this.findSavePoint(server) : (this.findCause(kind) ?? findSlowSyncs(server, line));
     history.reach(stateOf(kind));
     if (cause !== undefined) history.reach(`${stateOf(kind)} because of ${cause}`);
     else history.fail('log line', `nothing explains what ${server.name} logs: ${line}`);
@@ -108,4 +111,10 @@ export class LogWatch {
     const now = this.run.history.nextSeq();
     return life.settingsDuring(now, now).some(({ save }) => /(^| )1 1$/.test(save)) ? 'its setting' : undefined;
   }
+}
+
+/** Without sync lanes, a group commit syncs the files of its shards one after the other. */
+function findSlowSyncs({ machine, settings }: Server, line: string): string | undefined {
+  const isSlow = machine.traits.syncMs * Number(settings['shards']) >= SLOW_WAIT_MS;
+  return isSlow && line.startsWith('# Slow disk (always)') ? 'many shards on a slow disk' : undefined;
 }
