@@ -22,10 +22,16 @@ async function failEachCall(lab: Lab, step: number, attempt: () => Promise<boole
     failCalls(lab, (syscall) => /open|write|mkdir/.test(syscall) && ++calls === first);
     const hasSucceeded = await attempt();
     failCalls(lab, () => false);
+    await lab.play('WAIT 5');
+    // The journal thread opens a new commit log after a rewrite, and can do without it.
+    if (calls >= first && lab.takeLog('# The commit log…cannot be used…')) {
+      lab.require(hasSucceeded, `call ${first} fails for the commit log, and so does the attempt`);
+      lab.run.history.reach('a failed call of a drill is for the commit log');
+      continue;
+    }
     const hasMetFault = calls >= first;
     lab.require(hasSucceeded !== hasMetFault, `call ${first} of ${calls} fails, and the success is ${hasSucceeded}`);
     lab.require(lab.takeLog('# …') || !hasMetFault, `the log omits the failure of call ${first}`);
-    await lab.play('WAIT 5');
     expectNoLeftovers(lab);
     if (!hasMetFault) return;
   }
