@@ -2,7 +2,6 @@
  * A warning needs its cause, and so does each notice of a broken link, an election or a full synchronization. The data
  * survives all of these, so no other oracle notices a server that suffers them for no reason.
  */
-import { COMPANION_NAMES } from '../companions/list.ts';
 import type { EventName } from '../events.ts';
 import type { Run } from '../run.ts';
 import type { Server } from '../server.ts';
@@ -63,7 +62,9 @@ export class LogWatch {
     if (features.includes('maxmemory') || features.includes('memory rules'))
       this.allow('a memory limit', ['an incomplete index']);
     // To a server, a backup is a replica that comes and goes.
-    if (COMPANION_NAMES.some((name) => features.includes(name))) this.allowAll('a companion');
+    if (features.includes('archive') || features.includes('single backups')) this.allowAll('a backup');
+    // This companion stops and kills the server.
+    if (features.includes('joined process')) this.allowAll('a joined process');
     if (has('client-output-buffer-limit', /kb/)) this.allowAll('a small output buffer limit');
     // A heartbeat waits behind the data that was sent before it.
     if (servers.length > 1 && network.windowBytes < 2 ** 16) this.allowAll('a narrow network');

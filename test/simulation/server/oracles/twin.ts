@@ -51,8 +51,9 @@ const NOT_REPEATABLE = new RegExp(
  * by weights, which may be equal.
  */
 const NOT_REPEATABLE_OPTION = /^(~|bylex|reduce|by)$/i;
-/** Errors of a cluster, of a group with several regions, and of a server that lacks the twin's library. */
-const OF_TOPOLOGY = /^-ERR .*(cluster|region|slot|DB index|Function not found)/im;
+/** Errors of a cluster, and of a group with several regions. */
+const OF_TOPOLOGY = /^-ERR .*(cluster|region|slot|DB index)/im;
+const NO_FUNCTION = /^-ERR Function not found/m;
 /** Ends with the 8 bytes of the cached cardinality, which PFCOUNT updates even on a replica, as in Redis. */
 const HYPERLOGLOG_HEADER = /^(HYLL.\0{3}).{8}/s;
 const NOTHING = 'nothing';
@@ -260,10 +261,23 @@ export function exemptionOf(request: Request, reply: string, history: History, s
   // refusals.ts checks the causes of these two.
   if (REFUSAL.test(reply)) return 'a part was refused';
   if (hasAbortedExec(request)) return 'it was aborted';
-  if (OF_TOPOLOGY.test(reply)) return 'the topology forbids it';
+  if (!seesAllKeys && OF_TOPOLOGY.test(reply)) return 'the topology forbids it';
+  if (NO_FUNCTION.test(reply) && mayLackLibrary(request, history)) return 'its server may lack the library';
   return history.events.has('refused buffers') && /^-ERR .*not enough memory/.test(reply)
     ? 'a buffer was refused'
     : null;
+}
+
+/** Returns false if the server of a request has acknowledged FUNCTION LOAD before, and nothing can have undone it. */
+function mayLackLibrary({ sentSeq, answeredSeq, endpoint }: Request, { requests, firstEventSeq }: History): boolean {
+  const hasLoaded = (other: Request): boolean =>
+    other.unit.commands[0].at(-1) === RUNNER_LIBRARY &&
+    other.answeredSeq < sentSeq &&
+    other.endpoint?.peer.machine === endpoint?.peer.machine &&
+    outcomeOf(other) === 'acknowledged';
+  const removes = ({ unit }: Request): boolean =>
+    unit.lines.some(([name, action]) => /^FUNCTION (FLUSH|DELETE|RESTORE)$/i.test(`${name} ${action}`));
+  return firstEventSeq < answeredSeq || !requests.some(hasLoaded) || requests.some(removes);
 }
 
 function commandOf([name]: Words) {
