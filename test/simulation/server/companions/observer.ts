@@ -101,7 +101,8 @@ export class Observer implements Companion {
       const isLost = (): boolean => subscription.connection.endpoint.isClosed || life!.ending !== null;
       const seen = runs.filter(({ request }) => request!.sentSeq > subscription.fromSeq);
       await run.until(kind, () => (isLost() ? null : this.findMissing(kind, subscription, seen)), 'observer');
-      if (!isLost() && seen.length > 0) run.history.reach(`an observer gets all ${kind}`);
+      if (isLost()) run.history.reach(`an observer may miss ${kind}: its connection has ended`);
+      else if (seen.length > 0) run.history.reach(`an observer gets all ${kind}`);
       subscription.connection.close();
     }
     if (life !== null) await run.until('the statistics', () => this.findWrongStatistic(life, runs), 'observer');

@@ -60,7 +60,10 @@ export class SingleBackups implements Companion {
     const ending = await tool.start(async (host) => {
       const say: ToolHost['say'] = (text) => {
         // The file may be replaced even if the command then fails.
-        if (text.includes('may lack the latest writes')) this.completeMs = -1;
+        if (text.includes('may lack the latest writes')) {
+          this.completeMs = -1;
+          history.reach('a backup says that it may lack the latest writes');
+        }
         host.say(text);
       };
       this.completeMs = Math.max(this.completeMs, 0);

@@ -26,7 +26,10 @@ export async function findDifference(run: Run): Promise<string | null> {
   for (const [source, ...copies] of run.topology.copies()) {
     const expected = probe.readAll(source.life);
     for (const copy of copies) {
-      const difference = describeDifference(run, expected, probe.readAll(copy.life), (id) => !isExempt(source, id));
+      const difference = describeDifference(run, expected, probe.readAll(copy.life), (id) => {
+        if (isExempt(source, id)) run.history.reach('a follower may lack a key: a durability rule omits it');
+        return !isExempt(source, id);
+      });
       if (difference === null) continue;
       const { id, wanted, had } = difference;
       run.suspectedKeys = [id];
@@ -72,8 +75,10 @@ export async function findStaleIndex(run: Run): Promise<string | null> {
       return dropped.message;
     for (const [i, query] of QUERIES.entries()) {
       const [old, fresh] = replies.slice(1 + 2 * i, 3 + 2 * i).map(foundKeys);
-      if (old !== null && fresh !== null && old.join() !== fresh.join())
+      if (old === null || fresh === null) run.history.reach('an index is not checked: a query gets an error');
+      else if (old.join() !== fresh.join())
         return `${query} finds [${old}] in the index ${name}, but [${fresh}] in a new one`;
+      else if (old.length > 0) run.history.reach('an index finds the same keys as a new one');
     }
   }
   return null;
