@@ -50,7 +50,7 @@ class Load {
     this.step = plan.order === 'scattered' ? coprimeStep(plan.keys) : 1;
     this.head = `*3\r\n$3\r\nSET\r\n$${PREFIX.length + DIGITS}\r\n${PREFIX}`;
     this.tail = `\r\n$${plan.valueBytes}\r\n${'v'.repeat(plan.valueBytes)}\r\n`;
-    socket.on('data', (chunk) => this.answered(chunk));
+    socket.on('data', (chunk: Buffer) => this.answered(chunk));
     socket.on('drain', () => {
       this.draining = false;
       this.send();

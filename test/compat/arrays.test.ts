@@ -1,7 +1,7 @@
 /** Arrays move between Skein and Redis 8.8 in files, by replication and with `skein migrate`. */
 import { cpSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { createClient } from 'redis-6';
 import { afterEach, expect, test } from 'vitest';
 import { ARRAY_KEYS, arrayWrite, LAST_INDEX } from '../e2e/differential/array-arbitraries.ts';
@@ -31,7 +31,7 @@ async function start(name: 'Redis' | 'Skein' | 'Valkey', options: Options = {}, 
 
 /** Changes the arrays at random, and restores a copy of one. */
 async function write(client: RespClient, round: number): Promise<void> {
-  await client.pipeline(fc.sample(arrayWrite, { numRuns: 300, seed: PROPERTY_SEED + round }));
+  await client.pipeline(await fc.sample(arrayWrite, { numRuns: 300, seed: PROPERTY_SEED + round }));
   await client.must('ARSET', 'a', 2n ** 60n, round, 0.07, 'short', 'a longer text '.repeat(9));
   await client.must('RESTORE', `restored ${round}`, 0, (await client.must('DUMP', 'a')) as string);
 }

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { missingFeatureOf, parseAlone } from '../../src/config/setting.ts';
 import { Refusal } from '../../src/config/settings-codec.ts';
@@ -188,7 +188,7 @@ describe.skipIf(VALKEY === null)('per-database ACL permissions match those of Va
       fc.array(own, { maxLength: 3 }).map((rules) => `(${rules.join(' ')})`),
     );
     await fc.assert(
-      fc.asyncProperty(fc.array(rule, { maxLength: 8 }), db, existing, existing, async (rules, selected, a, b) => {
+      fc.property(fc.array(rule, { maxLength: 8 }), db, existing, existing, async (rules, selected, a, b) => {
         const tried = ['get a', 'get b', 'ping', 'flushdb', 'flushall', `select ${selected}`, `swapdb ${a} ${b}`];
         await compare([
           ['ACL', 'SETUSER', 'u', 'reset', '(db=3)'],

@@ -3,7 +3,7 @@
  * restart, after a rewrite of the journal, and in a Redis server that loads each shard's directory.
  */
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { runs } from '../e2e/differential/command-arbitraries.ts';
 import { EMPTIED_NODE, stateCommands } from '../e2e/differential/state-arbitraries.ts';
@@ -56,23 +56,23 @@ const RANDOM: Command[] = [
 ];
 
 /** Returns commands that create streams in unusual states, each under its own key. */
-function oddStreams(seed: number): Command[] {
-  const states = fc.sample(stateCommands(1, { newerCommands: true, newerStates: false }), { numRuns: STREAMS, seed });
+async function oddStreams(seed: number): Promise<Command[]> {
+  const states = await fc.sample(stateCommands(1, { newerCommands: true, newerStates: false }), { numRuns: STREAMS, seed });
   return [EMPTIED_NODE, ...states.filter(([first]) => first?.[1] === 'x:1')].flatMap((commands, i) =>
     commands.map((words) => words.map((word) => (word === 'x:1' ? `x:1:${i}` : word))),
   );
 }
 
-function commandsOf(seed: number): Command[] {
-  const commands = fc
-    .sample(runs(STEPS, 1), { numRuns: RUNS, seed })
+async function commandsOf(seed: number): Promise<Command[]> {
+  const sampled = await fc.sample(runs(STEPS, 1), { numRuns: RUNS, seed });
+  const commands = sampled
     .flatMap((steps) => [
       ...steps.flatMap((step): Command[] => (step.kind === 'command' ? [step.words] : [])),
       ...RANDOM,
     ]);
   // Drop flushes in the second half, so that some data remains.
   const kept = commands.filter((words, i) => !/^flush/i.test(String(words[0])) || i < commands.length / 2);
-  return [...kept, ...oddStreams(seed)];
+  return [...kept, ...(await oddStreams(seed))];
 }
 
 /** Returns the type, digest and expiry time of every key in every database. */
@@ -115,7 +115,7 @@ describeWith(['redis-server'], 'the data that random commands leave', () => {
 
   test.each(seeds)('is reloaded to the same digests (seed %i)', async (seed) => {
     let server = await servers.start({ command: SKEIN, options, skeinOptions: { workers: 2, shards: SHARDS } });
-    const commands = commandsOf(seed);
+    const commands = await commandsOf(seed);
     const client = await server.connect();
     for (let i = 0; i < commands.length; i += 50) await client.pipelineRaw(commands.slice(i, i + 50));
     const expected = await digestsOf(server);

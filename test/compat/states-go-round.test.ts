@@ -6,7 +6,7 @@
  */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { type Files, OPEN, readFully, systemFiles } from '../../src/env/files.ts';
 import { EMPTIED_NODE, LIMITS, stateCommands } from '../e2e/differential/state-arbitraries.ts';
@@ -116,7 +116,7 @@ describeWith(['redis-server'], 'files of random states', () => {
 
   test('load from Redis into Skein and from Skein into Redis', { timeout: 3_600_000 }, async () => {
     const commands = stateCommands(MAX_COMMANDS, { newerCommands: false, newerStates: false });
-    const property = fc.asyncProperty(commands, fc.constantFrom(...LIMITS), async (words, limits) => {
+    const property = fc.property(commands, fc.constantFrom(...LIMITS), async (words, limits) => {
       // Set the limits one at a time, because Redis 7.0 does not support all of these settings.
       await client.pipeline(limits.flatMap((name, i) => (i % 2 === 0 ? [['CONFIG', 'SET', name, limits[i + 1]]] : [])));
       must(skein, 'CONFIG', 'SET', ...limits);

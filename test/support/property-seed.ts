@@ -4,7 +4,7 @@
  *
  *   PROPERTY_SEED=random npx vitest run …    or a number; vitest.config.ts replaces `random`, and prints the number
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export const PROPERTY_SEED = Number(process.env['PROPERTY_SEED'] ?? 20261121);
 if (!Number.isInteger(PROPERTY_SEED)) throw new Error('PROPERTY_SEED must be an integer');
@@ -24,4 +24,12 @@ export function seedOf(name: string): number {
  */
 export function shareOf<Case>(cases: readonly Case[], step: number): readonly Case[] {
   return process.env['ALL_CASES'] === '1' ? cases : cases.filter((_, i) => i % step === PROPERTY_SEED % step);
+}
+
+/** Runs a property like `fc.assert`, but returns the outcome, so that the caller can describe a failure itself. */
+export async function checkProperty<Ts>(property: fc.Property<Ts>, parameters: fc.Parameters<Ts>): Promise<fc.RunDetails<Ts>> {
+  const outcome = Promise.withResolvers<fc.RunDetails<Ts>>();
+  const plugins = [() => ({ onAllRunsComplete: outcome.resolve })];
+  await fc.assert(property, { ...parameters, noDefaultPlugins: true, plugins });
+  return outcome.promise;
 }

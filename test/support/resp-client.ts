@@ -47,7 +47,7 @@ export class RespClient {
   private constructor(socket: net.Socket) {
     this.socket = socket;
     socket.setNoDelay(true);
-    socket.on('data', (chunk) => this.arrived(chunk));
+    socket.on('data', (chunk: Buffer) => this.arrived(chunk));
     socket.on('error', () => {});
     this.closed = new Promise((resolve) => socket.on('close', () => resolve(this.ended('connection closed'))));
   }

@@ -82,6 +82,11 @@ const BANS: readonly Ban[] = [
     pattern: /\bexistsSync\b(?!\((OWN_FILES|`\/proc\/))/,
     allowed: (path) => !PRODUCT.test(path) || /\/(compile-cache|page-source|start-options)\.ts$/.test(path),
   },
+  {
+    what: 'fc.assert returns a promise, and a failure is lost unless it is awaited',
+    pattern: /(?<!await )\bfc\.assert\(/,
+    allowed: nowhere,
+  },
   { what: 'a spread that only packs lines', pattern: /\.\.\.\{/, allowed: nowhere },
   { what: 'any', pattern: /(: |[<|&] ?|\bas )any\b/, allowed: nowhere },
   { what: 'a barrel', pattern: /^export \*/m, allowed: nowhere },

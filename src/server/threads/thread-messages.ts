@@ -186,7 +186,7 @@ export interface ClaimRequest {
 
 /** A worker's channel to the acceptor: the thread's message port, or the other end of src/embedded/local-worker.ts. */
 export interface AcceptorLink {
-  postMessage(message: FromWorker, transfer?: ArrayBuffer[]): void;
+  postMessage(message: FromWorker, transfer: ArrayBuffer[]): void;
   on(event: 'message', listener: (message: ToWorker) => void): unknown;
 }
 

@@ -67,8 +67,8 @@ export class WorkerControl implements ServerControl {
   }
 
   /** Sends a message to the acceptor. `handles` are the handles of the sockets in the message. */
-  send(message: FromWorker, handles?: object[]): void {
-    this.port.postMessage(message, handles as ArrayBuffer[] | undefined);
+  send(message: FromWorker, handles: object[] = []): void {
+    this.port.postMessage(message, handles as ArrayBuffer[]);
   }
 
   logAt(level: LogLevel, text: string): void {

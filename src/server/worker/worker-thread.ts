@@ -132,7 +132,7 @@ export class WorkerThread implements ConnectionThread {
     takeMessage: () => ToWorker | undefined,
   ) {
     this.features = features;
-    const warn = (text: string): void => port.postMessage({ kind: 'log', level: 'warning', text });
+    const warn = (text: string): void => port.postMessage({ kind: 'log', level: 'warning', text }, []);
     const transport = (this.transport = createTransport(threadHost, start, warn));
     const host = (this.host = yieldingTo(threadHost, transport));
     this.start = start;

@@ -60,7 +60,7 @@ export class CommandRecorder {
   private pass(client: net.Socket, server: net.Socket): void {
     const connection = this.connections++;
     let unread: Buffer = Buffer.alloc(0);
-    client.on('data', (chunk) => {
+    client.on('data', (chunk: Buffer) => {
       const { commands, rest } = completeCommands(Buffer.concat([unread, chunk]));
       this.commands.push(...commands.map((command) => ({ connection, command })));
       unread = rest;

@@ -2,7 +2,7 @@
  * Checks that random commands give the same results through an attached `Db` and through a socket. Each command
  * sequence runs once per path, on a server with a frozen clock.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
@@ -30,7 +30,7 @@ test('random commands give the same results through an attached db and through a
   await server.clock.freeze();
   const client = await RespClient.connect(server.port, 3);
   const lines = fc.array(ANY_COMMAND, { minLength: 100, maxLength: 200 });
-  const run = fc.asyncProperty(lines, async (all) => {
+  const run = fc.property(lines, async (all) => {
     const commands = all
       .filter(([name]) => !LEFT_OUT.test(name))
       .map((words) => words.map((word) => Buffer.from(word, 'latin1')));

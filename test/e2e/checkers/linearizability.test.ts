@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import type { Command } from '../../support/resp-client.ts';
@@ -172,17 +172,17 @@ function stretchedRun(steps: readonly { command: Command; early: number; late: n
 }
 const steps = fc.array(fc.record({ command: commandArb, early: fc.nat(4), late: fc.nat(4) }), { maxLength: 60 });
 
-test('property: a serial run is linearizable however its operations overlap', () => {
-  fc.assert(
+test('property: a serial run is linearizable however its operations overlap', async () => {
+  await fc.assert(
     fc.property(steps, (run) => {
       expect(checkLinearizable(STRING_MODEL, stretchedRun(run)).kind).toBe('linearizable');
     }),
   );
 });
 
-test('property: a counter that skips or repeats a number is always found', () => {
+test('property: a counter that skips or repeats a number is always found', async () => {
   const places = fc.record({ count: fc.integer({ min: 2, max: 40 }), wrong: fc.nat(), by: fc.constantFrom(-1, 1) });
-  fc.assert(
+  await fc.assert(
     fc.property(places, fc.array(fc.nat(6), { minLength: 40, maxLength: 40 }), ({ count, wrong, by }, overlap) => {
       const at = wrong % count;
       const run = Array.from({ length: count }, (_, i): StringOperation => {

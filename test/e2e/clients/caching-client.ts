@@ -19,7 +19,7 @@ export class CachingClient {
     this.socket = net.connect(port, '127.0.0.1');
     this.socket.setNoDelay(true);
     this.socket.on('error', () => {}); // Callers learn of a failure through `lost`.
-    this.socket.on('data', (bytes) => this.take(bytes));
+    this.socket.on('data', (bytes: Buffer) => this.take(bytes));
     this.lost = new Promise((_, reject) =>
       this.socket.on('close', () => reject(new ConnectionLost('connection closed'))),
     );

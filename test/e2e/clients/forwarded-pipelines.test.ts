@@ -1,6 +1,6 @@
 /** Pipelines with `cross-shard ring` (src/engine/dispatch/rings), whose runs the owners of the shards execute. */
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { type Command, frame, type RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
@@ -54,7 +54,7 @@ test('clients in different databases and protocols get the replies of a server t
   const pipeline = fc.array(command, { minLength: 1, maxLength: 300, size: 'max' });
   const pipelines = fc.array(pipeline, { minLength: direct.length, maxLength: direct.length });
   await fc.assert(
-    fc.asyncProperty(pipelines, async (all) => {
+    fc.property(pipelines, async (all) => {
       const [own, expected] = await Promise.all(
         [forwarded, direct].map((clients) =>
           Promise.all(clients.map(async (one, n) => Buffer.concat(await one.pipelineRaw([['FLUSHDB'], ...all[n]])))),

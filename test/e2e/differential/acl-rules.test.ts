@@ -3,7 +3,7 @@
  *
  *   ACL_RULE_SETS=5000 PROPERTY_SEED=random npx vitest run test/e2e/differential/acl-rules.test.ts        longer, with other rules
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { decodeReply, type Reply, ReplyError } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -115,7 +115,7 @@ describe.skipIf(redis === null)('random users', () => {
     const command = fc.oneof(...COMMANDS_OF_FAMILIES, fc.constantFrom(...CHANNELS, ...OTHERS));
     const commands = fc.array(command, { minLength: COMMANDS, maxLength: COMMANDS });
     await fc.assert(
-      fc.asyncProperty(ruleSets(names, categories), commands, async (rules, lines) => {
+      fc.property(ruleSets(names, categories), commands, async (rules, lines) => {
         const burst: Words[] = [
           ['ACL', 'SETUSER', 'u', 'reset', 'clearselectors', ...rules],
           // Also apply the rules one by one, because one invalid rule rejects the whole set.

@@ -1,5 +1,5 @@
 /** Building blocks of the command generators: keys, numbers, strings, optional and repeated parts, and command rows. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 export type Words = readonly string[];
 

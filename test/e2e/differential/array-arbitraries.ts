@@ -1,5 +1,5 @@
 /** Random array commands. Most indexes are small, so that commands meet; the others lie at the limits of the layout. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { bytes, fromRows, maybe, oneOf, type Part, type Row, several, word } from './arbitrary-parts.ts';
 
 export const ARRAY_KEYS = ['a', 'b', 'c'];

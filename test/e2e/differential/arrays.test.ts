@@ -3,7 +3,7 @@
  *
  *   PROPERTY_SEED=random DIFFERENTIAL_RUNS=3000 npx vitest run test/e2e/differential/arrays.test.ts     a longer run
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { PROPERTY_SEED } from '../../support/property-seed.ts';
@@ -63,7 +63,7 @@ describeWith([ORACLE?.program ?? 'redis-8.8'], 'arrays behave as in Redis 8.8', 
     const twins = await Twins.connect(oracle, tested, 1, resp, 'plain', { agree, sharesPayloads: false });
     const [redis, skein] = [await oracle.connect(), await tested.connect()];
     await fc.assert(
-      fc.asyncProperty(runs, async (commands) => {
+      fc.property(runs, async (commands) => {
         const all = [...commands, ...ARRAY_KEYS.flatMap(looksAt)];
         await twins.play(all.map((words) => ({ kind: 'command', client: 0, words })));
         await expectRestored(redis, skein, redis);

@@ -2,7 +2,7 @@
  * Generates random string, bitmap, keyspace and expiry commands over a few keys, with valid, unusual and invalid
  * arguments. Strings are latin1, so any byte may occur.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   bytes,
   float,

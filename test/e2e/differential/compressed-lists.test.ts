@@ -2,7 +2,8 @@
  * Random list commands get the replies of Redis 8.8 while both servers compress their lists, and change the depth.
  * `DIFFERENTIAL_RUNS` sets the number of runs.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
+import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, expect, test } from 'vitest';
 import { referenceServer, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -56,8 +57,8 @@ test.skipIf(redis === null).each([-2, 3])(
     const twins = await Twins.connect(oracle, tested, 1, 2, 'plain', { agree, sharesPayloads: false });
     const step = fromRows(ROWS).map((words) => ({ kind: 'command' as const, client: 0, words }));
     const steps = fc.array(step, { minLength: 1, maxLength: STEPS, size: 'max' });
-    const result = await fc.check(
-      fc.asyncProperty(steps, (played) => twins.play(played)),
+    const result = await checkProperty(
+      fc.property(steps, (played) => twins.play(played)),
       { numRuns: RUNS },
     );
     twins.close();

@@ -2,7 +2,7 @@
  * Random geo commands. Points lie all over the earth, some close to each other, to the poles or to the date line.
  * Circles and boxes range from a few meters to larger than the earth.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { maybe, oneOf, options, type Part, pair, type Row, several, type Words, word } from './arbitrary-parts.ts';
 
 const geoKey = oneOf('geo:1', 'geo:1', 'geo:2', '{t}geo', 'z:1');

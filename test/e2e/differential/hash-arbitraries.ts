@@ -2,7 +2,7 @@
  * Random hash commands on few keys and fields. Some values are long and some hashes large, so that both encodings
  * occur.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   float,
   integer,

@@ -1,5 +1,5 @@
 /** Random commands on HyperLogLogs; now and then GET compares their bytes. Some values are made up or damaged. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { key, oneOf, type Part, type Row, type Words, word } from './arbitrary-parts.ts';
 
 const ownKey = oneOf('hll:1', 'hll:2', '{t}hll', 'hll:3');

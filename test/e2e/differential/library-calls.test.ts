@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { ConnectionPool } from '../../../src/embedded/db/connection-pool.ts';
 import { createDb } from '../../../src/embedded/db/create-db.ts';
@@ -236,7 +236,7 @@ describe.each([
 
   test(`long sequences of call() return the same results as a socket (LIBRARY_SEED=${SEED})`, async () => {
     const choice = new SeededChoice(SEED);
-    const commands = fc.sample(ANY_COMMAND, { numRuns: 100 * CALLS_PER_METHOD, seed: SEED });
+    const commands = await fc.sample(ANY_COMMAND, { numRuns: 100 * CALLS_PER_METHOD, seed: SEED });
     const calls = commands
       .filter((words) => words.length > 0 && !NOT_GENERATED.test(words[0]))
       .map((words) => ({ method: 'call', given: words.map(asValue), words: [...words] }));

@@ -2,7 +2,7 @@
  * Random list commands. There are few keys and few distinct elements, so that commands hit existing data. Some elements
  * fill a whole node, and some come in hundreds, so that both encodings and all conversions occur.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { integer, key, maybe, oneOf, options, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';
 
 const ownKey = oneOf('l:1', 'l:1', 'l:2', '{t}l');

@@ -1,5 +1,6 @@
 /** Random calls of cjson, cmsgpack, struct and bit. */
-import fc, { type Arbitrary } from 'fast-check';
+import type { Arbitrary } from 'fast-check';
+import * as fc from 'fast-check';
 import { JSON_NULL } from '../../../src/lua/library/json/json-library.ts';
 import type { LuaValue } from '../../../src/lua/runtime/lua-values.ts';
 import { LuaTable } from '../../../src/lua/runtime/table.ts';

@@ -1,5 +1,5 @@
 /** Random calls of Lua's data libraries must give the same results and errors as in Redis. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { bitLibrary } from '../../../src/lua/library/bit-library.ts';
 import { jsonLibrary } from '../../../src/lua/library/json/json-library.ts';
@@ -44,7 +44,7 @@ describeWith([stock.program], "Lua's data libraries give the same results as in 
     '%s',
     async (_, call) => {
       const calls = fc.array(call, { minLength: 1, maxLength: MAX_CALLS, size: 'max' });
-      await fc.assert(fc.asyncProperty(calls, compare), { numRuns: RUNS });
+      await fc.assert(fc.property(calls, compare), { numRuns: RUNS });
     },
     3_600_000,
   );
@@ -55,7 +55,7 @@ describeWith([stock.program], "Lua's data libraries give the same results as in 
     const script = 'local n = {} for i, list in ipairs(ARGV) do n[i] = #cmsgpack.unpack(list) end return n';
     const unpack = msgpackLibrary.get('unpack') as LuaFunction;
     await fc.assert(
-      fc.asyncProperty(lists, async (values) => {
+      fc.property(lists, async (values) => {
         const packed = values.map((one) => String.fromCharCode(0x90 | one.length) + one.join(''));
         const lengths = packed.map((one) => (unpack(one) as LuaTable).length());
         expect(lengths).toEqual(await client.must('EVAL', script, 0, ...packed));

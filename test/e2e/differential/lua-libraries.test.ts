@@ -3,7 +3,7 @@
  *
  *   PROPERTY_SEED=random LUA_RUNS=10000 npx vitest run test/e2e/differential/lua-libraries.test.ts       a million calls
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { type Library, STANDARD_RESULTS } from '../../../src/lua/compiler/bindings.ts';
 import { compile } from '../../../src/lua/compiler/compile.ts';
@@ -40,7 +40,7 @@ describe.skipIf(reference === null)('the basic functions, table and math', () =>
   test('behave as in Redis', async () => {
     const client = await (await servers.start({ command: reference! })).connect();
     const statements = fc.array(someStatement, { minLength: 1, maxLength: CALLS, size: 'max' });
-    const property = fc.asyncProperty(statements, async (chosen) => {
+    const property = fc.property(statements, async (chosen) => {
       const program = programOf(chosen);
       const theirs = (await client.call('EVAL', Buffer.from(program, 'latin1'), '0')) as unknown as Buffer;
       expect(run(program)).toEqual(theirs.toString('latin1').split('\n'));

@@ -2,7 +2,7 @@
  * Generates Lua chunks with random calls of the basic functions, `table` and `math`. A chunk returns all results as one
  * string.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 /** The prelude formats any value as text. Tables appear without addresses and with sorted keys. */
 const PRELUDE = `

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 
 const WORDS = `and break do else elseif end false for function if in local nil not or repeat return then true until while`;
 const SIGNS = '+ - * / % ^ # == ~= <= >= < > = ( ) { } [ ] ; : , . .. ...';

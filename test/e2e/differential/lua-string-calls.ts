@@ -2,7 +2,7 @@
  * Generates calls of Lua's string library with hostile arguments, for Redis and for src/lua. Both format their results
  * as text.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { stringLibrary } from '../../../src/lua/library/string-library.ts';
 import { LuaError } from '../../../src/lua/runtime/lua-errors.ts';
 import {

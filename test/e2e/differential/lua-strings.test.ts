@@ -4,7 +4,7 @@
  *
  *   PROPERTY_SEED=random LUA_RUNS=10000 npx vitest run test/e2e/differential/lua-strings.test.ts       a million calls
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, describe, expect, test } from 'vitest';
 import { referenceServer } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -32,7 +32,7 @@ afterAll(() => servers.removeAll());
 describe.skipIf(reference === null)('the string library', () => {
   test('gives the same results as in Redis', async () => {
     const client = await (await servers.start({ command: reference! })).connect();
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(someCall, { minLength: 1, maxLength: CALLS, size: 'max' }),
       async (calls) => {
         const theirs = (await client.call('EVAL', Buffer.from(scriptOf(calls), 'latin1'), '0')) as unknown as Buffer[];

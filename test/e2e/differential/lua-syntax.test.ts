@@ -3,7 +3,7 @@
  *
  *   LUA_SOURCES=100000 PROPERTY_SEED=random npx vitest run test/e2e/differential/lua-syntax.test.ts
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, expect, test } from 'vitest';
 import { parse } from '../../../src/lua/compiler/parser.ts';
 import { describeWith } from '../../support/describe-with.ts';
@@ -42,7 +42,7 @@ describeWith([STOCK.program], 'syntax of Lua', () => {
     const different: { source: string; mine: string; theirs: string }[] = [];
     const verdicts = new Set<string>();
     for (let done = 0; done < SOURCES; done += PORTION) {
-      const sources = fc.sample(luaSource, { numRuns: PORTION, seed: SEED + done });
+      const sources = await fc.sample(luaSource, { numRuns: PORTION, seed: SEED + done });
       const replies = await stock.pipelineRaw(
         sources.map((source) => ['SCRIPT', 'LOAD', Buffer.from(source, 'latin1')]),
       );

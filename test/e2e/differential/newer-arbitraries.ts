@@ -2,7 +2,7 @@
  * Random commands that Redis 7.0 lacks, for comparisons with the servers that have them, and commands that fill their
  * keys.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { digestText } from '../../../src/storage/types/strings/xxh3.ts';
 import type { ReferenceName } from '../../support/server-command.ts';
 import {

@@ -2,7 +2,8 @@
  * Random commands that Redis 7.0 lacks get the replies of Redis 8.8 and Valkey 9.1. `DIFFERENTIAL_RUNS` sets the number
  * of runs.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
+import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, describe, expect, test } from 'vitest';
 import { type ReferenceName, referenceServer, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -42,8 +43,8 @@ describe.each(['redis-8.8', 'valkey-9.1'] satisfies ReferenceName[])('newer comm
       const tested = await servers.start({ command: serverUnderTest(), options: WITH_DEBUG, skeinOptions });
       const agreement = { agree: name === 'valkey-9.1' ? agreeWithValkey : agreeWithRedis, sharesPayloads: false };
       const twins = await Twins.connect(oracle, tested, CLIENTS, resp, 'plain', agreement);
-      const property = fc.asyncProperty(runs(STEPS, CLIENTS, newerCommands(name)), (steps) => twins.play(steps));
-      const result = await fc.check(property, { numRuns: RUNS });
+      const property = fc.property(runs(STEPS, CLIENTS, newerCommands(name)), (steps) => twins.play(steps));
+      const result = await checkProperty(property, { numRuns: RUNS });
       twins.close();
       const cause = result.errorInstance instanceof Error ? result.errorInstance.message : '';
       const steps = JSON.stringify(result.counterexample?.[0])?.slice(0, 2000);

@@ -6,7 +6,7 @@
  * order of entries delivered in the same millisecond is unspecified. Producer ids are used only on a stream whose last
  * id is in the far future, so that `*` gives the same id on both servers.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { maybe, oneOf, options, pair, type Row, type Words, word } from './arbitrary-parts.ts';
 import { STREAMS } from './stream-arbitraries.ts';
 

@@ -3,7 +3,7 @@
  *
  *   PROPERTY_SEED=random DIFFERENTIAL_RUNS=3000 npx vitest run test/e2e/differential/newer-streams.test.ts     longer, with other commands
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, test } from 'vitest';
 import { referenceServer, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
@@ -56,7 +56,7 @@ describe.skipIf(ORACLE === null)('random stream commands get the replies of Redi
       sharesPayloads: true,
     });
     await fc.assert(
-      fc.asyncProperty(steps, (found) => twins.play([...found, ...LOOKS])),
+      fc.property(steps, (found) => twins.play([...found, ...LOOKS])),
       { numRuns: RUNS },
     );
     twins.close();

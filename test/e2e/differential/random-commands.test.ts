@@ -4,7 +4,8 @@
  *   PROPERTY_SEED=random DIFFERENTIAL_RUNS=500 npx vitest run test/e2e/differential        longer, with other commands each time
  *   DIFFERENTIAL_SEED=… DIFFERENTIAL_PATH=… npx vitest run …      one failure again, as the failing test prints it
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
+import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { STOCK, serverUnderTest } from '../../support/server-command.ts';
@@ -45,11 +46,11 @@ describeWith(['redis-server'], 'random commands get the replies of Redis', () =>
       'RESP%i',
       async (resp) => {
         const twins = await Twins.connect(oracle, tested, CLIENTS, resp, mode);
-        const property = fc.asyncProperty(runs(STEPS, CLIENTS), (steps) => twins.play(steps));
+        const property = fc.property(runs(STEPS, CLIENTS), (steps) => twins.play(steps));
         const path = process.env['DIFFERENTIAL_PATH'];
         const replay =
           SEED === undefined ? ownSeed(workers * 10 + resp) : { seed: Number(SEED), ...(path ? { path } : {}) };
-        const result = await fc.check(property, { numRuns: RUNS, ...replay });
+        const result = await checkProperty(property, { numRuns: RUNS, ...replay });
         twins.close();
         if (result.failed)
           throw new Error(report(result, `${workers} workers, cross-shard ${crossShard}, ${mode} > RESP${resp}`));

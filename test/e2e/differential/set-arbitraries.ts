@@ -2,7 +2,7 @@
  * Random set commands. There are few keys and members, so that sets overlap. Some members are long or numerous, so that
  * all encodings occur. Random removals take all members or none, because otherwise the two servers would diverge.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { integer, key, maybe, oneOf, options, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';
 
 const ownKey = oneOf('s:1', 's:2', '{t}s', 's:3');

@@ -2,7 +2,7 @@
  * Random SORTs of small lists, sets and sorted sets, with BY and GET patterns. No command depends on an order that
  * Redis leaves unspecified (equal text weights, or the internal order of sets).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { key, oneOf, options, type Part, pair, type Row, several, type Words, word } from './arbitrary-parts.ts';
 
 const listKey = oneOf('so:l1', '{t}so:l2');

@@ -3,7 +3,8 @@
  * commands, because Redis 7.0 rejects a numeric SORT after a command whose number overflowed a double (errno of strtod
  * stays set).
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
+import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import { STOCK, serverUnderTest } from '../../support/server-command.ts';
@@ -32,8 +33,8 @@ describeWith(['redis-server'], 'random SORTs get the replies of Redis', () => {
       const twins = await Twins.connect(oracle, tested, 1, resp);
       const step = fromRows(SORTS).map((words) => ({ kind: 'command' as const, client: 0, words }));
       const steps = fc.array(step, { minLength: 1, maxLength: STEPS, size: 'max' });
-      const result = await fc.check(
-        fc.asyncProperty(steps, (played) => twins.play(played)),
+      const result = await checkProperty(
+        fc.property(steps, (played) => twins.play(played)),
         { numRuns: RUNS },
       );
       twins.close();

@@ -4,7 +4,7 @@
  * encodings occur. Lexicographic ranges mostly use sets with equal scores, because the result is unspecified for
  * others.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   integer,
   key,

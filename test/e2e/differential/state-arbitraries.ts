@@ -2,7 +2,7 @@
  * Random commands that leave unusual states, for tests of code that stores or copies values. They use few keys of one
  * or two types, streams whose few ids are repeatedly added, deleted and trimmed, and hashes whose fields expire.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fromRows, maybe, oneOf, type Part, pair, type Row, type Words, word } from './arbitrary-parts.ts';
 import { COMMANDS_OF_FAMILIES } from './command-arbitraries.ts';
 

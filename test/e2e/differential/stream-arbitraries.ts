@@ -3,7 +3,7 @@
  * used only when the last id is in the far future, so that the next id is predictable. Idle thresholds are zero or very
  * large.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   integer,
   key,

@@ -5,7 +5,7 @@
  *
  *   npm run test:long -- raft-random        many more commands
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { PROPERTY_SEED as SEED } from '../../support/property-seed.ts';
 import { ConnectionLost } from '../../support/resp-client.ts';
@@ -53,7 +53,7 @@ test.each(REGIONS)(
     for (let step = 1; step <= STEPS; step++) {
       const leader = await group.leader();
       const clients = await Promise.all(Array.from({ length: CLIENTS }, () => leader.connect()));
-      const sent = fc.sample(PIPELINE, { seed: SEED + step, numRuns: CLIENTS, unbiased: true });
+      const sent = await fc.sample(fc.noBias(PIPELINE), { seed: SEED + step, numRuns: CLIENTS });
       const replies = Promise.all(clients.map((client, at) => client.pipelineRaw(sent[at]).catch(unlessLost)));
       if (step % STEPS_PER_EVENT === 0) await EVENTS[(step / STEPS_PER_EVENT - 1) % EVENTS.length](leader);
       succeeded += (await replies).flat().filter((reply) => !String(reply).startsWith('-')).length;

@@ -4,7 +4,7 @@
  *
  *   FEED_RUNS=500 PROPERTY_SEED=random npx vitest run test/e2e/replication/feed-replay --testTimeout=3600000        longer, with other commands
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { Command, RespClient } from '../../support/resp-client.ts';
@@ -93,7 +93,7 @@ test('replaying the feed gives the digest of the master, across reconnects and f
     while (position !== (await currentPosition(master))) await replayPage(count);
     expect(await copy.must('DEBUG', 'DIGEST')).toBe(await master.must('DEBUG', 'DIGEST'));
   };
-  const property = fc.asyncProperty(runs(STEPS, CLIENTS), fc.integer({ min: 1, max: 20 }), check);
+  const property = fc.property(runs(STEPS, CLIENTS), fc.integer({ min: 1, max: 20 }), check);
   await fc.assert(property, { numRuns: RUNS, endOnFailure: true });
 });
 

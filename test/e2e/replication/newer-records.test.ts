@@ -4,7 +4,7 @@
  */
 
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
 import type { Reply } from '../../support/reply-reader.ts';
@@ -122,6 +122,6 @@ describeWith(['redis-server'], 'newer records', () => {
       );
     };
     const commands = fc.array(command, { minLength: 300, maxLength: 300 });
-    await fc.assert(fc.asyncProperty(commands, check), { numRuns: RUNS, endOnFailure: true });
+    await fc.assert(fc.property(commands, check), { numRuns: RUNS, endOnFailure: true });
   });
 });

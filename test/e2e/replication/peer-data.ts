@@ -2,7 +2,7 @@
  * Defines the peers of the compatibility matrix, generates random commands that both a peer and Skein support, and
  * reads a server's data in a comparable form.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import type { PeerDialectName } from '../../../src/storage/keyspace/rdb/dialects.ts';
 import type { Reply } from '../../support/reply-reader.ts';
 import type { RespClient } from '../../support/resp-client.ts';
@@ -95,9 +95,9 @@ const NEW_STREAM = [
 ].map((line) => line.split(' '));
 
 /** Returns the commands of a round. It begins and ends in database 0. */
-export function commandsOf({ samples, newer }: Peer, seed: number): Words[] {
-  const [older] = fc.sample(OLDER, { seed, numRuns: 1, unbiased: true });
-  const random = [...older, ...NEW_STREAM, ...fc.sample(newer, { seed, numRuns: 150, unbiased: true })];
+export async function commandsOf({ samples, newer }: Peer, seed: number): Promise<Words[]> {
+  const [older] = await fc.sample(fc.noBias(OLDER), { seed, numRuns: 1 });
+  const random = [...older, ...NEW_STREAM, ...(await fc.sample(fc.noBias(newer), { seed, numRuns: 150 }))];
   return [...random.filter((words) => !isKnownToDiffer(words)), ...samples.map((line) => line.split(' '))];
 }
 

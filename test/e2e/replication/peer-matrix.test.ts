@@ -37,7 +37,7 @@ beforeAll(async () => {
 afterAll(() => servers.removeAll());
 
 async function writeRound(client: RespClient, peer: Peer, leftOut = ''): Promise<void> {
-  const commands = commandsOf(peer, seed++).filter((words) => leftOut === '' || !words.includes(leftOut));
+  const commands = (await commandsOf(peer, seed++)).filter((words) => leftOut === '' || !words.includes(leftOut));
   sent.push(...commands);
   // Send the commands one at a time: Valkey 9.1 can leave the rest of a long pipeline unanswered until more input
   // arrives.

@@ -5,7 +5,7 @@
  *   npm run test:long -- replication-random        a million commands for each chain
  */
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, test } from 'vitest';
 import { infoNumber } from '../../../bench/support/compare-servers.ts';
 import { describeWith } from '../../support/describe-with.ts';
@@ -125,10 +125,9 @@ describeWith(['redis-server'], `replicas have the data of their master after ${C
     const clients = await Promise.all(Array.from({ length: CLIENTS }, () => chain[0].connect()));
     const [master, ...replicas] = await Promise.all(chain.map((server) => server.connect()));
     for (let count = 0; count < COMMANDS; ) {
-      const sent = fc.sample(commands[0] === STOCK ? STOCK_PIPELINE : PIPELINE, {
+      const sent = await fc.sample(fc.noBias(commands[0] === STOCK ? STOCK_PIPELINE : PIPELINE), {
         seed: SEED + count,
         numRuns: CLIENTS,
-        unbiased: true,
       });
       await Promise.all(clients.map((client, at) => client.pipelineRaw(sent[at])));
       count += sent.flat().length;

@@ -2,7 +2,7 @@
  * Random commands for a master: the commands of the differential tests, plus commands whose effects a replica cannot
  * derive by itself.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { fromRows, key, oneOf, type Words, word } from '../differential/arbitrary-parts.ts';
 import { ANY_COMMAND } from '../differential/command-arbitraries.ts';
 import { SORTS } from '../differential/sort-arbitraries.ts';

@@ -4,7 +4,7 @@
  *
  *   PROPERTY_SEED=random PAST_ROUNDS=3000 npx vitest run test/e2e/versions/generated-pasts
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FLAG } from '../../../src/engine/api/spec/spec.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
@@ -40,8 +40,7 @@ function isRead(words: Words): boolean {
   return command !== null && (command.flagBits & FLAG.readonly) !== 0 && !UNSTABLE.test(command.fullName);
 }
 
-const ROUND_COMMANDS = fc
-  .sample(pipelines(25), { seed: SEED, numRuns: ROUNDS })
+const ROUND_COMMANDS = (await fc.sample(pipelines(25), { seed: SEED, numRuns: ROUNDS }))
   .map((commands, round) => [
     ...commands.filter(
       (words) =>

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InProcess } from './in-process.ts';
 
@@ -80,9 +80,9 @@ describe.each([2, 3])('BITFIELD in RESP%i', (resp) => {
     return server;
   }
 
-  it('agrees with the reference model', () => {
+  it('agrees with the reference model', async () => {
     const commands = fc.array(fc.array(operation, { minLength: 1, maxLength: 4 }), { minLength: 1, maxLength: 6 });
-    fc.assert(
+    await fc.assert(
       fc.property(commands, (all) => {
         const server = started();
         const model = new BitRow();

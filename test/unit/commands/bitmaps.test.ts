@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InProcess } from './in-process.ts';
 
@@ -54,9 +54,9 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     }
   });
 
-  it('BITCOUNT counts ranges of bytes and bits', () => {
+  it('BITCOUNT counts ranges of bytes and bits', async () => {
     const server = started();
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, place, place, fc.constantFrom('BYTE', 'bit', null), (value, from, to, unit) => {
         server.run('SET', 'k', value);
         const bits = bitText(value);
@@ -73,9 +73,9 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     );
   });
 
-  it('BITPOS finds the first bit in ranges of bytes and bits', () => {
+  it('BITPOS finds the first bit in ranges of bytes and bits', async () => {
     const server = started();
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, place, place, fc.nat(3), fc.constantFrom('0', '1'), (value, from, to, given, bit) => {
         server.run('SET', 'k', value);
         const inBits = given === 3;
@@ -121,7 +121,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
     expect(server.run('BITPOS', 'nokey', 0, 5, 6)).toBe(':0\r\n');
   });
 
-  it.each([1, 4])('BITOP stores the bytewise result of each operation, over %i shards', (shards) => {
+  it.each([1, 4])('BITOP stores the bytewise result of each operation, over %i shards', async (shards) => {
     const server = started(shards);
     const operations: [string, (x: number, y: number, z: number) => number][] = [
       ['AND', (x, y, z) => x & y & z],
@@ -132,7 +132,7 @@ describe.each([2, 3])('bitmaps in RESP%i', (resp) => {
       ['ANDOR', (x, y, z) => x & (y | z)],
       ['ONE', (x, y, z) => (x & ~y & ~z) | (~x & y & ~z) | (~x & ~y & z)],
     ];
-    fc.assert(
+    await fc.assert(
       fc.property(bytes, bytes, bytes, fc.constantFrom(...operations), (a, b, c, [name, model]) => {
         for (const [key, value] of Object.entries({ a, b, c })) {
           if (value === '') server.run('DEL', key);

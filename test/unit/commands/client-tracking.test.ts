@@ -1,5 +1,5 @@
 /** Tests the overlap check of CLIENT TRACKING prefixes, and its cost with many prefixes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { InProcess } from './in-process.ts';
 
@@ -18,13 +18,13 @@ function firstOverlap(known: readonly string[], added: readonly string[]): strin
   return '';
 }
 
-test('the error of CLIENT TRACKING names the first two prefixes that overlap', () => {
+test('the error of CLIENT TRACKING names the first two prefixes that overlap', async () => {
   const server = new InProcess();
   const prefixes = fc.uniqueArray(fc.string({ unit: fc.constantFrom('a', 'b', 'c'), minLength: 1, maxLength: 4 }), {
     maxLength: 6,
     selector: (text) => text,
   });
-  fc.assert(
+  await fc.assert(
     fc.property(prefixes, fc.array(fc.constantFrom('a', 'ab', 'abc', 'b', 'ba', 'cab', 'cb', 'cc')), (known, added) => {
       server.run('CLIENT', 'TRACKING', 'OFF');
       const isKnown = known.length > 0 && track(server, known) === '+OK\r\n';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Command, CommandTable } from '../../../src/engine/api/command.ts';
 import type { CommandSpec } from '../../../src/engine/api/command-spec.ts';
@@ -61,14 +61,14 @@ describe('the command table', () => {
     expect(COMMANDS.byName('get|x')).toBeNull();
   });
 
-  it('looks up random names case-insensitively with the same results as a Map', () => {
+  it('looks up random names case-insensitively with the same results as a Map', async () => {
     const name = fc.stringMatching(/^[a-d_\-0]{1,10}$/);
     const word = fc.oneof(
       name,
       fc.stringMatching(/^[a-dA-D_\-0]{1,10}$/),
       fc.uint8Array({ maxLength: 10 }).map((bytes) => Buffer.from(bytes).toString('latin1')),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(name, { maxLength: 40 }), fc.array(word, { maxLength: 40 }), (names, words) => {
         const commands = names.map((one, id) => new Command(spec(one), id, null));
         const table = new NameTable(commands);

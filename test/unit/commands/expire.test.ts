@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InProcess } from './in-process.ts';
 import { peek, put } from './seed-keys.ts';
@@ -83,9 +83,9 @@ describe('EXPIRE and its variants', () => {
     expect(server.run('EXPIRE', 'k', 1, 'XX', 'GT')).toBe(':0\r\n');
   });
 
-  it('apply NX, XX, GT and LT like a reference model', () => {
+  it('apply NX, XX, GT and LT like a reference model', async () => {
     const expiry = fc.integer({ min: 1, max: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.option(expiry, { nil: null }),
         expiry,

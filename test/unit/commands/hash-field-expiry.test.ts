@@ -1,7 +1,7 @@
 /**
  * Tests hash field expiry: replies, visibility, removal by shard maintenance, and that a replay yields the same state.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, test } from 'vitest';
 import { ShardMaintenance } from '../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { InProcess } from './in-process.ts';
@@ -424,8 +424,8 @@ test('a time from a record or a payload is stored as the latest one that Redis a
   expect(server.run('HPEXPIRETIME', 'restored', 'FIELDS', 1, 'f')).toBe(latest);
 });
 
-test('the journal of random commands replays to the same state with the clock at zero', () => {
-  fc.assert(
+test('the journal of random commands replays to the same state with the clock at zero', async () => {
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 50, size: 'max' }), (steps) => {
       const server = new InProcess({ databases: 2, arenaBytes: 2 ** 26 });
       const ks = server.access.spaces[0];

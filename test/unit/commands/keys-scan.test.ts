@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InProcess } from './in-process.ts';
 import { peek, put } from './seed-keys.ts';
@@ -55,8 +55,8 @@ describe.each([1, 3])('SCAN in %i shards', (shards) => {
     expect(scan(new InProcess({ shards }), '0')).toEqual(['0', []]);
   });
 
-  it('returns every key that exists throughout the scan, while other keys are added and removed', () => {
-    fc.assert(
+  it('returns every key that exists throughout the scan, while other keys are added and removed', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 400 }),
         fc.integer({ min: 1, max: 30 }),

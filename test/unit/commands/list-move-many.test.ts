@@ -1,5 +1,5 @@
 /** Tests LMOVEM against a model, and replays what it journals. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { InProcess } from './in-process.ts';
 import { keyInShard } from './seed-keys.ts';
@@ -25,9 +25,9 @@ function model(
 
 const LISTS = fc.array(fc.constantFrom('a', 'bb', '12', '-5', 'x'.repeat(100)), { minLength: 1, maxLength: 8 });
 
-test.each([1, 2])('LMOVEM matches an array model, also after a replay of the journal, with %i shards', (shards) => {
+test.each([1, 2])('LMOVEM matches an array model, also after a replay of the journal, with %i shards', async (shards) => {
   const end = (isTail: boolean) => (isTail ? 'RIGHT' : 'LEFT');
-  fc.assert(
+  await fc.assert(
     fc.property(
       ...([LISTS, fc.option(LISTS), fc.boolean(), fc.boolean(), fc.integer({ min: 1, max: 9 })] as const),
       ...([fc.boolean(), fc.boolean()] as const),

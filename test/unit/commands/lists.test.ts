@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { ERR } from '../../../src/engine/api/errors.ts';
 import { InProcess } from './in-process.ts';
@@ -352,7 +352,7 @@ function model(list: string[], [name, ...words]: readonly string[]): void {
     list.splice(list.indexOf(words[1]) + (first === 'AFTER' ? 1 : 0), 0, words[2]);
 }
 
-test('random list commands match an array model for any list-max-listpack-size', () => {
+test('random list commands match an array model for any list-max-listpack-size', async () => {
   const element = fc.oneof(
     fc.constantFrom('a', 'b', '1', '-70000', 'x'.repeat(70), 'long'.repeat(600)),
     fc.nat(5).map(String),
@@ -368,7 +368,7 @@ test('random list commands match an array model for any list-max-listpack-size',
   );
   const limit = fc.constantFrom(-2, -1, 1, 3, 8);
   server = new InProcess();
-  fc.assert(
+  await fc.assert(
     fc.property(limit, fc.array(command, { maxLength: 60, size: 'max' }), (listpackSize, commands) => {
       run('DEL', 'l');
       run('CONFIG', 'SET', 'list-max-listpack-size', listpackSize);

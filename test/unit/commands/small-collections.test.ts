@@ -1,7 +1,7 @@
 /**
  * Checks that the algorithms for listpacks and intsets give the same results as the algorithms for the large encodings.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { CompactList } from '../../../src/storage/types/encodings/compact-list.ts';
 import { InProcess } from './in-process.ts';
@@ -20,7 +20,7 @@ function forbidSmallEncodings(server: InProcess): void {
   for (const limit of LIMITS) expect(server.run('CONFIG', 'SET', limit, 0)).toBe('+OK\r\n');
 }
 
-test.each([2, 3])('set operations and ranges give the same results in every encoding, in RESP%i', (resp) => {
+test.each([2, 3])('set operations and ranges give the same results in every encoding, in RESP%i', async (resp) => {
   const [small, large] = [new InProcess(), new InProcess()];
   forbidSmallEncodings(large);
   const both = (line: string, normalize = (reply: string): unknown => reply) => {
@@ -37,7 +37,7 @@ test.each([2, 3])('set operations and ranges give the same results in every enco
     fc.boolean(),
     fc.array(fc.tuple(score, fc.nat(70)), { minLength: 1, maxLength: 100, size: 'max' }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.tuple(input, input, input), score, score, (inputs, min, max) => {
       inputs.forEach(([isIntegers, pairs], i) => {
         const member = (n: number) => (isIntegers || n % 3 !== 0 ? n : `m${n}`);

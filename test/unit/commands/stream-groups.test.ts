@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { fromRows } from '../../e2e/differential/arbitrary-parts.ts';
 import { STREAMS } from '../../e2e/differential/stream-arbitraries.ts';
@@ -46,7 +46,7 @@ describe('XREADGROUP', () => {
     );
   });
 
-  it('returns a history that spans several nodes and has acknowledged and deleted entries', () => {
+  it('returns a history that spans several nodes and has acknowledged and deleted entries', async () => {
     const run = fc.tuple(fc.constantFrom('pending', 'acknowledged', 'deleted'), fc.constantFrom(1, 2, 7, 210));
     const property = fc.property(fc.array(run, { minLength: 1 }), (runs) => {
       const states = runs.flatMap(([state, length]) => Array.from({ length }, () => state));
@@ -62,7 +62,7 @@ describe('XREADGROUP', () => {
       }
       expect(read(server, 'a', '0')).toBe(`*1\r\n*2\r\n${bulk('s')}*${expected.length}\r\n${expected.join('')}`);
     });
-    fc.assert(property, { numRuns: 40 });
+    await fc.assert(property, { numRuns: 40 });
   });
 
   it('journals each delivery and the position of the group', () => {
@@ -304,7 +304,7 @@ describe('XINFO', () => {
     expect(progress(server)).toEqual([':5', ':0']);
   });
 
-  it('reports the number of undelivered entries or nil as the lag, after any deletions, trims and reads', () => {
+  it('reports the number of undelivered entries or nil as the lag, after any deletions, trims and reads', async () => {
     const number = fc.integer({ min: 0, max: 12 });
     const id = number.map((n) => `${n}-0`);
     const command = fc.oneof(
@@ -320,7 +320,7 @@ describe('XINFO', () => {
       id.map((to) => ['XCLAIM', 's', 'g', 'c', 0, '1-0', 'LASTID', to]),
     );
     let known = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(command, { minLength: 5, maxLength: 40 }), (commands) => {
         const server = withGroup(3);
         let next = 4;
@@ -369,8 +369,8 @@ describe('what is journalled', () => {
     expect(server.effects()).toEqual([`0 0 XADD s MAXLEN = ${Number.MAX_SAFE_INTEGER} 1-0 f v`]);
   });
 
-  it('replays to the same streams and groups', () => {
-    fc.assert(
+  it('replays to the same streams and groups', async () => {
+    await fc.assert(
       fc.property(fc.array(noBlanks, { minLength: 20, maxLength: 60 }), (commands) => {
         const server = new InProcess({ shards: 2, settings: { 'stream-node-max-entries': '4' } });
         for (const words of commands) {
@@ -390,8 +390,8 @@ describe('what is journalled', () => {
     );
   });
 
-  it('random stream commands leak no memory', () => {
-    fc.assert(
+  it('random stream commands leak no memory', async () => {
+    await fc.assert(
       fc.property(fc.array(noBlanks, { minLength: 20, maxLength: 60 }), (commands) => {
         const server = new InProcess({ settings: { 'stream-node-max-entries': '4' } });
         const [ks] = server.access.spaces;

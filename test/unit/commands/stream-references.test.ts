@@ -2,7 +2,7 @@
  * Tests KEEPREF, DELREF and ACKED in XDELEX, XACKDEL, XADD and XTRIM. They control the deletion of entries that groups
  * refer to.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { LEFT_OUT_OF_JOURNALS, replay, stateOf } from '../storage/files/stored-state.ts';
 import { InProcess } from './in-process.ts';
@@ -128,7 +128,7 @@ describe('XADD and XTRIM', () => {
   });
 });
 
-it('the journal replays to the same stream and groups', () => {
+it('the journal replays to the same stream and groups', async () => {
   const some = fc.uniqueArray(fc.integer({ min: 1, max: 9 }), { maxLength: 8 });
   const references = fc.constantFrom('KEEPREF', 'DELREF', 'ACKED');
   const limit = fc.oneof(
@@ -144,7 +144,7 @@ it('the journal replays to the same stream and groups', () => {
     fc.tuple(references, counted).map(([how, which]): Word[] => ['XACKDEL', 's', 'g', how, ...which]),
   );
   let holes = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(some, fc.nat(9), fc.array(command, { minLength: 1, maxLength: 4 }), (acked, got, commands) => {
       const server = filled(9, acked, got);
       for (const words of commands) server.run(...words);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { InProcess } from './in-process.ts';
 
@@ -52,7 +52,7 @@ describe.each([2, 3])('counters in RESP%i', (resp) => {
     expect(server.run('EXISTS', 'new')).toBe(':0\r\n');
   });
 
-  it('are exact over the whole int64 range', () => {
+  it('are exact over the whole int64 range', async () => {
     const number = fc.oneof(
       fc.bigInt({ min: MIN, max: MAX }),
       fc.bigInt({ min: -100n, max: 100n }),
@@ -61,7 +61,7 @@ describe.each([2, 3])('counters in RESP%i', (resp) => {
         .map(([base, more]) => BigInt.asIntN(64, base + more)),
     );
     const server = started();
-    fc.assert(
+    await fc.assert(
       fc.property(number, number, fc.boolean(), (value, by, negate) => {
         fc.pre(!negate || by !== MIN);
         server.run('SET', 'k', value.toString());

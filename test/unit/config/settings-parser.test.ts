@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { withUnixPaths } from '../../support/unix-paths.ts';
 import '../../../src/features/list.ts';
@@ -64,9 +64,9 @@ describe('passwords in files', () => {
 });
 
 describe('words', () => {
-  test('quoting round-trips any bytes', () => {
+  test('quoting round-trips any bytes', async () => {
     const bytes = fc.uint8Array({ maxLength: 40 }).map((array) => Buffer.from(array).toString('latin1'));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(bytes, { minLength: 1 }), (words) => {
         expect(splitWords(words.map(quoteWord).join(' '))).toEqual(words);
       }),
@@ -263,7 +263,7 @@ describe('loadSettings', () => {
     expect(refusal(['/a'], { '/a': 'port 7\n\nhz 1\0 0' })).toContain("'/a': line 3 has a NUL byte");
   });
 
-  test('arbitrary bytes either load or throw a SettingsError', () => {
+  test('arbitrary bytes either load or throw a SettingsError', async () => {
     const byte = fc.oneof(
       fc.constantFrom(...'\0"\'\\ \t\r\n\v\f#x0-'),
       fc.nat(255).map((code) => String.fromCharCode(code)),
@@ -273,7 +273,7 @@ describe('loadSettings', () => {
       fc.array(byte, { maxLength: 8 }).map((bytes) => bytes.join('')),
     );
     const text = fc.array(word, { maxLength: 12 }).map((words) => words.join(' '));
-    fc.assert(
+    await fc.assert(
       fc.property(text, fc.array(word, { maxLength: 4 }), (file, options) => {
         const sources = { ...world(), readFile: () => Buffer.from(file, 'latin1'), listFiles: () => [] };
         try {

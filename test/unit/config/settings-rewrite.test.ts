@@ -1,5 +1,5 @@
 import { resolve } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { settingsDocument } from '../../../build/generate/settings-doc.ts';
 import { missingFeatureOf, parseAlone } from '../../../src/config/setting.ts';
@@ -100,7 +100,7 @@ describe('CONFIG REWRITE', () => {
     ]);
   });
 
-  test('a rewritten file loads to the same values, also after a second rewrite', () => {
+  test('a rewritten file loads to the same values, also after a second rewrite', async () => {
     const bytes = fc.uint8Array({ maxLength: 20 }).map((array) => Buffer.from(array).toString('latin1'));
     const settings = fc.record(
       {
@@ -135,7 +135,7 @@ describe('CONFIG REWRITE', () => {
       'save 1 1\nsave 2 2\n# c\nport 9',
       'bind 1.1.1.1\nloglevel debug\nrequirepass p\n',
     );
-    fc.assert(
+    await fc.assert(
       fc.property(oldText, settings, (text, chosen) => {
         const store = new SettingsStore(SettingsStore.create({ ...load(text), ...chosen }));
         const once = rewriteConfig(text, store.all());

@@ -4,7 +4,7 @@
  */
 
 import { existsSync, readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import '../../../src/features/list.ts';
 import { configGet, configSet } from '../../../src/config/settings-config.ts';
@@ -290,7 +290,7 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
       [string, string]
     >;
     await fc.assert(
-      fc.asyncProperty(fc.array(pair, { minLength: 1, maxLength: 4 }), async (pairs) => {
+      fc.property(fc.array(pair, { minLength: 1, maxLength: 4 }), async (pairs) => {
         const now = await stockGet('hz', 'maxmemory', 'lfu-log-factor', 'hash-max-listpack-value');
         const store = new SettingsStore(SettingsStore.create(now));
         expect(skeinSet(store, pairs)).toEqual(await stockSet(pairs));

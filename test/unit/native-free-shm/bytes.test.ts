@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   copyInto,
@@ -14,8 +14,8 @@ import {
 const place = fc.integer({ min: 0, max: 20 });
 
 describe('bytes', () => {
-  it('copies exactly the requested bytes between shared and private buffers', () => {
-    fc.assert(
+  it('copies exactly the requested bytes between shared and private buffers', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), place, place, fc.boolean(), (bytes, from, to, shared) => {
         const capacity = bytes.length + 40;
         const src = shared ? Buffer.from(new SharedArrayBuffer(capacity)) : Buffer.alloc(capacity);
@@ -33,9 +33,9 @@ describe('bytes', () => {
     );
   });
 
-  it('moves overlapping ranges like copyWithin', () => {
+  it('moves overlapping ranges like copyWithin', async () => {
     const length = fc.constantFrom(0, 1, 16, 17, 256, 257, 16_384, 16_385);
-    fc.assert(
+    await fc.assert(
       fc.property(length, place, place, (bytes, start, to) => {
         const expected = Buffer.from(Array.from({ length: bytes + 40 }, (_, i) => i % 251));
         const shared = Buffer.from(new SharedArrayBuffer(expected.length)).fill(expected);
@@ -45,8 +45,8 @@ describe('bytes', () => {
     );
   });
 
-  it('detects every differing byte, and ignores bytes outside the range', () => {
-    fc.assert(
+  it('detects every differing byte, and ignores bytes outside the range', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ minLength: 1, maxLength: 300 }),
         place,
@@ -74,8 +74,8 @@ describe('bytes', () => {
 describe('LastView', () => {
   const buffers = Array.from({ length: 7 }, (_, i) => Buffer.alloc(8, i));
 
-  it('returns a view of the buffer that is asked for, in any order', () => {
-    fc.assert(
+  it('returns a view of the buffer that is asked for, in any order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(buffers.length - 1), { maxLength: 50 }), (order) => {
         const views = new LastView();
         expect(order.map((i) => views.of(buffers[i]).getUint8(0))).toEqual(order);

@@ -1,5 +1,5 @@
 /** Compares the conversions that use floating-point arithmetic with exact models. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { bitLength, dropBits } from '../../../src/resp/binary-rounding.ts';
 import { parseLongDouble } from '../../../src/resp/long-double.ts';
@@ -27,8 +27,8 @@ function fixed17(x: number): string {
   return buf.toString('latin1', 0, writeFixed17(buf, 0, x));
 }
 
-test('decimals of 15 to 26 digits parse as Number() does', () => {
-  fc.assert(
+test('decimals of 15 to 26 digits parse as Number() does', async () => {
+  await fc.assert(
     fc.property(doubles(-30, 80), fc.integer({ min: 15, max: 26 }), (x, digits) =>
       [x.toPrecision(digits), (-x).toExponential(digits - 1), formatDouble(x)].every(
         (text) => parse(text) === Number(text),
@@ -38,8 +38,8 @@ test('decimals of 15 to 26 digits parse as Number() does', () => {
   );
 });
 
-test('decimals at and beside the tie between two doubles parse as Number() does', () => {
-  fc.assert(
+test('decimals at and beside the tie between two doubles parse as Number() does', async () => {
+  await fc.assert(
     fc.property(mantissa, fc.nat(60), fc.nat(8), (m, shift, extra) => {
       const decimals = Math.floor(shift * Math.log10(2)) + extra;
       const tie = ((2n * m + 1n) * 10n ** BigInt(decimals)) >> BigInt(shift);
@@ -56,8 +56,8 @@ test.each(['1e+-1', '1.55e--1', '1e-', '.e-1', 'e-1', '1e-1.0', '1.2.3', '1e-1x'
   },
 );
 
-test('large numbers with more than six decimals are formatted with an exponent', () => {
-  fc.assert(
+test('large numbers with more than six decimals are formatted with an exponent', async () => {
+  await fc.assert(
     fc.property(doubles(14, 51), fc.nat(12), (size, decimals) => {
       const x = -Number(size.toFixed(decimals));
       return formatDouble(x) === (/\.\d{7}/.test(String(x)) ? x.toExponential() : String(x));
@@ -66,10 +66,10 @@ test('large numbers with more than six decimals are formatted with an exponent',
   );
 });
 
-test('17 decimals are rounded exactly', () => {
+test('17 decimals are rounded exactly', async () => {
   const ties = fc.nat(2 ** 26).map((n) => n / 2 ** 18);
   const nearCarries = fc.nat(1e9).map((n) => n / 1e8);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(doubles(-60, 52), doubles(-8, 7), ties, nearCarries), (x) => {
       const exact = divideToEven(BigInt(x * 2 ** 120) * 10n ** 17n, 2n ** 120n);
       return fixed17(x) === withPoint(exact, 17).replace(/\.?0+$/, '');
@@ -87,8 +87,8 @@ test('bitLength is exact beside each power of two', () => {
   }
 });
 
-test('dropBits rounds ties to even, unless the number is inexact', () => {
-  fc.assert(
+test('dropBits rounds ties to even, unless the number is inexact', async () => {
+  await fc.assert(
     fc.property(
       fc.bigInt(0n, 2n ** 70n),
       fc.integer({ min: 1, max: 6 }),
@@ -99,9 +99,9 @@ test('dropBits rounds ties to even, unless the number is inexact', () => {
   );
 });
 
-test('a long double parses the same with and without an exponent of 0', () => {
+test('a long double parses the same with and without an exponent of 0', async () => {
   const long = (text: string) => parseLongDouble(Buffer.from(text), 0, text.length);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.stringMatching(/^-?\d{0,18}\.?\d{0,18}$/, { size: 'medium' }), (text) => {
       expect(long(text)).toEqual(long(`${text}e0`));
     }),

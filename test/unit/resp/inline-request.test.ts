@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Args } from '../../../src/resp/args.ts';
 import { splitInline } from '../../../src/resp/inline-request.ts';
@@ -41,9 +41,9 @@ describe('splitInline', () => {
     expect(split(line)).toEqual(words);
   });
 
-  it('splits random lines like the reference model', () => {
+  it('splits random lines like the reference model', async () => {
     const character = fc.constantFrom(...'ab01fx\\\\\\"""\'\' \t\v\r', '\xff');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(character, { maxLength: 24 }), (characters) => {
         const line = characters.join('');
         expect(split(line)).toEqual(splitWords(line));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { addLongDoubles, formatLongDouble, type LongDouble, parseLongDouble } from '../../../src/resp/long-double.ts';
 
@@ -116,9 +116,9 @@ describe('long doubles', () => {
     expect(sum(high, '1e-4000')).toBe(high);
   });
 
-  it('agrees with doubles where these are exact', () => {
+  it('agrees with doubles where these are exact', async () => {
     const eighths = fc.integer({ min: -(2 ** 45), max: 2 ** 45 }).map((n) => n / 8);
-    fc.assert(
+    await fc.assert(
       fc.property(eighths, eighths, (a, b) => {
         expect(sum(String(a), String(b))).toBe(String(a + b));
       }),
@@ -126,12 +126,12 @@ describe('long doubles', () => {
     );
   });
 
-  it('keeps mantissas normalized', () => {
+  it('keeps mantissas normalized', async () => {
     const decimal = fc
       .tuple(fc.bigInt({ min: 1n, max: 10n ** 25n }), fc.integer({ min: -4990, max: 4930 }))
       .map(([digits, exponent]) => parse(`${digits}e${exponent}`))
       .filter((value) => value !== null);
-    fc.assert(
+    await fc.assert(
       fc.property(decimal, decimal, fc.boolean(), (a, b, negative) => {
         for (const { mantissa, exponent, range } of [a, b, addLongDoubles(a, { ...b, negative })]) {
           if (range !== 'finite' || mantissa === 0n) continue;

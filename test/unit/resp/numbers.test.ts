@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   formatDouble,
@@ -77,7 +77,7 @@ describe('integers', () => {
     for (const value of [n, -n, n + 1n, n - 1n, -n - 1n]) checkInteger(value.toString());
   });
 
-  it('parses random text like the reference model', () => {
+  it('parses random text like the reference model', async () => {
     const digits = fc.array(fc.constantFrom(...'0123456789'), { minLength: 0, maxLength: 21 }).map((d) => d.join(''));
     const mangled = fc.array(fc.constantFrom(...'0123456789-+ .'), { maxLength: 6 }).map((d) => d.join(''));
     const text = fc.oneof(
@@ -85,7 +85,7 @@ describe('integers', () => {
       fc.bigInt({ min: -(2n ** 65n), max: 2n ** 65n }).map(String),
       mangled,
     );
-    fc.assert(fc.property(text, checkInteger), { numRuns: 3000 });
+    await fc.assert(fc.property(text, checkInteger), { numRuns: 3000 });
   });
 
   it('isInt64 accepts exactly the range from -2^63 to 2^63 - 1', () => {
@@ -93,7 +93,7 @@ describe('integers', () => {
     expect([-(2n ** 63n) - 1n, 2n ** 63n].some(isInt64)).toBe(false);
   });
 
-  it('formats integers as String() does', () => {
+  it('formats integers as String() does', async () => {
     const buf = Buffer.alloc(32);
     const check = (n: number) => {
       buf.fill(120);
@@ -107,8 +107,8 @@ describe('integers', () => {
       for (const n of [power - 1, power, power + 1, 5 * power]) [n, 0 - n].forEach(check);
     }
     [2 ** 31 - 1, 2 ** 31, 2 ** 32, 2 ** 53 - 1, 1 - 2 ** 53].forEach(check);
-    fc.assert(fc.property(fc.maxSafeInteger(), check), { numRuns: 2000 });
-    fc.assert(fc.property(fc.integer({ min: -100_000, max: 100_000 }), check), { numRuns: 1000 });
+    await fc.assert(fc.property(fc.maxSafeInteger(), check), { numRuns: 2000 });
+    await fc.assert(fc.property(fc.integer({ min: -100_000, max: 100_000 }), check), { numRuns: 1000 });
   });
 });
 
@@ -200,14 +200,14 @@ describe('floating point numbers', () => {
     '\t1',
   ])('rejects the malformed or out-of-range text %j', (text) => expect(float(text)).toBeNaN());
 
-  it('parses every formatted double back to the same value', () => {
+  it('parses every formatted double back to the same value', async () => {
     const finite = fc.oneof(
       fc.double({ noNaN: true }),
       fc.double({ min: -1e6, max: 1e6, noNaN: true }),
       fc.maxSafeInteger().map((n) => n / 1000),
       fc.integer().map((n) => n * 2 ** 40),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(finite, (x) => {
         expect(float(formatDouble(x))).toBe(x);
         expect(float(formatG17(x))).toBe(x);
@@ -220,9 +220,9 @@ describe('floating point numbers', () => {
     );
   });
 
-  it('reads short decimals as JavaScript does', () => {
+  it('reads short decimals as JavaScript does', async () => {
     const decimal = fc.tuple(fc.nat(999_999_999), fc.nat(9_999_999)).map(([a, b]) => `${a}.${b}`);
-    fc.assert(
+    await fc.assert(
       fc.property(decimal, (text) => {
         expect(float(text)).toBe(Number(text));
       }),

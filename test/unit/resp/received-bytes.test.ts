@@ -1,10 +1,10 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ReceivedBytes } from '../../../src/resp/received-bytes.ts';
 
-test('received bytes are returned in order, and views of them never change', () => {
+test('received bytes are returned in order, and views of them never change', async () => {
   const step = fc.tuple(fc.uint8Array({ maxLength: 30 }), fc.nat(50), fc.nat(40));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step), (steps) => {
       const input = new ReceivedBytes();
       const views: Buffer[] = [];

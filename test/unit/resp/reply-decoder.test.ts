@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   type DecoderOptions,
@@ -66,9 +66,9 @@ function parse(text: string, sizes: readonly number[], options?: DecoderOptions)
   return replies;
 }
 
-test('replies are read as they were sent, whatever chunks they arrive in', () => {
+test('replies are read as they were sent, whatever chunks they arrive in', async () => {
   const sizes = fc.array(fc.integer({ min: 1, max: 50 }), { minLength: 1, maxLength: 5 });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(reply, { maxLength: 5 }), sizes, (replies, chunks) => {
       expect(parse(replies.map(encode).join(''), chunks)).toEqual(replies);
     }),

@@ -1,5 +1,5 @@
 /** Checks that the end of a reply is found correctly for every reply that ReplyWriter can produce. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { replyEnd } from '../../../src/resp/reply-end.ts';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
@@ -65,8 +65,8 @@ const { any } = fc.letrec<{ any: Write }>((tie) => ({
   ),
 }));
 
-test('the end of each of several replies is found, RESP2 and RESP3', () => {
-  fc.assert(
+test('the end of each of several replies is found, RESP2 and RESP3', async () => {
+  await fc.assert(
     fc.property(fc.array(any), fc.constantFrom(2 as const, 3 as const), (writes, resp) => {
       const reply = new ReplyWriter();
       reply.resp = resp;

@@ -1,5 +1,5 @@
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, it } from 'vitest';
 import { ReplyWriter } from '../../../src/resp/reply-writer.ts';
 import { parseReplies, parseReply, plain } from './reply-parser.ts';
@@ -276,8 +276,8 @@ describe('parseReply', () => {
     ),
   })).node;
 
-  it('parses each complete reply, and returns null for a prefix', () => {
-    fc.assert(
+  it('parses each complete reply, and returns null for a prefix', async () => {
+    await fc.assert(
       fc.property(tree, fc.constantFrom<2 | 3>(2, 3), (write, resp) => {
         const w = new ReplyWriter(64);
         w.resp = resp;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Args } from '../../../src/resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../../src/resp/request-reader.ts';
@@ -117,8 +117,8 @@ const input = fc.tuple(pipeline, fc.option(fc.tuple(fc.nat(), byte)), fc.option(
 });
 
 describe('RequestReader', () => {
-  it('matches the model for whole input, single bytes and random splits', () => {
-    fc.assert(
+  it('matches the model for whole input, single bytes and random splits', async () => {
+    await fc.assert(
       fc.property(input, limits, fc.array(fc.nat(), { maxLength: 5 }), (text, allowed, somewhere) => {
         const bytes = Buffer.from(text, 'latin1');
         const expected = modelTranscript(text, allowed);

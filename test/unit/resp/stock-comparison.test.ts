@@ -1,5 +1,5 @@
 /** Compares parsing and formatting with a real redis-server. The tests are skipped if none is installed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Args } from '../../../src/resp/args.ts';
 import { addLongDoubles, formatLongDouble, parseLongDouble } from '../../../src/resp/long-double.ts';
@@ -10,7 +10,7 @@ import { StockRedis, stockRedisInstalled } from './stock-redis.ts';
 
 const NO_FLOAT = 'ERR value is not a valid float';
 
-function sample<T>(arbitrary: fc.Arbitrary<T>, count: number): T[] {
+function sample<T>(arbitrary: fc.Arbitrary<T>, count: number): Promise<T[]> {
   return fc.sample(arbitrary, { numRuns: count });
 }
 
@@ -62,7 +62,7 @@ describe.skipIf(!stockRedisInstalled())('compared with redis-server', () => {
   afterAll(() => redis.stop());
 
   it('adds long doubles to the last digit (INCRBYFLOAT)', async () => {
-    const pairs = sample(fc.tuple(numberText, numberText), 4000);
+    const pairs = await sample(fc.tuple(numberText, numberText), 4000);
     const replies = await redis.commands(
       pairs.flatMap(([a, b]) => [
         ['SET', 'k', a],
@@ -84,7 +84,7 @@ describe.skipIf(!stockRedisInstalled())('compared with redis-server', () => {
 
   it('reads doubles as ZADD does, and writes %.17g as ZSCORE of Redis 7.0 does', async () => {
     const bits = fc.double({ noNaN: true }).map((x) => (Number.isFinite(x) ? x.toExponential() : '1'));
-    const texts = sample(fc.oneof(numberText, bits), 4000);
+    const texts = await sample(fc.oneof(numberText, bits), 4000);
     const replies = await redis.commands(
       texts.flatMap((text) => [
         ['DEL', 'z'],
@@ -103,10 +103,10 @@ describe.skipIf(!stockRedisInstalled())('compared with redis-server', () => {
     const edges = [0n, 2n ** 63n, 2n ** 63n - 1n, -(2n ** 63n), -(2n ** 63n) - 1n, 10n ** 19n].map(String);
     const texts = [
       ...edges,
-      ...sample(
+      ...(await sample(
         fc.oneof(decimal, oddity, digits(0, 21), fc.bigInt({ min: -(2n ** 64n), max: 2n ** 64n }).map(String)),
         2000,
-      ),
+      )),
     ];
     const replies = await redis.commands(
       texts.flatMap((text) => [
@@ -125,7 +125,7 @@ describe.skipIf(!stockRedisInstalled())('compared with redis-server', () => {
 
   it('splits inline commands the same way', async () => {
     const character = fc.constantFrom(...'ab0fxn\\\\\\""\'\' \t\v\f', '\xff');
-    const lines = sample(
+    const lines = await sample(
       fc.array(character, { minLength: 1, maxLength: 20 }).map((c) => c.join('')),
       600,
     );

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createRingMemory } from '../../../../native-free-shm/sync/ring.ts';
 import { type Channel, type ChannelListener, Channels } from '../../../../src/embedded/attach/channels.ts';
@@ -31,8 +31,8 @@ function echoingPair() {
 
 const STEP = fc.tuple(fc.constantFrom('open', 'send', 'send', 'close', 'client', 'server'), fc.nat(), fc.nat(3000));
 
-test('each channel delivers its own bytes in order, for any interleaving of sends, closes and polls', () => {
-  fc.assert(
+test('each channel delivers its own bytes in order, for any interleaving of sends, closes and polls', async () => {
+  await fc.assert(
     fc.property(fc.array(STEP, { maxLength: 80, size: 'max' }), (steps) => {
       const { client, server, served } = echoingPair();
       const all: Echoed[] = [];

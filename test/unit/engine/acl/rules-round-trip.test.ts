@@ -1,7 +1,7 @@
 /**
  * ACL users are stored as rule text. For any accepted rules, every reader of that text must reconstruct the same user.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { userLines } from '../../../../src/config/settings-codec-security.ts';
 import { loadSettings } from '../../../../src/config/settings-parser.ts';
@@ -90,9 +90,9 @@ const rules = fc
   )
   .map((groups) => groups.flat());
 
-test('accepted rules reach other threads, the ACL file and the configuration file unchanged', () => {
+test('accepted rules reach other threads, the ACL file and the configuration file unchanged', async () => {
   let accepted = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.constant('u'), word), rules, (name, chosen) => {
       accepted += Number(expectRoundTrip(name, chosen));
     }),

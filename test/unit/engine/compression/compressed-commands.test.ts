@@ -1,6 +1,6 @@
 /** Compares the commands on compressed strings with those of a server without compression. */
 import { randomBytes } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { Prefetcher } from '../../../../src/storage/keyspace/prefetcher.ts';
 import { page, record } from '../../../support/record-kinds.ts';
@@ -52,7 +52,7 @@ const command = fc.oneof(
   line('EVAL', "redis.call('SET', KEYS[1], ARGV[1]); return redis.call('MGET', 'a', 'b', 'd')", 1, key, value),
 );
 
-test('no command notices the compression, and the counts return to zero', () => {
+test('no command notices the compression, and the counts return to zero', async () => {
   const [on, off] = [new CompressionRig(), new CompressionRig({ 'string-compression': 'no' })];
   for (const rig of [on, off]) {
     rig.fill('record:', 0);
@@ -63,7 +63,7 @@ test('no command notices the compression, and the counts return to zero', () => 
     expect(on.digest()).toBe(off.digest());
     expect(on.run('INFO', 'keysizes')).toBe(off.run('INFO', 'keysizes'));
   });
-  fc.assert(property, { numRuns: 25, endOnFailure: true });
+  await fc.assert(property, { numRuns: 25, endOnFailure: true });
   expect(Number(on.info('compressed_strings_ratio'))).toBeGreaterThan(2);
   on.run('FLUSHALL');
   on.settle();

@@ -2,7 +2,7 @@
  * Tests a second record sink beside the journals. Running its records in order as client commands must rebuild the same
  * data.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import type { Operation } from '../../../../src/engine/api/records/operation.ts';
 import { RecordSink } from '../../../../src/engine/api/records/record-sink.ts';
@@ -77,8 +77,8 @@ function twoSinks(options: { journalled: boolean }): { server: InProcess; publis
 }
 
 describe('a second record sink', () => {
-  test.each([true, false])('can rebuild the data; with journals: %s', (journalled) => {
-    fc.assert(
+  test.each([true, false])('can rebuild the data; with journals: %s', async (journalled) => {
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 40 }), (operations) => {
         const { server, published } = twoSinks({ journalled });
         for (const words of operations.flat()) server.run(...words);

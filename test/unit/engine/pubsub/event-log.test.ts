@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   createEventLog,
@@ -105,9 +105,9 @@ describe('the event log', () => {
     expect(seen).toEqual(texts);
   });
 
-  test('behaves like a queue for a reader that keeps up, with any record lengths', () => {
+  test('behaves like a queue for a reader that keeps up, with any record lengths', async () => {
     const steps = fc.array(fc.oneof(fc.constant('read' as const), fc.nat(1500)), { maxLength: 60 });
-    fc.assert(
+    await fc.assert(
       fc.property(steps, (all) => {
         const memory = createEventLog(2, RING_BYTES);
         const [writer, reader] = [open(memory, 0), open(memory, 1)];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createTrackingTable, TrackingTable } from '../../../../src/engine/pubsub/tracking-table.ts';
 
@@ -6,12 +6,12 @@ import { createTrackingTable, TrackingTable } from '../../../../src/engine/pubsu
 const hashes = fc.constantFrom(-1, -2, -3, 0, 1, 2, 2 ** 21, 2 ** 21 + 1, -(2 ** 21) - 1, 2 ** 22 - 1, 5);
 
 describe('the table of tracked keys', () => {
-  test('behaves like a set of hashes under register, take and evict', () => {
+  test('behaves like a set of hashes under register, take and evict', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constantFrom('register', 'take'), hash: hashes }),
       fc.constant({ kind: 'evict', hash: 0 }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const table = new TrackingTable(createTrackingTable(40, 2));
         const model = new Set<number>();
@@ -35,13 +35,13 @@ describe('the table of tracked keys', () => {
     );
   });
 
-  test('finds every key after it has grown, also with probe sequences that wrap around', () => {
+  test('finds every key after it has grown, also with probe sequences that wrap around', async () => {
     const nearEnd = fc.tuple(fc.integer({ min: 0, max: 63 }), fc.integer({ min: -20, max: 5 }));
     const hash = fc.oneof(
       fc.integer(),
       nearEnd.map(([high, low]) => high * 512 + low),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uniqueArray(hash, { minLength: 257, maxLength: 1200, size: 'max' }), (all) => {
         const table = new TrackingTable(createTrackingTable(1, 1));
         for (const one of all) table.register(0, one, 0);

@@ -1,5 +1,5 @@
 /** The variables of a function library are one set for all workers (rule "one set of variables"). */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { ObjectGraph } from '../../../../src/engine/scripting/variable-encoding.ts';
 import { COUNTER } from '../../../../src/engine/stats/server-counters.ts';
@@ -69,12 +69,12 @@ local function step(which, n)
   return table.concat(shown, ' ')
 end`;
 
-test('calls on any workers give the results of one script that makes the same calls', () => {
+test('calls on any workers give the results of one script that makes the same calls', async () => {
   const { send, code } = start(VARIABLES + STEP, 'return step(tonumber(args[1]), tonumber(args[2]))');
   const model = `${VARIABLES}${STEP} local all = {}
     for i = 1, #ARGV, 2 do all[#all + 1] = step(tonumber(ARGV[i]), tonumber(ARGV[i + 1])) end return all`;
   const call = fc.tuple(fc.nat(2), fc.nat(STEPS.length - 1), fc.nat(4));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(call, { maxLength: 80, size: 'max' }), (calls) => {
       send(1, 'FUNCTION', 'LOAD', 'REPLACE', code);
       const replies = calls.map(([worker, which, n]) => send(worker, 'FCALL', 'f', 0, which, n));

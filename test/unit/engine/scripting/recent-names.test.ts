@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { RecentNames } from '../../../../src/engine/scripting/recent-names.ts';
 import { scriptSha } from '../../../../src/engine/scripting/script-sha.ts';
@@ -11,10 +11,10 @@ function argumentOf(buf: Buffer, start: number, length: number): Args {
   return args;
 }
 
-test('the SHA1 cache returns the right digest when scripts of equal length reuse one buffer', () => {
+test('the SHA1 cache returns the right digest when scripts of equal length reuse one buffer', async () => {
   const length = fc.constantFrom(0, 1, 7, 65, 129, 193, 300, 40_000);
   const source = fc.tuple(length, fc.nat(2), fc.constantFrom(0, 0.25, 0.5, 0.9, 1));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(source, { maxLength: 30, size: 'max' }), (sources) => {
       const [shas, buf] = [new RecentNames(scriptSha), Buffer.alloc(40_010)];
       for (const [length, byte, place] of sources) {

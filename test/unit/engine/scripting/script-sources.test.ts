@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { scriptSha } from '../../../../src/engine/scripting/script-sha.ts';
 import { createScriptSources, NOT_STORED, ScriptSources } from '../../../../src/engine/scripting/script-sources.ts';
@@ -6,9 +6,9 @@ import { createScriptSources, NOT_STORED, ScriptSources } from '../../../../src/
 const CAPACITY = 16 * 1024;
 const NO_LIMIT = Number.POSITIVE_INFINITY;
 
-test('every thread reads the right source or none while scripts are added, removed and moved', () => {
+test('every thread reads the right source or none while scripts are added, removed and moved', async () => {
   const step = fc.record({ script: fc.nat(60), isLoaded: fc.nat(4), flushes: fc.nat(40), thread: fc.nat(1) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
       const memory = createScriptSources(CAPACITY);
       const threads = [new ScriptSources(memory), new ScriptSources(memory)];

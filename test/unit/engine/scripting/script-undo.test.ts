@@ -2,7 +2,7 @@
  * A script that hits a busy latch is rolled back (rule "scripts can be undone"). The data that clients see must be
  * restored byte for byte, and the arena block for block.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
 import { COUNTER } from '../../../../src/engine/stats/server-counters.ts';
@@ -132,8 +132,8 @@ test.each([
   ['commands of all types', command],
   ['commands on streams', streamCommand],
   ['commands on documents and filters', moduleCommand],
-] as const)('a script that hits a busy latch is rolled back, and reruns with all latches: %s', (_, some) => {
-  fc.assert(
+] as const)('a script that hits a busy latch is rolled back, and reruns with all latches: %s', async (_, some) => {
+  await fc.assert(
     fc.property(
       fc.array(some, { maxLength: 30, size: 'max' }),
       fc.array(some, { minLength: 1, maxLength: 30, size: 'max' }),

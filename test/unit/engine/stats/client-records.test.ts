@@ -1,5 +1,5 @@
 import { Worker } from 'node:worker_threads';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { CLIENT_FLAG, ClientRecords, createClientRecords } from '../../../../src/engine/stats/client-records.ts';
 
@@ -201,13 +201,13 @@ describe('client records', () => {
     expect(info?.libVersion).toBe('');
   });
 
-  it('match a Map model under random opens, closes and renames', () => {
+  it('match a Map model under random opens, closes and renames', async () => {
     const step = fc.oneof(
       fc.record({ kind: fc.constant('open' as const) }),
       fc.record({ kind: fc.constant('close' as const), pick: fc.nat() }),
       fc.record({ kind: fc.constant('name' as const), pick: fc.nat(), name: fc.string({ maxLength: 20 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const records = new ClientRecords(createClientRecords(1, 8), 0);
         const model = new Map<number, { record: number; name: string }>();

@@ -1,12 +1,12 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createLatencyEvents, LatencyEvents } from '../../../../src/engine/stats/latency-events.ts';
 import { createLatencyHistograms, LatencyHistograms } from '../../../../src/engine/stats/latency-histograms.ts';
 
 describe('latency histograms', () => {
-  it('report percentiles to within a sixteenth, across all threads', () => {
+  it('report percentiles to within a sixteenth, across all threads', async () => {
     const times = fc.array(fc.double({ min: 0.001, max: 1e7, noNaN: true }), { minLength: 1, maxLength: 50 });
-    fc.assert(
+    await fc.assert(
       fc.property(times, fc.integer({ min: 1, max: 100 }), (micros, percent) => {
         const memory = createLatencyHistograms(2, 2);
         const threads = [new LatencyHistograms(memory, 0), new LatencyHistograms(memory, 1)];
@@ -41,9 +41,9 @@ describe('latency histograms', () => {
     expect(histograms.cumulative([0], { calls: () => 1 })).toEqual([[4, 1]]);
   });
 
-  it('sum to the total number of calls, and no bucket count ever decreases', () => {
+  it('sum to the total number of calls, and no bucket count ever decreases', async () => {
     const step = fc.tuple(fc.nat(5000), fc.constantFrom(1, 256), fc.nat(400));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step), (steps) => {
         const memory = createLatencyHistograms(1, 2);
         let calls = 0;

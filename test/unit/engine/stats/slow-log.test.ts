@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { createSlowLog, SLOWLOG_SLOTS, SlowLog } from '../../../../src/engine/stats/slow-log.ts';
 import { Args } from '../../../../src/resp/args.ts';
@@ -37,11 +37,11 @@ describe('the slow log', () => {
     expect(full.name).toBe('x'.repeat(256));
   });
 
-  it('truncates an entry to the configured limits, and never writes beyond its slot', () => {
+  it('truncates an entry to the configured limits, and never writes beyond its slot', async () => {
     const log = new SlowLog(createSlowLog());
     log.add(Args.of('mset', 'long-key', 'v', 'k', 'v'), none, 1, 1, CLIENT, limits(10, 3, 4));
     expect(log.newest(1)[0].args).toEqual(['mset', 'long... (4 more bytes)', '... (3 more arguments)']);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(7000), fc.integer({ min: 1, max: 4000 }), (length, count) => {
         const words = Array.from({ length: Math.min(count, Math.ceil(20_000 / (length + 1))) }, () =>
           'x'.repeat(length),
@@ -58,7 +58,7 @@ describe('the slow log', () => {
     );
   });
 
-  it('matches an array model under random adds, resets and changes of the maximum length', () => {
+  it('matches an array model under random adds, resets and changes of the maximum length', async () => {
     const step = fc.oneof(
       {
         weight: 8,
@@ -66,7 +66,7 @@ describe('the slow log', () => {
       },
       { weight: 1, arbitrary: fc.constant(null) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const log = new SlowLog(createSlowLog());
         let model: string[] = [];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Counters } from '../../../../native-free-shm/sync/counters.ts';
 import { CommandStats, createCommandStats } from '../../../../src/engine/stats/command-stats.ts';
@@ -79,8 +79,8 @@ describe('error statistics', () => {
     expect(stats.stats()).toEqual([{ code: 'OOM_count_0___', count: 1 }]);
   });
 
-  it('counts random errors the same as a Map model', () => {
-    fc.assert(
+  it('counts random errors the same as a Map model', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.nat(1), fc.constantFrom('ERR', 'OOM', 'WRONGTYPE', 'MISCONF'))), (errors) => {
         const memory = createErrorStats(2);
         const threads = [new ErrorStats(memory, 0), new ErrorStats(memory, 1)];

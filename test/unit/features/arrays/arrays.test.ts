@@ -1,5 +1,5 @@
 /** What a comparison with Redis cannot show: memory, work limits, damaged payloads, and the deliberate differences. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { TOO_MUCH_WORK } from '../../../../src/engine/api/budget.ts';
 import { arraysOf } from '../../../../src/features/arrays/sparse-arrays.ts';
@@ -33,10 +33,10 @@ describe('the slices of an array', () => {
     fc.record({ from: index, span: fc.bigInt(0n, 2000n) }),
   );
 
-  test('behave like a sorted map, stay within their reservation, and account for their memory', () => {
+  test('behave like a sorted map, stay within their reservation, and account for their memory', async () => {
     const { ks } = newServer();
     const [arrays, { arena }] = [arraysOf(ks), ks];
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(change, { maxLength: 30, size: 'max' }), index, index, (changes, from, to) => {
         const [before, model] = [arena.liveBytes(), new Map<bigint, string>()];
         const root = arrays.create();
@@ -85,10 +85,10 @@ describe('the slices of an array', () => {
     expect(bytesPerElement('dense')).toBeLessThan(90);
   });
 
-  test('are all freed after random commands', () => {
+  test('are all freed after random commands', async () => {
     const { call, liveBytes } = newServer();
     const before = liveBytes();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(arrayWrite, { maxLength: 40, size: 'max' }), (commands) => {
         for (const words of commands) call(...words);
         for (const key of ['a', 'b', 'c']) call('ARDELRANGE', key, 0, LAST_INDEX);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { JsonReplies } from '../../../../src/features/http/json-replies.ts';
 
@@ -45,17 +45,17 @@ const { value: anyReply } = fc.letrec<{ value: ReplyValue; list: ReplyValue[] }>
 }));
 
 describe('replies as JSON', () => {
-  test('a single reply is encoded in chunks of any length', () => {
-    fc.assert(
+  test('a single reply is encoded in chunks of any length', async () => {
+    await fc.assert(
       fc.property(anyReply, fc.integer({ min: 1, max: 50 }), (value, piece) => {
         expect(JSON.parse(textOf(new JsonReplies(0, 0, false), [resp(value)], piece))).toEqual(whole(value));
       }),
     );
   });
 
-  test('several replies are encoded from any number of buffer ranges', () => {
+  test('several replies are encoded from any number of buffer ranges', async () => {
     const groups = fc.array(fc.array(anyReply, { minLength: 1, maxLength: 4 }), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(groups, fc.integer({ min: 1, max: 50 }), (ranges, piece) => {
         const all = ranges.flat();
         const bytes = ranges.map((range) => Buffer.concat(range.map(resp)));

@@ -1,5 +1,5 @@
 /** Tests the rounding done by the FPHA option of JSON.SET, and the formatting of 16-bit and 32-bit floats. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { FLOAT_TYPES, floatText, roundTo } from '../../../../src/features/json/text/float-types.ts';
 import { decodeBfloat16, decodeFloat16 } from '../../../../src/features/vectors/half-floats.ts';
@@ -25,12 +25,12 @@ test.each([
   },
 );
 
-test('an fp32 number is formatted as the shortest text that round-trips', () => {
+test('an fp32 number is formatted as the shortest text that round-trips', async () => {
   const property = fc.property(fc.float({ noNaN: true, noDefaultInfinity: true }), (x) => {
     const short = Number(floatText(FLOAT_TYPES.fp32, x));
     expect(Math.fround(short)).toBe(x);
     const digits = short.toExponential().replace(/e.*|\D/g, '').length;
     if (digits > 1 && !Number.isSafeInteger(x)) expect(Math.fround(Number(x.toPrecision(digits - 1)))).not.toBe(x);
   });
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
 });

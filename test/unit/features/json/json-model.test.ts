@@ -2,7 +2,7 @@
  * Checks that random modifications match a reference model of plain JavaScript values for any chunk size
  * (`pieceBytes`), and that all memory is freed afterwards.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import { checkMemory } from '../../../../native-free-shm/memory/memory-checker.ts';
@@ -141,7 +141,7 @@ function expectEachValue(server: JsonServer, model: Members): void {
   }
 }
 
-test.each([8, 24, 100, undefined])('random changes match a model, with pieces of %s bytes', (pieceBytes) => {
+test.each([8, 24, 100, undefined])('random changes match a model, with pieces of %s bytes', async (pieceBytes) => {
   const server = new JsonServer(pieceBytes);
   const replay = new JsonServer(40, { replays: true });
   const [ks] = server.access.spaces;
@@ -167,7 +167,7 @@ test.each([8, 24, 100, undefined])('random changes match a model, with pieces of
     server.call('FLUSHALL');
     expect(server.liveBytes()).toBe(0);
   });
-  fc.assert(property, { numRuns: RUNS });
+  await fc.assert(property, { numRuns: RUNS });
   expect(checkMemory(server.shared.shards[0].arena).liveBlocks).toBe(0);
 });
 
@@ -185,7 +185,7 @@ test('an object matches a Map model while many members are added and deleted, an
   expect(server.call('JSON.DEBUG', 'MEMORY', 'map')).toBeLessThan(256);
 });
 
-test.each([8, 100])('a change allocates no more memory than it has reserved, with pieces of %s bytes', (pieceBytes) => {
+test.each([8, 100])('a change allocates no more memory than it has reserved, with pieces of %s bytes', async (pieceBytes) => {
   const server = new JsonServer(pieceBytes, { journalled: false });
   const [{ arena }] = server.access.spaces;
   const [allocate, { apply }] = [arena.allocate.bind(arena), ChangePlan.prototype];
@@ -206,7 +206,7 @@ test.each([8, 100])('a change allocates no more memory than it has reserved, wit
     server.call('JSON.SET', 'doc', '$', JSON.stringify(first));
     for (const one of steps) run(server, model, one);
   });
-  fc.assert(property, { numRuns: RUNS });
+  await fc.assert(property, { numRuns: RUNS });
   const map = `{${Array.from({ length: 20_000 }, (_, i) => `"${i.toString(36)}":0`)}}`;
   server.call('JSON.SET', 'doc', '$', '[0]');
   for (const long of [map, `{"${'n'.repeat(100_000)}":1}`, `${'['.repeat(127)}"${'s'.repeat(200)}"${']'.repeat(127)}`])

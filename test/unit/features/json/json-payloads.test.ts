@@ -3,7 +3,7 @@
  * incremental reading of a long payload.
  */
 import { encode } from 'cborg';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { PayloadBuild } from '../../../../src/storage/keyspace/rdb/payload-build.ts';
 import { damagedPayloads, joined, longLength, sealed, TAIL_BYTES } from '../../../support/module-payloads.ts';
@@ -159,12 +159,12 @@ describe('the CBOR of Redis 8.8', () => {
     ['100,000 levels', `${'81'.repeat(100_000)}00`],
   ])('%s is refused', (_, cbor) => expect(restored(cbor)).toMatch(/^-ERR Bad data/));
 
-  test('random CBOR-encoded documents are restored to their original values', () => {
+  test('random CBOR-encoded documents are restored to their original values', async () => {
     const property = fc.property(fc.jsonValue({ stringUnit: 'grapheme' }), (value) => {
       const plain: unknown = JSON.parse(JSON.stringify(value));
       expect(JSON.parse(String(restored(Buffer.from(encode(plain)))))).toEqual(plain);
     });
-    fc.assert(property, { numRuns: 200 });
+    await fc.assert(property, { numRuns: 200 });
   });
 
   test('long strings are restored intact, both as values and as member names', () => {

@@ -2,7 +2,7 @@
  * Compares the fast path for typical JSON text with the full validator. `npm run test:long json` runs many more random
  * inputs.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 import { checkFully } from '../../../../src/features/json/text/check-text.ts';
@@ -69,7 +69,7 @@ test('the fast path accepts no truncated text, and no one-byte change that the f
   }
 });
 
-test('agrees with the full check for random values with random changes', () => {
+test('agrees with the full check for random values with random changes', async () => {
   const edit = fc.tuple(fc.nat(), fc.nat(3), fc.nat(), fc.nat(8));
   const property = fc.property(fc.jsonValue(), fc.array(edit, { maxLength: 2 }), (value, edits) => {
     let text: Buffer = Buffer.from(JSON.stringify([value]));
@@ -80,5 +80,5 @@ test('agrees with the full check for random values with random changes', () => {
       isTaken(text, '0"]');
     }
   });
-  fc.assert(property, { numRuns: RUNS });
+  await fc.assert(property, { numRuns: RUNS });
 });

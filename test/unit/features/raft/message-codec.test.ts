@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Message } from '../../../../src/features/raft/core/raft-types.ts';
 import {
@@ -82,7 +82,7 @@ test('a `stored` message is unchanged by encoding and decoding', () => {
   expect(decodeMessage(encode(mark))).toEqual(mark);
 });
 
-test('changed or missing bytes give a well-formed message, or BadMessageError', () => {
+test('changed or missing bytes give a well-formed message, or BadMessageError', async () => {
   const property = fc.property(
     fc.constantFrom(...SAMPLES),
     fc.nat(),
@@ -98,5 +98,5 @@ test('changed or missing bytes give a well-formed message, or BadMessageError', 
       }
     },
   );
-  fc.assert(property, { numRuns: 2000 });
+  await fc.assert(property, { numRuns: 2000 });
 });

@@ -4,7 +4,7 @@
  * runs the test for longer.
  */
 import assert from 'node:assert';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { test } from 'vitest';
 import { readWhole } from '../../../../src/env/files.ts';
 import type { LogEntry } from '../../../../src/features/raft/core/raft-types.ts';
@@ -144,11 +144,11 @@ class Run {
   }
 }
 
-test('a store keeps acknowledged writes, and never restores dropped entries', () => {
+test('a store keeps acknowledged writes, and never restores dropped entries', async () => {
   const property = fc.property(fc.noShrink(fc.noBias(fc.nat())), (seed) => {
     const run = new Run(seed);
     for (let i = 0; i < STEPS; i++) run.step();
     run.finish();
   });
-  fc.assert(property, { numRuns: RUNS });
+  await fc.assert(property, { numRuns: RUNS });
 });

@@ -1,6 +1,6 @@
 /** Dictionaries, synonyms and FT.SPELLCHECK: recorded replies, plain models, limits and rights. */
 import { readFileSync } from 'node:fs';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { dictionaryTerms, storedBytesOf, termRecords } from '../../../../src/features/search/definitions/term-lists.ts';
 import type { Reply } from '../../../support/reply-reader.ts';
@@ -58,8 +58,8 @@ test('in RESP3, the suggestions are maps, as in RediSearch', () => {
   );
 });
 
-test('a dictionary behaves like a set', () => {
-  fc.assert(
+test('a dictionary behaves like a set', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.tuple(fc.boolean(), words)), (changes) => {
       const [server, model] = [new SearchServer({ shards: 2 }), new Set<string>()];
       for (const [adds, terms] of changes) {
@@ -73,8 +73,8 @@ test('a dictionary behaves like a set', () => {
   );
 });
 
-test('a word finds the documents that contain a term of one of its groups', () => {
-  fc.assert(
+test('a word finds the documents that contain a term of one of its groups', async () => {
+  await fc.assert(
     fc.property(fc.array(words, { size: 'medium' }), fc.array(words), words, (documents, groups, queries) => {
       const server = withDocuments(documents);
       for (const [id, terms] of groups.entries()) for (const term of terms) server.line(`FT.SYNUPDATE i ${id}`, term);
@@ -88,8 +88,8 @@ test('a word finds the documents that contain a term of one of its groups', () =
   );
 });
 
-test('FT.SPELLCHECK suggests the terms within the distance, scored over all shards', () => {
-  fc.assert(
+test('FT.SPELLCHECK suggests the terms within the distance, scored over all shards', async () => {
+  await fc.assert(
     fc.property(fc.array(words), words, word, fc.integer({ min: 1, max: 4 }), (documents, extra, query, most) => {
       const server = withDocuments(documents);
       server.line('FT.DICTADD d', ...extra);

@@ -1,5 +1,5 @@
 /** Compares rules with a plain model that never forgets a sample: with retention, deletions and imported values. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { AGGREGATORS } from '../../../../src/features/time-series/aggregate.ts';
 import { type Point, resultOf, SampleModel } from './sample-model.ts';
@@ -51,9 +51,9 @@ const scenario = fc.record({
   changes: fc.array(change, { maxLength: 80, size: 'max' }),
 });
 
-test('each bucket has the result of all its samples, imported values stay, and a replay gives the same series', () => {
+test('each bucket has the result of all its samples, imported values stay, and a replay gives the same series', async () => {
   let [compared, refused] = [0, 0];
-  fc.assert(
+  await fc.assert(
     fc.property(scenario, ({ duration, retention, policy, changes }) => {
       const [server, replayed] = [new SeriesServer(), new SeriesServer({ replays: true })];
       const model = new Model(duration, retention);

@@ -1,5 +1,5 @@
 /** Compares random changes of series and rules with a plain model, and with a replay of their journal. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { AGGREGATORS, Aggregate } from '../../../../src/features/time-series/aggregate.ts';
 import { TIME_SERIES_TYPE } from '../../../../src/features/time-series/series-type.ts';
@@ -11,13 +11,13 @@ const anyValue = fc.oneof(fc.integer({ min: 0, max: 3 }), fc.double({ noDefaultI
 const anyTimestamp = fc.oneof({ arbitrary: fc.nat(400), weight: 8 }, { arbitrary: fc.maxSafeNat(), weight: 1 });
 const sorted = (model: Map<number, number>): number[][] => [...model].sort(([a], [b]) => a - b);
 
-test('a series has the samples of its model after any additions and deletions, and after DUMP and RESTORE', () => {
+test('a series has the samples of its model after any additions and deletions, and after DUMP and RESTORE', async () => {
   const server = new SeriesServer({ shards: 1, journalled: false });
   server.must('SET other 1');
   const before = server.liveBytes();
   const change = fc.tuple(fc.nat(30), anyTimestamp, anyValue);
   const changes = fc.array(change, { maxLength: 600, size: 'max' });
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.constantFrom('CHUNK_SIZE 48', 'CHUNK_SIZE 96 UNCOMPRESSED', 'CHUNK_SIZE 4096'),
       changes,
@@ -47,10 +47,10 @@ test('a series has the samples of its model after any additions and deletions, a
   );
 });
 
-test('each destination equals the aggregation of its source, also after renames and in a replay', () => {
+test('each destination equals the aggregation of its source, also after renames and in a replay', async () => {
   const aggregators = AGGREGATORS.filter((name) => name !== 'twa');
   const change = fc.tuple(fc.nat(20), fc.nat(12), fc.constantFrom('1', '2.5', '-7', 'nan'));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(9), fc.array(change, { maxLength: 150, size: 'max' }), (alignment, changes) => {
       const [server, replayed] = [new SeriesServer(), new SeriesServer({ replays: true })];
       const keys = ['source', ...AGGREGATORS];
@@ -83,7 +83,7 @@ test('each destination equals the aggregation of its source, also after renames 
   );
 });
 
-test('queries by label find what a scan of all series finds, after any change of the keys', () => {
+test('queries by label find what a scan of all series finds, after any change of the keys', async () => {
   const server = new SeriesServer({ journalled: false });
   const key = fc.constantFrom(...'abcdefg');
   const labels = fc.constantFrom('', 'x 1', 'x 2 y 1', 'y 1 y 1', 'y 2 x 1');
@@ -95,7 +95,7 @@ test('queries by label find what a scan of all series finds, after any change of
       .tuple(fc.constantFrom('DEL _', 'SET _ v', 'MOVE _ 1', 'PEXPIRE _ 1', 'SWAPDB 0 1', 'FLUSHDB'), key)
       .map(([line, a]) => line.replace('_', a)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 40, size: 'max' }), (changes) => {
       for (const line of changes) {
         server.call(line.trim());
@@ -232,12 +232,12 @@ test('the bytes after a value of one digit do not make it hexadecimal', () => {
   expect(server.call('TS.ADD x 3 0x10')).toMatch(/invalid value/);
 });
 
-test('a reverse query with EMPTY and COUNT returns the last rows of the forward query, however long a gap is', () => {
+test('a reverse query with EMPTY and COUNT returns the last rows of the forward query, however long a gap is', async () => {
   const server = new SeriesServer();
   const samples = fc.uniqueArray(fc.nat(300), { minLength: 1 });
   const aggregator = fc.constantFrom(...AGGREGATORS);
   const positive = fc.integer({ min: 1, max: 12 });
-  fc.assert(
+  await fc.assert(
     fc.property(samples, aggregator, positive, positive, fc.nat(350), (timestamps, name, duration, count, to) => {
       server.must('DEL k', ...timestamps.map((timestamp) => `TS.ADD k ${timestamp} ${timestamp % 7}`));
       const options = `ALIGN 5 AGGREGATION ${name} ${duration} EMPTY`;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { structLibrary } from '../../../../src/lua/library/struct-library.ts';
 import { first, type LuaFunction } from '../../../../src/lua/runtime/lua-values.ts';
@@ -42,9 +42,9 @@ test.each(CASES)('%s gives the expected result or error', (source, expected) => 
   expect(resultsOf(source)).toEqual(expected);
 });
 
-test('integers of every size round-trip', () => {
+test('integers of every size round-trip', async () => {
   const size = fc.integer({ min: 1, max: 8 });
-  fc.assert(
+  await fc.assert(
     fc.property(size, fc.constantFrom('<', '>'), fc.maxSafeInteger(), (bytes, order, n) => {
       const bits = BigInt(bytes * 8);
       const signed = Number(BigInt.asIntN(Number(bits), BigInt(n)));

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { tableLibrary } from '../../../../src/lua/library/table-library.ts';
 import type { LuaFunction, LuaValue } from '../../../../src/lua/runtime/lua-values.ts';
@@ -48,8 +48,8 @@ describe('sort', () => {
     ['numbers', fc.double({ noNaN: true })],
     ['few different numbers', fc.integer({ min: 0, max: 3 })],
     ['strings', fc.string({ unit: 'binary-ascii' })],
-  ])('sorts %s', (_, element) => {
-    fc.assert(
+  ])('sorts %s', async (_, element) => {
+    await fc.assert(
       fc.property(fc.array(element, { size: 'large' }), (values) => {
         const table = new LuaTable([...values]);
         sort(table);

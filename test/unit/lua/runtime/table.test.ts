@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { beforeEach, describe, expect, test } from 'vitest';
 import { resetLimits, run, SCRIPT_ENDED } from '../../../../src/lua/runtime/limits.ts';
 import { LuaError } from '../../../../src/lua/runtime/lua-errors.ts';
@@ -59,12 +59,12 @@ test('nil and NaN keys are rejected, as are writes to a read-only table', () => 
 });
 
 describe('length', () => {
-  test('counts a sequence that was filled in any order', () => {
+  test('counts a sequence that was filled in any order', async () => {
     const order = fc.shuffledSubarray(
       Array.from({ length: 40 }, (_, i) => i + 1),
       { minLength: 40 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(order, (keys) => {
         const table = new LuaTable();
         for (const key of keys) table.set(key, 'x');
@@ -99,8 +99,8 @@ describe('compared with a Map', () => {
   const value = fc.oneof({ weight: 2, arbitrary: fc.nat(99) }, fc.constant(undefined));
   const step = fc.record({ key, value });
 
-  test('random changes leave the same entries', () => {
-    fc.assert(
+  test('random changes leave the same entries', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 200, size: 'max' }), (steps) => {
         const table = new LuaTable();
         const model = new Map<LuaValue, LuaValue>();
@@ -120,10 +120,10 @@ describe('compared with a Map', () => {
     );
   });
 
-  test('entries can be changed and removed during a traversal, and another traversal can start', () => {
+  test('entries can be changed and removed during a traversal, and another traversal can start', async () => {
     const initial = fc.array(key, { maxLength: 60, size: 'max' });
     const actions = fc.array(fc.constantFrom('keep', 'change', 'remove', 'remove all', 'begin'), { minLength: 1 });
-    fc.assert(
+    await fc.assert(
       fc.property(initial, actions, (keys, chosen) => {
         const table = new LuaTable();
         for (const key of keys) table.set(key, 1);
@@ -162,9 +162,9 @@ test('a traversal terminates even if each iteration adds a field', () => {
   expect(turns).toBe(3);
 });
 
-test('insert and remove at any position match an array model', () => {
+test('insert and remove at any position match an array model', async () => {
   const change = fc.record({ isInsert: fc.boolean(), at: fc.nat(), value: fc.nat() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change), (changes) => {
       const table = new LuaTable(['first']);
       const model: LuaValue[] = ['first'];

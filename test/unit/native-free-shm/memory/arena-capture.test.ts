@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
@@ -136,13 +136,13 @@ class Store {
 }
 
 describe('a capture', () => {
-  it('reports enough old bytes to undo any change to the table and the heap', () => {
+  it('reports enough old bytes to undo any change to the table and the heap', async () => {
     const scale = fc.constantFrom(
       [300, goodHash, 500] as const,
       [200, badHash, 300] as const,
       [20_000, goodHash, 12_000] as const,
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 2 ** 31 - 1 }),
         scale,

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaIn, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
@@ -85,8 +85,8 @@ function maxReservable(arena: Arena, largest: number): number {
 }
 
 describe('Arena.reserve', () => {
-  it('guarantees that any sequence of requests succeeds', () => {
-    fc.assert(
+  it('guarantees that any sequence of requests succeeds', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 2 ** 31 - 1 }),
         fc.integer({ min: 8, max: 24 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, ArenaFullError, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
@@ -29,7 +29,7 @@ function expectUntouched(arena: Arena, block: Block): void {
 }
 
 describe('arena', () => {
-  it('never lets blocks overlap, and counts correctly, for any mix of allocations and releases', () => {
+  it('never lets blocks overlap, and counts correctly, for any mix of allocations and releases', async () => {
     const size = fc.oneof(
       { weight: 6, arbitrary: fc.integer({ min: 0, max: 600 }) },
       { weight: 3, arbitrary: fc.integer({ min: 500, max: MAX_SMALL_BYTES + 100 }) },
@@ -39,7 +39,7 @@ describe('arena', () => {
       fc.record({ bytes: size, times: fc.integer({ min: 1, max: 40 }) }),
       fc.record({ release: fc.nat(), times: fc.integer({ min: 1, max: 60 }) }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const memory = createArenaMemory(24 * MIB);
         const arena = new Arena(memory);

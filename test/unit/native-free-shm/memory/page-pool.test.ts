@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { Worker } from 'node:worker_threads';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { Arena, ArenaFullError, createArenaIn } from '../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
@@ -35,8 +35,8 @@ function shareAPool(seed: number, discard: DiscardPages): void {
   expect(checkMemory(users[0].memory).freeRuns).toBe(pool.u8.length - 1);
 }
 
-it('arenas that share a pool keep their blocks while pages move between them and go back to the system', () => {
-  fc.assert(
+it('arenas that share a pool keep their blocks while pages move between them and go back to the system', async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 2 ** 31 - 1 }), (seed) => shareAPool(seed, zeroPages)),
     { numRuns: 6 },
   );

@@ -2,7 +2,7 @@
  * Tests large blocks that are copied without holding the latch: pinned bytes must not change, and a thread that
  * abandons a copy must not leak memory.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
@@ -96,8 +96,8 @@ class World {
 }
 
 describe('pinned and private blocks', () => {
-  test('keep their bytes while they are needed, and are all freed', () => {
-    fc.assert(
+  test('keep their bytes while they are needed, and are all freed', async () => {
+    await fc.assert(
       fc.property(steps, (list) => {
         const world = new World();
         for (const step of list) {

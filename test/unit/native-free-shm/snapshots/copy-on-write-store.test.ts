@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
@@ -83,8 +83,8 @@ function apply(numbers: NumberTable, changes: readonly Change[]): void {
 }
 
 describe('a snapshot', () => {
-  test('shows the table as it was at the beginning, whatever changes later, and frees everything', () => {
-    fc.assert(
+  test('shows the table as it was at the beginning, whatever changes later, and frees everything', async () => {
+    await fc.assert(
       fc.property(
         fc.array(change, { maxLength: 400 }),
         fc.array(change, { maxLength: 400 }),

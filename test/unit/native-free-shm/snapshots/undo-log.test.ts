@@ -1,5 +1,5 @@
 /** Compares the undo log with a model: `undo` restores the state at `begin`, and `keep` retains the new state. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
@@ -60,8 +60,8 @@ class Blocks {
 
 const step = fc.tuple(fc.nat(9), fc.nat(1000), fc.nat(255));
 
-test('undo() restores the previous arena state and keep() retains the changes, over several rounds', () => {
-  fc.assert(
+test('undo() restores the previous arena state and keep() retains the changes, over several rounds', async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 100 }),
       fc.array(fc.tuple(fc.boolean(), fc.array(step, { maxLength: 300, size: 'max' })), { maxLength: 4 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { BroadcastPipe, createPipeMemory, PIPE } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 
@@ -6,7 +6,7 @@ const READERS = 3;
 const RING_BYTES = 16;
 const step = fc.tuple(fc.nat(READERS), fc.integer({ min: 1, max: 40 }));
 
-test('each reader gets all bytes in order, even when the counters wrap', () => {
+test('each reader gets all bytes in order, even when the counters wrap', async () => {
   const check = (steps: [who: number, bytes: number][], first: number): void => {
     const memory = createPipeMemory(READERS, RING_BYTES);
     for (const word of [0, 3, 5, 7]) new Int32Array(memory.control)[word] = first;
@@ -27,7 +27,7 @@ test('each reader gets all bytes in order, even when the counters wrap', () => {
     for (let reader = 0; reader < READERS; reader++) while (take(reader, Buffer.alloc(5)) !== PIPE.ended);
     expect(read).toEqual([written, written, written]);
   };
-  fc.assert(fc.property(fc.array(step, { minLength: 100 }), fc.constantFrom(0, 2 ** 31 - 20, -20), check));
+  await fc.assert(fc.property(fc.array(step, { minLength: 100 }), fc.constantFrom(0, 2 ** 31 - 20, -20), check));
 });
 
 test('removing a reader unblocks the writer, and that reader gets `gone` instead of end of data', () => {

@@ -1,13 +1,13 @@
 /** Counters: separate rows, sums, resets, and real threads. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { Counters } from '../../../../native-free-shm/sync/counters.ts';
 import type { CountersJob } from './counters-stress-thread.ts';
 import { runThreads } from './thread-fleet.ts';
 
-test('sums and per-thread counts follow a model through counts and resets', () => {
+test('sums and per-thread counts follow a model through counts and resets', async () => {
   const step = fc.record({ reset: fc.nat(9), thread: fc.nat(2), name: fc.nat(39), by: fc.integer() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer({ min: 1, max: 40 }), fc.array(step, { maxLength: 60 }), (nameCount, steps) => {
       const names = Array.from({ length: nameCount }, (_, i) => `c${i}`);
       const memory = Counters.createMemory(names, 3);

@@ -1,5 +1,5 @@
 /** Latches and latch priority: the objects of several threads, driven from one thread and compared with a model. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import {
@@ -254,13 +254,13 @@ class Model {
 }
 
 describe('latches and latch priority against a model', () => {
-  test('one holder at a time, priority is respected, and every waiting thread is woken when it can continue', () => {
+  test('one holder at a time, priority is respected, and every waiting thread is woken when it can continue', async () => {
     const step = fc.record({
       do: fc.constantFrom('try', 'enqueue', 'release', 'release', 'bell', 'request', 'want', 'end'),
       t: fc.nat(3),
       l: fc.nat(2),
     }) as fc.Arbitrary<Step>;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const model = new Model();
         for (const each of steps) model.run(each);

@@ -1,5 +1,5 @@
 /** The ring compared with a plain queue, and edge cases. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DOORBELL_WORDS, Doorbell } from '../../../../native-free-shm/sync/doorbell.ts';
 import { createRingMemory, RING_MAX_KIND, RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
@@ -109,9 +109,9 @@ const step = fc.oneof(
 );
 
 describe('a ring compared with a queue model', () => {
-  test('every message arrives once, whole, in order, and never before it is published', () => {
+  test('every message arrives once, whole, in order, and never before it is published', async () => {
     const starts = fc.constantFrom(0, 0x7fffff00, -8, 0x7ffffff8, -2048);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(1024, 4096), starts, fc.array(step, { maxLength: 120 }), (capacity, start, steps) => {
         const bench = new Bench(capacity, start);
         for (const { do: what, a, b } of steps) {

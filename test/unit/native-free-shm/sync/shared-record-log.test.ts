@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { createGrowingMemory } from '../../../../native-free-shm/growing-memory.ts';
 import {
@@ -27,14 +27,14 @@ class Reader {
   }
 }
 
-test('all threads see the same map whenever they read, even after the log restarts', () => {
+test('all threads see the same map whenever they read, even after the log restarts', async () => {
   const record = fc.record({
     kind: fc.constantFrom(SET, SET, DELETE),
     name: fc.constantFrom('a', 'bb', 'ccc'),
     body: fc.string({ maxLength: 9 }).map((text) => Buffer.from(text)),
   });
   const change = fc.record({ thread: fc.nat(1), records: fc.array(record, { maxLength: 3 }), reads: fc.boolean() });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(change, { maxLength: 60 }), (changes) => {
       const words = new Int32Array(new SharedArrayBuffer(RECORD_LOG_WORDS * 4));
       const memory = createGrowingMemory(256);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf, wordIndex } from '../../../../native-free-shm/memory/handle.ts';
@@ -14,7 +14,7 @@ function positionOf(arena: Arena, entry: Handle): number {
 }
 
 describe('expiry heap', () => {
-  it('behaves like a sorted list', () => {
+  it('behaves like a sorted list', async () => {
     const expiry = fc.oneof(
       fc.integer({ min: 0, max: 50 }),
       fc.constantFrom(0, 2 ** 32, 2 ** 53 - 1),
@@ -27,7 +27,7 @@ describe('expiry heap', () => {
       { weight: 1, arbitrary: fc.record({ move: fc.nat() }) },
       { weight: 2, arbitrary: fc.record({ pop: fc.integer({ min: 1, max: 10 }) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 50 }), (actions) => {
         const memory = createArenaMemory(8 * MIB);
         const arena = new Arena(memory);

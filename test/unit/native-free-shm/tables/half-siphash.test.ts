@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { HalfSipHash } from '../../../../native-free-shm/tables/half-siphash.ts';
 
@@ -43,8 +43,8 @@ describe('HalfSipHash', () => {
     });
   });
 
-  it('returns HalfSipHash-1-3 of any range of a buffer, for any key', () => {
-    fc.assert(
+  it('returns HalfSipHash-1-3 of any range of a buffer, for any key', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), fc.nat(9), fc.integer(), fc.integer(), (message, shift, k0, k1) => {
         const buffer = Buffer.concat([Buffer.alloc(shift, 0xee), message, Buffer.alloc(3, 0xee)]);
         const hash = new HalfSipHash(k0, k1).hash(buffer, shift, shift + message.length);

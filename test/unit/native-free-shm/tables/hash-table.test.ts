@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
@@ -109,8 +109,8 @@ describe('hash table', () => {
     ['good hashes', goodHash],
     ['colliding hashes', badHash],
   ] as const) {
-    it(`behaves like a Map, with ${name}`, () => {
-      fc.assert(
+    it(`behaves like a Map, with ${name}`, async () => {
+      await fc.assert(
         fc.property(fc.array(action, { maxLength: 60 }), (actions) => {
           const pair = new Pair(hashOf);
           play(pair, actions);
@@ -275,8 +275,8 @@ describe('HashTable.sampleEntries', () => {
 });
 
 describe('HashTable.prepareStep', () => {
-  it('creates all buckets in advance, in an empty or filled table, and can remove them again', () => {
-    fc.assert(
+  it('creates all buckets in advance, in an empty or filled table, and can remove them again', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 300 }),
         fc.constantFrom(0, 5, 800, 11_000),
@@ -318,8 +318,8 @@ function removeOneThatGoes(pair: Pair): void {
 }
 
 describe('HashTable.scan', () => {
-  it('visits every permanent entry at least once while the table grows and shrinks', () => {
-    fc.assert(
+  it('visits every permanent entry at least once while the table grows and shrinks', async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 2 ** 31 - 1 }),
         fc.integer({ min: 1, max: 600 }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, type ArenaMemory, createArenaMemory } from '../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf } from '../../../../native-free-shm/memory/handle.ts';
@@ -107,8 +107,8 @@ describe('ordered tree', () => {
     { weight: 1, arbitrary: fc.record({ seek: key, id: fc.integer({ min: -1, max: 300 }) }) },
   );
 
-  it('behaves like a sorted list', () => {
-    fc.assert(
+  it('behaves like a sorted list', async () => {
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 40 }), (actions) => {
         const f = fixture();
         let model: [number, number][] = [];

@@ -1,5 +1,5 @@
 /** The decisions of `connection-routing slot`, against a model in which connections have steady loads. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { ClientTraffic, NO_HOME } from '../../../../src/engine/api/session/client-traffic.ts';
 import { planMoves } from '../../../../src/server/main/move-plan.ts';
@@ -39,13 +39,13 @@ const some = (count: number, worker: number, load: number, home = NO_HOME): Clie
   Array.from({ length: count }, () => ({ worker, load, home }));
 
 describe('moving connections between workers', () => {
-  test('no worker exceeds its fair share, and a constant load settles on the serving workers', () => {
+  test('no worker exceeds its fair share, and a constant load settles on the serving workers', async () => {
     const client = fc.record({
       worker: fc.nat(WORKERS - 1),
       load: fc.integer({ min: 1, max: 20 }).map((n) => n ** 2 / 1000),
       home: fc.integer({ min: -1, max: WORKERS - 1 }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(client, { maxLength: 24, size: 'max' }),
         fc.integer({ min: 1, max: WORKERS }),

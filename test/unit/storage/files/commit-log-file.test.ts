@@ -1,7 +1,7 @@
 /** Group commits through the commit log, and recovery from it after a loss of power. */
 
 import { crc32 } from 'node:zlib';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemClock } from '../../../../src/env/clock.ts';
 import { ERRNO } from '../../../../src/env/files.ts';
@@ -222,7 +222,7 @@ const steps = fc.oneof(
   },
 );
 
-test('every durable record survives any loss of power, and transactions stay whole', () => {
+test('every durable record survives any loss of power, and transactions stay whole', async () => {
   const property = fc.property(fc.array(steps, { minLength: 10, maxLength: 40 }), (all) => {
     let world = withLog();
     let units: { key: string; ends: [shard: number, end: number][] }[] = [];
@@ -250,5 +250,5 @@ test('every durable record survives any loss of power, and transactions stay who
       }
     }
   });
-  fc.assert(property, { numRuns: 40 });
+  await fc.assert(property, { numRuns: 40 });
 });

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { OPEN } from '../../../../src/env/files.ts';
 import { writeInteger } from '../../../../src/resp/numbers.ts';
@@ -100,15 +100,15 @@ describe('golden bytes (docs/internals/formats.md; any change needs a new format
 });
 
 describe('lines', () => {
-  test('property: decimal and hexadecimal numbers are formatted correctly', () => {
+  test('property: decimal and hexadecimal numbers are formatted correctly', async () => {
     const bytes = Buffer.alloc(32);
     const check = (value: number): void => {
       expect(bytes.toString('latin1', 3, writeInteger(bytes, 3, value))).toBe(String(value));
     };
     for (let power = 0; power < 16; power++)
       for (const near of [-1, 0, 1]) if (10 ** power + near >= 0) check(10 ** power + near);
-    fc.assert(fc.property(fc.maxSafeNat(), check));
-    fc.assert(
+    await fc.assert(fc.property(fc.maxSafeNat(), check));
+    await fc.assert(
       fc.property(fc.nat(0xffffffff), (value) => {
         writeHex32(bytes, 0, value);
         expect(bytes.toString('latin1', 0, 8)).toBe(value.toString(16).padStart(8, '0'));

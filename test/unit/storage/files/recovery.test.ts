@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
 import {
@@ -355,8 +355,8 @@ describe('recovery of one shard', () => {
 describe('recovery of several shards to a consistent cut', () => {
   const unitArbitrary = fc.uniqueArray(fc.integer({ min: 0, max: 2 }), { minLength: 1, maxLength: 3 });
 
-  test('property: after any truncation, recovery keeps the longest prefix of complete flushes', () => {
-    fc.assert(
+  test('property: after any truncation, recovery keeps the longest prefix of complete flushes', async () => {
+    await fc.assert(
       fc.property(
         fc.array(unitArbitrary, { maxLength: 12 }),
         fc.array(fc.double({ min: 0, max: 1, noNaN: true }), { minLength: 3, maxLength: 3 }),
@@ -405,7 +405,7 @@ describe('recovery of several shards to a consistent cut', () => {
     );
   });
 
-  test('property: a power loss at any moment loses nothing durable, and transactions stay atomic', () => {
+  test('property: a power loss at any moment loses nothing durable, and transactions stay atomic', async () => {
     const policies = fc.constantFrom<Policy>(POLICY.no, POLICY.everysec, POLICY.always);
     const step = fc.oneof(
       { weight: 6, arbitrary: unitArbitrary.map((shards) => ({ shards })) },
@@ -414,7 +414,7 @@ describe('recovery of several shards to a consistent cut', () => {
       { weight: 2, arbitrary: fc.constant('sync' as const) },
       { weight: 2, arbitrary: fc.integer({ min: 0, max: 2 }).map((drain) => ({ drain })) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.tuple(policies, policies, fc.constant(POLICY.always)),
         fc.array(step, { maxLength: 25 }),

@@ -5,7 +5,7 @@
  *
  *   PROPERTY_SEED=random STORED_STATE_RUNS=5000 npx vitest run test/unit/storage/files/stored-states.test.ts
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import type { Words } from '../../../e2e/differential/arbitrary-parts.ts';
 import { EMPTIED_NODE, LIMITS, type Limits, stateCommands } from '../../../e2e/differential/state-arbitraries.ts';
@@ -86,7 +86,7 @@ const run = fc.tuple(stateCommands(MAX_COMMANDS, { newerCommands: true, newerSta
 
 test('every state that commands can reach survives saving, journalling and copying', {
   timeout: 3_600_000,
-}, () => {
+}, async () => {
   const property = fc.property(run, ([commands, before, after]) => {
     const server = empty('first', SHARDS, before);
     play(server, commands);
@@ -114,7 +114,7 @@ test('every state that commands can reach survives saving, journalling and copyi
     expect(stateOf(loaded), 'a snapshot, after more commands').toEqual(stateOf(server));
     for (const one of [server, loaded]) expect(one.run('DEBUG', 'CHECK')).toBe('+OK\r\n');
   });
-  fc.assert(property, { numRuns: RUNS, examples: LIMITS.map((some) => [[EMPTIED_NODE, some, some]]) });
+  await fc.assert(property, { numRuns: RUNS, examples: LIMITS.map((some) => [[EMPTIED_NODE, some, some]]) });
 });
 
 test('a snapshot keeps the active times of consumers that have polled in vain, or never received an entry', () => {

@@ -1,5 +1,5 @@
 /** The change table against a plain model: a map from hash to the end of the last change. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { CHANGE_BUCKETS, ChangeTable, createChangeTables } from '../../../../src/storage/journal/change-table.ts';
 
@@ -13,8 +13,8 @@ const operation = fc.record({
   keys: fc.subarray(HASHES),
 });
 
-test('the last-change position of a key is never too early, and exact without collisions, even beyond 2^32', () => {
-  fc.assert(
+test('the last-change position of a key is never too early, and exact without collisions, even beyond 2^32', async () => {
+  await fc.assert(
     fc.property(
       fc.constantFrom(0, 2 ** 32 - 1, 2 ** 52),
       fc.array(operation, { maxLength: 20 }),

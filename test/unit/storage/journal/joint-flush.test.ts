@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { enterEpoch, leaveEpoch } from '../../../../src/storage/journal/epochs.ts';
@@ -215,7 +215,7 @@ function keptOperations(files: MemoryFiles, steps: readonly { shards: number[] }
 
 const isPrefix = (kept: readonly boolean[]): boolean => kept.every((isKept, i) => !isKept || i === 0 || kept[i - 1]);
 
-test('property: with any policies, a kill after any write keeps a prefix that includes all written positions', () => {
+test('property: with any policies, a kill after any write keeps a prefix that includes all written positions', async () => {
   const step = fc.record({
     shards: operation,
     drained: fc.option(shard, { freq: 2 }),
@@ -250,10 +250,10 @@ test('property: with any policies, a kill after any write keeps a prefix that in
       expect(isPrefix(keptOperations(files, steps))).toBe(true);
     }
   });
-  fc.assert(property, { numRuns: 60 });
+  await fc.assert(property, { numRuns: 60 });
 });
 
-test('property: a power loss keeps all durable positions, and a prefix if all shards have one policy', () => {
+test('property: a power loss keeps all durable positions, and a prefix if all shards have one policy', async () => {
   const step = fc.record({
     shards: operation,
     action: fc.constantFrom('nothing', 'drain', 'drain', 'sync', 'request', 'tick'),
@@ -284,5 +284,5 @@ test('property: a power loss keeps all durable positions, and a prefix if all sh
     const kept = keptOperations(files, steps);
     if (chosen.length === 1) expect(isPrefix(kept)).toBe(true);
   });
-  fc.assert(property, { numRuns: 500 });
+  await fc.assert(property, { numRuns: 500 });
 });

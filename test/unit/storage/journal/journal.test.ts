@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { createPoolMemory, PagePool } from '../../../../native-free-shm/memory/page-pool.ts';
 import { OPEN } from '../../../../src/env/files.ts';
@@ -239,7 +239,7 @@ describe('Journal', () => {
     expect(records(files.content('shard-0'))).toBe(frame('SELECT', '0') + set.toString().repeat(3));
   });
 
-  test('property: the file matches the model for any mix of units from two threads, with 64-byte blocks', () => {
+  test('property: the file matches the model for any mix of units from two threads, with 64-byte blocks', async () => {
     const unit = fc.record({
       who: fc.integer({ min: 0, max: 1 }),
       db: fc.integer({ min: 0, max: 12 }),
@@ -247,7 +247,7 @@ describe('Journal', () => {
       how: fc.constantFrom('verbatim', 'effect', 'abort'),
       drain: fc.boolean(),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(unit, { maxLength: 60 }), fc.integer({ min: 0, max: 2 ** 40 }), (units, position) => {
         const { files, memory, journals } = world(1, position, 64, 128);
         const threads = [journals[0], attach(memory, files)[0]];

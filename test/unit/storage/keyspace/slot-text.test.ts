@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { normalize } from '../../../../src/features/cluster/bus/slot-ranges.ts';
 import { SLOTS } from '../../../../src/storage/keyspace/slot.ts';
@@ -16,9 +16,9 @@ test('slots are written as in CLUSTER NODES', () => {
   expect(slotsText(normalize([0, 1, 2, 7, 16383].map((slot) => [slot, slot])))).toBe('0-2 7 16383');
 });
 
-test('a series of node lists round-trips through one codec', () => {
+test('a series of node lists round-trips through one codec', async () => {
   const codec = new NodeListCodec();
-  fc.assert(fc.property(list, (value) => void expect(codec.decode(structuredClone(packNodes(value)))).toEqual(value)));
+  await fc.assert(fc.property(list, (value) => void expect(codec.decode(structuredClone(packNodes(value)))).toEqual(value)));
 });
 
 test('an unchanged slot set is not parsed again', () => {

@@ -1,13 +1,13 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ShardSet } from '../../../../src/storage/shard/shard-set.ts';
 
-test('property: a reused ShardSet has the members of a Set, in ascending order', () => {
+test('property: a reused ShardSet has the members of a Set, in ascending order', async () => {
   const shards = fc.array(fc.oneof(fc.nat(255), fc.constantFrom(0, 31, 32, 255)));
   const [set, other] = [new ShardSet(), new ShardSet()];
   const all = Array.from({ length: 256 }, (_, shard) => shard);
   const target = new Int32Array(256);
-  fc.assert(
+  await fc.assert(
     fc.property(shards, shards, shards, (added, merged, deleted) => {
       set.clear();
       other.clear();

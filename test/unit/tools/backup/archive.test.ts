@@ -3,7 +3,7 @@
 import { mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { WRAP_PREFIX } from '../../../../src/engine/api/records/wrapped-records.ts';
 import { systemPlatform } from '../../../../src/env/process-host.ts';
@@ -376,7 +376,7 @@ describe('the archiver', () => {
   });
 });
 
-test('however the stream is split, batches are whole transactions of the same length, and a flush is alone', () => {
+test('however the stream is split, batches are whole transactions of the same length, and a flush is alone', async () => {
   const inner = frame(['HPERSIST', 'hash', 'FIELDS', '1', 'field']);
   const wrapped = frame(['PING', Buffer.concat([WRAP_PREFIX, inner])]);
   const command = fc.constantFrom(frame(['SET', 'key', 'MULTI']), frame(['SELECT', '3']), frame(['FLUSHDB']), wrapped);
@@ -407,7 +407,7 @@ test('however the stream is split, batches are whole transactions of the same le
       expect(left).toEqual([]);
     },
   );
-  fc.assert(property, { numRuns: 30 });
+  await fc.assert(property, { numRuns: 30 });
 });
 
 test('--history shows what each record did to the key, and the command that undoes its last deletion', async () => {

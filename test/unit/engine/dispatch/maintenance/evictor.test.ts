@@ -3,7 +3,7 @@
  * journalled.
  */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Latch } from '../../../../../native-free-shm/sync/latch.ts';
 import { systemScheduler } from '../../../../../native-free-shm/sync/scheduler.ts';
@@ -272,8 +272,8 @@ const write = fc.oneof(
 
 test.each(['allkeys-lru', 'allkeys-lfu', 'allkeys-random', 'noeviction'])(
   '%s: memory never exceeds maxmemory by more than one command needs, and the journal has the same keys',
-  (policy) => {
-    fc.assert(
+  async (policy) => {
+    await fc.assert(
       fc.property(
         fc.array(write, { minLength: 50, maxLength: 300 }),
         fc.integer({ min: 1, max: 3 }),

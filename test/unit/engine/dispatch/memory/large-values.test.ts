@@ -3,7 +3,7 @@
  * clients must see whole values in one order. The tests force this overlap by running those commands from inside the
  * copy functions.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
 import { type RigClient, type RigWorker, WorkerRig } from '../worker-rig.ts';
@@ -268,9 +268,9 @@ const acts: fc.Arbitrary<Act> = fc.oneof(
   })),
 );
 
-test('commands that run during the copies of other commands are linearizable', () => {
+test('commands that run during the copies of other commands are linearizable', async () => {
   const round = fc.record({ outer: acts, atIn: acts, atOut: acts });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(round, { minLength: 1, maxLength: 12 }), (rounds) => {
       const { rig, one, two, a, b } = pair();
       let value: string | null = null;

@@ -1,5 +1,5 @@
 /** Checks that the byte count of each memory rule is exact after every command. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { MemoryRules } from '../../../../../src/engine/api/rules/memory-rules.ts';
 import { countByRules } from '../../../../../src/server/persistence/memory-rule-switch.ts';
@@ -148,8 +148,8 @@ function seed(server: InProcess): void {
   }
 }
 
-test('after random commands each rule counts exactly the bytes of its keys, also when the rules change', () => {
-  fc.assert(
+test('after random commands each rule counts exactly the bytes of its keys, also when the rules change', async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.tuple(command, fc.integer({ min: 0, max: 100 })), { minLength: 30, maxLength: 150 }),
       fc.integer({ min: 1, max: 3 }),

@@ -2,7 +2,7 @@
  * The setting memory-rule: each rule limits the memory of its keys, and its policy decides which of them may be
  * evicted.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { applySettings, type SettingsTargets } from '../../../../../src/server/worker/settings-effects.ts';
 import { InProcess } from '../../../commands/in-process.ts';
@@ -169,8 +169,8 @@ const name = fc
   .map(([rule, i]) => `${rule}:${i}`);
 const operation = fc.tuple(fc.constantFrom('SET', 'APPEND', 'RPUSH', 'DEL'), name, size);
 
-test('random writes: no rule exceeds its limit by more than one command needs', () => {
-  fc.assert(
+test('random writes: no rule exceeds its limit by more than one command needs', async () => {
+  await fc.assert(
     fc.property(
       fc.array(operation, { minLength: 50, maxLength: 300 }),
       fc.integer({ min: 1, max: 3 }),

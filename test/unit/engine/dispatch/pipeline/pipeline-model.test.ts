@@ -1,6 +1,6 @@
 /** Compares random pipelines with the same commands sent one by one, to a second server. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { setHistoryRules } from '../../../../../src/engine/api/rules/history-rules.ts';
 import { DURABILITY_RULES, setRulesText } from '../../../../../src/storage/shard/rules-text.ts';
@@ -88,7 +88,7 @@ function outcomeOf({ server }: Pipelines) {
 
 test.each([1, 2, 16])(
   'on %i shards, pipelines have the same replies, journals, stream, pushes, statistics and data as single commands',
-  (shards) => {
+  async (shards) => {
     const modes = new Set<string>();
     const property = fc.property(
       fc.subarray(Object.keys(FEATURES)),
@@ -112,7 +112,7 @@ test.each([1, 2, 16])(
         if (counters.sum('orderedForCrossShard') > 0) modes.add('cross-shard');
       },
     );
-    fc.assert(property, { numRuns: Number(process.env['PIPELINE_RUNS'] ?? 25) });
+    await fc.assert(property, { numRuns: Number(process.env['PIPELINE_RUNS'] ?? 25) });
     expect([...modes].sort()).toEqual(
       shards === 1 ? ['batched'] : ['batched', 'cross-shard', 'sorted', 'sorted with a stream'],
     );

@@ -1,5 +1,5 @@
 /** Checks that parsing commands ahead of their execution changes neither the commands nor how they are handled. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
 import { PipelineReader } from '../../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
@@ -56,9 +56,9 @@ const command = fc.oneof(
 );
 
 describe('reading ahead', () => {
-  test('yields the same commands as reading one by one, wherever the input is cut', () => {
+  test('yields the same commands as reading one by one, wherever the input is cut', async () => {
     const { executor } = new InProcess({ shards: 3 }).parts();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(command, { maxLength: 40 }),
         fc.nat(),
@@ -124,14 +124,14 @@ describe('reading ahead', () => {
   });
 });
 
-test('prefetching is safe even if other threads have overwritten the memory', () => {
+test('prefetching is safe even if other threads have overwritten the memory', async () => {
   const server = new InProcess({ shards: 1 });
   const { executor } = server.parts();
   for (let i = 0; i < 5000; i++) server.run('SET', `key:${i}`, i);
   const ks = executor.ctx.spaces[0];
   const { arena } = ks;
   const prefetcher = new Prefetcher(8);
-  fc.assert(
+  await fc.assert(
     fc.property(
       fc.array(fc.integer(), { minLength: 1, maxLength: 20 }),
       fc.array(fc.integer(), { minLength: 64 }),

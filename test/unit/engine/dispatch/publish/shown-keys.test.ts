@@ -2,7 +2,7 @@
  * Tests which journal position a reply depends on. The model is independent of command semantics: it compares the
  * contents of all keys after each step, and records the journal head for the keys that changed.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { ShardMaintenance } from '../../../../../src/engine/dispatch/maintenance/shard-maintenance.ts';
 import { OPEN } from '../../../../../src/env/files.ts';
@@ -112,11 +112,11 @@ function runStep(world: World, words: readonly string[], more: readonly string[]
   return world.send('EXEC');
 }
 
-test(`no read shows a position before the last change of its key (SHOWN_SEED=${SEED} SHOWN_STEPS=${STEPS})`, () => {
+test(`no read shows a position before the last change of its key (SHOWN_SEED=${SEED} SHOWN_STEPS=${STEPS})`, async () => {
   const world = new World();
   const model = new Map<string, { content: string; position: number }>();
   const seen = { changes: 0, beforeHead: 0 };
-  for (const { words, more, choice } of fc.sample(step, { seed: SEED, numRuns: STEPS })) {
+  for (const { words, more, choice } of await fc.sample(step, { seed: SEED, numRuns: STEPS })) {
     const named = new Set([...words.slice(1), ...more.slice(1)]);
     for (const key of named) if (!model.has(key)) model.set(key, { content: world.contentOf(key), position: 0 });
     const before = world.journals.map((journal) => journal.head());

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   beginningOf,
@@ -20,17 +20,17 @@ describe('displaying bytes', () => {
     expect(shownBytes(bytesOfText('user\u202egnp.exe'))).toBe('user\\xe2\\x80\\xaegnp.exe');
   });
 
-  test('the console parses quoted bytes back to the same value', () => {
-    fc.assert(
+  test('the console parses quoted bytes back to the same value', async () => {
+    await fc.assert(
       fc.property(bytes, (value) => {
         expect(wordsOf(`GET ${quotedBytes(value)}`)).toEqual(['GET', value]);
       }),
     );
   });
 
-  test('a value that is cut off does not end within a character', () => {
+  test('a value that is cut off does not end within a character', async () => {
     const text = fc.string({ unit: 'grapheme', maxLength: 20 });
-    fc.assert(
+    await fc.assert(
       fc.property(text, fc.nat(40), (value, max) => {
         const beginning = beginningOf(bytesOfText(value), max);
         expect(beginning.length).toBeLessThanOrEqual(max);

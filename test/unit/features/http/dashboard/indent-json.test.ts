@@ -1,9 +1,9 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { indentJson } from '../../../../../src/features/http/dashboard/page/indent-json.ts';
 
-test('indents like JSON.stringify', () => {
-  fc.assert(
+test('indents like JSON.stringify', async () => {
+  await fc.assert(
     fc.property(fc.array(fc.jsonValue({ maxDepth: 5 })), fc.constantFrom('', '\t'), (value, space) => {
       expect(indentJson(JSON.stringify(value, null, space))).toBe(JSON.stringify(value, null, 2));
     }),

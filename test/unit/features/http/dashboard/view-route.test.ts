@@ -1,15 +1,15 @@
 /// <reference lib="dom" />
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { addressOf, type Route, routeOf, VIEWS } from '../../../../../src/features/http/dashboard/page/view-route.ts';
 
-test('a URL round-trips its view, database and key, even a binary key', () => {
+test('a URL round-trips its view, database and key, even a binary key', async () => {
   const route: fc.Arbitrary<Route> = fc.record({
     view: fc.constantFrom(...VIEWS),
     db: fc.nat(15),
     key: fc.option(fc.uint8Array().map((bytes) => String.fromCharCode(...bytes))),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(route, (one) => {
       expect(routeOf(addressOf(one))).toEqual(one);
     }),

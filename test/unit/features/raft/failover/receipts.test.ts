@@ -1,5 +1,5 @@
 /** Follows replies from a leader's commands through its log to the queue of the client's member. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test, vi } from 'vitest';
 import { systemRandom } from '../../../../../src/env/random.ts';
 import { NO_MEMBERS } from '../../../../../src/features/raft/core/members.ts';
@@ -101,11 +101,11 @@ class Link {
   }
 }
 
-test('requests up to the last committed write get their original replies, and the others are resent', () => {
+test('requests up to the last committed write get their original replies, and the others are resent', async () => {
   const node = new DataRig(MODE.leading);
   const command = fc.constantFrom('INCR a', 'INCR b', 'GET a', 'GET b', 'DEL a b', 'SETNX a 5', 'GETDEL b');
   const batches = fc.array(fc.array(command, { minLength: 1 }), { minLength: 1 });
-  fc.assert(
+  await fc.assert(
     fc.property(batches, fc.nat(), fc.nat(), (all, keptChoice, receivedChoice) => {
       const link = new Link(node);
       const kept = keptChoice % (all.flat().length + 1);

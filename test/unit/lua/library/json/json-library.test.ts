@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { jsonLibrary, jsonSettings } from '../../../../../src/lua/library/json/json-library.ts';
 import { DEFAULT_SETTINGS } from '../../../../../src/lua/library/json/json-settings.ts';
@@ -115,9 +115,9 @@ describe('settings', () => {
   });
 });
 
-test('encode and decode round-trip', () => {
+test('encode and decode round-trip', async () => {
   const json = fc.jsonValue();
-  fc.assert(
+  await fc.assert(
     fc.property(json, (value) => {
       const text = Buffer.from(JSON.stringify(value)).toString('latin1');
       const again = encode(first(decode(text))) as string;
@@ -125,7 +125,7 @@ test('encode and decode round-trip', () => {
     }),
   );
   const bytes = fc.array(fc.nat(255), { maxLength: 200 }).map((codes) => String.fromCharCode(...codes));
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, (text) => {
       expect(decode(first(encode(text)))).toBe(text);
     }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, describe, expect, test } from 'vitest';
 import { msgpackLibrary } from '../../../../../src/lua/library/msgpack/msgpack-library.ts';
 import { run, SCRIPT_ENDED } from '../../../../../src/lua/runtime/limits.ts';
@@ -51,10 +51,10 @@ test.each(CASES)('%s gives the expected result or error', (source, expected) => 
   expect(resultsOf(source)).toEqual(expected);
 });
 
-test('pack and unpack round-trip', () => {
+test('pack and unpack round-trip', async () => {
   const text = fc.array(fc.nat(255), { maxLength: 300 }).map((codes) => String.fromCharCode(...codes));
   const value = fc.oneof(text, fc.double({ noNaN: true }), fc.maxSafeInteger(), fc.boolean());
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(value), fc.dictionary(text, value), (list, fields) => {
       const table = LuaTable.of(fields);
       table.set('a list', new LuaTable([...list]));

@@ -1,5 +1,5 @@
 /** Tests that every key of a random RDB file is loaded exactly once, however many threads load their shards from it. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../../src/storage/files/damage.ts';
 import { RdbFileWriter } from '../../../../../src/storage/files/rdb/rdb-file-writer.ts';
@@ -174,8 +174,8 @@ const filler = (keys: number, from = 0): Entry[] =>
   }));
 
 describe('an RDB file', () => {
-  test('loads unchanged with any number of shards and threads, whatever key count it declares', () => {
-    fc.assert(
+  test('loads unchanged with any number of shards and threads, whatever key count it declares', async () => {
+    await fc.assert(
       fc.property(
         fc.array(entry, { maxLength: 150 }),
         fc.constantFrom(0, 100, 100, 14_000),
@@ -264,8 +264,8 @@ describe('damage', () => {
   // The file spans several checksum blocks and several reads.
   const whole = bytesOf(write(filler(45_000), false));
 
-  test('anywhere in a value is detected by the combined checksum, and the error names the file and its end offset', () => {
-    fc.assert(
+  test('anywhere in a value is detected by the combined checksum, and the error names the file and its end offset', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 40 }), fc.integer({ min: 1, max: 3 }), (place, threads) => {
         const bytes = Buffer.from(whole);
         // Values begin with these dots.
@@ -294,8 +294,8 @@ describe('damage', () => {
     }
   });
 
-  test('a file truncated at any point is rejected', () => {
-    fc.assert(
+  test('a file truncated at any point is rejected', async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: whole.length - 1 }), (length) => {
         const cut = fileOf(Buffer.from(whole.subarray(0, length)));
         expect(() => load(new InProcess({ shards: 3 }), cut, 2)).toThrow(DamageError);
@@ -304,7 +304,7 @@ describe('damage', () => {
     );
   });
 
-  test('random bytes either load or throw DamageError', () => {
+  test('random bytes either load or throw DamageError', async () => {
     const { eof, selectDb, resizeDb, aux, expireTimeMs, idle, freq } = RDB_OPCODE;
     // Build the input from valid type bytes, opcodes, and lengths in every encoding up to 2^63.
     const known = fc.constantFrom(...Object.values(RDB_TYPE), eof, selectDb, resizeDb, aux, expireTimeMs, idle, freq);
@@ -331,11 +331,11 @@ describe('damage', () => {
       }
     };
     const survey = (file: MemoryFiles): unknown => [...surveyRdb(file, PATH, skipRdbValue)];
-    fc.assert(
+    await fc.assert(
       fc.property(files, (file) => endsWell(() => survey(file))),
       { numRuns: 1000 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(files, (file) => endsWell(() => load(new InProcess({ shards: 3 }), file, 1))),
       { numRuns: 50 },
     );

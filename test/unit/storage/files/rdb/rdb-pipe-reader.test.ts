@@ -1,5 +1,5 @@
 /** Tests loading a snapshot while it is being received, in chunks of any length. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { DamageError } from '../../../../../src/storage/files/damage.ts';
 import { FileTooLargeError } from '../../../../../src/storage/files/rdb/rdb-load.ts';
@@ -76,7 +76,7 @@ test('a snapshot truncated at any byte is rejected, and leaks no latch or memory
   for (let end = 0; end < SNAPSHOT.length; end++) expectRefusal(SNAPSHOT.subarray(0, end));
 });
 
-test('a corrupted snapshot is rejected, and leaks no latch or memory', () => {
+test('a corrupted snapshot is rejected, and leaks no latch or memory', async () => {
   // The signature is left intact, because old versions have no checksum.
   const damage = fc.property(
     fc.integer({ min: 9, max: SNAPSHOT.length - 1 }),
@@ -89,5 +89,5 @@ test('a corrupted snapshot is rejected, and leaks no latch or memory', () => {
       expectRefusal(bytes);
     },
   );
-  fc.assert(damage, { numRuns: 1500 });
+  await fc.assert(damage, { numRuns: 1500 });
 });

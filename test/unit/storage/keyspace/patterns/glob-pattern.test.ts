@@ -1,12 +1,12 @@
 /** Long patterns are shortened and must still match the same texts. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import { globMatch } from '../../../../../src/storage/keyspace/patterns/glob.ts';
 import { GlobPattern } from '../../../../../src/storage/keyspace/patterns/glob-pattern.ts';
 
 const bytes = (text: string) => Buffer.from(text, 'latin1');
 
-test('a long pattern matches the same texts as globMatch', () => {
+test('a long pattern matches the same texts as globMatch', async () => {
   const part = fc.constantFrom('a', 'b', '?', '*', '**', '[^', '[', ']', '-', '\\', 'c', '\xe0');
   const filler = fc.constantFrom('a', 'ab', '*', 'a-c', '\\]', '\xff-\x01', '-');
   const pattern = fc
@@ -19,7 +19,7 @@ test('a long pattern matches the same texts as globMatch', () => {
     .map(([before, fill, times, after]) => bytes(before.join('') + fill.repeat(times) + after.join('')));
   const text = fc.string({ unit: fc.constantFrom('a', 'b', 'c', ']', '-', '\\', '\xe0'), maxLength: 6 }).map(bytes);
   const glob = new GlobPattern();
-  fc.assert(
+  await fc.assert(
     fc.property(pattern, fc.array(text, { minLength: 1 }), (long, texts) => {
       glob.set(long, 0, long.length);
       for (const one of texts)

@@ -1,5 +1,5 @@
 /** Compares the matcher with KEYS in redis-server, using random patterns and keys made of the same few bytes. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { globMatch } from '../../../../../src/storage/keyspace/patterns/glob.ts';
 import { describeWith } from '../../../../support/describe-with.ts';
@@ -7,16 +7,17 @@ import type { RespClient } from '../../../../support/resp-client.ts';
 import { STOCK } from '../../../../support/server-command.ts';
 import { ServerGroup } from '../../../../support/server-process.ts';
 
-describeWith([STOCK.program], 'globMatch against Redis', () => {
-  const servers = new ServerGroup();
-  let client: RespClient;
-  const keys = fc.sample(
+  const keys = await fc.sample(
     fc.array(fc.constantFrom('a', 'b', 'c', 'B', '[', ']', '*', '\\', '-', '^', '?', '\x01', '\x80', '\xff'), {
       maxLength: 6,
     }),
     { numRuns: 300 },
   );
   const names = [...new Set(keys.map((letters) => letters.join('')))].map((name) => Buffer.from(name, 'latin1'));
+
+describeWith([STOCK.program], 'globMatch against Redis', () => {
+  const servers = new ServerGroup();
+  let client: RespClient;
 
   beforeAll(async () => {
     client = await (await servers.start({ command: STOCK })).connect();
@@ -30,7 +31,7 @@ describeWith([STOCK.program], 'globMatch against Redis', () => {
       .array(fc.constantFrom(...letters), { maxLength: 9 })
       .map((p) => Buffer.from(p.join(''), 'latin1'));
     await fc.assert(
-      fc.asyncProperty(pattern, async (glob) => {
+      fc.property(pattern, async (glob) => {
         const found = (await client.must('KEYS', glob)) as string[];
         const matched = names.filter((name) => globMatch(glob, 0, glob.length, name, 0, name.length, false));
         expect(matched.map((name) => name.toString('latin1')).sort()).toEqual([...found].sort());

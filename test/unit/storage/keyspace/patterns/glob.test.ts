@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { globMatch } from '../../../../../src/storage/keyspace/patterns/glob.ts';
 
@@ -108,12 +108,12 @@ describe('globMatch', () => {
     expect(matches('\xc4', '\xe4', true)).toBe(false);
   });
 
-  test('matches random patterns like the reference model', () => {
+  test('matches random patterns like the reference model', async () => {
     const pattern = fc.array(fc.constantFrom('*', '?', '[', ']', '^', '-', '\\', 'a', 'b', 'B', 'c'), {
       maxLength: 10,
     });
     const text = fc.array(fc.constantFrom('a', 'b', 'A', 'c', '*', '[', ']', '\\', '-', '^'), { maxLength: 8 });
-    fc.assert(
+    await fc.assert(
       fc.property(pattern, text, fc.boolean(), (p, t, nocase) => {
         expect(matches(p.join(''), t.join(''), nocase)).toBe(model(p.join(''), t.join(''), nocase));
       }),

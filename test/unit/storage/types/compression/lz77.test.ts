@@ -1,5 +1,5 @@
 /** Properties of the LZ77 codec. With FUZZ_SECONDS, each runs for that long (`npm run test:long -- fuzz-lz77`). */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, test } from 'vitest';
 import {
   DICTIONARY_BYTES,
@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/storage/types/compression/lz77.ts';
 
 const FUZZ_MS = 1000 * Number(process.env.FUZZ_SECONDS ?? 0);
-const RUNS = FUZZ_MS === 0 ? { numRuns: 300 } : { numRuns: Number.MAX_SAFE_INTEGER, interruptAfterTimeLimit: FUZZ_MS };
+const RUNS = FUZZ_MS === 0 ? { numRuns: 300 } : { numRuns: Number.MAX_SAFE_INTEGER, plugins: [fc.interruptAfterTimeLimit(FUZZ_MS)] };
 const GUARD = 0xa5;
 const OUTPUT_AT = 16;
 
@@ -57,7 +57,7 @@ function decode(input: Uint8Array, dictionary: Lz77Dictionary | null, length: nu
 
 const used = new Lz77Encoder();
 
-test('a value comes back as it was, and its encoding does not depend on earlier values', () => {
+test('a value comes back as it was, and its encoding does not depend on earlier values', async () => {
   const property = fc.property(cases, ({ dictionary, value }) => {
     const input = encode(used, value, dictionary);
     expect(decode(input, dictionary, value.length)?.equals(value)).toBe(true);
@@ -65,10 +65,10 @@ test('a value comes back as it was, and its encoding does not depend on earlier 
     expect(decode(input, dictionary, value.length + 1)).toBeNull();
     expect(used.encode(dictionary, 0, input.length - 1)).toBe(-1);
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
-test('a damaged input stays within its bounds, and reveals nothing of what the output held before', () => {
+test('a damaged input stays within its bounds, and reveals nothing of what the output held before', async () => {
   const edits = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { maxLength: 4 });
   const property = fc.property(cases, edits, fc.nat(3), ({ dictionary, value }, edits, cut) => {
     const input = encode(used, value, dictionary);
@@ -78,15 +78,15 @@ test('a damaged input stays within its bounds, and reveals nothing of what the o
     if (result?.includes(GUARD) === true)
       expect(damaged.includes(GUARD) || new Uint8Array(dictionary!.view.buffer).includes(GUARD)).toBe(true);
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
-test('arbitrary bytes are decoded or rejected within their bounds', () => {
+test('arbitrary bytes are decoded or rejected within their bounds', async () => {
   const dictionary = dictionaryOf(Buffer.from('a dictionary'), true);
   const property = fc.property(fc.uint8Array({ maxLength: 24 }), fc.nat(80), (input, length) => {
     expect(decode(input, dictionary, length)?.length ?? length).toBe(length);
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
 test('numerals take half a byte each, and a near match two bytes', () => {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf, wordIndex } from '../../../../../native-free-shm/memory/handle.ts';
@@ -115,8 +115,8 @@ function apply(
 }
 
 describe('a compact list', () => {
-  test('behaves like an array for every element encoding', () => {
-    fc.assert(
+  test('behaves like an array for every element encoding', async () => {
+    await fc.assert(
       fc.property(fc.constantFrom(...KINDS), fc.array(step, { maxLength: 40 }), (make, steps) => {
         const memory = createArenaMemory(1 << 24);
         const list = make(new Arena(memory));
@@ -161,14 +161,14 @@ describe('a compact list', () => {
     expect(bytes.toString('hex')).toBe(['14000000', '0400', '816102', '0101', 'cfff02', 'f290eefe04', 'ff'].join(''));
   });
 
-  test('is validated when it comes from untrusted input', () => {
+  test('is validated when it comes from untrusted input', async () => {
     const list = new CompactList(new Arena(createArenaMemory(1 << 20)));
     let h = list.create();
     for (const text of ['abc', '12', 'x'.repeat(200), '123456789012'])
       h = list.append(h, Buffer.from(text), 0, text.length);
     const bytes = Buffer.from(list.arena.buf[segmentOf(h)].subarray(list.base(h), list.base(h) + list.bytes(h)));
     expect(isValidCompactList(bytes, 0, bytes.length)).toBe(true);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.integer({ min: 1, max: 255 }), (at, flip) => {
         const damaged = Buffer.from(bytes);
         damaged[at] ^= flip;

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { byteIndex, type Handle, segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
@@ -28,11 +28,11 @@ function contents(set: IntSet, h: Handle): string[] {
 const sortedTexts = (model: ReadonlySet<bigint>) => [...model].sort((a, b) => (a < b ? -1 : 1)).map(String);
 
 describe('a set of integers', () => {
-  test('behaves like a sorted set of bigints under random adds and removes', () => {
+  test('behaves like a sorted set of bigints under random adds and removes', async () => {
     const memory = createArenaMemory(1 << 24);
     const arena = new Arena(memory);
     const set = new IntSet(arena);
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 120, size: 'max' }), (steps) => {
         const before = arena.liveBytes();
         let h = set.create();

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Crc64 } from '../../../../../src/storage/types/encodings/crc64.ts';
 import { isWorthCompressing, lzfCompress, lzfExpand } from '../../../../../src/storage/types/encodings/lzf.ts';
@@ -24,8 +24,8 @@ function plainCrc(bytes: Buffer): string {
 }
 
 describe('the CRC-64', () => {
-  test('of a buffer equals the XOR of partial CRCs that treat the other blocks as zeros', () => {
-    fc.assert(
+  test('of a buffer equals the XOR of partial CRCs that treat the other blocks as zeros', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ maxLength: 400 }),
         fc.integer({ min: 1, max: 5 }),
@@ -64,8 +64,8 @@ describe('the CRC-64', () => {
     expect(crcOf(Buffer.from('123456789'))).toBe('e9c6d914c4b8d9ca');
   });
 
-  test('matches the bitwise definition, also when computed in pieces', () => {
-    fc.assert(
+  test('matches the bitwise definition, also when computed in pieces', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.nat(80), (array, cut) => {
         const bytes = Buffer.from(array);
         expect(crcOf(bytes)).toBe(plainCrc(bytes));
@@ -88,9 +88,9 @@ describe('LZF', () => {
     fc.tuple(fc.nat(20000), fc.nat(255)).map(([n, byte]) => new Uint8Array(n).fill(byte)),
   );
 
-  test('decompresses its compressed output to the original bytes', () => {
+  test('decompresses its compressed output to the original bytes', async () => {
     let shorter = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (array) => {
         const bytes = Buffer.from(array);
         const packed = Buffer.alloc(Math.max(bytes.length - 4, 1));
@@ -105,8 +105,8 @@ describe('LZF', () => {
     expect(shorter).toBeGreaterThan(10);
   });
 
-  test('never writes or reads beyond its buffers, whatever it is given', () => {
-    fc.assert(
+  test('never writes or reads beyond its buffers, whatever it is given', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(300), (array, length) => {
         const out = Buffer.alloc(length + 8, 7);
         lzfExpand(Buffer.from(array), 0, array.length, out, length);

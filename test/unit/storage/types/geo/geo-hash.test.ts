@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   cellIndex,
@@ -19,7 +19,7 @@ const longitude = fc.double({ min: -MAX_LONGITUDE, max: MAX_LONGITUDE, noNaN: tr
 const latitude = fc.double({ min: -MAX_LATITUDE, max: MAX_LATITUDE, noNaN: true });
 
 describe('geo hash', () => {
-  it('interleaves latitude and longitude bits like a BigInt reference implementation', () => {
+  it('interleaves latitude and longitude bits like a BigInt reference implementation', async () => {
     const slow = (lat: number, lon: number): bigint => {
       let bits = 0n;
       for (let i = 0n; i < 27n; i++) {
@@ -29,7 +29,7 @@ describe('geo hash', () => {
       return bits;
     };
     const index = fc.oneof(fc.nat(2 ** 26 - 1), fc.constantFrom(0, 1, 2 ** 13 - 1, 2 ** 13, 2 ** 26 - 1));
-    fc.assert(
+    await fc.assert(
       fc.property(index, index, (lat, lon) => {
         expect(BigInt(interleave(lat, lon))).toBe(slow(lat, lon));
       }),
@@ -50,9 +50,9 @@ describe('geo hash', () => {
     for (const score of [-5, 1e17, -3e17, 1e18, 3.6e18]) expect(placeOf(score)).toEqual([180, MAX_LATITUDE]);
   });
 
-  it('decodes a score to the middle of its cell', () => {
+  it('decodes a score to the middle of its cell', async () => {
     const cell = 360 / 2 ** 26;
-    fc.assert(
+    await fc.assert(
       fc.property(longitude, latitude, (lon, lat) => {
         const place = new GeoPoint();
         place.decode(scoreOf(lon, lat));
@@ -78,8 +78,8 @@ describe('geo hash', () => {
     );
   });
 
-  it('every longitude lies within the bounds of its cell, at every precision', () => {
-    fc.assert(
+  it('every longitude lies within the bounds of its cell, at every precision', async () => {
+    await fc.assert(
       fc.property(longitude, fc.integer({ min: 1, max: 26 }), (lon, step) => {
         const index = cellIndex(lon, MAX_LONGITUDE, step);
         expect(cellStart(index, MAX_LONGITUDE, step)).toBeLessThanOrEqual(lon + 1e-9);
@@ -90,12 +90,12 @@ describe('geo hash', () => {
 });
 
 describe('geo search', () => {
-  it('covers every point of a polygon', () => {
+  it('covers every point of a polygon', async () => {
     const size = fc.constantFrom(0.001, 0.1, 5, 100);
     const point = fc.tuple(fc.double({ min: -1, max: 1, noNaN: true }), fc.double({ min: -1, max: 1, noNaN: true }));
     const clamped = (value: number, greatest: number) => Math.max(-greatest, Math.min(greatest, value));
     const shape = new GeoShape();
-    fc.assert(
+    await fc.assert(
       fc.property(
         ...([longitude, latitude, size] as const),
         fc.array(point, { minLength: 3, maxLength: 6 }),
@@ -120,10 +120,10 @@ describe('geo search', () => {
     );
   });
 
-  it('covers every point of the shape, each score by at most one range', () => {
+  it('covers every point of the shape, each score by at most one range', async () => {
     const near = fc.tuple(fc.double({ min: -3, max: 3, noNaN: true }), fc.double({ min: -3, max: 3, noNaN: true }));
     const shape = new GeoShape();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.double({ min: -170, max: 170, noNaN: true }),
         fc.double({ min: -60, max: 60, noNaN: true }),

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
@@ -171,8 +171,8 @@ class Pair {
 }
 
 describe('a hash and a Map model', () => {
-  test('have the same contents after a random sequence of operations', () => {
-    fc.assert(
+  test('have the same contents after a random sequence of operations', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60, size: 'max' }), (steps) => {
         const pair = new Pair();
         for (const s of steps) pair.apply(s);
@@ -183,8 +183,8 @@ describe('a hash and a Map model', () => {
     );
   });
 
-  test('have the same contents after every single operation', () => {
-    fc.assert(
+  test('have the same contents after every single operation', async () => {
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 25, size: 'max' }), (steps) => {
         const pair = new Pair();
         for (const s of steps) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import {
   cachedCardinality,
@@ -40,9 +40,9 @@ function murmurModel(bytes: Buffer): bigint {
   return hash ^ (hash >> 47n);
 }
 
-test('MurmurHash64A in 32-bit halves matches the 64-bit reference', () => {
+test('MurmurHash64A in 32-bit halves matches the 64-bit reference', async () => {
   const murmur = new MurmurHash64(SEED);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 40 }), fc.nat(5), (array, lead) => {
       const bytes = Buffer.concat([Buffer.alloc(lead, 7), array]);
       murmur.hash(bytes, lead, bytes.length);
@@ -103,9 +103,9 @@ describe('registers', () => {
     { weight: 1, arbitrary: fc.integer({ min: 33, max: 51 }) },
   );
 
-  test('behave like an array of heights when sparse, dense or converting', () => {
+  test('behave like an array of heights when sparse, dense or converting', async () => {
     const scratch = new HyperLogLogScratch();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(index, height), { maxLength: 150, size: 'max' }),
         fc.constantFrom(40, 120, 3000),
@@ -131,10 +131,10 @@ describe('registers', () => {
     );
   });
 
-  test('a union has the estimate and the bytes that raising each register in order gives', () => {
+  test('a union has the estimate and the bytes that raising each register in order gives', async () => {
     const union = new HyperLogLogUnion();
     const value = fc.tuple(fc.array(fc.tuple(index, height), { maxLength: 30 }), fc.constantFrom(0, 3000, 3000, 3000));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(value, { minLength: 1, maxLength: 4 }), fc.constantFrom(40, 3000), (inputs, maxBytes) => {
         const model = new Uint8Array(REGISTERS);
         union.clear();

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { checkMemory } from '../../../../../native-free-shm/memory/memory-checker.ts';
@@ -139,12 +139,12 @@ function checkedCompressedNodes({ encoding, root, quick }: Lists, depth: number)
 }
 
 describe('lists', () => {
-  test.each([-5, 3])('are searched like arrays in both directions, list-max-listpack-size %i', (limit) => {
+  test.each([-5, 3])('are searched like arrays in both directions, list-max-listpack-size %i', async (limit) => {
     const { lists } = fixture(limit);
     const large = ['9007199254740991', '9007199254740992', '9007199254740993', '-9223372036854775808'];
     const text = fc.constantFrom('', '0', '-0', '7', '07', '-300', 'x'.repeat(200), ...large);
     const texts = fc.array(text, { minLength: 1, maxLength: 20, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(texts, text, fc.nat(), fc.nat(20), fc.boolean(), (model, wanted, at, max, backwards) => {
         lists.create(0, 0, 0);
         for (const one of model) {
@@ -165,10 +165,10 @@ describe('lists', () => {
     );
   });
 
-  test.each([-2, -1, -5, 1, 3, 8, 0])('behave like arrays at every depth, list-max-listpack-size %i', (limit) => {
+  test.each([-2, -1, -5, 1, 3, 8, 0])('behave like arrays at every depth, list-max-listpack-size %i', async (limit) => {
     const { memory, arena, limits, counts, lists } = fixture(limit);
     let compressedNodes = 0;
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(3), fc.array(step, { minLength: 1, maxLength: 30, size: 'max' }), (depth, steps) => {
         limits.listCompressDepth = depth;
         const before = arena.liveBytes();
@@ -200,10 +200,10 @@ describe('lists', () => {
     expect(compressedNodes).toBeGreaterThan(0);
   });
 
-  test('are converted to another depth in steps, between which they change', () => {
+  test('are converted to another depth in steps, between which they change', async () => {
     const { arena, limits, counts, lists } = fixture(3);
     const turns = fc.array(step, { minLength: 1, maxLength: 20, size: 'max' });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.nat(3), fc.nat(3), turns, (from, to, steps) => {
         limits.listCompressDepth = from;
         const model = Array.from({ length: 400 }, (_, i) => `${'job'.repeat(30)}${i % 7}`);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../../native-free-shm/memory/handle.ts';
@@ -57,9 +57,9 @@ function free(sets: Sets, root: Handle, encoding: number): void {
 const isInteger = (text: string) => /^(0|-?[1-9]\d*)$/.test(text);
 
 describe('sets', () => {
-  test('behave like sets of strings in every encoding, and never convert back', () => {
+  test('behave like sets of strings in every encoding, and never convert back', async () => {
     const { memory, arena, sets, random32 } = fixture();
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 1, maxLength: 80, size: 'max' }), (steps) => {
         const before = arena.liveBytes();
         const first = Buffer.from(steps[0].member, 'latin1');

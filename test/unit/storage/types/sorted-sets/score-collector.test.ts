@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { HalfSipHash } from '../../../../../native-free-shm/tables/half-siphash.ts';
 import { ScoreCollector } from '../../../../../src/storage/types/sorted-sets/score-collector.ts';
@@ -25,11 +25,11 @@ describe('members in a ScoreCollector', () => {
     }
   });
 
-  it('are sorted like a stable sort, up to any limit', () => {
+  it('are sorted like a stable sort, up to any limit', async () => {
     const collector = new ScoreCollector();
     const scores = fc.array(fc.integer({ min: -9, max: 9 }), { maxLength: 150, size: 'max' });
     const compareTied = (a: number, b: number) => (a % 3) - (b % 3);
-    fc.assert(
+    await fc.assert(
       fc.property(scores, fc.constantFrom(1, -1), fc.nat(160), (keys, sign, limit) => {
         collector.clear();
         for (const key of keys) collector.append(name(0), 0, 1, key);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import type { Handle } from '../../../../../native-free-shm/memory/handle.ts';
@@ -144,8 +144,8 @@ describe.each([
   ['turning large', 8, 30],
   ['small mostly', 1000, 1000],
 ])('sorted set, %s', (_name, entries, valueBytes) => {
-  it('behaves like an ordered map', () => {
-    fc.assert(
+  it('behaves like an ordered map', async () => {
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 12 }), (actions) => {
         const pair = new Pair(entries, valueBytes);
         for (const a of actions) {
@@ -166,7 +166,7 @@ describe.each([
     );
   });
 
-  it('finds ranges of scores and of members', () => {
+  it('finds ranges of scores and of members', async () => {
     const end = fc
       .tuple(fc.constantFrom('', '('), score)
       .map(([open, x]) => open + String(x).replace('Infinity', 'inf'));
@@ -176,7 +176,7 @@ describe.each([
     );
     const range = new ScoreRange();
     const lex = new LexRange();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(member, score), { maxLength: 40 }),
         end,
@@ -260,10 +260,10 @@ describe('sorted set', () => {
   });
 });
 
-it('compareViews orders bytes like Buffer.compare', () => {
+it('compareViews orders bytes like Buffer.compare', async () => {
   const bytes = fc.array(fc.constantFrom(0, 1, 127, 128, 255), { maxLength: 14 });
   const sign = (n: number): number => Math.sign(n);
-  fc.assert(
+  await fc.assert(
     fc.property(bytes, bytes, fc.nat(5), (a, b, lead) => {
       const left = Buffer.from([...Array(lead).fill(7), ...a]);
       const right = Buffer.from(b);

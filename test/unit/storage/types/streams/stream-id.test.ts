@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { ID_FORM, INTERVAL_END, StreamId } from '../../../../../src/storage/types/streams/stream-id.ts';
 
@@ -32,8 +32,8 @@ function parsed(text: string, lastOfMs = false): string {
 const numberOf = ([ms, seq]: [bigint, bigint]): bigint => (ms << 64n) + seq;
 
 describe('ids of stream entries', () => {
-  it('are read and written exactly', () => {
-    fc.assert(
+  it('are read and written exactly', async () => {
+    await fc.assert(
       fc.property(pair, ([ms, seq]) => {
         const id = idOf([ms, seq]);
         expect(textOf(id)).toBe(`${ms}-${seq}`);
@@ -48,8 +48,8 @@ describe('ids of stream entries', () => {
     );
   });
 
-  it('compare, increment and decrement correctly', () => {
-    fc.assert(
+  it('compare, increment and decrement correctly', async () => {
+    await fc.assert(
       fc.property(pair, pair, (a, b) => {
         const order = numberOf(a) < numberOf(b) ? -1 : numberOf(a) > numberOf(b) ? 1 : 0;
         const [left, right] = [idOf(a), idOf(b)];

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Arena, createArenaMemory } from '../../../../../native-free-shm/memory/arena.ts';
 import { type Handle, segmentOf } from '../../../../../native-free-shm/memory/handle.ts';
@@ -168,9 +168,9 @@ function someId(pair: Pair, at: number): bigint {
 }
 
 describe('streams', () => {
-  it('behave like a list of entries', () => {
+  it('behave like a list of entries', async () => {
     const shape = fc.constantFrom([4096, 100], [4096, 3], [0, 0], [200, 0], [1, 1], [4096, 400]);
-    fc.assert(
+    await fc.assert(
       fc.property(shape, fc.array(step, { maxLength: 40 }), ([nodeBytes, nodeEntries], steps) => {
         const pair = new Pair(nodeBytes, nodeEntries);
         for (const s of steps) {

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   EXACT_BITS,
@@ -49,8 +49,8 @@ function rangeOf(bits: number, signed: boolean): [min: bigint, max: bigint] {
 }
 
 describe('bit fields', () => {
-  it('are read correctly, with zeros past the end', () => {
-    fc.assert(
+  it('are read correctly, with zeros past the end', async () => {
+    await fc.assert(
       fc.property(content, field, fc.nat(BYTES), (bytes, { bits, signed, bitOffset }, shown) => {
         const value = bytes.subarray(0, shown);
         const expected = modelRead(value, bitOffset, bits, signed);
@@ -63,8 +63,8 @@ describe('bit fields', () => {
     );
   });
 
-  it('are written without touching their neighbours', () => {
-    fc.assert(
+  it('are written without touching their neighbours', async () => {
+    await fc.assert(
       fc.property(content, field, int64, (bytes, { bits, signed, bitOffset }, value) => {
         const stored = signed ? BigInt.asIntN(bits, value) : BigInt.asUintN(bits, value);
         const text = BigInt.asUintN(bits, value).toString(2).padStart(bits, '0');
@@ -84,8 +84,8 @@ describe('bit fields', () => {
     );
   });
 
-  it('wrap, saturate or fail on overflow, as requested', () => {
-    fc.assert(
+  it('wrap, saturate or fail on overflow, as requested', async () => {
+    await fc.assert(
       fc.property(field, int64, int64, overflow, ({ bits, signed }, a, b, how) => {
         const sum = a + b;
         const [min, max] = rangeOf(bits, signed);

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import {
   BIT_OPERATION,
@@ -56,9 +56,9 @@ function check(name: Name, values: readonly Uint8Array[], before: number): void 
 const NAMES = Object.keys(BIT_OPERATION) as Name[];
 
 describe('bit operations over byte ranges', () => {
-  it('agree with a loop over bytes', () => {
+  it('agree with a loop over bytes', async () => {
     const values = fc.array(fc.uint8Array({ maxLength: 70 }), { minLength: 1, maxLength: 5 });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...NAMES), values, fc.nat(16), (name, all, before) => {
         check(name, name === 'not' ? all.slice(0, 1) : all, before);
       }),

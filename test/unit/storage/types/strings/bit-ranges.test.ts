@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { countBits, findBit } from '../../../../../src/storage/types/strings/bit-ranges.ts';
 
@@ -24,8 +24,8 @@ const placed = fc.record({
 });
 
 describe('bits in byte ranges', () => {
-  it('are counted and found as in a text of zeros and ones', () => {
-    fc.assert(
+  it('are counted and found as in a text of zeros and ones', async () => {
+    await fc.assert(
       fc.property(placed, fc.constantFrom(0, 1), ({ value, before, first, last }, bit) => {
         const buf = Buffer.concat([Buffer.alloc(before, 0x5a), value, Buffer.alloc(9, 0xa5)]);
         const bits = value.length * 8;

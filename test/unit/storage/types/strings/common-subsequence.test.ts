@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { commonLength, commonRuns } from '../../../../../src/storage/types/strings/common-subsequence.ts';
 
@@ -31,12 +31,12 @@ function placed(text: string, before: number) {
 }
 
 describe('the longest common subsequence', () => {
-  it('matches the standard dynamic programming algorithm', () => {
+  it('matches the standard dynamic programming algorithm', async () => {
     const text = fc.oneof(
       fc.string({ unit: fc.constantFrom('a', 'b'), maxLength: 100, size: 'max' }),
       fc.string({ unit: fc.constantFrom('a', 'b', 'c', 'd', 'e'), maxLength: 100, size: 'max' }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, fc.nat(9), (a, b, before) => {
         const table = lengths(a, b);
         const length = table[a.length][b.length];
