@@ -140,7 +140,7 @@ function worldUses(text: string): string[] {
 /** The exceptions to rule "everything comes from the host". An exception without `uses` covers the whole file. */
 export const HOST_EXEMPTIONS: readonly { path: RegExp; uses?: readonly string[]; reason: string }[] = [
   { path: /^native-free-shm\/sync\/(scheduler|real-timers)\./, reason: 'the scheduler of the real hosts' },
-  { path: /^src\/server\/net\/(tls|uring|passage|node-internals)\//, reason: 'only real sockets get there' },
+  { path: /^src\/server\/net\/(tls|uring|node-internals)\//, reason: 'only real sockets get there' },
   { path: /^src\/server\/main\/(start-options|daemon|service-manager)\./, reason: 'the start of a real process' },
   { path: /^(native-free-shm\/layout-doc|src\/lua\/compiler\/print-code)\./, reason: 'programs for developers' },
   {

@@ -26,7 +26,6 @@ import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { unknownShardError } from '../../storage/journal/journal-policies.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { ACCEPTOR, FIRST_WORKER, STATE } from '../../storage/shard/shared-memory.ts';
-import { NOTICES, SocketPassage, socketPassingMode } from '../net/passage/socket-passage.ts';
 import { readerWorks } from '../net/socket-adoption.ts';
 import { TcpListeners } from '../net/tcp-listeners.ts';
 import { openSslError } from '../net/tls/ssl-server.ts';
@@ -101,7 +100,6 @@ export class Acceptor {
   readonly supervisor: Supervisor;
   readonly pool: WorkerPool;
   private readonly firstWorkers: readonly WorkerLink[];
-  private readonly sockets: SocketPassage;
   readonly shutdown: Shutdown;
   private readonly manager: ServiceManager;
   readonly snapshots: Snapshots;
@@ -196,11 +194,9 @@ export class Acceptor {
     });
     this.clientRecords = new ClientRecords(memory.clients, -1);
     const runningScripts = (this.runningScripts = new RunningScripts(memory.scripts));
-    this.sockets = new SocketPassage(workerLinks[0].isLocal === true ? 'transfer' : socketPassingMode());
     const supervisor = (this.supervisor = new Supervisor({
       onMessage: (message) => handleMessage(handlers, message, host),
       onDeath: host.guard((text) => this.shutdown.die(text), undefined),
-      sendSocket: (thread, worker, message) => this.sockets.send(thread, worker, message),
     }));
     const snapshots = (this.snapshots = new Snapshots({
       host,
@@ -318,7 +314,7 @@ export class Acceptor {
       accept: host.guard((socket, port, nodePort) => this.newConnections.accept(socket, port, nodePort), undefined),
       warn: (text) => log.line('warning', text),
     });
-    this.pool = new WorkerPool(this, this.sockets, (worker) => this.newConnections.openOf(worker));
+    this.pool = new WorkerPool(this, (worker) => this.newConnections.openOf(worker));
     for (const start of starts) this.featureParts.push(start.createPart(this));
     host.atExit(() => {
       this.listeners.close();
@@ -361,8 +357,7 @@ export class Acceptor {
       );
     // Moving connections requires the static read buffer: a socket that uses `data` events may have buffered input
     // internally.
-    this.router.canMove =
-      staticReader === true && this.sockets.mode === 'transfer' && this.firstWorkers[0].isLocal !== true;
+    this.router.canMove = staticReader === true && this.firstWorkers[0].isLocal !== true;
     const usesUring = (this.usesUring = startup.choosesUring());
     if (usesUring) startup.probeOpenSsl();
     await this.listen();
@@ -426,8 +421,6 @@ export class Acceptor {
       'notice',
       `Workers: ${workers}, shards: ${access.spaces.length}, port: ${mainPort(settings)}, PID: ${this.host.machine.pid}`,
     );
-    const notice = NOTICES[this.sockets.mode];
-    if (notice !== '') log.line('notice', notice);
     for (const line of startSummary(
       settings,
       (kind) => listeners.addressesOf(kind),

@@ -56,7 +56,7 @@ export interface ConnectionRouterDeps {
  * it only decides how many workers the load needs.
  */
 export class ConnectionRouter {
-  /** True if this version of Node.js can move open connections between threads. Set at startup. */
+  /** True if open connections can move between threads. Set at startup. */
   canMove = false;
   /** True if the last round found a noticeable load. */
   isServing = false;

@@ -40,7 +40,7 @@ const MAX_SYNC_LANES = 3;
 /** The shared memory that is passed to every worker. */
 export type ProcessMemory = Omit<
   ThreadStart,
-  'thread' | 'worker' | 'threads' | 'staticReader' | 'usesUring' | 'movesConnections' | 'sockets' | 'identity' | 'rings'
+  'thread' | 'worker' | 'threads' | 'staticReader' | 'usesUring' | 'movesConnections' | 'identity' | 'rings'
 >;
 
 /**

@@ -9,10 +9,9 @@ import { createRingMemory } from '../../../native-free-shm/sync/ring.ts';
 import { COUNTER, SHORTAGES } from '../../engine/stats/server-counters.ts';
 import { spreadShards } from '../../storage/shard/shard-owners.ts';
 import { FIRST_WORKER, LOADING_BITS } from '../../storage/shard/shared-memory.ts';
-import type { SocketPassage } from '../net/passage/socket-passage.ts';
 import { hasMemoryForWorkers, startWorkerThread, type WorkerLink } from '../threads/supervisor.ts';
 import type { Purpose } from '../threads/thread-budget.ts';
-import type { Rings, SocketSource, ThreadStart } from '../threads/thread-messages.ts';
+import type { Rings, ThreadStart } from '../threads/thread-messages.ts';
 import { type WorkerRange, workerRange } from '../threads/worker-count.ts';
 import type { Acceptor } from './acceptor.ts';
 import { WorkerDemand } from './worker-demand.ts';
@@ -27,7 +26,7 @@ const LOAD_BYTES_PER_WORKER = 16 << 20;
 const RETRY_AFTER_MS = 30_000;
 
 /** The fields of ThreadStart that are identical for all workers. */
-type CommonStart = Omit<ThreadStart, 'thread' | 'worker' | 'sockets' | 'rings'>;
+type CommonStart = Omit<ThreadStart, 'thread' | 'worker' | 'rings'>;
 
 /**
  * Manages the worker threads. `begin` adopts the initial workers; `tick`, `applySettings`, `askFor` and `prepareLoad`
@@ -35,7 +34,6 @@ type CommonStart = Omit<ThreadStart, 'thread' | 'worker' | 'sockets' | 'rings'>;
  */
 export class WorkerPool {
   private readonly acceptor: Acceptor;
-  private readonly sockets: SocketPassage;
   private readonly connectionsOf: (worker: number) => number;
   private common: CommonStart | null = null;
   /**
@@ -52,9 +50,8 @@ export class WorkerPool {
   private retryMs = 0;
 
   /** `connectionsOf` returns a worker's number of connections, including those in transit to it. */
-  constructor(acceptor: Acceptor, sockets: SocketPassage, connectionsOf: (worker: number) => number) {
+  constructor(acceptor: Acceptor, connectionsOf: (worker: number) => number) {
     this.acceptor = acceptor;
-    this.sockets = sockets;
     this.connectionsOf = connectionsOf;
   }
 
@@ -63,9 +60,7 @@ export class WorkerPool {
     this.common = common;
     this.growRings(links.length);
     this.acceptor.threadBudget.add('worker', links.length - 1);
-    const prepare = () => links.map((_, worker) => this.sockets.prepare(worker));
-    const sources = this.acceptor.startup.step('Cannot set up the passing of connections to worker threads', prepare);
-    await Promise.all(links.map((link, worker) => this.start(worker, sources[worker], link)));
+    await Promise.all(links.map((link, worker) => this.start(worker, link)));
   }
 
   get range(): WorkerRange {
@@ -142,12 +137,9 @@ export class WorkerPool {
   private workersToKeep(): number {
     const { access, newConnections } = this.acceptor;
     const { owners } = access;
-    // Keep all workers while loading or while one is stuck, because such a worker reports no load. Also keep them if
-    // threads cannot exit, because retiring one would free nothing.
+    // Keep all workers while loading or while one is stuck, because such a worker reports no load.
     const keepsAll =
-      (access.stateBits() & LOADING_BITS) !== 0 ||
-      owners.running().some((worker) => newConnections.isStuck(worker)) ||
-      !this.sockets.letsThreadsEnd;
+      (access.stateBits() & LOADING_BITS) !== 0 || owners.running().some((worker) => newConnections.isStuck(worker));
     return keepsAll ? owners.inService : Math.min(newConnections.workersForFixed(), owners.inService);
   }
 
@@ -232,9 +224,7 @@ export class WorkerPool {
     if (!hasMemoryForWorkers(this.acceptor.host.threads, missing.length))
       return 'the system has no memory for another thread';
     const starts = await Promise.allSettled(
-      missing.map(async (worker) =>
-        this.start(worker, this.sockets.prepare(worker), startWorkerThread(this.acceptor.host.threads, worker)),
-      ),
+      missing.map(async (worker) => this.start(worker, startWorkerThread(this.acceptor.host.threads, worker))),
     );
     const failure = starts.find((start) => start.status === 'rejected');
     return failure === undefined ? null : `a thread did not start: ${String(failure.reason).split(/[\r\n]/)[0]}`;
@@ -246,19 +236,16 @@ export class WorkerPool {
     this.rings = Array.from({ length }, (_, from) => Array.from({ length }, (_, to) => ring(from, to)));
   }
 
-  private async start(worker: number, sockets: SocketSource, link: WorkerLink): Promise<void> {
+  private async start(worker: number, link: WorkerLink): Promise<void> {
     const { supervisor, access } = this.acceptor;
-    const specific = { thread: FIRST_WORKER + worker, worker, sockets, rings: this.rings };
+    const specific = { thread: FIRST_WORKER + worker, worker, rings: this.rings };
     await supervisor.start(link, { ...this.common!, ...specific });
-    // Terminate the server if the thread runs but cannot receive connections.
-    await this.sockets.open(worker).catch((error) => this.acceptor.shutdown.die(`worker ${worker}: ${error}`));
     access.owners.setRunning(worker, true);
   }
 
   private mayEnd(worker: number): boolean {
     const { access, shutdown, featureParts } = this.acceptor;
-    if (worker < access.owners.inService || this.connectionsOf(worker) > 0 || !this.sockets.letsThreadsEnd)
-      return false;
+    if (worker < access.owners.inService || this.connectionsOf(worker) > 0) return false;
     if (featureParts.some((part) => part.mayEndWorkers?.() === false)) return false;
     return (access.stateBits() & LOADING_BITS) === 0 && !shutdown.hasBegun;
   }

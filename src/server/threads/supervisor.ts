@@ -2,10 +2,10 @@
  * Starts the workers, exchanges messages with them, and terminates the process when any thread dies. Used by the
  * acceptor.
  */
-import type { Worker } from 'node:worker_threads';
+import type { Transferable, Worker } from 'node:worker_threads';
 import type { Threads } from '../../env/host.ts';
 import { outOfMemoryLine, stackOf } from '../../env/thrown.ts';
-import type { FromWorker, SocketMessage, ThreadStart, ToWorker } from './thread-messages.ts';
+import type { FromWorker, ThreadStart, ToWorker } from './thread-messages.ts';
 
 type Kind = FromWorker['kind'];
 type Of<K extends Kind> = Extract<FromWorker, { kind: K }>;
@@ -15,7 +15,6 @@ export interface SupervisorDeps {
   onMessage: (message: FromWorker) => void;
   /** Called if a thread has died unexpectedly. Must terminate the process. */
   onDeath: (text: string) => void;
-  sendSocket: (thread: WorkerLink, worker: number, message: SocketMessage) => void;
 }
 
 /** The stack size of a worker, which lets scripts nest 20,000 calls, as in Redis. Only the part in use takes memory. */
@@ -34,7 +33,7 @@ export const WORKER_LIMITS = { stackSizeMb: STACK_MB, maxYoungGenerationSizeMb: 
 export interface WorkerLink {
   /** True if the worker runs on the acceptor's thread, so that messages are passed by reference instead of cloned. */
   readonly isLocal?: true;
-  postMessage(message: ThreadStart | ToWorker, transfer?: ArrayBuffer[]): void;
+  postMessage(message: ThreadStart | ToWorker, transfer?: Transferable[]): void;
   on(event: 'message', listener: (message: FromWorker) => void): unknown;
   on(event: 'error', listener: (error: unknown) => void): unknown;
   on(event: 'exit', listener: (code: number) => void): unknown;
@@ -150,8 +149,8 @@ export class Supervisor {
    */
   send(worker: number, message: ToWorker, handles?: object[]): void {
     const link = this.workers.get(worker)?.link;
-    if ('socket' in message) this.deps.sendSocket(link!, worker, message);
-    else link?.postMessage(message, handles as ArrayBuffer[] | undefined);
+    if ('socket' in message) link!.postMessage(message, [message.socket]);
+    else link?.postMessage(message, handles as Transferable[] | undefined);
   }
 
   broadcast(message: ToWorker): void {

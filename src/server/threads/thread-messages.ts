@@ -37,9 +37,7 @@ export interface FeatureMessagesFromWorker {}
 
 export type ToWorker = CoreToWorker | FeatureMessagesToWorker[keyof FeatureMessagesToWorker];
 export type FromWorker =
-  | CoreFromWorker
-  | (AcceptorRequest & Requester)
-  | FeatureMessagesFromWorker[keyof FeatureMessagesFromWorker];
+  CoreFromWorker | (AcceptorRequest & Requester) | FeatureMessagesFromWorker[keyof FeatureMessagesFromWorker];
 
 /** The first message to every worker. */
 export interface ThreadStart {
@@ -87,20 +85,11 @@ export interface ThreadStart {
   usesUring: boolean;
   /** True if open connections can move between workers. */
   movesConnections: boolean;
-  sockets: SocketSource;
   identity: Identity;
 }
 
 /** The memory of the rings between workers, as rings[from][to]. It is null from a worker to itself. */
 export type Rings = (SharedArrayBuffer | null)[][];
-
-/** How accepted sockets are passed to a worker. See net/passage/socket-passage.ts. */
-export type SocketPassingMode = 'transfer' | 'descriptor' | 'relay';
-export interface SocketSource {
-  mode: SocketPassingMode;
-  /** The local address at which the worker receives sockets. Unused in `transfer` mode. */
-  path: string;
-}
 
 /** Constant facts about the process. */
 export interface Identity {
@@ -140,12 +129,6 @@ export type CoreToWorker =
    * for the disk.
    */
   | { kind: 'stop'; now: boolean };
-
-/**
- * The messages that carry an accepted socket. Their other fields may be serialized as JSON
- * (net/passage/socket-passage.ts).
- */
-export type SocketMessage = Extract<ToWorker, { socket: Socket }>;
 
 /** The messages from a worker to the acceptor. */
 export type CoreFromWorker =

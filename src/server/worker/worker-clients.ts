@@ -12,7 +12,7 @@ import { Connection } from '../net/connection.ts';
 import type { ConnectionThread } from '../net/connection-thread.ts';
 import { type CommandConnection, LocalSocket, type ReplySink, SinkSocket } from '../net/local-socket.ts';
 import { socketFd, socketOf } from '../net/node-internals/handles.ts';
-import { packSession, unpackSession } from '../net/passage/packed-session.ts';
+import { packSession, unpackSession } from '../net/packed-session.ts';
 import { refuseTooMany } from '../net/refused-connections.ts';
 import { logInByCertificate } from '../net/tls/certificate-user.ts';
 import type { EstablishedSsl } from '../net/tls/ssl-handshake.ts';

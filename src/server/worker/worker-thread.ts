@@ -35,7 +35,6 @@ import { InputBuffers } from '../net/input-buffers.ts';
 import { createTransport } from '../net/io-backend.ts';
 import { LoadMeter } from '../net/load-meter.ts';
 import { Outbox } from '../net/outbox.ts';
-import { receiveSockets } from '../net/passage/socket-arrivals.ts';
 import { SyncPacing } from '../net/sync-pacing.ts';
 import { SslServer } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
@@ -311,7 +310,6 @@ export class WorkerThread implements ConnectionThread {
       (uptimeMs) => idleMode.begins(uptimeMs),
     );
     this.scripting.prepareEngine();
-    await receiveSockets(start.sockets, this.onMessage);
     this.control.send({ kind: 'ready' });
   }
 

@@ -32,7 +32,7 @@ test.each<[string, Plant]>([
   ['a transaction moves', { file: 'src/engine/api/session/session.ts', text: '&& !isInTransaction', replacement: '' }],
   [
     'the database is forgotten',
-    { file: 'src/server/net/passage/packed-session.ts', text: 'id), fields)', replacement: 'id), fields, { db: 0 })' },
+    { file: 'src/server/net/packed-session.ts', text: 'id), fields)', replacement: 'id), fields, { db: 0 })' },
   ],
 ])('the checker detects a planted fault: %s', async (_, plant) => {
   const options = { appendonly: 'yes', appendfsync: 'always', 'enable-debug-command': 'yes' };

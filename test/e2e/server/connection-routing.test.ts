@@ -6,6 +6,7 @@ import { type Command, RespClient } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { type Options, ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
+import { NO_MOVES } from './no-moves.ts';
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
@@ -160,11 +161,8 @@ test('one worker serves a light load, and takes over the connections of the othe
   await reaches('serving_workers', 1);
 });
 
-test('if Node.js cannot move connections, all workers serve clients', async () => {
-  const { server, admin, info } = await start(
-    { 'connection-routing': 'slot' },
-    { env: { SKEIN_SOCKETS: 'descriptor' } },
-  );
+test('if connections cannot move, all workers serve clients', async () => {
+  const { server, admin, info } = await start({ 'connection-routing': 'slot' }, planted([NO_MOVES]));
   const clients = [await clientAfter(server), await clientAfter(server)];
   await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
   for (const client of clients) await client.must('PING');

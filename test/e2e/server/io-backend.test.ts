@@ -1,7 +1,7 @@
 /**
  * Checks that every byte reaches the right peer exactly once and in order, however clients send, read and disconnect.
- * The tests use the transport that `io-backend auto` selects; test/support/node-versions.ts also runs them on Node.js
- * versions without io_uring.
+ * The tests use the transport that `io-backend auto` selects; test/support/node-versions.ts also runs them without
+ * `node:ffi`, and so without io_uring.
  */
 import { once } from 'node:events';
 import { readdirSync } from 'node:fs';
@@ -64,9 +64,7 @@ test('300 clients that send at once get their own replies, while their connectio
     await admin.must('DEBUG', 'SHUFFLE-CLIENTS');
     expect(await Promise.all(work)).not.toContain(false);
   }
-  // Older versions of Node.js cannot move connections.
-  if ((await infoNumber(admin, 'fixed_clients')) === 0)
-    await waitUntil('connections have moved', async () => (await infoNumber(admin, 'connection_moves')) >= 300);
+  await waitUntil('connections have moved', async () => (await infoNumber(admin, 'connection_moves')) >= 300);
   for (const client of clients) client.close();
 });
 
@@ -108,9 +106,6 @@ test('short replies keep their order when the client stops reading and the kerne
 
 test('input that arrives during a slow script is answered in order', async () => {
   const [runner, ...others] = await Promise.all(Array.from({ length: 7 }, () => server.connect()));
-  // Make sure that all clients are connected first: older Node.js versions cannot pass a connection to a worker that is
-  // running a script.
-  for (const client of others) await client.must('PING');
   const script = runner.call('EVAL', 'while true do end', 0);
   await waitUntil('the script is slow', async () => String(await admin.callRaw(['GET', 'any'])).includes('BUSY'));
   const after = runner.pipeline(echoes(textsOf(0, 30)));

@@ -8,17 +8,14 @@ import { describeSkein } from '../crash/data-files.ts';
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-describeSkein('on a system without /proc, execve and abstract sockets', () => {
-  test.each([
-    ['darwin', 'descriptor'],
-    ['win32', 'relay'],
-  ])('%s: starts, saves and restarts', async (system, sockets) => {
+describeSkein('on a system without /proc and execve', () => {
+  test.each(['darwin', 'win32'])('%s: starts, saves and restarts', async (system) => {
     const server = await servers.start({
       command: serverUnderTest(),
       options: { appendonly: 'yes', appendfsync: 'always' },
       skeinOptions: { workers: 2, shards: 2 },
       nodeOptions: ['--import', fileURLToPath(new URL('other-system.ts', import.meta.url))],
-      env: { OTHER_SYSTEM: system, SKEIN_SOCKETS: sockets },
+      env: { OTHER_SYSTEM: system },
       startsOver: true,
     });
     const client = await server.connect();

@@ -19,9 +19,9 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 /** Starts a server and connects `admin`, which is served by worker 0. */
-async function start(own: Options = {}, env = {}) {
+async function start(own: Options = {}) {
   const skeinOptions = { workers: 1, shards: 4, 'enable-debug-command': 'yes', ...own };
-  const server = await servers.start({ command: SKEIN, skeinOptions, env });
+  const server = await servers.start({ command: SKEIN, skeinOptions });
   const admin = await server.connect();
   await eventually('it is the only client', async () => (await infoNumber(admin, 'connected_clients')) === 1);
   return { server, admin };
@@ -97,16 +97,6 @@ test('invalid numbers are rejected, and EXEC can change the number of workers', 
 test('an embedded server rejects a second worker', () => {
   const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', EMBEDDED], { encoding: 'utf8' });
   expect(stdout).toContain('this server was started with max-workers 1');
-});
-
-test.each(['descriptor', 'relay'])('a new worker gets sockets by %s', async (way) => {
-  const { server, admin } = await start({}, { SKEIN_SOCKETS: way });
-  await setWorkers(admin, 2);
-  await setWorkers(admin, 1);
-  if (way === 'relay') await untilRetired(admin);
-  await setWorkers(admin, 2);
-  await (await server.connect()).must('PING');
-  expect(await infoNumber(admin, 'worker1_clients')).toBe(1);
 });
 
 test('a replica loads all keys although its workers change during the load', async () => {

@@ -3,19 +3,21 @@
  * connection-routing.test.ts covers the case of a busy worker.
  */
 import { afterEach, expect, test } from 'vitest';
+import { planted } from '../../support/planted-server.ts';
 import { SKEIN } from '../../support/server-command.ts';
-import { type Options, ServerGroup } from '../../support/server-process.ts';
+import { type Options, ServerGroup, type StartOptions } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 import { infoNumber } from '../../support/worker-churn.ts';
+import { NO_MOVES } from './no-moves.ts';
 
 const IDLE_CORES = ['--import', new URL('small-container.ts', import.meta.url).href];
 
 const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
-async function start(own: Options = {}, env = {}, nodeOptions: string[] = []) {
+async function start(own: Options = {}, other: Partial<StartOptions> = {}) {
   const skeinOptions = { workers: 3, shards: 4, 'connection-routing': 'slot', 'enable-debug-command': 'yes', ...own };
-  const server = await servers.start({ command: SKEIN, skeinOptions, env, nodeOptions });
+  const server = await servers.start({ command: SKEIN, skeinOptions, ...other });
   const admin = await server.connect();
   const workers = () => infoNumber(admin, 'workers');
   expect(await workers()).toBe(1);
@@ -38,12 +40,9 @@ test('a worker retires when idle without dropping its last client', async () => 
   expect(await late.must('GET', 'key')).toBe('value');
 });
 
-test('if Node.js cannot move connections, load starts a worker for the next ones', async () => {
-  const { server, admin, workers } = await start(
-    {},
-    { SKEIN_SOCKETS: 'descriptor', CONTAINER_BYTES: 'max' },
-    IDLE_CORES,
-  );
+test('if connections cannot move, load starts a worker for the next ones', async () => {
+  const fixed = planted([NO_MOVES], { CONTAINER_BYTES: 'max' });
+  const { server, admin, workers } = await start({}, { ...fixed, nodeOptions: [...fixed.nodeOptions, ...IDLE_CORES] });
   const clients = await Promise.all(Array.from({ length: 20 }, () => server.connect()));
   await waitUntil('a second worker starts', async () => {
     await Promise.all(clients.map((client) => client.must('DEBUG', 'SLEEP', 0.005)));
@@ -73,7 +72,7 @@ test('large files are loaded by several workers', async () => {
 });
 
 test('a worker starts for SCRIPT KILL if the only one cannot take connections during its script', async () => {
-  const { server, admin } = await start({ 'busy-reply-threshold': 1000 }, { SKEIN_SOCKETS: 'descriptor' });
+  const { server, admin } = await start({ 'busy-reply-threshold': 1000 }, planted([NO_MOVES]));
   const script = admin.must('EVAL', 'while true do end', 0).catch(String);
   await waitUntil('the script is slow', () => server.log().includes('A slow script'));
   expect(await (await server.connect()).must('SCRIPT', 'KILL')).toBe('OK');

@@ -100,7 +100,6 @@ export class SeedRunner {
       env: {
         ...process.env,
         ...env,
-        SKEIN_SOCKETS: 'transfer',
         GLIBC_TUNABLES: 'glibc.malloc.mmap_threshold=1048576',
       },
     });

@@ -1,6 +1,6 @@
 /** The slower code paths that a thread uses when the runtime lacks a Node.js internal. README.md explains each. */
 
-export type Fallback = 'data-events' | 'tls-data-events' | 'stream-writes' | 'no-descriptors' | 'descriptor' | 'relay';
+export type Fallback = 'data-events' | 'tls-data-events' | 'stream-writes' | 'no-descriptors';
 
 /** The fallbacks that this thread has used, reported by INFO. Code that takes a fallback must add it. */
 export const fallbacksInUse = new Set<Fallback>();

@@ -50,23 +50,6 @@ export function socketOf(
 }
 
 /**
- * Like `takeHandle`, but patches the handle so that a socket created from it reports `remote` and `own` as its
- * addresses.
- */
-export function withAddresses(socket: net.Socket, remote: SocketAddress, own: SocketAddress): object {
-  const reporting = (address: SocketAddress) => (out: object) => {
-    Object.assign(out, address);
-    return 0;
-  };
-  return Object.assign(takeHandle(socket), { getpeername: reporting(remote), getsockname: reporting(own) });
-}
-
-export interface SocketAddress {
-  address: string | undefined;
-  port: number | undefined;
-}
-
-/**
  * Calls `run` before the socket closes its descriptor. The `close` event would be too late, because it is emitted
  * afterwards.
  */

@@ -6,7 +6,6 @@ import { once } from 'node:events';
 import net from 'node:net';
 import type { TLSSocket } from 'node:tls';
 import { beforeEach, expect, onTestFinished, test, vi } from 'vitest';
-import { descriptorChannel } from '../../../../src/server/net/node-internals/descriptor-channel.ts';
 import { fallbacksInUse } from '../../../../src/server/net/node-internals/fallbacks.ts';
 import { socketFd, takeHandle } from '../../../../src/server/net/node-internals/handles.ts';
 import { certificateError } from '../../../../src/server/net/node-internals/tls-accepting.ts';
@@ -45,7 +44,6 @@ test('without a handle, a socket has no descriptor and cannot be passed on', () 
   expect(socketFd(FOREIGN)).toBe(-1);
   expect([...fallbacksInUse]).toEqual(['no-descriptors']);
   expect(() => takeHandle(FOREIGN)).toThrow('lacks the handles of Node.js');
-  expect(() => descriptorChannel(FOREIGN)).toThrow('lacks the pipe handles of Node.js');
 });
 
 test('a certificate that cannot be checked is refused', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { packSession, unpackSession } from '../../../../src/server/net/passage/packed-session.ts';
+import { packSession, unpackSession } from '../../../../src/server/net/packed-session.ts';
 import { InProcess } from '../../commands/in-process.ts';
 
 test('a session that moves to another worker keeps the user of its certificate apart from its current user', () => {

@@ -1,6 +1,6 @@
 /** Serializes a neutral session (`Session.isNeutral`) for a move to another worker, and restores it there. */
-import { type ServerContext, Session } from '../../../engine/api/session/session.ts';
-import type { PackedSession } from '../../threads/routing-messages.ts';
+import { type ServerContext, Session } from '../../engine/api/session/session.ts';
+import type { PackedSession } from '../threads/routing-messages.ts';
 
 /**
  * Serializes a session. All primitive fields are copied generically, so a new field needs no change here. Object fields
