@@ -68,7 +68,7 @@ tests() { # tests SECONDS COMMAND...
     --reporter=default --reporter=./.ci/unhandled-errors.ts --reporter=./.ci/stuck-files.ts \
     --reporter=./.ci/early-failures.ts --reporter=json --outputFile.json="$json"
   status=$?
-  npx node .ci/vitest-report.ts "$json" "$status" "$report" || fail "vitest has left no report: ${*:2}"
+  node .ci/vitest-report.ts "$json" "$status" "$report" || fail "vitest has left no report: ${*:2}"
 }
 
 suite() { # suite SECONDS SCRIPT ARGUMENT...

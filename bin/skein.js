@@ -16,10 +16,11 @@ function fail(text) {
 
 if (isClone && !existsSync(new URL('../node_modules/rolldown', import.meta.url))) fail('Run `npm install` first.');
 // Check the version before loading the bundle: an old Node.js would fail while loading it and print pages of minified
-// code.
+// code. Bun and Deno report the version that they emulate, of which only the major number matters.
 const [major, minor] = process.versions.node.split('.').map(Number);
-if (major < 22 || (major === 22 && minor < 12))
-  fail(`Skein needs Node.js 22.12 or later; this is ${process.versions.node}.`);
+const isNode = !('bun' in process.versions || 'deno' in process.versions);
+if (major < 26 || (isNode && major === 26 && minor < 9))
+  fail(`Skein needs Node.js 26.9 or later; this is ${process.versions.node}.`);
 
 if (isClone) {
   // `npm start` forwards signals only to its shell, which may exit without forwarding them. So the server is given the
@@ -28,10 +29,7 @@ if (isClone) {
     process.env.SKEIN_PARENT = String(process.ppid);
   // Build in a child process, so that the server does not retain the bundler's memory.
   const { spawnSync } = await import('node:child_process');
-  // Prefer the Node.js in node_modules: the system's version may be unable to run TypeScript.
-  const name = process.platform === 'win32' ? 'node.exe' : 'node';
-  const ownNode = fileURLToPath(new URL(`../node_modules/node/bin/${name}`, import.meta.url));
-  const built = spawnSync(existsSync(ownNode) ? ownNode : process.execPath, [builder], {
+  const built = spawnSync(process.execPath, [builder], {
     encoding: 'utf8',
     stdio: ['ignore', 'pipe', 'inherit'],
   });

@@ -38,13 +38,15 @@ const INNER = '-exports';
 
 /**
  * Node.js version check that is prepended to each entry chunk. Without it, an old Node.js would fail somewhere in the
- * bundle with an unhelpful message.
+ * bundle with an unhelpful message. Bun and Deno report the version that they emulate, of which only the major number
+ * matters.
  */
 const VERSION_CHECK = `{
   const [major, minor] = process.versions.node.split('.').map(Number);
-  const message = 'Skein needs Node.js 22.12 or later; this is ' + process.versions.node + '. ' +
-    'In a clone of Skein, run your program with: npx node <file>';
-  if (major < 22 || (major === 22 && minor < 12))
+  const isNode = !('bun' in process.versions || 'deno' in process.versions);
+  const needed = isNode ? 'Node.js 26.9' : 'a runtime that is compatible with Node.js 26';
+  const message = 'Skein needs ' + needed + ' or later; this is ' + process.versions.node + '.';
+  if (major < 26 || (isNode && major === 26 && minor < 9))
     throw Object.assign(new Error(message), { code: 'SKEIN_UNSUPPORTED_RUNTIME' });
 }
 `;

@@ -4,7 +4,7 @@ import type { InputOptions, OutputOptions, Plugin } from 'rolldown';
 import { inlineFunctions } from './inline-functions.ts';
 
 /** The oldest Node.js version that package.json declares as supported. */
-export const TARGET = 'node22.12';
+export const TARGET = 'node26.9';
 
 /**
  * Inlines exported constants. V8 loads an imported constant from memory at each use, whereas a literal becomes an

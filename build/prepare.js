@@ -2,7 +2,7 @@
  * The `prepare` script, which builds dist/ for `npm pack` and `npm publish`, and when another project installs Skein
  * from a git URL or a directory. npm also runs it after a clone's own `npm install`, which needs no build.
  *
- * This file is JavaScript, because it may run on the system's Node.js.
+ * This file is JavaScript, so that `npm install` succeeds on an old Node.js, and `npm start` names the needed version.
  */
 import { execSync } from 'node:child_process';
 import { existsSync, realpathSync } from 'node:fs';

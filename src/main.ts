@@ -45,8 +45,7 @@ const { privateCompileCache } = await import('./env/compile-cache.ts');
 
 // Some settings must be in the environment when the process starts, so the process re-executes itself (execve, same
 // pid):
-// - GLIBC_TUNABLES makes malloc retain little free memory, and request huge pages for the shared memory unless the
-//   server can request them itself.
+// - GLIBC_TUNABLES makes malloc retain little free memory.
 // - The systemd notification socket is opened, if there is one.
 // - NODE_COMPILE_CACHE caches compiled code on disk for all threads, not only for what this thread loads from now on.
 const wanted: Record<string, string> = {};
@@ -56,7 +55,7 @@ const choosesCache = env['NODE_COMPILE_CACHE'] === undefined && env['NODE_DISABL
 const compileCache = choosesCache ? privateCompileCache(env) : null;
 if (compileCache !== null) wanted['NODE_COMPILE_CACHE'] = compileCache;
 // libc may remove a variable from the environment, so a separate marker records that the process has re-executed
-// itself. Node.js's permission model can forbid execve.
+// itself. Windows has no execve, and Node.js's permission model can forbid it.
 const hasReExecuted = env['SKEIN_STARTED_OVER'] === String(process.pid);
 if (typeof process.execve === 'function' && !hasReExecuted && process.permission?.has('child') !== false) {
   const args = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];

@@ -1,11 +1,9 @@
 /** The main thread: starts the server. See src/server/main/acceptor.ts. */
 
-import { takeSegmentsFromLibc } from '../native-free-shm/memory/pool-segments.ts';
 import { informationWanted } from '../src/config/settings-parser.ts';
 import type { SettingName } from '../src/config/settings-table.ts';
 import { releaseCompileCache } from '../src/env/compile-cache.ts';
 import { favourInlining } from '../src/env/compiler.ts';
-import { needsHugePagesFromLibc } from '../src/env/huge-pages.ts';
 import { processHost } from '../src/env/process-host.ts';
 import { startWorkerThread } from '../src/server/threads/supervisor.ts';
 import { ThreadBudget } from '../src/server/threads/thread-budget.ts';
@@ -45,7 +43,6 @@ export async function startServer(args: readonly string[], inherited: readonly n
     import('../src/server/main/acceptor.ts'),
     import('../src/server/main/feature.ts'),
   ]);
-  if (needsHugePagesFromLibc()) takeSegmentsFromLibc();
   await new Acceptor(await prepareFeatures(FEATURES, start, processHost), workers, processHost).run();
   releaseCompileCache();
 }

@@ -14,7 +14,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 180
     container:
-      image: node:20-bookworm
+      image: node:26-bookworm
       # The tests make network namespaces and mount file systems.
       options: --privileged --init
     steps:

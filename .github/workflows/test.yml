@@ -11,7 +11,7 @@ jobs:
     uses: ./.github/workflows/ci.yml
     with:
       level: run
-  # The command of the README, on machines with nothing but the oldest line of Node.js that it names.
+  # The command of the README, on machines with nothing but Node.js.
   newcomer:
     strategy:
       fail-fast: false
@@ -26,6 +26,6 @@ jobs:
           persist-credentials: false
       - uses: actions/setup-node@v5
         with:
-          node-version: 20
+          node-version: 26
       - run: npm install && npm test
         shell: bash

@@ -1,7 +1,7 @@
 /**
  * Generates bench/results/dashboard.webp, the README's screenshot of the dashboard under a simulated web shop workload.
  *
- *   npx node bench/features/dashboard-picture.ts [--seconds 300] [--dark]
+ *   node bench/features/dashboard-picture.ts [--seconds 300] [--dark]
  */
 import { writeFileSync } from 'node:fs';
 import { setTimeout as pause } from 'node:timers/promises';

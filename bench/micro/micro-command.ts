@@ -1,7 +1,7 @@
 /**
  * The cost of GET and SET without sockets: parse, gate, route, latch, table, reply, over 1 M random keys.
  *
- *   npx node bench/micro/micro-command.ts [keys] [rounds]
+ *   node bench/micro/micro-command.ts [keys] [rounds]
  */
 import { favourInlining } from '../../src/env/compiler.ts';
 import { COMMANDS } from '../../src/features/list.ts';

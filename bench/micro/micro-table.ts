@@ -2,7 +2,7 @@
  * Measures the basic memory operations in nanoseconds (hash, find, insert, replace, remove, allocate, copy, compare),
  * and the longest pause while a table grows.
  *
- *   npx node bench/micro/micro-table.ts [keys] [value bytes]          defaults: 1000000 keys, 8 bytes
+ *   node bench/micro/micro-table.ts [keys] [value bytes]          defaults: 1000000 keys, 8 bytes
  *
  * It runs in a single thread, without a separate warm-up, and reports the best of several rounds. Random lookups in a
  * large table are dominated by cache and TLB misses. Lookups among a few hot keys show the cost of the code itself.

@@ -9,7 +9,7 @@
  *   zset               the same with one sorted set of N members
  *   load               startup time with N keys, from an append-only file and from an RDB file
  *
- *   npx node bench/server/persistence.ts [--keys 5000000] [--parts always,everysec,snapshot,zset,load] [--workers 2]
+ *   node bench/server/persistence.ts [--keys 5000000] [--parts always,everysec,snapshot,zset,load] [--workers 2]
  *     [--requests 200000] [--rounds 5] [--long-rounds 3] [--quiet-seconds 5] [--probes 4]
  */
 import { mkdtempSync, rmSync } from 'node:fs';
@@ -121,7 +121,7 @@ async function snapshot(server: ServerProcess): Promise<number> {
   const client = await server.connect();
   await client.must('BGSAVE');
   let max = 0;
-  for (let running = true; running; ) {
+  for (let running = true; running;) {
     const info = String(await client.must('INFO', 'persistence'));
     const field = (name: string) => Number(new RegExp(`^${name}:(-?\\d+)`, 'm').exec(info)?.[1] ?? 0);
     running = field('rdb_bgsave_in_progress') === 1;
@@ -191,7 +191,7 @@ function zsetShapes(members: number): ((turn: number) => Command)[] {
 async function loadMembers(server: ServerProcess, members: number): Promise<void> {
   const client = await server.connect();
   let flying: Promise<unknown>[] = [];
-  for (let at = 0; at < members; ) {
+  for (let at = 0; at < members;) {
     const command: (string | number)[] = ['ZADD', 'z'];
     for (let i = 0; i < MEMBERS_PER_COMMAND && at < members; i++, at++) command.push(at, `m:${at}`);
     flying.push(client.callRaw(command));

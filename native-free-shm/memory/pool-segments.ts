@@ -48,16 +48,6 @@ export interface SegmentMemory {
   firstSpare: number;
 }
 
-let usesLibc = false;
-
-/**
- * Makes pools that this thread creates from now on allocate their segments through libc, which commits them
- * immediately. This is the only way to get huge pages without `node:ffi`.
- */
-export function takeSegmentsFromLibc(): void {
-  usesLibc = true;
-}
-
 /** Reserves the segment buffers of a new pool. See createPoolMemory for the parameters and errors. */
 export function createSegments(dataBytes: number, spareBytes: number): SegmentMemory {
   const data = [PAGE_BYTES, ...segmentSizes(dataBytes)];
@@ -65,9 +55,7 @@ export function createSegments(dataBytes: number, spareBytes: number): SegmentMe
   if (segmentPages.length > MAX_SEGMENTS)
     throw new RangeError(`pool: ${dataBytes + spareBytes} bytes are more than ${MAX_SEGMENTS} segments`);
   const segments = segmentPages.map((pages, buffer) =>
-    usesLibc || buffer === 0
-      ? new SharedArrayBuffer(SEGMENT_LEAD_BYTES + bufferBytes(pages))
-      : reserveBytes(bufferBytes(pages), 0),
+    buffer === 0 ? new SharedArrayBuffer(SEGMENT_LEAD_BYTES + bufferBytes(pages)) : reserveBytes(bufferBytes(pages), 0),
   );
   const segmentWords = new SharedArrayBuffer((BUFFERS + MAX_SEGMENTS) * 4);
   new Int32Array(segmentWords)[OPEN] = SHM_THRESHOLDS.firstSegment;

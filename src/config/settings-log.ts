@@ -27,7 +27,7 @@ export const LOG_SETTINGS = [
   yesNo('hide-user-data-from-log', 'no', 'Omit keys, command arguments, client names and user names from the log.', {
     implemented: true,
   }),
-  yesNo('syslog-enabled', 'no', 'Also log to syslog. Requires Linux and Node.js 26.9.', {
+  yesNo('syslog-enabled', 'no', 'Also log to syslog. Requires Linux.', {
     atStart: true,
     implemented: true,
   }),

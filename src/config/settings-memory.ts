@@ -1,22 +1,6 @@
 /** Settings for memory: limit, eviction, expiry, lazy freeing, encodings of values. */
-import zlib from 'node:zlib';
-import { choice, custom, INT_MAX, INT_MIN, integer, LONG_MAX, size, ULONG_MAX, yesNo } from './setting.ts';
-import { Refusal, YesNoCodec } from './settings-codec.ts';
+import { choice, INT_MAX, INT_MIN, integer, LONG_MAX, size, ULONG_MAX, yesNo } from './setting.ts';
 import { EVICTION_POLICIES } from './settings-codec-rules.ts';
-
-/** Returns why this process cannot compress strings, or null if node:zlib has Zstandard. */
-export function compressionRefusal(): string | null {
-  return 'zstdCompressSync' in zlib ? null : 'compression needs Node.js 22.15 or later';
-}
-
-/** Accepts `yes` only if this process can compress strings. */
-class CompressionCodec extends YesNoCodec {
-  override parse(words: string[]): number | Refusal {
-    const value = super.parse(words);
-    const reason = value === 1 ? compressionRefusal() : null;
-    return reason === null ? value : new Refusal(reason);
-  }
-}
 
 export const MEMORY_SETTINGS = [
   size('maxmemory', '0', 0, ULONG_MAX, 'Memory limit for data. 0 = no limit. See maxmemory-policy.', {
@@ -76,9 +60,8 @@ export const MEMORY_SETTINGS = [
     'no',
     'FLUSHALL and FLUSHDB default to ASYNC. Skein always frees data incrementally.',
   ),
-  custom(
+  yesNo(
     'string-compression',
-    new CompressionCodec(),
     'no',
     'Keep strings of 64 bytes to 1 MiB compressed in memory, with dictionaries that the server samples by itself. Changing it converts the existing keys in the background.',
     { implemented: true },

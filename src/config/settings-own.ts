@@ -70,7 +70,7 @@ export const OWN_SETTINGS = [
     'io-backend',
     ['auto', 'uring', 'node'],
     'auto',
-    'I/O backend for client connections. uring = io_uring, which requires Node.js 26 and Linux 6.1; node = Node.js sockets; auto = uring where available.',
+    'I/O backend for client connections. uring = io_uring, which requires Linux 6.1; node = Node.js sockets; auto = uring where available.',
     { atStart: true, implemented: true },
   ),
   choice(

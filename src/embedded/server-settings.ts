@@ -176,7 +176,7 @@ export interface ServerSettings {
   'log-timestamp-format'?: 'legacy' | 'iso8601' | 'milliseconds';
   /** Omit keys, command arguments, client names and user names from the log. Default: no. */
   'hide-user-data-from-log'?: boolean | 'yes' | 'no';
-  /** Also log to syslog. Requires Linux and Node.js 26.9. Default: no. */
+  /** Also log to syslog. Requires Linux. Default: no. */
   'syslog-enabled'?: boolean | 'yes' | 'no';
   /** Syslog identity. Default: redis. */
   'syslog-ident'?: string;

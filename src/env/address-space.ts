@@ -1,6 +1,6 @@
 /** How much memory this process can use and address. */
 import { freemem, totalmem } from 'node:os';
-import { committableBytes, processLimit } from '../../native-free-shm/available-memory.ts';
+import { processLimit } from '../../native-free-shm/available-memory.ts';
 import { containerFreeMemory, containerMemoryLimit } from './cgroups.ts';
 
 export interface AddressLimits {
@@ -23,12 +23,4 @@ export function freeMemoryBytes(): number {
   // Other platforms do not report available memory including the page cache, so assume at least a quarter of the total.
   if (process.platform !== 'linux') return Math.max(freemem(), totalmem() / 4);
   return Math.min(freemem(), containerFreeMemory());
-}
-
-/**
- * Returns true if Linux will commit any number of 1 GiB segments that are never written: there is no `ulimit -d` or
- * strict overcommit accounting, and the machine has at least 2 GiB of memory.
- */
-export function grantsAnyCommit(): boolean {
-  return committableBytes() === Infinity && totalmem() >= 2 * 2 ** 30;
 }

@@ -25,11 +25,11 @@ export const systemClock: Clock = {
 
 /**
  * Returns the CPU time of this thread in ms, at the cost of a system call. The kernel may account it one scheduler tick
- * late. Before Node.js 22.19 the result is the uptime, which is an upper bound.
+ * late.
  */
 export function threadCpuMs(): number {
-  const usage = process.threadCpuUsage?.();
-  return usage === undefined ? performance.now() : (usage.user + usage.system) / 1000;
+  const usage = process.threadCpuUsage();
+  return (usage.user + usage.system) / 1000;
 }
 
 /**

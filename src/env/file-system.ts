@@ -125,11 +125,10 @@ export const systemFileSystem: FileSystem = {
 
 /**
  * Blocks are counted in units of `frsize`. `bsize` is the preferred size of a transfer, which on virtiofs is 256 times
- * larger, but older releases of Node.js report nothing else.
+ * larger.
  */
-function spaceOf({ blocks, bavail, bsize, frsize }: fs.StatsFs): DiskSpace {
-  const unit = frsize || bsize;
-  return { totalBytes: blocks * unit, freeBytes: bavail * unit };
+function spaceOf({ blocks, bavail, frsize }: fs.StatsFs): DiskSpace {
+  return { totalBytes: blocks * frsize, freeBytes: bavail * frsize };
 }
 
 function linkTarget(path: string): string {
@@ -161,7 +160,7 @@ export function replaceSettingsFile(files: FileSystem, path: string, content: Bu
 
 /** Writes all of `bytes` at `position` in the thread pool, retrying after short writes. */
 export async function writeAllInPool(files: FileSystem, fd: number, bytes: Uint8Array, position: number) {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const length = Math.min(bytes.length - at, MAX_POOLED_WRITE_BYTES);
     const written = await files.inPool.writeAt(fd, bytes, at, length, position + at);
     if (written <= 0) throw new Error('the write system call wrote 0 bytes');

@@ -2,8 +2,6 @@
  * Transparent huge pages for the shared memory. They greatly reduce TLB misses in random reads over a large data set.
  */
 import { readFileSync } from 'node:fs';
-import { isBuiltin } from 'node:module';
-import { grantsAnyCommit } from './address-space.ts';
 
 const MODE_FILE = '/sys/kernel/mm/transparent_hugepage/enabled';
 
@@ -18,13 +16,4 @@ export function wantsHugePages(): boolean {
   } catch {
     return false;
   }
-}
-
-/**
- * Returns true if huge pages must be requested through libc's allocator, which then requests them for all its memory.
- * With `node:ffi`, the server instead requests them itself, only for its data. Segments allocated by libc are all
- * committed at startup, so the OS must allow that.
- */
-export function needsHugePagesFromLibc(): boolean {
-  return !isBuiltin('node:ffi') && wantsHugePages() && grantsAnyCommit();
 }

@@ -107,7 +107,7 @@ export class IoUring {
   /** Throws NoUringError. */
   constructor() {
     const functions = libc();
-    if (functions === null) throw new NoUringError('it requires Linux and Node.js 26.9 (node:ffi)');
+    if (functions === null) throw new NoUringError('it requires Linux and node:ffi');
     if (process.arch !== 'x64' && process.arch !== 'arm64') throw new NoUringError('it requires x86-64 or arm64');
     this.libc = functions;
     this.system = functions.systemCalls();

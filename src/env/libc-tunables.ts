@@ -3,7 +3,6 @@
  * them.
  */
 import { availableCores } from './cgroups.ts';
-import { needsHugePagesFromLibc } from './huge-pages.ts';
 
 /**
  * The number of cores per malloc arena. By default glibc gives each thread its own arena, which retains its peak size.
@@ -17,8 +16,8 @@ const CORES_PER_HEAP = 4;
 const THRESHOLDS = [`mmap_threshold=${2 ** 20}`, `trim_threshold=${4 * 2 ** 20}`];
 
 /** Returns the value for GLIBC_TUNABLES. */
-export function libcTunables(withHugePages = needsHugePagesFromLibc()): string {
+export function libcTunables(): string {
   const heaps = Math.ceil(availableCores() / CORES_PER_HEAP);
-  const tunables = [`arena_max=${heaps}`, ...THRESHOLDS, ...(withHugePages ? ['hugetlb=1'] : [])];
+  const tunables = [`arena_max=${heaps}`, ...THRESHOLDS];
   return tunables.map((one) => `glibc.malloc.${one}`).join(':');
 }

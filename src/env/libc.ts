@@ -1,6 +1,6 @@
 /**
- * Bindings to libc functions through `node:ffi` (Node.js 26.9), without any native addon. Only this file uses that
- * experimental module, and the server also works without it.
+ * Bindings to libc functions through `node:ffi`, without any native addon. Only this file uses that experimental
+ * module. The server also works without it: Bun, Deno and some builds of Node.js lack it, and a flag can disable it.
  */
 import { runInThisContext } from 'node:vm';
 

@@ -72,8 +72,7 @@ export function startWithNotifySocket(command: readonly string[], env: Environme
 /** Sends state lines such as `READY=1` to systemd. Returns null on success, or the reason for the failure. */
 export function sendToManager(lines: string, env: Environment): string | null {
   if (!env['NOTIFY_SOCKET']) return 'NOTIFY_SOCKET not found';
-  if (!env[DESCRIPTOR])
-    return `${env['NOTIFY_SOCKET']} cannot be opened. This requires perl or python3, and Node.js 22.15 or later`;
+  if (!env[DESCRIPTOR]) return `${env['NOTIFY_SOCKET']} cannot be opened. This requires perl or python3`;
   try {
     writeSync(Number(env[DESCRIPTOR]), lines);
     return null;

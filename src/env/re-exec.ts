@@ -2,7 +2,6 @@
  * Re-executes the process under the same pid, to apply environment variables that are read only at process start
  * (src/main.ts).
  */
-import { accessSync, constants } from 'node:fs';
 
 /**
  * Replaces this process with execve. If that fails, as under an emulator, prints a warning and returns; the server also
@@ -10,8 +9,6 @@ import { accessSync, constants } from 'node:fs';
  */
 export function reExec(path: string, args: readonly string[], env: NodeJS.ProcessEnv): void {
   try {
-    // Check access first, because Node.js 22 and 24 abort if execve fails.
-    accessSync(path, constants.X_OK);
     process.execve!(path, args, env);
   } catch (error) {
     process.stderr.write(

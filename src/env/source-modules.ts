@@ -1,7 +1,5 @@
 /** Faster imports for a server that runs from its TypeScript sources. */
-// node:module is imported as a whole, because a named import of registerHooks would fail before Node.js 22.15. The
-// bundle does not need that function.
-import nodeModule from 'node:module';
+import { registerHooks } from 'node:module';
 
 /**
  * Installs a hook that resolves this thread's relative imports without file system access, which is possible because
@@ -13,8 +11,8 @@ import nodeModule from 'node:module';
  * files.
  */
 export function findModulesByPath(from: string): void {
-  if (!from.endsWith('.ts') || typeof nodeModule.registerHooks !== 'function') return;
-  nodeModule.registerHooks({
+  if (!from.endsWith('.ts')) return;
+  registerHooks({
     resolve(specifier, context, nextResolve) {
       if (!specifier.startsWith('.') || !specifier.endsWith('.ts') || context.parentURL === undefined)
         return nextResolve(specifier, context);

@@ -6,8 +6,8 @@ import type { ResourceLimits } from 'node:worker_threads';
 import { committableBytes, freeAddressBytes } from '../../native-free-shm/available-memory.ts';
 
 /**
- * The code range of each thread, which was the default up to Node.js 22. V8 would otherwise take 512 MB per thread,
- * which Linux counts against the memory limits.
+ * The code range of each thread. V8 would otherwise take 512 MB per thread, which Linux counts against the memory
+ * limits.
  */
 const CODE_RANGE_MB = 128;
 /** Node.js's default stack size for a worker thread. */

@@ -2,11 +2,10 @@
  * Classifies thrown values without relying on `instanceof`, which fails across realms: Jest runs the server in its own
  * realm, while errors from Node.js and from compiled Lua code come from another.
  */
-import { isNativeError } from 'node:util/types';
 
 /** Returns true for an Error of any realm. */
 export function isError(thrown: unknown): thrown is Error {
-  return thrown instanceof Error || isNativeError(thrown);
+  return thrown instanceof Error || Error.isError(thrown);
 }
 
 /** Formats a thrown value for the log, including its stack trace if it has one. */

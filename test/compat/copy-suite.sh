@@ -50,8 +50,6 @@ report() {
 for tool in tclsh redis-server redis-cli; do
   command -v "$tool" >/dev/null || stop "Redis's suites need $tool. On Debian: apt-get install tcl tcl-tls redis-server"
 done
-# Use the Node.js binary from node_modules, not the system's.
-PATH=$PWD/node_modules/node/bin:$PATH
 work=$(mktemp -d)
 trap 'rm -rf "$work"' EXIT
 [[ -n ${REDIS_SOURCE:-} || -f $redis_source/runtest ]] || fetch_source

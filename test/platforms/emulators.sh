@@ -2,6 +2,7 @@
 set -euo pipefail
 project=$(cd "$(dirname "${BASH_SOURCE[0]}")/../.." && pwd -P)
 cache=${SKEIN_REFERENCES:-${XDG_CACHE_HOME:-$HOME/.cache}/skein-references}
+node_version=$(node -p process.versions.node)
 export TEST_TIMEOUT_MS=${TEST_TIMEOUT_MS:-200000}
 
 version_of() { # version_of PACKAGE: the version that the project has installed

@@ -90,7 +90,7 @@ const LONG_RUNS: NamedRuns = {
     `TERMINATIONS=10000 THREAD_RACE_ROUNDS=50 MOVING_MEMORY_ROUNDS=50 ATTACHED_RUNS=1000 LOCAL_READ_ROUNDS=100 ${vitest('e2e/attach', 'unit/embedded/attach')}`,
   ],
   'node-versions': [
-    'clients and a Raft group on each supported version of Node.js',
+    'clients and a Raft group on the oldest supported version of Node.js, and without node:ffi',
     'node test/support/node-versions.ts',
   ],
   wine: [

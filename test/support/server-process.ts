@@ -69,10 +69,9 @@ const COMPRESSION: Options = process.env['TEST_COMPRESSION'] === 'yes' ? { 'stri
 /** src/main.ts would set these environment variables itself. */
 const PREPARED: Readonly<Record<string, string>> = {
   NODE_COMPILE_CACHE: privateCompileCache(process.env) ?? join(PROJECT_DIRECTORY, 'node_modules/.cache/servers-code'),
+  GLIBC_TUNABLES: libcTunables(),
   // Disable huge pages, because zeroing them costs short-lived test servers more time than it saves.
-  ...(process.env['VITEST'] === undefined
-    ? { GLIBC_TUNABLES: libcTunables() }
-    : { GLIBC_TUNABLES: libcTunables(false), SKEIN_HUGE_PAGES: 'no' }),
+  ...(process.env['VITEST'] === undefined ? {} : { SKEIN_HUGE_PAGES: 'no' }),
 };
 /**
  * Node.js options for short-lived servers. Most test servers run for about a second, so optimizations that pay off over

@@ -105,7 +105,7 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
   },
   flush: {
     title: '500 MB of data, then FLUSHALL: 12 s later',
-    goal: '≤ idle + 40 (Node.js 26)',
+    goal: '≤ idle + 40',
     async run(server, client) {
       await loadKeys({ port: server.port, keys: 500_000, valueBytes: 1000 });
       await client.must('FLUSHALL');
@@ -114,7 +114,7 @@ export const RESIDENT_LOADS: Readonly<Record<string, ResidentLoad>> = {
   },
   huge: {
     title: 'a value of 200 MB set three times and deleted: peak, 12 s later',
-    goal: '≤ 750, idle + 40 (Node.js 26)',
+    goal: '≤ 750, idle + 40',
     async run(server, client) {
       const value = Buffer.alloc(200 * 2 ** 20, 'v');
       for (let i = 0; i < 3; i++) await client.must('SET', 'huge', value);

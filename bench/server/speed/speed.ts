@@ -1,10 +1,10 @@
 /**
- * Compares Skein, on the current Node.js and on Node.js 24, with Redis 8.8 and Valkey 9.1.
+ * Compares Skein with Redis 8.8 and Valkey 9.1.
  *
- *   npm run bench -- speed [--only 'CPU: GET|rate: SET|workers:'] [--rounds 5] [--node 22] [--set name=value]
+ *   npm run bench -- speed [--only 'CPU: GET|rate: SET|workers:'] [--rounds 5] [--set name=value]
+ *     [--node /path/of/another/node]
  */
 import { parseArgs } from 'node:util';
-import { installNode, newestOfLine } from '../../../test/support/node-installs.ts';
 import { cpuChart } from '../../support/charts.ts';
 import { publishedServers, SETTINGS_NOTE } from '../../support/lineup.ts';
 import { conditions } from '../../support/result-page.ts';
@@ -25,14 +25,14 @@ const CHARTED: Readonly<Record<string, string>> = {
 
 const { values } = parseArgs({
   options: {
-    node: { type: 'string', multiple: true, default: ['24'] },
+    node: { type: 'string', multiple: true },
     rounds: { type: 'string', default: '5' },
     only: { type: 'string', default: '' },
     set: { type: 'string', multiple: true },
   },
 });
 const comparison = new Comparison({
-  ...(await publishedServers(values.node.map((line) => installNode(newestOfLine(Number(line)))))),
+  ...(await publishedServers(values.node)),
   rounds: Number(values.rounds),
   only: new RegExp(values.only),
   settings: settingsOf(values.set),

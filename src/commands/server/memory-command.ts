@@ -43,7 +43,7 @@ export const MEMORY_HELP = [
   'MALLOC-STATS',
   '    Show allocator statistics for each shard.',
   'PURGE',
-  '    Return free pages to the operating system. Requires Node.js 26 on Linux.',
+  '    Return free pages to the operating system. Requires Linux.',
   'STATS',
   '    Show a breakdown of memory usage.',
   'USAGE <key> [SAMPLES <count>]',

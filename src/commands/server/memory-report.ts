@@ -124,7 +124,7 @@ export function memoryDoctor(session: Session, _args: Args, reply: ReplyWriter):
     if (peak > used * HIGH_PEAK_RATIO && dirtyBytes > LITTLE_BYTES) {
       const fate =
         pageDiscarder() === null
-          ? 'They are reused when the data set grows. Returning them to the operating system requires Node.js 26 on Linux.'
+          ? 'They are reused when the data set grows. Returning them to the operating system requires Linux and node:ffi.'
           : 'They are returned to the operating system within seconds, or immediately by MEMORY PURGE.';
       findings.push(`Peak: memory usage was much higher in the past, and the freed pages are still resident. ${fate}`);
     }

@@ -1,6 +1,5 @@
 /** Estimates what `string-compression yes` would save, by running the server's own compressor on a sample of keys. */
 import { blockBytesFor } from '../../../native-free-shm/memory/size-classes.ts';
-import { compressionRefusal } from '../../config/settings-memory.ts';
 import { headerBytesOf, MAX_EMBEDDED_BYTES, NO_EXPIRY, stringMeta } from '../../storage/keyspace/entry.ts';
 import { createDictionaryMemory } from '../../storage/types/compression/dictionary-store.ts';
 import { NO_SCOPE } from '../../storage/types/compression/dictionary-trainer.ts';
@@ -8,7 +7,7 @@ import { StringCompressor } from '../../storage/types/compression/string-compres
 import { MAX_COMPRESSED_STRING_BYTES } from '../../storage/types/compression/string-frames.ts';
 import { adviseCompression, type CompressionAdvice, type CompressionEstimate } from '../compression-advice.ts';
 import { numberOf, type ServerSample } from '../interval.ts';
-import { databasesOf, RandomKeys, type RunCommands, type SampledKey, SampleRefusedError } from './random-keys.ts';
+import { databasesOf, RandomKeys, type RunCommands, type SampledKey } from './random-keys.ts';
 
 /** The memory of the longest string that is compressed, with a margin for its key and for rounding. */
 const MAX_STRING_BYTES = MAX_COMPRESSED_STRING_BYTES + (128 << 10);
@@ -87,8 +86,6 @@ export async function estimateCompression(
   run: RunCommands,
   info: ServerSample['info'],
 ): Promise<CompressionAdvice | null> {
-  const refusal = compressionRefusal();
-  if (refusal !== null) throw new SampleRefusedError(refusal);
   const keys = new RandomKeys(run, info, MAX_STRING_BYTES).draw();
   const savings = await savingsOf(keys, info.get('compression_dictionary_scope') !== 'none');
   return savings.length === 0 ? null : adviseCompression(info, extrapolate(savings, info));

@@ -1,6 +1,7 @@
 /** Implements `attach()`, which gives a worker thread a `Db` for a server that runs on another thread. */
 import { isSharedArrayBuffer } from 'node:util/types';
 import threads, { MessageChannel, type MessagePort, receiveMessageOnPort } from 'node:worker_threads';
+import { IS_NODE } from '../../env/runtime.ts';
 import { createDb } from '../db/create-db.ts';
 import type { Db } from '../db/db-api.ts';
 import { serverClosed, skeinError } from '../errors.ts';
@@ -22,8 +23,7 @@ const attached = new Map<string, Db>();
 
 /** Throws SKEIN_UNSUPPORTED_RUNTIME unless this runtime lets the server reliably detect the termination of a thread. */
 export function checkCanAttach(): void {
-  if (typeof threads.postMessageToThread === 'function' && !('bun' in process.versions || 'deno' in process.versions))
-    return;
+  if (IS_NODE) return;
   const reason = 'other runtimes cannot reliably detect that a thread has exited';
   throw skeinError(
     'SKEIN_UNSUPPORTED_RUNTIME',
@@ -97,7 +97,7 @@ function requestAdmission(control: Int32Array, lifeline: MessagePort, otherEnd: 
  * replace the clocks.
  */
 function waitFor<T>(control: Int32Array, find: () => T | undefined): T {
-  for (let waitedMs = 0; waitedMs < TIMEOUT_MS; ) {
+  for (let waitedMs = 0; waitedMs < TIMEOUT_MS;) {
     const news = Atomics.load(control, CONTROL.news);
     if (Atomics.load(control, CONTROL.closed) !== 0) throw serverClosed();
     const found = find();

@@ -1,5 +1,4 @@
 /** Combines the calls of `multi()` into one request, enclosed in MULTI and EXEC. */
-import { isNativeError } from 'node:util/types';
 import { COMMANDS } from '../../features/list.ts';
 import { isAnsweredLater, mayWrite, mustWait } from './command-forms.ts';
 import { type Call, resultOf } from './method-call.ts';
@@ -50,7 +49,7 @@ export class CallBatch {
     let next = 0;
     return this.calls.map((call) => {
       const own = call.words === null ? null : (reply as unknown[])[next++];
-      if (isNativeError(own)) return own;
+      if (Error.isError(own)) return own;
       try {
         const result = resultOf(call, own);
         return this.request.wantsBuffers && !call.wantsBuffers ? withText(result) : result;
@@ -75,7 +74,7 @@ function withText(result: unknown): unknown {
  * because the other commands were executed.
  */
 export function checkedResults(results: unknown[] | null): unknown[] | null {
-  const failure = results?.find(isNativeError);
+  const failure = results?.find(Error.isError);
   if (failure === undefined) return results;
   throw Object.defineProperty(failure, 'results', { value: results });
 }

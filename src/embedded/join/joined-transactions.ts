@@ -4,7 +4,6 @@
  * same journal transaction, and an empty MULTI with the same sequence number returns the stored reply.
  */
 
-import { isNativeError } from 'node:util/types';
 import { NO_SESSION } from '../../engine/dispatch/modes/once-record.ts';
 import type { Random } from '../../env/random.ts';
 import { TransactionClient, type TransactionClientDeps } from '../attach/transaction-client.ts';
@@ -52,7 +51,7 @@ export class JoinedTransactions {
     try {
       return client.begin(timeoutMs, [session.name, ++session.number]);
     } catch (error) {
-      if (!isNativeError(error) || error.message !== NO_SESSION) throw error;
+      if (!Error.isError(error) || error.message !== NO_SESSION) throw error;
     }
     this.runEmpty(1);
     return client.begin(timeoutMs, [session.name, ++session.number]);

@@ -30,7 +30,7 @@ export const CORE_DESCRIPTIONS: Readonly<Record<string, FieldDescriptions>> = {
     node_version: 'The version of Node.js.',
     io_backend: 'Whether the workers use io_uring or Node.js sockets.',
     tls_backend: '`openssl` if TLS connections use io_uring, otherwise `node`.',
-    node_fallbacks: 'The slower code paths that this version of Node.js needs, or `none`. They change no reply.',
+    node_fallbacks: 'The slower code paths that this runtime needs, or `none`. They change no reply.',
     workers: 'The current number of workers.',
     workers_retiring: 'Workers that will exit when their remaining connections have closed.',
     workers_limited_by:

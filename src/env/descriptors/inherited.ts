@@ -39,7 +39,7 @@ export function inheritedDescriptors(): number[] | null {
   }
 }
 
-/** Makes `descriptors` survive execve. Returns false if that needs `node:ffi`, and this version of Node.js lacks it. */
+/** Makes `descriptors` survive execve. Returns false if that needs `node:ffi`, and it is unavailable. */
 export function keepAcrossExec(descriptors: readonly number[]): boolean {
   const flagsOf = (fd: number) => /^flags:\s*(\d+)/m.exec(readKernelFile(`/proc/self/fdinfo/${fd}`))?.[1] ?? '0';
   const closing = descriptors.filter((fd) => (Number.parseInt(flagsOf(fd), 8) & O_CLOEXEC) !== 0);

@@ -215,7 +215,7 @@ export function openSsl(): OpenSsl | string {
 
 function load(): OpenSsl | string {
   const functions = libc();
-  if (functions === null) return 'it requires Linux and Node.js 26.9 (node:ffi)';
+  if (functions === null) return 'it requires Linux and node:ffi';
   try {
     const library = new OpenSsl(functions);
     const version = library.call.OPENSSL_version_major();

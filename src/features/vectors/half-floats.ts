@@ -1,14 +1,15 @@
 /**
  * Converts between numbers and the bits of the 16-bit formats FLOAT16 (IEEE 754 binary16) and BFLOAT16 (the upper half
- * of a float32). Node.js 22 has no Float16Array. The encoders round to float32 first, as Redis does, and then to the
- * nearest value with ties to even. They return the bits of infinity on overflow, and must not be called with NaN.
+ * of a float32). The encoders round to float32 first, as Redis does, and then to the nearest value with ties to even.
+ * They return the bits of infinity on overflow, and must not be called with NaN.
  */
 
 const float32 = new Float32Array(1);
 const float32Bits = new Uint32Array(float32.buffer);
+const float16 = new Float16Array(1);
+const float16Bits = new Uint16Array(float16.buffer);
 
 const FLOAT16_INFINITY = 0x7c00;
-const FLOAT16_MIN_EXPONENT = -14;
 /** The signed value of the lowest significand bit, indexed by the sign and exponent bits. */
 const FLOAT16_UNITS = Float64Array.from({ length: 64 }, (_, high) => {
   const exponent = high & 31;
@@ -24,13 +25,8 @@ export function decodeFloat16(bits: number): number {
 
 /** Returns the 16 bits of the nearest FLOAT16. Magnitudes of 65,520 or more overflow to infinity. */
 export function encodeFloat16(number: number): number {
-  float32[0] = number;
-  const exponent = Math.max(((float32Bits[0] >>> 23) & 255) - 127, FLOAT16_MIN_EXPONENT);
-  // Adding and subtracting 2^52 rounds to an integer, with ties to even.
-  const significand = Math.abs(float32[0]) * 2 ** (10 - exponent) + 2 ** 52 - 2 ** 52;
-  // The implicit bit of the significand, and a carry from rounding, increment the exponent field.
-  const magnitude = Math.min(((exponent - FLOAT16_MIN_EXPONENT) << 10) + significand, FLOAT16_INFINITY);
-  return ((float32Bits[0] >>> 16) & 0x8000) | magnitude;
+  float16[0] = Math.fround(number);
+  return float16Bits[0];
 }
 
 /** Returns the value of 16 bits, which may be infinite or NaN. */

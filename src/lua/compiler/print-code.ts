@@ -1,4 +1,4 @@
-/** Prints the JavaScript of a Lua chunk: npx node src/lua/compiler/print-code.ts 'return 1 + ...' */
+/** Prints the JavaScript of a Lua chunk: node src/lua/compiler/print-code.ts 'return 1 + ...' */
 import { LuaTable } from '../runtime/table.ts';
 import { STANDARD_RESULTS } from './bindings.ts';
 import { withLines } from './code-context.ts';

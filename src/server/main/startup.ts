@@ -52,7 +52,7 @@ export class Startup {
   private connectSyslog(): void {
     const { settings, log } = this;
     log.syslog = openSyslog(settings.path('syslog-ident'), settings.text('syslog-facility'));
-    if (log.syslog === null) log.line('warning', 'syslog-enabled has no effect: it requires Linux and Node.js 26.9');
+    if (log.syslog === null) log.line('warning', 'syslog-enabled has no effect: it requires Linux and node:ffi');
   }
 
   private openLog(): (line: string) => void {

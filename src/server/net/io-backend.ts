@@ -20,8 +20,8 @@ export function uringError(): string | null {
 }
 
 /**
- * Returns true if `io-backend auto` should try io_uring. If the OS or the Node.js version cannot support it at all,
- * there is no attempt and no log message.
+ * Returns true if `io-backend auto` should try io_uring. On another OS, or without `node:ffi`, there is
+ * no attempt and no log message.
  */
 export function mayHaveUring(): boolean {
   return process.platform === 'linux' && isBuiltin('node:ffi');

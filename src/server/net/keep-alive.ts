@@ -10,7 +10,7 @@ export const LINK_IDLE_SECONDS = 15;
 
 /**
  * Probes the peer after `seconds` without traffic and, as Redis does, closes the connection if it answers no probe for
- * as long again. 0 leaves keepalive off. Node.js before 24.19 ignores the last two arguments, and probes for 10 s.
+ * as long again. 0 leaves keepalive off.
  */
 export function keepAlive(socket: Socket, seconds: number): void {
   if (seconds === 0) return;

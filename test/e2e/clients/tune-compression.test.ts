@@ -1,7 +1,6 @@
 /** Tests the estimate of compression in `skein tune --live` against what a server then really saves. */
 import { randomBytes } from 'node:crypto';
-import zlib from 'node:zlib';
-import { afterAll, beforeAll, beforeEach, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, test } from 'vitest';
 import { SAMPLE_LIMITS } from '../../../src/diagnosis/key-sample/random-keys.ts';
 import { diagnoseLive } from '../../../src/tools/tune/diagnose-server.ts';
 import { parseTuneOptions } from '../../../src/tools/tune/tune-options.ts';
@@ -108,12 +107,4 @@ test('needs only the permissions that the guide lists, and stops at the first ke
     notes: [expect.stringMatching(/^The gain of compression was not estimated: NOPERM/)],
   });
   expect(await info('acl_access_denied_key')).toBeLessThan(64);
-});
-
-test('says that the estimate needs a Node.js with Zstandard', async () => {
-  await admin.must('SET', 'page', 'x'.repeat(100_000));
-  const { zstdCompressSync } = zlib;
-  Reflect.deleteProperty(zlib, 'zstdCompressSync');
-  onTestFinished(() => void Object.assign(zlib, { zstdCompressSync }));
-  expect(await live()).toMatchObject({ compression: null, notes: [expect.stringContaining('Node.js 22.15 or later')] });
 });

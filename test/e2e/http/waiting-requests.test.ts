@@ -34,10 +34,9 @@ function raw(text: string): Promise<string> {
   });
 }
 
-test('too many chunks in the body of the current request disconnect its client, unless Node.js joins them', async () => {
-  const joinsChunks = Number(/on Node\.js (\d+)/.exec(server.process.log())![1]) >= 26;
-  const head = `GET /blpop/empty/${joinsChunks ? 0.1 : 0} HTTP/1.1\r\n${HEADERS}Connection: close\r\n`;
-  expect(await raw(head + tinyChunks(15_000))).toMatch(joinsChunks ? /{"result":null}$/ : /^$/);
+test('many chunks in the body of the current request are accepted, because Node.js joins them', async () => {
+  const head = `GET /blpop/empty/0.1 HTTP/1.1\r\n${HEADERS}Connection: close\r\n`;
+  expect(await raw(head + tinyChunks(15_000))).toMatch(/{"result":null}$/);
 });
 
 test('a client is disconnected when too many chunks are queued in the bodies of later requests', async () => {

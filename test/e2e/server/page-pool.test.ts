@@ -1,6 +1,6 @@
 /**
- * Checks that memory freed by one shard or journal is reused by the others, is returned to the operating system if the
- * Node.js version allows it, and fits into a small address space.
+ * Checks that memory freed by one shard or journal is reused by the others, is returned to the operating system if
+ * Node.js has `node:ffi`, and fits into a small address space.
  */
 import { spawnSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
@@ -98,8 +98,7 @@ test('free pages are returned to the OS if INFO reports mem_returns_pages, and o
   const freedBytes = async () => fullBytes - (await infoNumber(client, 'used_memory_rss'));
   await client.must('DEL', ...doomed.splice(16));
   await client.must('MEMORY', 'PURGE');
-  const [, major, minor] = /node_version:(\d+)\.(\d+)/.exec(String(await client.must('INFO', 'server')))!;
-  const hasFfi = Number(major) > 26 || (Number(major) === 26 && Number(minor) >= 9);
+  const hasFfi = !serverUnderTest().args.includes('--no-experimental-ffi');
   expect(await infoNumber(client, 'mem_returns_pages')).toBe(+hasFfi);
   if (!hasFfi) return expect(await infoNumber(client, 'allocator_rss_bytes')).toBeGreaterThan(60 * MIB);
   expect(await infoNumber(client, 'allocator_rss_bytes')).toBeLessThan(40 * MIB);

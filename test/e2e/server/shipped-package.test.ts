@@ -146,12 +146,12 @@ describeSkein('the package', () => {
     }
   });
 
-  test('tells an old Node.js in one line which version it needs', () => {
-    const old = "Object.defineProperty(process.versions, 'node', { value: '20.1.0' }); delete Set.prototype.isSubsetOf";
+  test.each(['24.24.0', '26.8.2'])('tells Node.js %s in one line which version it needs', (version) => {
+    const old = `Object.defineProperty(process.versions, 'node', { value: '${version}' })`;
     const args = ['--import', `data:text/javascript,${old}`, ...start.command.args, '--version'];
     expect(spawnSync(process.execPath, args, { encoding: 'utf8' })).toMatchObject({
       status: 1,
-      stderr: 'Skein needs Node.js 22.12 or later; this is 20.1.0.\n',
+      stderr: `Skein needs Node.js 26.9 or later; this is ${version}.\n`,
     });
   });
 

@@ -18,7 +18,7 @@ import { freePort } from '../../support/server-process.ts';
 import { waitUntil } from '../../support/wait-until.ts';
 
 const TOOLS = join(REFERENCES, 'toolchains');
-const [BUN, DENO, NEXT, NODE_20] = ['bun', 'deno', 'next', 'node'].map((name) =>
+const [BUN, DENO, NEXT, NODE_24] = ['bun', 'deno', 'next', 'node'].map((name) =>
   join(TOOLS, 'node_modules/.bin', name),
 );
 const NODE = process.execPath;
@@ -212,16 +212,15 @@ describeWith([DENO], 'Deno', () => {
   });
 });
 
-describeWith([NODE_20], 'Node.js 20', () => {
+describeWith([NODE_24], 'Node.js 24', () => {
   test.each([
     ['import', 'main.mjs'],
     ['require', 'refusals.cjs'],
     ['the program', skein],
   ])('%s names the version that is needed', async (_, file) => {
-    const { failed, output } = await run(NODE_20, [file]);
+    const { failed, output } = await run(NODE_24, [file]);
     expect(failed).toBe(true);
-    expect(output).toMatch(/Skein needs Node\.js 22\.12 or later; this is 20\./);
-    if (file !== skein) expect(output).toContain('npx node <file>');
+    expect(output).toMatch(/Skein needs Node\.js 26\.9 or later; this is 24\./);
     expect(output.length, output).toBeLessThan(2000);
   });
 });

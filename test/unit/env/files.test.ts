@@ -164,10 +164,8 @@ test.each([
     expect(status).toBe(fails ? 'rejected' : 'fulfilled');
 });
 
-test('disk space is counted in fragments, or in blocks if Node.js does not report their size', () => {
+test('disk space is counted in fragments, not in preferred transfers', () => {
   const statfs = vi.spyOn(fs, 'statfsSync');
   statfs.mockReturnValue({ blocks: 100, bavail: 10, bsize: 2 ** 20, frsize: 4096 } as never);
   expect(systemFileSystem.space(directory)).toEqual({ totalBytes: 409_600, freeBytes: 40_960 });
-  statfs.mockReturnValue({ blocks: 100, bavail: 10, bsize: 1024 } as never);
-  expect(systemFileSystem.space(directory)).toEqual({ totalBytes: 102_400, freeBytes: 10_240 });
 });

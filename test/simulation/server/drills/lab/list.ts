@@ -15,7 +15,7 @@ import { START_DRILLS } from './starts.ts';
 import { STATISTICS_DRILLS } from './statistics.ts';
 import { VALUE_DRILLS } from './values.ts';
 
-export const LAB_DRILLS: Readonly<Record<string, Drill>> = {
+const LAB_DRILLS: Readonly<Record<string, Drill>> = {
   ...SAVE_DRILLS,
   ...DISK_DRILLS,
   ...START_DRILLS,
