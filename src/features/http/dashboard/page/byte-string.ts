@@ -4,8 +4,10 @@
  */
 export type Bytes = string;
 
-const strictUtf8 = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
-const encoder = new TextEncoder();
+// The library bundles this module, but uses neither object. The annotations let the bundler drop them, because Jest's
+// jsdom environment lacks both classes.
+const strictUtf8 = /* @__PURE__ */ new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
+const encoder = /* @__PURE__ */ new TextEncoder();
 /** The maximum number of arguments per String.fromCharCode call. Too many arguments would overflow the stack. */
 const CHUNK = 8192;
 
