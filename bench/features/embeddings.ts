@@ -14,7 +14,7 @@ function random(): number {
 export function makeVectors(count: number, dimensions: number): (i: number) => Buffer {
   const topics = Array.from({ length: TOPICS }, () => Float32Array.from({ length: dimensions }, random));
   const all = new Float32Array(count * dimensions);
-  for (let at = 0; at < all.length; ) {
+  for (let at = 0; at < all.length;) {
     const [a, b] = [0, 1].map(() => topics[Math.floor(((random() + 1) / 2) * TOPICS)]);
     const share = Math.abs(random());
     for (let i = 0; i < dimensions; i++) all[at++] = a[i] + share * b[i] + random() / 2;

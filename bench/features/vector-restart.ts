@@ -121,7 +121,7 @@ async function addVectors(server: ServerProcess, store: Store): Promise<void> {
   for (const command of store.create) await (await server.connect()).must(...command);
   let next = 0;
   const write = async (): Promise<void> => {
-    for (const client = await server.connect(); next < COUNT; ) {
+    for (const client = await server.connect(); next < COUNT;) {
       const replies = await client.pipeline(
         Array.from({ length: Math.min(BATCH, COUNT - next) }, () => store.add(next++)),
       );

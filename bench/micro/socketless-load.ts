@@ -40,7 +40,7 @@ export function pipelineRunner({ dispatcher, executor, reply, session }: ServerD
     let inBatch = 0;
     for (let pos = 0; pos < buf.length; pos = pipeline.ends[pipeline.count - 1]) {
       pipeline.read(reader, buf, pos, buf.length, 0);
-      for (let i = 0; i < pipeline.count; ) {
+      for (let i = 0; i < pipeline.count;) {
         const ran =
           i + 1 < pipeline.count ? dispatcher.dispatchBatch(session, pipeline, i, Number.POSITIVE_INFINITY) : 0;
         if (ran === 0) dispatcher.dispatchCommand(session, pipeline.commands[i], pipeline.args[i]);

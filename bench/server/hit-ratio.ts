@@ -42,7 +42,7 @@ function zipf(skew: number, random: () => number): () => number {
   return () => {
     const wanted = random() * sum;
     let low = 0;
-    for (let high = KEYS - 1; low < high; ) {
+    for (let high = KEYS - 1; low < high;) {
       const middle = (low + high) >> 1;
       if (sums[middle] < wanted) low = middle + 1;
       else high = middle;

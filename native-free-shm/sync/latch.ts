@@ -595,7 +595,7 @@ export class Latch {
     const ended = this.keepsTicket ? ONE_TICKET + ONE_PASSED : ONE_TICKET;
     this.isUsingTicket = this.keepsTicket = false;
     this.setTicket(NO_TICKET);
-    for (let word = words[index]; ; ) {
+    for (let word = words[index]; ;) {
       let next = ((word & ~SERVED) - ended) | served;
       if ((next & TICKETS) === 0) next = (word & HOLDER_MASK) === 0 ? 0 : word & (HOLDER_MASK | WAITERS);
       const seen = Atomics.compareExchange(words, index, word, next);
@@ -620,7 +620,7 @@ export class Latch {
   /** Closes the queue, if there is one, until its last ticket has ended. No thread spins for a stalled queue. */
   stallQueue(): void {
     const { words, index } = this;
-    for (let word = Atomics.load(words, index); (word & TICKETS) !== 0 && (word & STALLED) === 0; ) {
+    for (let word = Atomics.load(words, index); (word & TICKETS) !== 0 && (word & STALLED) === 0;) {
       Atomics.compareExchange(words, index, word, word | STALLED);
       word = Atomics.load(words, index);
     }

@@ -120,7 +120,7 @@ export class OrderedTree<Entry extends number = Handle> extends TreeNodes<Entry>
 
   /** Works like `append` for each of the sorted `entries`, but updates the inner nodes only once per leaf. */
   appendAll(this: OrderedTree, root: Handle, entries: HandleArray, keyOf: (entry: Handle) => number): void {
-    for (let next = 0; next < entries.length; ) {
+    for (let next = 0; next < entries.length;) {
       // `append` adds a leaf if necessary, and announces the changes of the root and the last leaf.
       this.append(root, keyOf(entries[next]), entries[next++]);
       const leaf = this.descendToLast(root);

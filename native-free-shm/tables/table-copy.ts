@@ -82,7 +82,7 @@ export class TableCopy {
   *steps(walk: EntryWalk, copier: EntryCopier): Generator<void, void> {
     while (this.table.prepareStep(this.root, walk.count, BUCKETS_PER_STEP)) yield;
     for (let count = this.prefetch(walk); count > 0; count = this.prefetch(walk)) {
-      for (let next = 0; next < count; ) {
+      for (let next = 0; next < count;) {
         next = this.insert(next, count, copier);
         if (this.stepBytes < BYTES_PER_STEP) continue;
         yield;

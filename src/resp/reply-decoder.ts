@@ -6,18 +6,7 @@ import { CR, LF } from './ascii.ts';
 import { ReceivedBytes } from './received-bytes.ts';
 
 export type ReplyKind =
-  | 'status'
-  | 'error'
-  | 'integer'
-  | 'double'
-  | 'string'
-  | 'verbatim'
-  | 'nil'
-  | 'bool'
-  | 'array'
-  | 'set'
-  | 'map'
-  | 'push';
+  'status' | 'error' | 'integer' | 'double' | 'string' | 'verbatim' | 'nil' | 'bool' | 'array' | 'set' | 'map' | 'push';
 
 export interface Reply {
   readonly kind: ReplyKind;

@@ -57,7 +57,10 @@ const RANDOM: Command[] = [
 
 /** Returns commands that create streams in unusual states, each under its own key. */
 async function oddStreams(seed: number): Promise<Command[]> {
-  const states = await fc.sample(stateCommands(1, { newerCommands: true, newerStates: false }), { numRuns: STREAMS, seed });
+  const states = await fc.sample(stateCommands(1, { newerCommands: true, newerStates: false }), {
+    numRuns: STREAMS,
+    seed,
+  });
   return [EMPTIED_NODE, ...states.filter(([first]) => first?.[1] === 'x:1')].flatMap((commands, i) =>
     commands.map((words) => words.map((word) => (word === 'x:1' ? `x:1:${i}` : word))),
   );
@@ -65,11 +68,10 @@ async function oddStreams(seed: number): Promise<Command[]> {
 
 async function commandsOf(seed: number): Promise<Command[]> {
   const sampled = await fc.sample(runs(STEPS, 1), { numRuns: RUNS, seed });
-  const commands = sampled
-    .flatMap((steps) => [
-      ...steps.flatMap((step): Command[] => (step.kind === 'command' ? [step.words] : [])),
-      ...RANDOM,
-    ]);
+  const commands = sampled.flatMap((steps) => [
+    ...steps.flatMap((step): Command[] => (step.kind === 'command' ? [step.words] : [])),
+    ...RANDOM,
+  ]);
   // Drop flushes in the second half, so that some data remains.
   const kept = commands.filter((words, i) => !/^flush/i.test(String(words[0])) || i < commands.length / 2);
   return [...kept, ...(await oddStreams(seed))];

@@ -27,7 +27,10 @@ export function shareOf<Case>(cases: readonly Case[], step: number): readonly Ca
 }
 
 /** Runs a property like `fc.assert`, but returns the outcome, so that the caller can describe a failure itself. */
-export async function checkProperty<Ts>(property: fc.Property<Ts>, parameters: fc.Parameters<Ts>): Promise<fc.RunDetails<Ts>> {
+export async function checkProperty<Ts>(
+  property: fc.Property<Ts>,
+  parameters: fc.Parameters<Ts>,
+): Promise<fc.RunDetails<Ts>> {
   const outcome = Promise.withResolvers<fc.RunDetails<Ts>>();
   const plugins = [() => ({ onAllRunsComplete: outcome.resolve })];
   await fc.assert(property, { ...parameters, noDefaultPlugins: true, plugins });

@@ -51,7 +51,7 @@ export const STORAGE_INCIDENTS: readonly Incident[] = [
       let keys = 0;
       const write = (client: RespClient) => failsWith('OOM', client, 'SET', `query:${keys++}`, text(8000));
       await withClient(server, async (client) => {
-        for (let isFull = false; !isFull; ) isFull = await write(client);
+        for (let isFull = false; !isFull;) isFull = await write(client);
       });
       await stage.load(server, 5, (client) => client.must('GET', `query:${randomBelow(1000)}`));
       return stage.symptom(server, 10, write);

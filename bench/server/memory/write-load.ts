@@ -68,7 +68,7 @@ async function writeUntil(plan: WritePlan, connection: number, isOver: () => boo
         bytes[at] = ZERO + (rest % 10);
     socket.write(bytes);
     let replies = '';
-    for (let lines = 0; lines < PIPELINE; ) {
+    for (let lines = 0; lines < PIPELINE;) {
       const { value, done } = await chunks.next();
       if (done) throw new Error('the server closed the connection');
       for (const byte of value as Buffer) if (byte === NEWLINE) lines++;

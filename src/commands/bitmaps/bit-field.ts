@@ -106,7 +106,7 @@ function operationAt(
 function readOperations(ctx: CommandContext, args: Args, reply: ReplyWriter): FieldOperation[] | null {
   const operations: FieldOperation[] = [];
   let overflow: Overflow = OVERFLOW.wrap;
-  for (let i = 2; i < args.count; ) {
+  for (let i = 2; i < args.count;) {
     if (i + 1 < args.count && args.equalsIgnoreCase(i, 'overflow')) {
       const chosen = overflowArgument(args, i + 1, reply);
       if (chosen === null) return null;

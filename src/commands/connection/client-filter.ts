@@ -114,7 +114,7 @@ export class ClientFilter {
 
   /** Parses the options starting at argument 2. Returns false after an error reply. */
   read(args: Args, reply: ReplyWriter): boolean {
-    for (let i = 2; i < args.count; ) {
+    for (let i = 2; i < args.count;) {
       if (i + 1 >= args.count) return reply.reject(ERR.SYNTAX, false);
       const next = this.readOption(args, i, reply);
       if (next === 0) return false;

@@ -91,7 +91,7 @@ export function randomkeyInView(ctx: CommandContext, _args: Args, reply: ReplyWr
     let bucket = (first + i) % buckets;
     let at = 0;
     while (bucket >= tables[at].walk.buckets) bucket -= tables[at++].walk.buckets;
-    for (tables[at].walk.onlyBucket(bucket); nextKey(ctx, tables[at]); ) names.push(nameOf(tables[at]));
+    for (tables[at].walk.onlyBucket(bucket); nextKey(ctx, tables[at]);) names.push(nameOf(tables[at]));
   }
   if (names.length === 0) reply.null();
   else reply.bulkText(names[ctx.random32() % names.length]);

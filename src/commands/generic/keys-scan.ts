@@ -148,7 +148,7 @@ function randomShard(ctx: CommandContext): Keyspace | null {
 }
 
 export function randomkey(ctx: CommandContext, _args: Args, reply: ReplyWriter): void {
-  for (let kept = 0; kept < MAX_EXPIRED_DRAWS; ) {
+  for (let kept = 0; kept < MAX_EXPIRED_DRAWS;) {
     const ks = randomShard(ctx);
     if (ks === null) return reply.null();
     const h = ks.randomEntry(ctx.db, ctx.random32);

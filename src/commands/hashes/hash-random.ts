@@ -43,7 +43,7 @@ function replyOne(ctx: CommandContext, reply: ReplyWriter): void {
 /** Fills `positions` with the positions of all fields that have not expired. */
 function gather(hashes: Hashes): void {
   positions.length = 0;
-  for (hashes.rewind(); hashes.next(); ) positions.push(hashes.at);
+  for (hashes.rewind(); hashes.next();) positions.push(hashes.at);
 }
 
 /** Returns a random position from `positions`, or from the whole hash if `positions` is empty. */
@@ -93,7 +93,7 @@ function replyDistinct(
 ): void {
   openDrawn(count, withValues, reply);
   if (count === live) {
-    for (hashes.rewind(); hashes.next(); ) replyField(ctx, hashes, hashes.at, withValues, reply);
+    for (hashes.rewind(); hashes.next();) replyField(ctx, hashes, hashes.at, withValues, reply);
   } else if (hashes.encoding !== LIST && count * SPARSE < live && !hashes.hasLapsed()) {
     replySparse(ctx, hashes, count, withValues, reply);
   } else {

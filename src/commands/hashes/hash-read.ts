@@ -68,7 +68,7 @@ export function replyList({ list, root }: Hashes, parts: number, reply: ReplyWri
 }
 
 function replyTable(ctx: CommandContext, hashes: Hashes, parts: number, reply: ReplyWriter): void {
-  for (hashes.rewind(); hashes.next(); ) {
+  for (hashes.rewind(); hashes.next();) {
     if ((parts & FIELD) !== 0) {
       hashes.loadField(hashes.at);
       reply.bulkView(hashes.fView, hashes.fBuf, hashes.fStart, hashes.fEnd);

@@ -19,7 +19,7 @@ export const HASH_WALK: MemberWalk = {
       return hashes.liveFields() * (namesOnly ? 1 : 2);
     }
     let replies = 0;
-    for (hashes.rewind(); hashes.next(); ) replies += this.replyAt(ctx, hashes.at, pattern, reply, namesOnly);
+    for (hashes.rewind(); hashes.next();) replies += this.replyAt(ctx, hashes.at, pattern, reply, namesOnly);
     return replies;
   },
   scan: ({ ks }, cursor, visit) => ks.values.hashes.scan(cursor, visit),

@@ -72,7 +72,7 @@ function popSome(ctx: CommandContext, args: Args, entry: Handle, count: number, 
   const { buf, starts, ends } = args;
   sets.root = ks.structure(entry);
   sets.encoding = ks.encodingOf(entry);
-  for (let left = count; left > 0; ) {
+  for (let left = count; left > 0;) {
     const members = Math.min(left, THRESHOLDS.membersPerRecord);
     const effect = ctx.effect(1, 2 + members);
     effect.argText('SREM');

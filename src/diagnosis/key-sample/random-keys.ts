@@ -75,7 +75,7 @@ export class RandomKeys {
     const endMs = performance.now() + SAMPLE_LIMITS.ms;
     if (total > 0) await this.prepare();
     let bytes = 0;
-    for (let draws = 0; draws < maxDraws; ) {
+    for (let draws = 0; draws < maxDraws;) {
       // The pipelines start small, so that a user who may read only some keys leaves few entries in ACL LOG.
       draws += Math.min(draws + 1, MAX_DRAWS_PER_PIPELINE, maxDraws - draws);
       const keys = await this.drawKeys(databases, draws / total);

@@ -19,8 +19,7 @@ import { type Answer, CONTROL, SLOT } from './link-memory.ts';
  * thread.
  */
 export type FromWatcher =
-  | { kind: 'came'; number: number; threadId: number }
-  | { kind: 'left'; number: number; wasReading: boolean };
+  { kind: 'came'; number: number; threadId: number } | { kind: 'left'; number: number; wasReading: boolean };
 
 /**
  * The server's response to `came`. `flagWord` is the index of the thread's reader flag word, or -1 if the thread was

@@ -94,7 +94,7 @@ export function commandsOf({ buf, end }: Request): (Command | null)[] {
   const args = new Args();
   const commands: (Command | null)[] = [];
   // Stop at a frame that cannot be parsed. The server will also reject it.
-  for (let pos = 0; pos < end && (pos = reader.read(buf, pos, end, args)) >= 0; )
+  for (let pos = 0; pos < end && (pos = reader.read(buf, pos, end, args)) >= 0;)
     commands.push(COMMANDS.lookupOwn(args));
   return commands;
 }

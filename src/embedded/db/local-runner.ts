@@ -266,7 +266,7 @@ export class LocalRunner implements CommandRunner {
     reader.maxBulkBytes = this.worker.limits.bulkBytes;
     const args = new Args();
     let cause: unknown;
-    for (let pos = 0; pos < request.args.frameStart; ) {
+    for (let pos = 0; pos < request.args.frameStart;) {
       pos = reader.read(request.buf, pos, request.end, args);
       if (pos < 0) {
         this.connection!.close();

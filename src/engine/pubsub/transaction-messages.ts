@@ -46,7 +46,7 @@ export class TransactionMessages {
   /** Publishes the buffered messages. Call it after the operation has published its records. */
   release(): void {
     const { buf, pos } = this.messages;
-    for (let at = 0; at < pos; ) {
+    for (let at = 0; at < pos;) {
       const nameStart = at + HEADER_BYTES;
       const start = nameStart + buf.readUInt32LE(at + 4);
       const end = start + buf.readUInt32LE(at + 8);

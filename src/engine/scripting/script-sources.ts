@@ -280,7 +280,7 @@ export class ScriptSources {
   private compact(): void {
     const { words, slots, sources } = this;
     let end = 0;
-    for (let offset = 0; offset < words[END]; ) {
+    for (let offset = 0; offset < words[END];) {
       const slot = sources.readInt32LE(offset);
       const bytes = recordBytes(sources.readInt32LE(offset + 4));
       if (slot !== 0) {

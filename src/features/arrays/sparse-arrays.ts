@@ -107,7 +107,7 @@ export class SparseArrays implements ValueKind, TieBreak {
       const slice = tree.entry();
       const wanted = bitsBetween(this.firstIndex(slice), min, max);
       if (wanted === 0) return;
-      for (let bits = wanted & arena.word(slice, SLICE.mask); bits !== 0; ) {
+      for (let bits = wanted & arena.word(slice, SLICE.mask); bits !== 0;) {
         const bit = 31 - Math.clz32(isReverse ? bits : bits & -bits);
         if (!visit(element.open(slice, bit))) return;
         bits ^= 1 << bit;
@@ -164,7 +164,7 @@ export class SparseArrays implements ValueKind, TieBreak {
     const slices = arena.word(root, TREE);
     const before = this.count(root);
     if (min > max || !tree.seek(slices, this.aim(min), false)) return 0;
-    for (let rank = tree.rank(slices); tree.seekRank(slices, rank); ) {
+    for (let rank = tree.rank(slices); tree.seekRank(slices, rank);) {
       const slice = tree.entry();
       const bits = bitsBetween(this.firstIndex(slice), min, max);
       if (bits === 0) break;

@@ -149,7 +149,7 @@ function loadBits(ctx: CommandContext, offset: number, chunk: Buffer): string | 
   const redisBytes = (filters.shape(root).redisLayers ?? []).reduce((sum, { bytes }) => sum + bytes, 0);
   if (ctx.origin.redisVersion > 0 && end > redisBytes) return 'ERR the filter was not loaded from Redis';
   if (!ks.reserve(chunk.length + 2 * PAGE_BYTES, PAGE_BYTES)) return ERR.OOM;
-  for (let at = 0; at < chunk.length; ) at += filters.writeInPage(root, offset + at, chunk.subarray(at));
+  for (let at = 0; at < chunk.length;) at += filters.writeInPage(root, offset + at, chunk.subarray(at));
   ks.setStructure(ctx.db, ctx.entry, root, 0);
   return null;
 }

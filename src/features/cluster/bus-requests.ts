@@ -3,8 +3,7 @@ import type { BusCommand } from './bus/bus-types.ts';
 
 /** The requests of DEBUG CLUSTERLINK KILL and DEBUG DROP-CLUSTER-PACKET-FILTER. */
 export type LinkRequest =
-  | { name: 'kill-link'; node: string; direction: string }
-  | { name: 'drop-packets'; type: number };
+  { name: 'kill-link'; node: string; direction: string } | { name: 'drop-packets'; type: number };
 
 /** Workers omit `hasKeys`. The acceptor fills it in, because the value must remain true until the command completes. */
 type WithoutKeys<T> = T extends unknown ? Omit<T, 'hasKeys'> : never;

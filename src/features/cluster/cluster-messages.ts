@@ -17,5 +17,4 @@ export type ClusterToWorker =
   | { kind: 'import-work'; request: number; work: ImportWork };
 
 export type ClusterFromWorker =
-  | { kind: 'slots-dropped' }
-  | { kind: 'import-worked'; request: number; errorText: string | null };
+  { kind: 'slots-dropped' } | { kind: 'import-worked'; request: number; errorText: string | null };

@@ -59,7 +59,7 @@ export function partsOfEntry(entry: Buffer): EntryPart[] {
   if (entry.length < ENTRY_HEAD_BYTES || entry[0] !== VERSION)
     throw new BadEntryError('a log entry has an unknown format');
   const parts: EntryPart[] = [];
-  for (let at = ENTRY_HEAD_BYTES, last = -1; at < entry.length; ) {
+  for (let at = ENTRY_HEAD_BYTES, last = -1; at < entry.length;) {
     const start = at + PART_HEAD_BYTES;
     const end = start > entry.length ? start : start + entry.readUInt32LE(at + 2);
     if (end > entry.length || entry.readUInt16LE(at) <= last) throw new BadEntryError('a log entry has a damaged part');

@@ -80,7 +80,7 @@ export class SketchView {
   copy(start: number, end: number): Buffer {
     const bytes = end - start;
     const copy = bytes <= PAGE_BYTES ? Buffer.allocUnsafeSlow(bytes) : newBuffer(bytes);
-    for (let at = start; at < end; ) at += this.part(at, end).copy(copy, at - start);
+    for (let at = start; at < end;) at += this.part(at, end).copy(copy, at - start);
     return copy;
   }
 
@@ -153,7 +153,7 @@ export class Sketch extends SketchView {
   /** Copies the contents of `source` into the byte array at offset `start`. */
   write(start: number, source: NodeJS.TypedArray): void {
     const bytes = Buffer.from(source.buffer, source.byteOffset, source.byteLength);
-    for (let at = start, end = start + bytes.length; at < end; ) {
+    for (let at = start, end = start + bytes.length; at < end;) {
       const part = this.part(at, end);
       this.arena.willChangePart(this.slot(at >> PAGE_SHIFT), at & IN_PAGE, part.length);
       at += bytes.copy(part, 0, at - start);

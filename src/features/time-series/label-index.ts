@@ -199,7 +199,7 @@ export class LabelIndex {
   *valuesOf(name: string): Generator<string> {
     const first = Math.floor(this.hashOf(name, '') / 2 ** 32) * 2 ** 32;
     const cursor: PostingCursor = { hash: first, serial: 0 };
-    for (let block: Handle; (block = this.nextPosting(cursor, first + 2 ** 32 - 1)) !== 0; )
+    for (let block: Handle; (block = this.nextPosting(cursor, first + 2 ** 32 - 1)) !== 0;)
       yield this.labelsOf(block)[1];
   }
 

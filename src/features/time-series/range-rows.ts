@@ -286,7 +286,7 @@ export function* mergeRows(
   };
   for (let series = 0; series < leaves; series++) winners[leaves + series] = series;
   for (let node = leaves - 1; node > 0; node--) play(node);
-  for (let timestamp = headOf(winners[1]); timestamp < Number.POSITIVE_INFINITY; ) {
+  for (let timestamp = headOf(winners[1]); timestamp < Number.POSITIVE_INFINITY;) {
     const series = winners[1];
     visit(series, positions[series]++ * (1 + all[series].width) + 1);
     for (let node = (leaves + series) >> 1; node > 0; node >>= 1) play(node);

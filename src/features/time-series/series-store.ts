@@ -188,7 +188,7 @@ export class SeriesStore implements ValueKind {
    */
   forEachChunk(root: Handle, from: number, to: number, isReverse: boolean, visit: (chunk: Handle) => boolean): void {
     const { tree } = this;
-    for (let more = from <= to && this.seekChunk(root, isReverse ? to : from); more; ) {
+    for (let more = from <= to && this.seekChunk(root, isReverse ? to : from); more;) {
       const chunk = tree.entry();
       if (tree.key() > to) return;
       if (this.number(chunk, CHUNK.lastTimestamp) >= from ? !visit(chunk) : isReverse) return;
@@ -400,7 +400,7 @@ export class SeriesStore implements ValueKind {
    */
   insertChunks(root: Handle, first: number, end: number): void {
     const samples = sampleBuffer();
-    for (let i = first; i < end; ) {
+    for (let i = first; i < end;) {
       startChunk(encodedView, 0, samples[2 * i], samples[2 * i + 1]);
       for (i++; i < end && hasRoom(encodedView, 0, MAX_STREAM_BYTES); i++)
         appendSample(encodedView, 0, samples[2 * i], samples[2 * i + 1]);

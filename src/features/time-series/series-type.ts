@@ -278,7 +278,7 @@ function readText(from: RdbReader, maxBytes: number, what: string): string {
 function readLabels(from: RdbReader): string[] {
   const count = readNumberPart(from);
   const labels: string[] = [];
-  for (let bytes = 0; labels.length < 2 * count && labels.length <= 2 * MAX_LABELS && bytes <= MAX_LABEL_BYTES; )
+  for (let bytes = 0; labels.length < 2 * count && labels.length <= 2 * MAX_LABELS && bytes <= MAX_LABEL_BYTES;)
     bytes += labels[labels.push(readText(from, MAX_LABEL_BYTES, 'a label')) - 1].length;
   requireSupport(
     areWithinLimits(labels),

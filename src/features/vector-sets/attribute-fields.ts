@@ -126,7 +126,7 @@ class Reader {
     if (this.peek() === '"') return (this.at = closingQuote(this.text, this.at) + 1) > 0;
     if (this.peek() !== '[' && this.peek() !== '{') return this.scalar() !== undefined;
     const { text } = this;
-    for (let depth = 0; this.at < text.length; ) {
+    for (let depth = 0; this.at < text.length;) {
       if (text.charCodeAt(this.at) === QUOTE) this.at = closingQuote(text, this.at);
       if (this.at < 0) return false;
       const character = text[this.at++];

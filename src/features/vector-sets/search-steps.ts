@@ -72,7 +72,7 @@ function* searchSet(
       hasGivenWay = false;
       return timeSlice;
     };
-    for (let set: OpenSet | null = first; !search.searchStep(set, nextTimeSlice()); ) {
+    for (let set: OpenSet | null = first; !search.searchStep(set, nextTimeSlice());) {
       yield ctx.shardOfArg[1];
       set = lookUp();
       if (set === null || identityOf(set) !== identity) return null;

@@ -147,7 +147,7 @@ export class HnswBuilder {
         if (this.graph.isLinked(row) && this.needsRepair(row)) yield* this.linkUnlessChanged(row, false);
       return true;
     }
-    for (let looked = 0, first = this.graph.get(GRAPH.cursor); looked < this.graph.groups; ) {
+    for (let looked = 0, first = this.graph.get(GRAPH.cursor); looked < this.graph.groups;) {
       const row = this.graph.takeRowIn((first + looked) % this.graph.groups);
       if (row >= 0) {
         yield* this.linkUnlessChanged(row, true);

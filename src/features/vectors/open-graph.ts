@@ -23,7 +23,7 @@ const lowestBit = (mask: number): number => 31 - Math.clz32(mask & -mask);
 
 /** Yields the graphs of an arena. The latch must be held or shared. */
 export function* graphsOf(arena: Arena): Generator<OpenGraph> {
-  for (let handle = arena.anchor; handle !== 0; ) {
+  for (let handle = arena.anchor; handle !== 0;) {
     const graph = new OpenGraph(arena, handle);
     yield graph;
     handle = graph.get(GRAPH.next);

@@ -154,7 +154,7 @@ export class VectorSearch implements ScanVisitor {
 
   private *scanPending(graph: OpenGraph): Work {
     const end = graph.groups * GROUP_ROWS;
-    for (let row = 0; row < end; ) {
+    for (let row = 0; row < end;) {
       const lookEnd = Math.min(end, row + ROWS_PER_LOOK);
       const first = graph.nextRow(row, lookEnd, true);
       const looked = first - row;
@@ -187,7 +187,7 @@ export class VectorSearch implements ScanVisitor {
     let layer = space.isMeasurable(SLOT.origin) ? graph.topLayer() : -1;
     let isEnough = false;
     let heldBytes = 0;
-    for (let isNewLayer = true; layer >= 0 && !isEnough && isGraphFaster(graph, ef); ) {
+    for (let isNewLayer = true; layer >= 0 && !isEnough && isGraphFaster(graph, ef);) {
       const growth = Math.max(0, Math.min(ef * graph.m, graph.linked) * BYTES_PER_VISITED_ROW - heldBytes);
       this.options.budget.hold(growth);
       heldBytes += growth;

@@ -371,7 +371,7 @@ export class Connection implements Peer, OutputOwner {
     const { session, thread, reader } = this;
     reader.maxBulkBytes = thread.limits.bulkBytes;
     let pos = 0;
-    for (let waits = false; pos < end && !waits; ) {
+    for (let waits = false; pos < end && !waits;) {
       reader.authenticated = session.server.users.isOpen || session.authenticated;
       thread.reply.resp = session.resp;
       const next = reader.read(buf, pos, end, args);

@@ -43,7 +43,7 @@ export class PipeSink implements RdbSink {
   }
 
   write(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       if (this.pipe.slowest().reader < 0) throw new SnapshotStopped();
       if (this.overflow !== null) return this.overflow.write(bytes.subarray(at));
       const written = this.pipe.write(bytes, at);

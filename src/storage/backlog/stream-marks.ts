@@ -103,7 +103,7 @@ export class StreamMarks {
   /** Returns the sequence number of the first mark at or after `offset`, by binary search. */
   private search(offset: number): number {
     let low = this.firstNumber;
-    for (let high = this.words[COUNT]; low < high; ) {
+    for (let high = this.words[COUNT]; low < high;) {
       const middle = Math.floor((low + high) / 2);
       if (this.words[this.indexOf(middle)] < offset) low = middle + 1;
       else high = middle;

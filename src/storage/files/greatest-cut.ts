@@ -28,7 +28,7 @@ export function greatestCut(
   const dropped: Cut['dropped'] = scans.map(() => null);
   // The ranges of each shard up to its cut. The last range has been replaced by its batches, so it is split only once.
   const candidates = scans.map((scan) => scan.ranges);
-  for (let changed = true; changed; ) {
+  for (let changed = true; changed;) {
     changed = false;
     // Most links point to the next shard, so in descending order one pass drops a whole epoch.
     for (const scan of scans.toReversed()) {

@@ -130,7 +130,7 @@ export function batchesOf(files: Files, scan: ScanResult, range: LinkedRange): L
   return withFile(files, path, OPEN.read, (fd) => {
     const window = new ByteWindow(files, fd);
     const batches: LinkedRange[] = [];
-    for (let { start, offset } = range; start < range.end; ) {
+    for (let { start, offset } = range; start < range.end;) {
       const header = parseHeader(window.view(offset, MAX_HEADER_BYTES), 0, MAX_HEADER_BYTES);
       const required = range.required.map(() => 0);
       if (header === null || !addLinks(required, window, offset, header))
@@ -299,7 +299,7 @@ class FileScan {
     if (offset + header.lineBytes + header.bytes > this.window.size) return false;
     let crc = headerCrc(this.window.view(offset, header.fieldsBytes), 0, header.fieldsBytes, this.salt);
     const end = offset + header.lineBytes + header.bytes;
-    for (let at = offset + header.lineBytes; at < end; ) {
+    for (let at = offset + header.lineBytes; at < end;) {
       const piece = this.window.view(at, end - at);
       if (piece.length === 0) return false;
       crc = crc32(piece, crc);

@@ -282,7 +282,7 @@ export function releaseSnapshot(
   take(latch, pace);
   snapshot.end();
   latch.release();
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const endMs = take(latch, pace) + pace.uptimeMs();
     do more = snapshot.clear(THRESHOLDS.snapshotBucketsPerClockRead);
     while (more && pace.uptimeMs() < endMs);

@@ -185,7 +185,7 @@ export class JointFlush {
   /** Returns the index of a member that this thread must write, or -1 if none is left. */
   private claim(): number {
     const { i32 } = this;
-    for (let unclaimed = Atomics.load(i32, GLOBAL.flushUnclaimed); unclaimed > 0; ) {
+    for (let unclaimed = Atomics.load(i32, GLOBAL.flushUnclaimed); unclaimed > 0;) {
       const seen = Atomics.compareExchange(i32, GLOBAL.flushUnclaimed, unclaimed, unclaimed - 1);
       if (seen === unclaimed) return this.hasWeakerMembers ? unclaimed : unclaimed - 1;
       unclaimed = seen;

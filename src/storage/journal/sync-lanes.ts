@@ -39,7 +39,7 @@ export class SyncLanes {
    */
   sync(fds: readonly number[]): number {
     let failed = -1;
-    for (let next = 0; next < fds.length; ) {
+    for (let next = 0; next < fds.length;) {
       const first = next++;
       const left = fds.length - next;
       const assigned = left === 0 ? 0 : Math.min(Atomics.load(this.i32, GLOBAL.lanesRunning), left);

@@ -338,7 +338,7 @@ export class KeyIndex {
     const i32 = this.arena.i32[segmentOf(block)];
     const bytes = this.arena.buf[segmentOf(block)];
     const at = wordIndex(block);
-    for (let low = 0, high = i32[at]; low < high; ) {
+    for (let low = 0, high = i32[at]; low < high;) {
       const middle = (low + high) >> 1;
       const from = (at << 2) + i32[at + 1 + middle];
       const to = (at << 2) + i32[at + 2 + middle];

@@ -166,7 +166,7 @@ export class Values {
    * Marks the dropped values as charged to no account (key-accounts.ts). Called after the memory rules have changed.
    */
   detachFromAccounts(): void {
-    for (let node = this.roots[this.firstDropped] as Handle; node !== 0; ) {
+    for (let node = this.roots[this.firstDropped] as Handle; node !== 0;) {
       const i32 = this.arena.i32[segmentOf(node)];
       const w = wordIndex(node);
       i32[w + 2] &= TYPE_BITS;

@@ -41,7 +41,7 @@ export class ShardSet {
   writeTo(target: Int32Array): number {
     let count = 0;
     for (let word = 0; word < this.usedWords; word++) {
-      for (let bits = this.words[word]; bits !== 0; ) {
+      for (let bits = this.words[word]; bits !== 0;) {
         const lowest = bits & -bits;
         target[count++] = (word << 5) + 31 - Math.clz32(lowest);
         bits ^= lowest;

@@ -214,7 +214,7 @@ export class KeyRestore {
    */
   private *batchesOf(keys: readonly ChosenKey[], title: string): Generator<ChosenKey[], void, void> {
     let shownMs = performance.now();
-    for (let at = 0; at < keys.length; ) {
+    for (let at = 0; at < keys.length;) {
       const batch: ChosenKey[] = [];
       const [{ db }, end] = [keys[at], Math.min(at + BATCH_KEYS, keys.length)];
       for (let bytes = 0; at < end && keys[at].db === db && bytes < BATCH_BYTES; bytes += keys[at++].bytes)

@@ -107,7 +107,7 @@ export class SegmentWriter {
 export function* readSegment(files: Files, path: string, fd: number): Generator<Batch, void, void> {
   const window = new ByteWindow(files, fd);
   let start = readStart(path, window);
-  for (let at = formatStart(start).length; at < window.size; ) {
+  for (let at = formatStart(start).length; at < window.size;) {
     const header = BATCH_HEADER.exec(window.view(at, MAX_HEADER_BYTES).toString('latin1'));
     if (header === null) throw new DamageError(path, at, 'expected the header of a batch', '');
     const [receivedMs, completeMs, length, endDb] = header.slice(2, 6).map(Number);

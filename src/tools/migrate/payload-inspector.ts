@@ -178,7 +178,7 @@ export class PayloadInspector {
     const { hashes } = this.ks.values;
     let count = 0;
     hashes.open(this.ks.structure(h), this.ks.encodingOf(h), 0);
-    for (hashes.rewind(); hashes.next(); ) {
+    for (hashes.rewind(); hashes.next();) {
       const expiry = nowMs === null ? NO_EXPIRY : hashes.expiryAt(hashes.at);
       if (expiry !== NO_EXPIRY && expiry <= nowMs!) continue;
       hashes.loadField(hashes.at);

@@ -124,7 +124,7 @@ export class SyncLink {
   }
 
   private async *bytesUpTo(length: number): AsyncGenerator<Buffer> {
-    for (let left = length; left > 0; ) {
+    for (let left = length; left > 0;) {
       const bytes = await this.read();
       this.unread = bytes.subarray(left);
       yield bytes.subarray(0, left);
@@ -134,7 +134,7 @@ export class SyncLink {
 
   private async *bytesBefore(mark: string): AsyncGenerator<Buffer> {
     // The last bytes are held back, because they may be the beginning of the mark.
-    for (let held: Buffer = NO_BYTES; ; ) {
+    for (let held: Buffer = NO_BYTES; ;) {
       const bytes = Buffer.concat([held, await this.read()]);
       const at = bytes.indexOf(mark, 0, 'latin1');
       const end = at >= 0 ? at : Math.max(bytes.length - mark.length, 0);
@@ -162,7 +162,7 @@ export class SyncLink {
 
   /** Returns the next line that is not empty. A master sends empty lines while it prepares a snapshot. */
   private async readLine(): Promise<string> {
-    for (let line = ''; line.length < MAX_LINE_BYTES; ) {
+    for (let line = ''; line.length < MAX_LINE_BYTES;) {
       const bytes = await this.read();
       const end = bytes.indexOf(LF);
       line += bytes.toString('latin1', 0, end < 0 ? bytes.length : end);

@@ -53,7 +53,7 @@ export function makeSyncedDirectory(files: Files, path: string): void {
 /** Runs a generator to its end, and lets the event loop run between its slices. */
 export async function runInSlices<Result>(host: Platform, steps: Iterator<unknown, Result>): Promise<Result> {
   const { uptimeMs } = host.realClock;
-  for (let endMs = uptimeMs() + SLICE_MS; ; ) {
+  for (let endMs = uptimeMs() + SLICE_MS; ;) {
     const { done, value } = steps.next();
     if (done) return value;
     if (uptimeMs() < endMs) continue;

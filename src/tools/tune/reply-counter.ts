@@ -37,7 +37,7 @@ export class ReplyCounter {
   /** Returns how many replies end in bytes[0, end). */
   count(bytes: Uint8Array, end: number): number {
     let replies = 0;
-    for (let pos = 0; pos < end; ) {
+    for (let pos = 0; pos < end;) {
       if (this.skipped > 0) {
         const step = Math.min(this.skipped, end - pos);
         pos += step;

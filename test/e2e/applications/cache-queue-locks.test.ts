@@ -19,7 +19,7 @@ afterAll(() => servers.removeAll());
 
 /** Adds jobs until the queue's rule refuses one, and returns the ids of the accepted jobs. */
 async function fill(queue: Queue): Promise<string[]> {
-  for (const ids: string[] = []; ; ) {
+  for (const ids: string[] = []; ;) {
     try {
       ids.push((await queue.add('job', DATA)).id!);
     } catch (error) {

@@ -131,7 +131,7 @@ export class WatchedServer {
       clearInterval(guard);
     }, 100);
     try {
-      for (let isBlocked = false; !socket.closed && !isBlocked && servedMs - beganMs < MAX_WATCHED_MS; ) {
+      for (let isBlocked = false; !socket.closed && !isBlocked && servedMs - beganMs < MAX_WATCHED_MS;) {
         const [, clients] = await this.bystander.pipeline([['DBSIZE'], ['INFO', 'clients']]);
         isBlocked = !String(clients).includes('blocked_clients:0');
         const nowMs = this.cpuMs();

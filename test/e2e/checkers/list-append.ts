@@ -269,7 +269,7 @@ function components(edges: readonly (readonly Edge[])[], allowed?: (edge: Edge) 
       if (above !== undefined) low[above.node] = Math.min(low[above.node], low[node]);
       if (low[node] !== index[node]) continue;
       const component: number[] = [];
-      for (let member = -1; member !== node; ) {
+      for (let member = -1; member !== node;) {
         member = stack.pop()!;
         onStack[member] = 0;
         component.push(member);

@@ -87,7 +87,7 @@ class Race {
 
   async write(client: RespClient, writer: number): Promise<void> {
     const roll = dice(writer);
-    for (let n = 0; this.isRunning; ) {
+    for (let n = 0; this.isRunning;) {
       const length = 1 + roll(MAX_ROUNDS_PER_PIPELINE);
       const exchanges = Array.from({ length }, () => round(this.chains[writer], writer, ++n)).flat();
       const replies = (await client.pipelineRaw(exchanges.map(([command]) => command))).map(String);

@@ -32,7 +32,7 @@ export async function revocationRace(
   let isOver = false;
   const writing = writers.map((writer) => writeUntil(writer, () => isOver));
   // This waits until some pipelines are in flight.
-  for (let sum = 0; sum < clients * DEPTH; ) sum = await total(admin);
+  for (let sum = 0; sum < clients * DEPTH;) sum = await total(admin);
   await admin.must('ACL', 'SETUSER', 'writer', '-incr', '-eval');
   const before = await total(admin);
   // Commands that are sent from now on are rejected too.
@@ -54,7 +54,7 @@ export async function killRace(server: ServerProcess, clients: number): Promise<
     for (;;) await writer.pipelineRaw(commands);
   });
   const closed = Promise.allSettled(writing);
-  for (let sum = 0; sum < clients * DEPTH; ) sum = await total(admin);
+  for (let sum = 0; sum < clients * DEPTH;) sum = await total(admin);
   // The pipeline leaves the other workers no time to close their clients between the two commands.
   const [, values] = await admin.pipeline([
     ['CLIENT', 'KILL', 'TYPE', 'normal'],

@@ -83,7 +83,7 @@ describe.each(shapes)('ioredis $generation, reader $reader', ({ Client, ...shape
     const counters = [redis, other, connect()];
     await Promise.all(
       counters.map(async (client) => {
-        for (let done = 0; done < 20; ) {
+        for (let done = 0; done < 20;) {
           await client.watch('m:counter');
           const value = Number((await client.get('m:counter')) ?? 0);
           if (

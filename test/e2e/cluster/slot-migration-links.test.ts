@@ -40,7 +40,7 @@ describe('a link that drops all traffic', () => {
     for (const node of cluster.nodes) await node.must('CONFIG', 'SET', ...LONG_TIMEOUTS);
     await source.must('CONFIG', 'SET', 'repl-timeout', seconds);
     keys = await fillSlot(source, ++slot);
-    for (let next = proxy.hold(step); ; ) {
+    for (let next = proxy.hold(step); ;) {
       await migrate(source, target, slot);
       const ended = reach(cluster, source).then(() => null);
       for (let held = await Promise.race([next, ended]); held !== null; held = await Promise.race([next, ended])) {

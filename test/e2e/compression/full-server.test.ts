@@ -29,7 +29,7 @@ async function info(client: RespClient, field: string): Promise<number> {
 
 /** Writes records of a kind until the server uses `bytes`. */
 async function fill(client: RespClient, kind: number, bytes: number): Promise<void> {
-  for (let n = 0; (await info(client, 'used_memory_dataset')) < bytes; )
+  for (let n = 0; (await info(client, 'used_memory_dataset')) < bytes;)
     await client.pipeline(Array.from({ length: 500 }, () => ['SET', `key:${n++}:${kind}`, record(kind, n)]));
 }
 

@@ -34,7 +34,7 @@ test.each([
     const churn = await WorkerChurn.begin(server, SEED + round);
     const load = { clients: CLIENTS, pipelines: 10, maxDepth: 40 };
     // Runs many short loads, so that their new connections reach the newly started workers.
-    for (const moves = 40 + roll(40); churn.endedThreads === 0 || churn.moves < moves; ) {
+    for (const moves = 40 + roll(40); churn.endedThreads === 0 || churn.moves < moves;) {
       const histories = await runLoad(server, { ...load, seed: seed++ }, contents);
       contents = histories.map(({ states }) => states.at(-1)!);
     }

@@ -3,8 +3,8 @@
  * `DIFFERENTIAL_RUNS` sets the number of runs.
  */
 import * as fc from 'fast-check';
-import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, expect, test } from 'vitest';
+import { checkProperty } from '../../support/property-seed.ts';
 import { referenceServer, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import { fromRows, oneOf, type Row, type Words, word } from './arbitrary-parts.ts';

@@ -32,17 +32,14 @@ afterAll(() => servers.removeAll());
 describe.skipIf(reference === null)('the string library', () => {
   test('gives the same results as in Redis', async () => {
     const client = await (await servers.start({ command: reference! })).connect();
-    const property = fc.property(
-      fc.array(someCall, { minLength: 1, maxLength: CALLS, size: 'max' }),
-      async (calls) => {
-        const theirs = (await client.call('EVAL', Buffer.from(scriptOf(calls), 'latin1'), '0')) as unknown as Buffer[];
-        const expected = theirs.map((result) => result.toString('latin1').replace(PLACE, "- '"));
-        const ours = calls.map((call, i) =>
-          isForgiven(call, resultOf(call), expected[i]!) ? expected[i] : resultOf(call),
-        );
-        expect(ours).toEqual(expected);
-      },
-    );
+    const property = fc.property(fc.array(someCall, { minLength: 1, maxLength: CALLS, size: 'max' }), async (calls) => {
+      const theirs = (await client.call('EVAL', Buffer.from(scriptOf(calls), 'latin1'), '0')) as unknown as Buffer[];
+      const expected = theirs.map((result) => result.toString('latin1').replace(PLACE, "- '"));
+      const ours = calls.map((call, i) =>
+        isForgiven(call, resultOf(call), expected[i]!) ? expected[i] : resultOf(call),
+      );
+      expect(ours).toEqual(expected);
+    });
     await fc.assert(property, { numRuns: RUNS });
   }, 3_600_000);
 });

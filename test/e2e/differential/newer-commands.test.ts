@@ -3,8 +3,8 @@
  * of runs.
  */
 import * as fc from 'fast-check';
-import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, describe, expect, test } from 'vitest';
+import { checkProperty } from '../../support/property-seed.ts';
 import { type ReferenceName, referenceServer, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
 import type { Words } from './arbitrary-parts.ts';

@@ -5,9 +5,9 @@
  *   DIFFERENTIAL_SEED=… DIFFERENTIAL_PATH=… npx vitest run …      one failure again, as the failing test prints it
  */
 import * as fc from 'fast-check';
-import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
+import { checkProperty } from '../../support/property-seed.ts';
 import { STOCK, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { runs, type Step } from './command-arbitraries.ts';

@@ -4,9 +4,9 @@
  * stays set).
  */
 import * as fc from 'fast-check';
-import { checkProperty } from '../../support/property-seed.ts';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { describeWith } from '../../support/describe-with.ts';
+import { checkProperty } from '../../support/property-seed.ts';
 import { STOCK, serverUnderTest } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { fromRows } from './arbitrary-parts.ts';

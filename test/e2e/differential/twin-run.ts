@@ -99,7 +99,7 @@ export class Twins {
    */
   async play(steps: readonly Step[]): Promise<void> {
     await Promise.all([this.oracle.clear(), this.tested.clear()]);
-    for (let i = 0; i < steps.length; ) {
+    for (let i = 0; i < steps.length;) {
       const step = steps[i];
       if (step.kind === 'command') {
         const burst: Words[] = [];

@@ -82,7 +82,7 @@ function scripted(words: Words): Words {
 /** Splits a RESP array into the raw bytes of its elements. */
 export function elementsOf(reply: Buffer): Buffer[] {
   const elements: Buffer[] = [];
-  for (let at = reply.indexOf('\n') + 1; at < reply.length; ) {
+  for (let at = reply.indexOf('\n') + 1; at < reply.length;) {
     const end = replyEnd(reply, at);
     elements.push(reply.subarray(at, end));
     at = end;

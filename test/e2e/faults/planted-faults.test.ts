@@ -49,7 +49,7 @@ const RELEASED_TOO_EARLY: Plant[] = [
   SLOW_LOOKUP,
   RELEASES_ONLY_HELD,
   { file: EXECUTOR, text: BEGIN, replacement: `${RELEASE} ${BEGIN}` },
-  { file: RUNS, text: 'for (let i = from; ; ) {', replacement: `${RELEASE} for (let i = from; ; ) {` },
+  { file: RUNS, text: 'for (let i = from; ;) {', replacement: `${RELEASE} for (let i = from; ;) {` },
 ];
 /** A pipeline batch releases its latches after the first command, and runs the remaining commands without them. */
 const RUN_WITHOUT_LATCH: Plant[] = [

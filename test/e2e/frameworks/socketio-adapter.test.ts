@@ -30,9 +30,7 @@ async function nodeRedis(RESP: 2 | 3 = 2) {
 }
 
 type Adapter =
-  | ReturnType<typeof createAdapter>
-  | ReturnType<typeof createShardedAdapter>
-  | ReturnType<typeof createStreamsAdapter>;
+  ReturnType<typeof createAdapter> | ReturnType<typeof createShardedAdapter> | ReturnType<typeof createStreamsAdapter>;
 
 /** Every adapter configuration that connects socket.io servers through Redis. */
 const ADAPTERS: { name: string; make: () => Promise<Adapter> }[] = [

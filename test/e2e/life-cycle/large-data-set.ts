@@ -176,7 +176,7 @@ export class LargeDataSet {
 }
 
 async function copyFilter(client: RespClient, source: string, target: string): Promise<void> {
-  for (let iterator = 0; ; ) {
+  for (let iterator = 0; ;) {
     const [next, chunk] = (await client.must('BF.SCANDUMP', source, iterator)) as [number, string];
     if (next === 0) return;
     await client.must('BF.LOADCHUNK', target, next, chunk);

@@ -67,7 +67,7 @@ test('the new leader gets only the rest of the timeout', async () => {
   const blockedMs = performance.now();
   await group.until('the commands have waited', () => performance.now() > blockedMs + 200);
   await group.moveLeaderTo(third);
-  for (let seen = 0; seen < 2; ) {
+  for (let seen = 0; seen < 2;) {
     const seconds = /"BLPOP" "list" "(.*)"/i.exec(String(decodeReply(await monitor.nextReply())))?.[1];
     if (seconds === undefined) continue;
     seen++;

@@ -23,7 +23,7 @@ afterAll(() => group.removeAll());
 
 /** Sends a command to the first member, and follows MOVED. */
 async function call(...command: Command): Promise<Reply> {
-  for (let node = group.nodes[0]; ; ) {
+  for (let node = group.nodes[0]; ;) {
     const reply = await ask(node, ...command);
     if (!(reply instanceof ReplyError && reply.message.startsWith('MOVED'))) return reply;
     node = group.nodes.find(({ port }) => reply.message.endsWith(`:${port}`))!;

@@ -35,7 +35,7 @@ class CountingClient {
 
   private async write(connections: readonly RespClient[], key: string, pipeline: number): Promise<void> {
     let lastMs = performance.now();
-    for (let at = 0; !this.isStopped; ) {
+    for (let at = 0; !this.isStopped;) {
       const replies = await connections[at].pipeline(Array(pipeline).fill(['INCR', key]));
       const counts = replies.filter((reply) => !(reply instanceof ReplyError && reply.message.startsWith('READONLY')));
       for (const count of counts)

@@ -124,7 +124,7 @@ describeWith(['redis-server'], `replicas have the data of their master after ${C
     const chain = await startChain(commands);
     const clients = await Promise.all(Array.from({ length: CLIENTS }, () => chain[0].connect()));
     const [master, ...replicas] = await Promise.all(chain.map((server) => server.connect()));
-    for (let count = 0; count < COMMANDS; ) {
+    for (let count = 0; count < COMMANDS;) {
       const sent = await fc.sample(fc.noBias(commands[0] === STOCK ? STOCK_PIPELINE : PIPELINE), {
         seed: SEED + count,
         numRuns: CLIENTS,

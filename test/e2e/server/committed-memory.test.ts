@@ -45,7 +45,7 @@ async function fillUp(clients: readonly RespClient[]): Promise<number[]> {
   const stored: number[] = [];
   let next = 0;
   const write = async (client: RespClient): Promise<void> => {
-    for (let before = -1; stored.length > before; ) {
+    for (let before = -1; stored.length > before;) {
       before = stored.length;
       const batch = Array.from({ length: 50 }, () => next++);
       const replies = await client.pipeline(batch.map((n) => ['SET', n, textOf(n)]));

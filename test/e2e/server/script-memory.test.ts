@@ -118,7 +118,7 @@ describeSkein('memory of scripts', () => {
       redis.register_function('size', function() return #kept end)`,
     );
     let count = 0;
-    for (let reply = await client.call('FCALL', 'f', '0'); typeof reply === 'number'; ) {
+    for (let reply = await client.call('FCALL', 'f', '0'); typeof reply === 'number';) {
       expect(reply).toBe(++count);
       expect(count).toBeLessThan(100);
       reply = await client.call('FCALL', 'f', '0');

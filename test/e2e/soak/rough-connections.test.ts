@@ -51,7 +51,7 @@ class EchoClient {
   private isNext(chunk: Buffer): boolean {
     const { reply } = this;
     let isSame = true;
-    for (let pos = 0; pos < chunk.length; ) {
+    for (let pos = 0; pos < chunk.length;) {
       const at = this.receivedBytes % reply.length;
       const length = Math.min(reply.length - at, chunk.length - pos);
       isSame &&= chunk.compare(reply, at, at + length, pos, pos + length) === 0;

@@ -40,19 +40,18 @@ function isRead(words: Words): boolean {
   return command !== null && (command.flagBits & FLAG.readonly) !== 0 && !UNSTABLE.test(command.fullName);
 }
 
-const ROUND_COMMANDS = (await fc.sample(pipelines(25), { seed: SEED, numRuns: ROUNDS }))
-  .map((commands, round) => [
-    ...commands.filter(
-      (words) =>
-        ((commandOf(words)?.flagBits ?? 0) & FLAG.blocking) === 0 ||
-        (words[0].startsWith('X') && !words.includes('BLOCK')),
-    ),
-    ['SELECT', '0'],
-    ['HSET', 'timed', `f${round % 7}`, String(round)],
-    ['HPEXPIRE', 'timed', String(1 + (round % 30)), 'FIELDS', '1', `f${round % 5}`],
-    ['SETRANGE', `long${round % 2}`, String((round * 7919) % 90_000), String(round)],
-    ['DEL', `long${round % 9}`],
-  ]);
+const ROUND_COMMANDS = (await fc.sample(pipelines(25), { seed: SEED, numRuns: ROUNDS })).map((commands, round) => [
+  ...commands.filter(
+    (words) =>
+      ((commandOf(words)?.flagBits ?? 0) & FLAG.blocking) === 0 ||
+      (words[0].startsWith('X') && !words.includes('BLOCK')),
+  ),
+  ['SELECT', '0'],
+  ['HSET', 'timed', `f${round % 7}`, String(round)],
+  ['HPEXPIRE', 'timed', String(1 + (round % 30)), 'FIELDS', '1', `f${round % 5}`],
+  ['SETRANGE', `long${round % 2}`, String((round * 7919) % 90_000), String(round)],
+  ['DEL', `long${round % 9}`],
+]);
 const READS = ROUND_COMMANDS.flat().filter(isRead);
 
 function readsOfKey(caller: Caller, key: string): Words[] {
@@ -106,7 +105,7 @@ function switchFileSnapshot(rig: VersionRig, isOn: boolean): void {
   for (const store of rig.outside.snapshots) {
     if (isOn === store.inUse()) continue;
     if (isOn) store.begin();
-    else for (store.end(); store.clear(100); );
+    else for (store.end(); store.clear(100););
   }
 }
 

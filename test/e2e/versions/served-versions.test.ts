@@ -66,7 +66,7 @@ test('racing clients see no violation during BGSAVE and BGREWRITEAOF', async () 
 test('100 snapshot transactions on one key lose no increment, and leak no snapshot memory', async () => {
   const server = await start();
   await withClients([server], 100, async (client) => {
-    for (let reply: unknown = null; reply === null; )
+    for (let reply: unknown = null; reply === null;)
       reply = await line(
         client,
         `MULTI; SET hot ${Number(await line(client, 'CLIENT SNAPSHOT ON; GET hot')) + 1}; EXEC`,

@@ -43,7 +43,7 @@ export async function snapshotBank(
   await withClients(servers, 1, (client) => client.must('MSET', ...accounts.flatMap((account) => [account, BALANCE])));
   const violations = await withClients(servers, 6, async (client, n) => {
     const roll = dice(n * 7919);
-    for (let done = 0; done < transfers; ) {
+    for (let done = 0; done < transfers;) {
       await client.must('CLIENT', 'SNAPSHOT', 'ON');
       const balances: number[] = [];
       for (const account of accounts) balances.push(Number(await client.must('GET', account)));
@@ -72,7 +72,7 @@ export async function versionCounter(
   steps: number,
 ): Promise<string | null> {
   await withClients(servers, 4, async (client) => {
-    for (let done = 0; done < steps; ) {
+    for (let done = 0; done < steps;) {
       const [version, value] = await client.pipeline([
         ['OBJECT', 'VERSION', key],
         ['GET', key],

@@ -433,7 +433,7 @@ export const STORIES = {
     group.wantedRegions = 2;
     // Node 2 stores the split entry, but does not learn that it is committed.
     const { log } = group.region(2).core;
-    for (const before = log.lastIndex; log.lastIndex === before; ) group.time.pass(0.1);
+    for (const before = log.lastIndex; log.lastIndex === before;) group.time.pass(0.1);
     group.network.cut(1, 2);
     group.until('the split', () => group.region(1, 1) !== undefined);
     group.node(2).crash();

@@ -137,7 +137,7 @@ async function refuseMemory(run: Run, { life }: Server, choice: SeededChoice): P
   host.soon(() => {
     for (const pool of life.isOutOfMemory ? access.pools : [])
       for (const pages of [256, 16, 1].slice(0, choice.between(2, 3)))
-        for (let page: number; (page = pool.take(pages, false)) > 0; ) taken.push([pool, page, pages]);
+        for (let page: number; (page = pool.take(pages, false)) > 0;) taken.push([pool, page, pages]);
   });
   await run.sleep(drawDurationMs(choice));
   life.isOutOfMemory = false;

@@ -101,10 +101,7 @@ const LOSSES_BETWEEN_PROCESSES = [
 ] as const;
 
 export type LossCause =
-  | (typeof LOSSES_BETWEEN_PROCESSES)[number]
-  | 'DEBUG RELOAD'
-  | 'a durability rule of a group'
-  | 'a failed MIGRATE';
+  (typeof LOSSES_BETWEEN_PROCESSES)[number] | 'DEBUG RELOAD' | 'a durability rule of a group' | 'a failed MIGRATE';
 
 export function isBetweenProcesses({ cause }: LossWindow): boolean {
   return LOSSES_BETWEEN_PROCESSES.some((one) => one === cause);

@@ -249,7 +249,7 @@ export class Overlaps {
     lower.sorted = null;
     this.reach('a worker waits until the batch before it has ended');
     scheduler.runAs(lower.loop, lower.task, () => {
-      for (let shard: number; (shard = queue.nextServed()) !== NO_LATCH; ) batch.runAndRelease(pipeline, shard);
+      for (let shard: number; (shard = queue.nextServed()) !== NO_LATCH;) batch.runAndRelease(pipeline, shard);
       executor.leaveEpoch();
       if (plan.hasLastStage) batch['lastStage'].append(plan.from, runs.end, plan.upstream);
       plan.hasLastStage = false;

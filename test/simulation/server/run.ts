@@ -286,7 +286,7 @@ export class Run {
   ): Promise<void> {
     const { scheduler } = this;
     const beganMs = scheduler.nowMs;
-    for (let problem: string | null; (problem = await findProblem()) !== null; ) {
+    for (let problem: string | null; (problem = await findProblem()) !== null;) {
       const waitedMs = scheduler.nowMs - beganMs;
       if (waitedMs > LIVENESS_MS)
         this.history.fail(oracle, `waited in vain for ${what}: ${problem}`, this.suspectedKeys);
@@ -428,7 +428,7 @@ export class Run {
   private async untilAnswered(): Promise<void> {
     const isSlow = this.plan.features.includes('slow snapshots');
     const beganMs = this.scheduler.nowMs;
-    for (let oldest: string | null; (oldest = this.findWaitingClient()) !== null; ) {
+    for (let oldest: string | null; (oldest = this.findWaitingClient()) !== null;) {
       await this.until('the replies', () => {
         const waiting = this.findWaitingClient();
         return isSlow && waiting !== oldest && this.scheduler.nowMs > beganMs + LIVENESS_MS / 2 ? null : waiting;

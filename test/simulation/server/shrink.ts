@@ -36,7 +36,7 @@ async function minimize<T>(
   stillFails: (rest: readonly T[]) => Promise<boolean>,
   isOutOfTime: () => boolean,
 ): Promise<readonly T[]> {
-  for (let size = Math.ceil(items.length / 2), before = Infinity; items.length < before || size > 1; ) {
+  for (let size = Math.ceil(items.length / 2), before = Infinity; items.length < before || size > 1;) {
     before = items.length;
     for (let end = items.length; end > 0 && !isOutOfTime(); end -= size) {
       const rest = items.toSpliced(Math.max(end - size, 0), Math.min(size, end));

@@ -135,7 +135,7 @@ test('many lists can be drained side by side although no memory is left for thei
   for (const queue of queues) run('RPUSH', queue, ...backlog.slice(1));
   for (const queue of queues) run('LPUSH', queue, backlog[0]);
   const filler = 'x'.repeat(20_000);
-  for (let n = 0; run('SET', n, filler) === '+OK\r\n'; ) n++;
+  for (let n = 0; run('SET', n, filler) === '+OK\r\n';) n++;
   for (const text of backlog)
     for (const queue of queues) if (run('LPOP', queue) !== bulk(text)) throw new Error(`${queue} is stuck`);
   expect(info('compressed_list_nodes')).toBe(0);

@@ -83,7 +83,7 @@ test('advancing the clock loses no time when the system clock ticks meanwhile', 
   });
   const write = host.clock.write.bind(host.clock);
   host.clock.write = (...args) => {
-    for (const until = Date.now() + 5; Date.now() < until; );
+    for (const until = Date.now() + 5; Date.now() < until;);
     write(...args);
   };
   await clock.advance(60_000);

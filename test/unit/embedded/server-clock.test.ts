@@ -49,7 +49,7 @@ describe.each([{ ownThread: false }, { ownThread: true }])('the clock with %o', 
     await client.set('k', 'v', 'PX', 2);
     const { reply } = await block(0.002);
     // Let real time pass, during which the server's periodic tasks keep running.
-    for (const end = realNow() + 10; realNow() < end; ) await client.ping();
+    for (const end = realNow() + 10; realNow() < end;) await client.ping();
     expect(await client.time()).toEqual([String(YEAR_2001 / 1000), '0']);
     await server.clock.advance(1);
     expect([await client.pttl('k'), await blockedClients()]).toEqual([1, 1]);

@@ -37,7 +37,7 @@ export function parseReply(buf: Buffer, pos = 0): { reply: Reply; end: number } 
 /** All replies of a buffer, which must end with the last one. */
 export function parseReplies(buf: Buffer): Reply[] {
   const replies: Reply[] = [];
-  for (let pos = 0; pos < buf.length; ) {
+  for (let pos = 0; pos < buf.length;) {
     const parsed = parseReply(buf, pos);
     if (parsed === null)
       throw new Error(`the last reply is incomplete: ${JSON.stringify(buf.toString('latin1', pos))}`);

@@ -12,7 +12,7 @@ test('finds the same replies in pieces of any size', () => {
   for (let piece = 1; piece <= buf.length; piece++) {
     const scanner = new ReplyScanner();
     const found: string[] = [];
-    for (let pos = 0, end = 0; end < buf.length; ) {
+    for (let pos = 0, end = 0; end < buf.length;) {
       end = Math.min(end + piece, buf.length);
       for (let next = scanner.scan(buf, pos, end); next >= 0; next = scanner.scan(buf, pos, end)) {
         found.push(buf.toString('latin1', pos, Math.min(next, end)));

@@ -15,22 +15,14 @@ export type Double = number | string;
 export type List<T> = T | Iterable<T>;
 /** An object whose properties are all of type `V`. Unlike a plain Record, it also accepts an interface type `D`. */
 export type Named<D, V> =
-  | Readonly<Record<string, V>>
-  | (D & object & { readonly [Name in keyof D]: V } & { [Symbol.iterator]?: never });
+  Readonly<Record<string, V>> | (D & object & { readonly [Name in keyof D]: V } & { [Symbol.iterator]?: never });
 
 /**
  * A decoded RESP3 reply: maps become objects, and arrays and sets become arrays. An integer is a BigInt only if it is
  * not a safe integer.
  */
 export type Reply<S = string> =
-  | S
-  | string
-  | number
-  | bigint
-  | boolean
-  | null
-  | Reply<S>[]
-  | { [name: string]: Reply<S> };
+  S | string | number | bigint | boolean | null | Reply<S>[] | { [name: string]: Reply<S> };
 
 /** A parsed JSON document or a part of one. An integer is a BigInt only if it is not a safe integer. */
 export type JsonValue = string | number | bigint | boolean | null | JsonValue[] | { [name: string]: JsonValue };

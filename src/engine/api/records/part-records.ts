@@ -103,5 +103,5 @@ export class PartCollector {
 
 /** Yields the parts in order and removes each, so that its memory can be freed while the value grows. */
 function* consume(parts: Buffer[]): Parts {
-  for (parts.reverse(); parts.length > 0; ) yield parts.pop()!;
+  for (parts.reverse(); parts.length > 0;) yield parts.pop()!;
 }

@@ -37,17 +37,7 @@ export type FlagName = keyof typeof FLAG;
 
 /** Flags of a key specification, shown by COMMAND INFO. */
 export type KeyFlag =
-  | 'RO'
-  | 'RW'
-  | 'OW'
-  | 'RM'
-  | 'access'
-  | 'update'
-  | 'insert'
-  | 'delete'
-  | 'not_key'
-  | 'incomplete'
-  | 'variable_flags';
+  'RO' | 'RW' | 'OW' | 'RM' | 'access' | 'update' | 'insert' | 'delete' | 'not_key' | 'incomplete' | 'variable_flags';
 
 /**
  * A Redis key specification, which identifies the key arguments: begin_search (an index, or after a keyword) and

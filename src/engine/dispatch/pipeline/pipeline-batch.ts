@@ -268,7 +268,7 @@ export class PipelineBatch {
     const { from, end, writes } = this.plan;
     const countsGrowth = writes && executor.memory.isLimited;
     let grownBytes = 0;
-    for (let i = from; ; ) {
+    for (let i = from; ;) {
       const command = commands[i]!;
       const args = all[i];
       if (countsGrowth) grownBytes -= this.liveBytesOf(args);
@@ -302,7 +302,7 @@ export class PipelineBatch {
     const { reply, transactions } = this;
     const { commands, args } = pipeline;
     const { memory } = this.executor;
-    for (let multi = this.plan.from; ; ) {
+    for (let multi = this.plan.from; ;) {
       const exec = transactions.skipQueue(session, pipeline, multi);
       const began = this.calls.beginCall(session, commands[exec]!, args[exec]);
       this.lastReplyAt = reply.pos;

@@ -172,7 +172,7 @@ export function withErrors(bytes: Buffer, start: number, offsets: Int32Array, er
     parts.push(bytes.subarray(kept, at), error());
     kept = replyEnd(bytes, at);
   };
-  for (let i = 0; i < offsets.length; ) {
+  for (let i = 0; i < offsets.length;) {
     const at = offsets[i++] - start;
     if (offsets[i] !== ELEMENTS) {
       replace(at);

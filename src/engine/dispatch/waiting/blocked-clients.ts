@@ -370,7 +370,7 @@ export class BlockedClients implements WaitingClients {
   private *removeRequests(requests: readonly ShardRequest[]): CleanupSteps {
     for (const { shard, request } of requests) {
       const latch = this.deps.latches[shard];
-      for (let isGone = false; !isGone; ) {
+      for (let isGone = false; !isGone;) {
         while (!latchFor(latch)) yield false;
         isGone = this.queues[shard].drop(request, THRESHOLDS.waitersPerStep);
         latch.release();

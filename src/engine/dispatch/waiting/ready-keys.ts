@@ -197,7 +197,7 @@ export class ReadyKeys {
   private serveKey(shard: number, entry: Handle, nowMs: number): void {
     const queues = this.queues[shard];
     const { ks } = queues.table;
-    for (let waiter = queues.first(entry); waiter !== 0; ) {
+    for (let waiter = queues.first(entry); waiter !== 0;) {
       const h = queues.keyOf(entry, nowMs);
       const type = h === 0 ? ABSENT : ks.typeOf(h);
       if (h === 0) this.removeIfExpired(shard, entry, nowMs);

@@ -34,7 +34,7 @@ export function union(a: SlotRange[], b: SlotRange[]): SlotRange[] {
 export function intersect(a: SlotRange[], b: SlotRange[]): SlotRange[] {
   if (a === b) return a;
   const both: SlotRange[] = [];
-  for (let i = 0, j = 0; i < a.length && j < b.length; ) {
+  for (let i = 0, j = 0; i < a.length && j < b.length;) {
     const first = Math.max(a[i][0], b[j][0]);
     const last = Math.min(a[i][1], b[j][1]);
     if (first <= last) both.push([first, last]);
@@ -63,7 +63,7 @@ export function subtract(a: SlotRange[], b: SlotRange[]): SlotRange[] {
 /** Returns true if the set contains the slot. Uses binary search, so the ranges must be ascending. */
 export function hasSlot(set: readonly SlotRange[], slot: number): boolean {
   let low = 0;
-  for (let high = set.length; low < high; ) {
+  for (let high = set.length; low < high;) {
     const middle = (low + high) >> 1;
     if (set[middle][1] < slot) low = middle + 1;
     else high = middle;

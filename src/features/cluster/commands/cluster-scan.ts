@@ -110,7 +110,7 @@ function scanFrom(ctx: CommandContext, args: Args, place: ScanPosition, only: nu
     ks.key(h);
     if (only === ANY_SLOT || slotOf(ks.kBuf, ks.kStart, ks.kEnd) === only) found.push([ks, h]);
   };
-  for (let buckets = request.count * BUCKETS_PER_KEY; buckets > 0 && seen < request.count; ) {
+  for (let buckets = request.count * BUCKETS_PER_KEY; buckets > 0 && seen < request.count;) {
     ks = ctx.spaceOf(ctx.shardOfSlot[place.slot]);
     const { slots } = ks;
     // Empty slots do not count against the bucket limit: they cost almost nothing, and most slots are empty in a small

@@ -28,8 +28,7 @@ export type ToClusterThread =
  * the view and released those slots.
  */
 export type AcceptorTask =
-  | Exclude<LocalOutput, { type: 'view' }>
-  | { type: 'view'; view: PackedNodes; held: SlotRange[] };
+  Exclude<LocalOutput, { type: 'view' }> | { type: 'view'; view: PackedNodes; held: SlotRange[] };
 
 export type FromClusterThread =
   | AcceptorTask

@@ -85,7 +85,7 @@ export class SlotChanges {
   /** Removes and returns the oldest records: at least `bytes` bytes, or all. */
   take(bytes: number): Buffer {
     let count = 0;
-    for (let sum = 0; sum < bytes && count < this.pieces.length; ) sum += this.pieces[count++].length;
+    for (let sum = 0; sum < bytes && count < this.pieces.length;) sum += this.pieces[count++].length;
     const frames = joinBuffers(this.pieces.splice(0, count));
     this.bytes -= frames.length;
     return frames;

@@ -144,7 +144,7 @@ export class SlotExport extends MigrationJob {
     const changes = this.changes!;
     const end = this.acceptor.stream.headNow();
     await this.until(() => changes.offset >= end);
-    for (let left = changes.bytes; left > 0; ) {
+    for (let left = changes.bytes; left > 0;) {
       const frames = changes.take(WINDOW_BYTES);
       left -= frames.length;
       await this.send(frames);

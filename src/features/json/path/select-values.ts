@@ -71,7 +71,7 @@ class Selection {
   follow(start: JsonValue, segments: readonly Segment[], nesting: number, visit: Visitor): boolean {
     const branches: Branch[] = [];
     let value: JsonValue | null = start;
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       for (; value !== null && at < segments.length; at++)
         value = this.descend(value, segments[at], at, ++nesting, branches);
       if (value !== null && visit(value) === true) return true;

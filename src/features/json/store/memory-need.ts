@@ -72,7 +72,7 @@ function longValuesIn({ buf, start, end }: Text, chunkBytes: number) {
    */
   const open: number[] = [];
   let names = 0;
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const from = at;
     const byte = buf[at];
     at = byte === QUOTE ? skipString(buf, at, end) : at + 1;

@@ -187,7 +187,7 @@ class TextCheck {
   /** Skips any whitespace at `from` and omits it from the result. */
   private space(from: number): number {
     let at = from;
-    for (let byte = this.peek(at); byte === 32 || byte === 10 || byte === 13 || byte === 9; ) byte = this.peek(++at);
+    for (let byte = this.peek(at); byte === 32 || byte === 10 || byte === 13 || byte === 9;) byte = this.peek(++at);
     if (at > from) this.replace(from, at);
     return at;
   }

@@ -54,7 +54,7 @@ export function skipValue(buf: Buffer, at: number, limit: number): number {
     while (at < limit && buf[at] !== 44 && (buf[at] | 32) !== 125) at++;
     return at;
   }
-  for (let depth = 0; at < limit; ) {
+  for (let depth = 0; at < limit;) {
     const byte = buf[at];
     if (byte === 34) {
       at = skipString(buf, at, limit);
@@ -98,7 +98,7 @@ export function decodeString({ buf, start, end }: Text): Buffer {
   if (!inside.includes(BACKSLASH)) return inside;
   const out = newPooledBuffer(inside.length);
   let length = 0;
-  for (let at = 0; at < inside.length; ) {
+  for (let at = 0; at < inside.length;) {
     const bytes = characterBytes(inside, at);
     if (bytes === 6) out[length++] = Number.parseInt(inside.toString('latin1', at + 2, at + 6), 16);
     else out[length++] = bytes === 1 ? inside[at] : ESCAPED[inside[at + 1]]!;

@@ -19,7 +19,7 @@ export function* withFloatArrays(
 ): Generator<number, CheckedText> {
   const out = new ConvertedText(end - start, allow);
   let copied = start;
-  for (let at = start; at < end; ) {
+  for (let at = start; at < end;) {
     const from = at;
     at = buf[at] === QUOTE ? skipString(buf, at, end) : at + 1;
     if (out.endsStep(at - from)) yield out.takeWork();

@@ -34,7 +34,7 @@ export function formatText(text: Text, { indent, newline, space }: Layout, allow
  * colon (with depth -1).
  */
 function eachGap({ buf, start, end }: Text, visit: (at: number, depth: number) => void): void {
-  for (let at = start, depth = 0; at < end; ) {
+  for (let at = start, depth = 0; at < end;) {
     const byte = buf[at];
     at = byte === QUOTE ? skipString(buf, at, end) : at + 1;
     if (byte === COMMA) visit(at, depth);

@@ -206,7 +206,7 @@ export class EntryApplier {
   private applyPart({ shard, records }: EntryPart, start: number): void {
     const { pipeline } = this;
     let db = 0;
-    for (let at = 0; at < records.length; ) {
+    for (let at = 0; at < records.length;) {
       let next: number;
       try {
         next = pipeline.read(this.reader, records, at, records.length, this.isDatabase(db) ? db : 0);

@@ -62,7 +62,7 @@ export class LogObserver {
     // A link is counted before its first request is sent, so no earlier log entry has a receipt for that link.
     if (this.index < 0 || Atomics.load(this.raft.receiptLinks, 0) === 0) this.index = log.committed;
     this.hasGap ||= this.index < log.baseIndex;
-    for (this.index = Math.max(this.index, log.baseIndex); this.index < log.committed; ) {
+    for (this.index = Math.max(this.index, log.baseIndex); this.index < log.committed;) {
       for (const { kind, bytes, index } of log.read(this.index + 1, log.committed, READ_BYTES)) {
         if (kind === 'data') this.search(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length), onSlice);
         this.index = index;

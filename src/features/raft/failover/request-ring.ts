@@ -83,7 +83,7 @@ export class RequestRing {
     const frames = copyOf(bytes, start + HEADER_BYTES, start + HEADER_BYTES + length);
     const reader = new RequestReader();
     const commands: Args[] = [];
-    for (let at = 0; at < length; ) {
+    for (let at = 0; at < length;) {
       commands.push(new Args(8));
       at = mustAllocate('a request that is sent again', () => reader.read(frames, at, length, commands.at(-1)!));
       if (at < 0) throw new Error('a kept request is malformed');

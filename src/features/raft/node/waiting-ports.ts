@@ -68,7 +68,7 @@ function serveCommands(socket: Socket, settings: SettingsStore, founding: Foundi
   socket.on('error', () => socket.destroy()).on('end', () => socket.end());
   socket.on('data', (chunk: Buffer) => {
     if ((bytes += chunk.length) > MAX_CONNECTION_BYTES) return socket.destroy();
-    for (input = Buffer.concat([input, chunk]); input.length > 0; ) {
+    for (input = Buffer.concat([input, chunk]); input.length > 0;) {
       const end = reader.read(input, 0, input.length, args);
       if (end === NEED_MORE) return;
       if (end < 0) return socket.destroy();

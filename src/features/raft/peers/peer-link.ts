@@ -41,7 +41,7 @@ function* fragmentMessage(region: number, parts: Uint8Array[], bytes: number): G
   yield { region, type: FRAME.long, parts: [length], bytes: LENGTH_BYTES };
   let piece: WaitingFrame = { region, type: FRAME.piece, parts: [], bytes: 0 };
   for (const part of parts) {
-    for (let at = 0; at < part.length; ) {
+    for (let at = 0; at < part.length;) {
       const some = part.subarray(at, at + FEATURE_THRESHOLDS.raftFragmentBytes - piece.bytes);
       at += some.length;
       piece.parts.push(some);

@@ -24,7 +24,7 @@ export interface SnapshotNotice {
 /** Yields the chunks of an open file. They share one buffer, so each is valid only until the next is requested. */
 async function* chunksOf({ inPool }: FileSystem, fd: number): AsyncGenerator<Buffer> {
   const buffer = Buffer.allocUnsafe(FEATURE_THRESHOLDS.raftFragmentBytes);
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const length = await inPool.readAt(fd, buffer, 0, buffer.length, position);
     if (length === 0) return;
     position += length;

@@ -13,7 +13,7 @@ const INVALIDATE = '>2\r\n$10\r\ninvalidate\r\n';
 export function filterInvalidation(session: Session, push: Buffer): Buffer | null {
   if (push.toString('latin1', 0, INVALIDATE.length + 1) !== `${INVALIDATE}*`) return push;
   const readable: string[] = [];
-  for (let offset = push.indexOf(LF, INVALIDATE.length) + 1; offset < push.length; ) {
+  for (let offset = push.indexOf(LF, INVALIDATE.length) + 1; offset < push.length;) {
     const start = push.indexOf(LF, offset) + 1;
     const key = push.subarray(start, start + Number(push.toString('latin1', offset + 1, start - 2)));
     // Skip the database check (-1): a push does not name the database, so only the leader's rights can decide on it.

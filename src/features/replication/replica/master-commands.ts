@@ -244,7 +244,7 @@ export class MasterCommands implements MasterClientState {
   private runPipeline(input: Buffer, bits: number): ExecutionResult {
     const { reply, executor } = this.deps;
     const { commands, args, ends, count } = this.pipeline;
-    for (let i = 0; i < count; ) {
+    for (let i = 0; i < count;) {
       const mark = reply.mark();
       const next = this.suspendedMs === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
       if (next > i) this.streak += next - i;

@@ -75,7 +75,7 @@ export class AggregateRequest {
       throw new SearchError('LOAD cannot be applied after GROUPBY');
     if (words.takes('*')) this.loadsAll = true;
     else
-      for (const list = new ArgumentCursor(words.list('LOAD')); !list.isDone; ) {
+      for (const list = new ArgumentCursor(words.list('LOAD')); !list.isDone;) {
         const source = withoutAt(list.next('LOAD'));
         this.loads.set(list.takes('AS') ? list.next('AS') : source, source);
         checkCount(this.loads.size, 'LOAD');
@@ -148,7 +148,7 @@ function readGroup(words: ArgumentCursor): Step {
 
 function readSort(words: ArgumentCursor): Step {
   const keys: SortKey[] = [];
-  for (const list = new ArgumentCursor(words.list('SORTBY')); !list.isDone; ) {
+  for (const list = new ArgumentCursor(words.list('SORTBY')); !list.isDone;) {
     const name = withoutAt(list.next('SORTBY'));
     keys.push({ name, isDescending: !list.takes('ASC') && list.takes('DESC') });
   }

@@ -292,6 +292,6 @@ function headEnd(text: string, maxBytes: number): number {
   const earliest = Math.max(maxBytes - MAX_OMITTED_BYTES, 0);
   let end = endBefore(text, earliest, maxBytes);
   if (end > earliest || end === text.length) return end;
-  for (end = maxBytes; end > earliest && (text.charCodeAt(end) & 0xc0) === 0x80; ) end--;
+  for (end = maxBytes; end > earliest && (text.charCodeAt(end) & 0xc0) === 0x80;) end--;
   return end;
 }

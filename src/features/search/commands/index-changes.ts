@@ -27,7 +27,7 @@ export function* takeChangedKeys(ctx: CommandContext): Steps {
   const uptimeMs = (): number => server.uptimeMs();
   for (const { shard } of ctx.spaces) {
     const indexes = indexesOf(ctx, shard);
-    for (const { end } = indexes.keys; !indexes.keys.hasTaken(end); ) {
+    for (const { end } = indexes.keys; !indexes.keys.hasTaken(end);) {
       yield* pause(ctx, indexes, uptimeMs);
       indexes.syncWithCatalog();
       const endMs = uptimeMs() + STEP_MS;

@@ -36,7 +36,7 @@ export class PrefixTable<Owner> {
     // its ancestors.
     let last: Prefix<Owner> | null = null;
     let lastCommon = 0;
-    for (let low = 0, high = this.sorted.length; low < high; ) {
+    for (let low = 0, high = this.sorted.length; low < high;) {
       const middle = (low + high) >> 1;
       const { text } = this.sorted[middle];
       const max = Math.min(text.length, end - start);

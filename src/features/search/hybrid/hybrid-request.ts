@@ -94,7 +94,7 @@ export class HybridRequest {
     if (method === undefined) return;
     const required = method === 'KNN' ? 'K' : 'RADIUS';
     let size: number | null = null;
-    for (const list = new ArgumentCursor(words.list(method)); !list.isDone; ) {
+    for (const list = new ArgumentCursor(words.list(method)); !list.isDone;) {
       if (list.takes(required)) size = method === 'KNN' ? list.count('K') : finite(list, 'RADIUS', 0);
       else if (method === 'KNN' && list.takes('EF_RUNTIME')) this.hints.set('ef_runtime', list.count('EF_RUNTIME'));
       else if (method === 'RANGE' && list.takes('EPSILON')) this.hints.set('epsilon', finite(list, 'EPSILON', 0));
@@ -130,7 +130,7 @@ export class HybridRequest {
     const method = words.choice('COMBINE', ['RRF', 'LINEAR']);
     let constant = DEFAULT_RANK_CONSTANT;
     let [alpha, beta]: (number | undefined)[] = [];
-    for (const list = new ArgumentCursor(words.list(method)); !list.isDone; ) {
+    for (const list = new ArgumentCursor(words.list(method)); !list.isDone;) {
       if (list.takes('WINDOW')) this.window = list.count('WINDOW');
       else if (method === 'RRF' && list.takes('CONSTANT')) constant = finite(list, 'CONSTANT', 0);
       else if (method === 'LINEAR' && list.takes('ALPHA')) alpha = finite(list, 'ALPHA');

@@ -41,7 +41,7 @@ export class DocumentTerms {
     for (const { space, field, texts } of all)
       for (const original of texts) {
         const text = space === TEXT_SPACE ? lowerCase(original) : original;
-        for (let at = 0; at <= text.length; ) {
+        for (let at = 0; at <= text.length;) {
           const next = this.splitRange(space, field, text, at, Math.min(at + left, text.length + 1));
           left -= next - at;
           at = next;

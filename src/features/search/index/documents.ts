@@ -166,7 +166,7 @@ export class Documents extends Blocks {
   seekTerm(doc: Handle, term: Handle): number {
     const first = this.termsAt(doc);
     let low = 0;
-    for (let high = this.termCount(doc); low < high; ) {
+    for (let high = this.termCount(doc); low < high;) {
       const middle = (low + high) >> 1;
       if (this.word(doc, first + middle) < term) low = middle + 1;
       else high = middle;

@@ -306,7 +306,7 @@ export class IndexPartition {
     const terms = new DocumentTerms(this, this.tools.ruleOf(key), new TermCounts());
     const { counts } = terms;
     const steps = terms.tokenize(contents.texts, DRAFT_STEP.textBytes);
-    for (let added = 0, isDone = false; !isDone; ) {
+    for (let added = 0, isDone = false; !isDone;) {
       yield;
       isDone = steps.next().done === true;
       while (added < counts.size && draft.addTerm(counts.terms[added] as Handle)) added++;

@@ -79,7 +79,7 @@ export class KeyReader {
     const hashes = this.openHash();
     if (hashes.firstExpiry() > nowMs) return Math.min(own, hashes.firstExpiry());
     let next = 0;
-    for (hashes.rewind(); hashes.next(); ) {
+    for (hashes.rewind(); hashes.next();) {
       const expiry = hashes.expiryAt(hashes.at);
       next = Math.min(next || own, expiry < 0 ? own : expiry);
     }
@@ -176,7 +176,7 @@ export class KeyReader {
 
   eachHashField(visit: (name: string, value: string) => void): void {
     const hashes = this.openHash();
-    for (hashes.rewind(); hashes.next(); ) {
+    for (hashes.rewind(); hashes.next();) {
       hashes.loadField(hashes.at);
       const name = this.copyText(hashes.fBuf, hashes.fStart, hashes.fEnd);
       hashes.loadValue(hashes.at);

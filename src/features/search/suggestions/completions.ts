@@ -155,7 +155,7 @@ export class CompletionSearch {
   }
 
   private *scan(prefix: string): Generator<void, void> {
-    for (let from: string | null = prefix; from !== null; ) {
+    for (let from: string | null = prefix; from !== null;) {
       from = this.scanStep(prefix, from);
       if (this.budget.needsPause(2 * (WORK.search + prefix.length))) yield;
     }

@@ -81,7 +81,7 @@ export class GraphFile {
   async writeFrame(fill: (words: Int32Array) => number | Promise<number>): Promise<void> {
     const count = await fill(this.words);
     this.words[count] = this.extendChecksum(count);
-    for (let done = 0, length = 4 * (count + 1); done < length; ) {
+    for (let done = 0, length = 4 * (count + 1); done < length;) {
       const bytesWritten = await this.files.writeAt(this.fd, this.bytes, done, length - done, this.position);
       done += bytesWritten;
       this.position += bytesWritten;
@@ -93,7 +93,7 @@ export class GraphFile {
 
   /** Returns the `count` words of the next frame, which are valid until the next call. Throws DamagedGraphError. */
   async readFrame(count: number): Promise<Int32Array> {
-    for (let done = 0, length = 4 * (count + 1); done < length; ) {
+    for (let done = 0, length = 4 * (count + 1); done < length;) {
       const bytesRead = await this.files.readAt(this.fd, this.bytes, done, length - done, this.position);
       if (bytesRead === 0) throw new DamagedGraphError('the file is truncated');
       done += bytesRead;

@@ -115,7 +115,7 @@ export class GraphRestorer {
   private async matchNodes(file: GraphFile, count: number, perFrame: number): Promise<Nodes> {
     const [links, levels] = [newArray(Int32Array, count), newArray(Uint8Array, count)];
     let matched = 0;
-    for (let node = 0; node < count; ) {
+    for (let node = 0; node < count;) {
       const words = await file.readFrame(NODE_WORDS * Math.min(perFrame, count - node));
       for (let at = 0; at < words.length; at += NODE_WORDS, node++) {
         if (words[at + 2] < 0 || words[at + 2] > MAX_LEVEL) throw new DamagedGraphError('a level is invalid');

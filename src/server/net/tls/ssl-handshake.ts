@@ -32,7 +32,7 @@ export interface HandshakeEvents {
 /** Advances a handshake with all bytes that `raw` has received. Calls at most one of the `events` callbacks. */
 export function continueHandshake(raw: Socket, ssl: SslConnection, events: HandshakeEvents): void {
   for (let bytes: Buffer | null = raw.read(); bytes !== null; bytes = raw.read()) {
-    for (let pos = 0; pos < bytes.length || ssl.hasInput; ) {
+    for (let pos = 0; pos < bytes.length || ssl.hasInput;) {
       pos = ssl.feed(bytes, pos, bytes.length);
       const result = ssl.handshake();
       if (result > 0) {

@@ -158,7 +158,7 @@ function sortBulkStrings(reply: ReplyWriter, start: number): void {
   const lineEnd = (at: number): number => buf.indexOf('\r\n', at, 'latin1') + 2;
   const first = lineEnd(start);
   const elements: Buffer[] = [];
-  for (let at = first; buf[start] === STAR && at < pos; ) {
+  for (let at = first; buf[start] === STAR && at < pos;) {
     const textAt = lineEnd(at);
     const textEnd = textAt + Number(buf.toString('latin1', at + 1, textAt - 2));
     elements.push(Buffer.from(buf.subarray(textAt, textEnd)));

@@ -123,7 +123,7 @@ function fieldCopier(to: Keyspace, rdbType: number, encoding: number): CopyBuild
 function addHash(digest: Buffer, ks: Keyspace, h: Handle): void {
   const { hashes } = ks.values;
   hashes.open(ks.structure(h), ks.encodingOf(h), 0);
-  for (hashes.rewind(); hashes.next(); ) {
+  for (hashes.rewind(); hashes.next();) {
     const element = Buffer.alloc(DIGEST_BYTES);
     hashes.loadField(hashes.at);
     mixInto(element, hashes.fBuf.subarray(hashes.fStart, hashes.fEnd));

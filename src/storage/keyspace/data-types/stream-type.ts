@@ -110,7 +110,7 @@ function mixElement(digest: Buffer, element: ElementReader): void {
 function addStream(digest: Buffer, ks: Keyspace, h: Handle): void {
   const { streams } = ks.values;
   const { cursor } = streams;
-  for (cursor.begin(streams.nodesOf(ks.structure(h)), ZERO_ID, MAX_ID, false); cursor.next(); ) {
+  for (cursor.begin(streams.nodesOf(ks.structure(h)), ZERO_ID, MAX_ID, false); cursor.next();) {
     mixInto(digest, Buffer.from(cursor.id.toString().replace('-', '.'), 'latin1'));
     for (let i = 0; i < cursor.fields; i++) {
       mixElement(digest, cursor.readName());

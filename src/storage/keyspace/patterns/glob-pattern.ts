@@ -40,7 +40,7 @@ export class GlobPattern {
 function shortened(pattern: Uint8Array): Uint8Array {
   const out = newArray(Uint8Array, pattern.length);
   let length = 0;
-  for (let p = 0; p < pattern.length; ) {
+  for (let p = 0; p < pattern.length;) {
     const from = p;
     if (pattern[p] === STAR) {
       while (p < pattern.length && pattern[p] === STAR) p++;

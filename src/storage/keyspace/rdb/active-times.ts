@@ -43,7 +43,7 @@ export function readActiveTimes(ks: Keyspace, root: Handle, field: Buffer): void
   const { streams } = ks.values;
   const { groups } = streams;
   const from = new RdbReader(field, 0, field.length);
-  for (let group: Handle = 0; from.pos < field.length; ) {
+  for (let group: Handle = 0; from.pos < field.length;) {
     const isGroup = from.byte() === GROUP;
     from.string();
     const name = [from.sBuf, from.sStart, from.sEnd] as const;

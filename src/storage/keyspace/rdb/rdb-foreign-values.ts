@@ -40,7 +40,7 @@ export function skipForeignValue(from: RdbReader): string {
 
 /** Skips parts of a module's data, up to their end mark. Returns true if one of them is a string. */
 export function skipModuleParts(from: RdbReader): boolean {
-  for (let hasString = false; ; ) {
+  for (let hasString = false; ;) {
     const part = from.length();
     switch (part) {
       case MODULE_PART.end:

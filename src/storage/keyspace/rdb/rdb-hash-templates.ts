@@ -73,7 +73,7 @@ function readInlineNames(from: RdbReader): HashTemplate {
   if (format === NAMES_FORMAT.strings) return readNames(from);
   if (format !== NAMES_FORMAT.listpack) throw new DamagedRdbError(`a hash template has the unknown format ${format}`);
   const builder = new TemplateBuilder();
-  for (const walk = readListpack(from); walk.next(); ) builder.add(walk.vBuf, walk.vStart, walk.vEnd);
+  for (const walk = readListpack(from); walk.next();) builder.add(walk.vBuf, walk.vStart, walk.vEnd);
   return builder.finish();
 }
 

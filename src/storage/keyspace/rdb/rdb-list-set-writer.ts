@@ -96,9 +96,9 @@ export class RdbListSetWriter {
     // Redis before 7.2 cannot read sets as listpacks.
     const { walk } = this;
     let count = walk.begin(blocks.buf, start);
-    if (count === UNKNOWN_COUNT) for (count = 0; walk.next(); ) count++;
+    if (count === UNKNOWN_COUNT) for (count = 0; walk.next();) count++;
     out.length(count);
-    for (walk.begin(blocks.buf, start); walk.next(); ) out.string(walk.vBuf, walk.vStart, walk.vEnd);
+    for (walk.begin(blocks.buf, start); walk.next();) out.string(walk.vBuf, walk.vStart, walk.vEnd);
     return false;
   }
 

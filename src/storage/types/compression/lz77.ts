@@ -182,7 +182,7 @@ export class Lz77Encoder {
     const { view } = dictionary ?? this.empty;
     const last = length - MIN_MATCH;
     let literalsAt = 0;
-    for (let at = 0; ; ) {
+    for (let at = 0; ;) {
       // Find the next position whose word is also in the dictionary at `address`, or in the value at `earlier`. This is
       // a loop of its own, because V8 moves its checks of the buffers only out of an innermost loop.
       let word = 0;

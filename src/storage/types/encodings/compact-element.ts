@@ -153,7 +153,7 @@ export function withMinimalBackLengths(bytes: Buffer, start: number, end: number
   const last = end - 1;
   const out = newBuffer(end - start);
   let [length, copied] = [0, start];
-  for (let p = start + HEADER_BYTES; p < last; ) {
+  for (let p = start + HEADER_BYTES; p < last;) {
     if (!hasHeader(bytes, p, last)) return null;
     const data = encodedBytes(bytes, p);
     const back = backBytes(data);

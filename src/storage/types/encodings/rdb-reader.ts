@@ -232,7 +232,7 @@ export class RdbReader {
   }
 
   private *copyInParts(to: Buffer): Generator<void> {
-    for (let at = 0; at < to.length; ) {
+    for (let at = 0; at < to.length;) {
       this.need(1);
       const copied = this.buf.copy(to, at, this.pos, Math.min(this.pos + PART_BYTES, this.end));
       this.pos += copied;

@@ -167,7 +167,7 @@ export class Hashes implements ValueKind {
     this.fields.table.check(this.tableOf(root, encoding));
     let expiries = 0;
     this.open(root, encoding, 0);
-    for (this.rewind(); this.next(); ) {
+    for (this.rewind(); this.next();) {
       if (this.expiryAt(this.at) === NO_FIELD_EXPIRY) continue;
       expiries++;
       const position = this.fields.heapPosition(this.at as Handle);
@@ -456,7 +456,7 @@ export class Hashes implements ValueKind {
   private toTable(): void {
     const { list, fields, root } = this;
     const to = fields.table.create();
-    for (let at = list.first(root); at !== 0; ) {
+    for (let at = list.first(root); at !== 0;) {
       list.read(root, at);
       const { vBuf, vStart, vEnd } = list;
       const value = list.next(root, at);

@@ -157,7 +157,7 @@ function sigma(x: number): number {
   let power = x;
   let weight = 1;
   let sum = x;
-  for (let last = Number.NaN; last !== sum; ) {
+  for (let last = Number.NaN; last !== sum;) {
     power *= power;
     last = sum;
     sum += power * weight;
@@ -172,7 +172,7 @@ function tau(x: number): number {
   let root = x;
   let weight = 1;
   let sum = 1 - x;
-  for (let last = Number.NaN; last !== sum; ) {
+  for (let last = Number.NaN; last !== sum;) {
     root = Math.sqrt(root);
     last = sum;
     weight *= 0.5;

@@ -80,7 +80,7 @@ export class SortedSetList {
    */
   skipBelow(h: Handle, at: number, score: number, orEqual: boolean): number {
     this.skipped = 0;
-    for (let jump = JUMP; jump > 0 && at !== 0; ) {
+    for (let jump = JUMP; jump > 0 && at !== 0;) {
       const last = this.list.next(h, at, 2 * (jump - 1));
       const isBelow = last !== 0 && (orEqual ? this.scoreAt(h, last) <= score : this.scoreAt(h, last) < score);
       if (isBelow) {

@@ -331,7 +331,7 @@ export class StreamGroups {
   /** Returns any entry of a table, or 0 if it is empty. */
   private anyOf(table: HashTable, root: Handle): Handle {
     const found: Handle[] = (this.found = []);
-    for (let cursor = table.scan(root, 0, this.collect); found.length === 0 && cursor !== 0; )
+    for (let cursor = table.scan(root, 0, this.collect); found.length === 0 && cursor !== 0;)
       cursor = table.scan(root, cursor, this.collect);
     return found.length === 0 ? 0 : found[0];
   }

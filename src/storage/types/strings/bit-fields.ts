@@ -37,7 +37,7 @@ function readUnsigned(buf: Buffer, start: number, end: number, bitOffset: number
 /** Writes the low `bits` (1 … 53) bits of `value` (0 … 2^53-1). The buffer must already cover the field. */
 function writeUnsigned(buf: Buffer, start: number, bitOffset: number, bits: number, value: number): void {
   let last = bitOffset + bits - 1;
-  for (let left = bits; left > 0; ) {
+  for (let left = bits; left > 0;) {
     const at = start + Math.floor(last / 8);
     const used = (last & 7) + 1;
     const taken = Math.min(used, left);

@@ -130,7 +130,7 @@ export class Bench {
   /** Polls until `findProblem` returns null. */
   async until(what: string, findProblem: () => Promise<string | null> | string | null): Promise<void> {
     const fromMs = this.nowMs;
-    for (let problem: string | null; (problem = await findProblem()) !== null; ) {
+    for (let problem: string | null; (problem = await findProblem()) !== null;) {
       this.require(this.nowMs - fromMs < STEP_MS, `waited in vain for ${what}: ${problem}`);
       await this.pause(2 + (this.nowMs - fromMs) / 4);
     }

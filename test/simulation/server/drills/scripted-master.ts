@@ -40,7 +40,7 @@ class Master {
   async greet(last = 'PSYNC', server = 'redis 7.2.0'): Promise<string> {
     const [name, version] = server.split(' ');
     this.link = await this.accept();
-    for (this.greeting = []; ; ) {
+    for (this.greeting = []; ;) {
       const command = await this.link.command();
       this.greeting.push(command);
       if (command.startsWith(last)) return command;

@@ -46,7 +46,7 @@ export class Replica {
 
   /** Reads the stream up to a command that matches. */
   async readUpTo(pattern: RegExp): Promise<void> {
-    for (let command = ''; !pattern.test(command); ) {
+    for (let command = ''; !pattern.test(command);) {
       const { taken } = this.link;
       command = await this.link.command();
       this.offset += this.link.taken - taken;

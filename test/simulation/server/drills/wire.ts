@@ -125,7 +125,7 @@ export class Wire {
   private async take(what: string, skipsNewlines: boolean, findEnd: (input: Buffer) => number): Promise<string> {
     let end = 0;
     await this.bench.when(`${what} from ${this.peer}`, () => {
-      for (this.receive(); skipsNewlines && this.input[0] === LF; ) this.input = this.input.subarray(1);
+      for (this.receive(); skipsNewlines && this.input[0] === LF;) this.input = this.input.subarray(1);
       return (end = findEnd(this.input)) > 0 || this.hasEnded;
     });
     this.bench.require(end > 0, `${this.peer} has closed the connection before ${what}`);

@@ -28,7 +28,7 @@ export async function readAtReplicas(run: Run): Promise<void> {
     prefersReplica: true,
     greeting: [],
   });
-  for (let left = MAX_READS, seen = history.executions.length; left > 0 && run.isUnderLoad; ) {
+  for (let left = MAX_READS, seen = history.executions.length; left > 0 && run.isUnderLoad;) {
     await run.nextReply(Infinity);
     const hasNews = writtenKeys(run, seen).length > 0;
     seen = history.executions.length;

@@ -58,7 +58,7 @@ describe('the result of a read method can be passed to the matching write method
       (from) => db.zadd('b', from.zscanIterator('a')),
       (from) => db.copy('a', 'c') && db.zadd('b', from.zmpop('c', 'MIN', { count: 9 })!.members),
       (from) => {
-        for (db.copy('a', 'c'); db.exists('c'); ) db.zadd('b', from.zpopmax('c')!);
+        for (db.copy('a', 'c'); db.exists('c');) db.zadd('b', from.zpopmax('c')!);
       },
     ],
     places: [

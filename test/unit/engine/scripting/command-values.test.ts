@@ -7,5 +7,7 @@ const luaValueOf = (integer: bigint): unknown => new CommandValues().read(Buffer
 test('an integer reply becomes the nearest double', async () => {
   for (let integer = 2n ** 53n - 100n; integer < 2n ** 53n + 100n; integer++)
     expect([luaValueOf(integer), luaValueOf(-integer)]).toEqual([Number(integer), Number(-integer)]);
-  await fc.assert(fc.property(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), (integer) => luaValueOf(integer) === Number(integer)));
+  await fc.assert(
+    fc.property(fc.bigInt(-(2n ** 63n), 2n ** 63n - 1n), (integer) => luaValueOf(integer) === Number(integer)),
+  );
 });

@@ -77,7 +77,7 @@ describe.runIf(DATA.isThere)(`RedisBloom${DATA.note}`, () => {
     const server = new BloomServer({ journalled: false });
     const file = readFileSync(join(DATA.directory, 'bloom-rewritten.aof'));
     const args = new Args();
-    for (let at = 0; at < file.length; ) {
+    for (let at = 0; at < file.length;) {
       at = new RequestReader().read(file, at, file.length, args);
       expect(
         run(

@@ -119,7 +119,7 @@ test('a filter keeps its items while it grows, moves in memory and is saved, and
   server.call('BF.MADD f', ...all.slice(0, 2800));
   server.call('RESTORE g 0', server.dump('f'));
   ks.arena.isInSparseSlab = (block) => ks.arena.blockBytes(block) <= 16384;
-  for (const pass = new DefragPass(ks); pass.step(3); );
+  for (const pass = new DefragPass(ks); pass.step(3););
   for (const key of ['f', 'g']) server.call(`BF.MADD ${key}`, ...all);
   expect(server.dump('g').equals(server.dump('f'))).toBe(true);
   expect([server.call('BF.INFO f FILTERS'), server.call('BF.INFO f CAPACITY')]).toEqual([[4], [15_000]]);

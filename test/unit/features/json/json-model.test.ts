@@ -155,7 +155,7 @@ test.each([8, 24, 100, undefined])('random changes match a model, with pieces of
       run(server, model, one);
       expectSame(server, model);
     }
-    for (const pass = new DefragPass(ks); pass.step(3); );
+    for (const pass = new DefragPass(ks); pass.step(3););
     expectEachValue(server, model);
     for (const { words } of server.records()) replay.run(...words);
     expect(replay.digest()).toBe(server.digest());
@@ -185,31 +185,38 @@ test('an object matches a Map model while many members are added and deleted, an
   expect(server.call('JSON.DEBUG', 'MEMORY', 'map')).toBeLessThan(256);
 });
 
-test.each([8, 100])('a change allocates no more memory than it has reserved, with pieces of %s bytes', async (pieceBytes) => {
-  const server = new JsonServer(pieceBytes, { journalled: false });
-  const [{ arena }] = server.access.spaces;
-  const [allocate, { apply }] = [arena.allocate.bind(arena), ChangePlan.prototype];
-  const spy = vi.spyOn(ChangePlan.prototype, 'apply').mockImplementation(function (this: ChangePlan) {
-    const need = this.addNeed(new MemoryNeed());
-    arena.allocate = (bytes) => {
-      need.bytes -= Math.max(bytes, 16);
-      if (need.bytes < 0 || bytes > need.largestBytes) throw new Error(`${bytes} bytes were not reserved`);
-      return allocate(bytes) as Handle;
-    };
-    const root = apply.call(this);
-    arena.allocate = allocate;
-    return root;
-  });
-  onTestFinished(() => spy.mockRestore());
-  const property = fc.property(value, fc.array(step, { minLength: 5, maxLength: 25 }), (first, steps) => {
-    const model = { root: structuredClone(first) };
-    server.call('JSON.SET', 'doc', '$', JSON.stringify(first));
-    for (const one of steps) run(server, model, one);
-  });
-  await fc.assert(property, { numRuns: RUNS });
-  const map = `{${Array.from({ length: 20_000 }, (_, i) => `"${i.toString(36)}":0`)}}`;
-  server.call('JSON.SET', 'doc', '$', '[0]');
-  for (const long of [map, `{"${'n'.repeat(100_000)}":1}`, `${'['.repeat(127)}"${'s'.repeat(200)}"${']'.repeat(127)}`])
-    expect(server.call('JSON.SET', 'doc', '$[0]', long)).toBe('OK');
-  expect(spy).toHaveBeenCalled();
-});
+test.each([8, 100])(
+  'a change allocates no more memory than it has reserved, with pieces of %s bytes',
+  async (pieceBytes) => {
+    const server = new JsonServer(pieceBytes, { journalled: false });
+    const [{ arena }] = server.access.spaces;
+    const [allocate, { apply }] = [arena.allocate.bind(arena), ChangePlan.prototype];
+    const spy = vi.spyOn(ChangePlan.prototype, 'apply').mockImplementation(function (this: ChangePlan) {
+      const need = this.addNeed(new MemoryNeed());
+      arena.allocate = (bytes) => {
+        need.bytes -= Math.max(bytes, 16);
+        if (need.bytes < 0 || bytes > need.largestBytes) throw new Error(`${bytes} bytes were not reserved`);
+        return allocate(bytes) as Handle;
+      };
+      const root = apply.call(this);
+      arena.allocate = allocate;
+      return root;
+    });
+    onTestFinished(() => spy.mockRestore());
+    const property = fc.property(value, fc.array(step, { minLength: 5, maxLength: 25 }), (first, steps) => {
+      const model = { root: structuredClone(first) };
+      server.call('JSON.SET', 'doc', '$', JSON.stringify(first));
+      for (const one of steps) run(server, model, one);
+    });
+    await fc.assert(property, { numRuns: RUNS });
+    const map = `{${Array.from({ length: 20_000 }, (_, i) => `"${i.toString(36)}":0`)}}`;
+    server.call('JSON.SET', 'doc', '$', '[0]');
+    for (const long of [
+      map,
+      `{"${'n'.repeat(100_000)}":1}`,
+      `${'['.repeat(127)}"${'s'.repeat(200)}"${']'.repeat(127)}`,
+    ])
+      expect(server.call('JSON.SET', 'doc', '$[0]', long)).toBe('OK');
+    expect(spy).toHaveBeenCalled();
+  },
+);

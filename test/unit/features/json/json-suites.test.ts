@@ -13,7 +13,7 @@ const TAR_BLOCK = 512;
 const unpacked = (name: string): Buffer => gunzipSync(readFileSync(join(SUITES, name)));
 
 function* filesOf(tar: Buffer): Iterable<[string, Buffer]> {
-  for (let at = 0; tar[at] !== 0; ) {
+  for (let at = 0; tar[at] !== 0;) {
     const name = tar.toString('latin1', at, tar.indexOf(0, at));
     const bytes = Number.parseInt(tar.toString('latin1', at + 124, at + 136), 8);
     at += TAR_BLOCK;

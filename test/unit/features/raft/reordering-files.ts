@@ -105,7 +105,7 @@ export class ReorderingFiles implements Files {
   writePartsAt(fd: number, parts: Uint8Array[], position: number): number {
     this.count();
     const bytes = Buffer.concat(parts);
-    for (let done = 0; done < bytes.length; ) {
+    for (let done = 0; done < bytes.length;) {
       if (this.sectorsLeft-- <= 0) throw systemError('ENOSPC');
       const at = position + done;
       const sector = bytes.subarray(done, done + SECTOR_BYTES - (at % SECTOR_BYTES));

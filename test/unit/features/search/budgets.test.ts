@@ -68,7 +68,7 @@ test('a key that changes while it is indexed in steps is updated in all indexes,
   expect(indexes.keys.pending).toBe(1);
   server.line('HSET k t new');
   const other = new ShardIndexes(ctx, 0);
-  for (let steps = 0; step(steps % 2 === 0 ? other : indexes); ) steps++;
+  for (let steps = 0; step(steps % 2 === 0 ? other : indexes);) steps++;
   for (const i of numbers(200)) expect(server.line(`FT.SEARCH i${i} @t:{new} NOCONTENT`)).toEqual([1, 'k']);
 });
 

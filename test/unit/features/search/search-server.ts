@@ -73,7 +73,7 @@ export class SearchServer extends JsonServer {
     let bytes = 0;
     for (const ks of this.access.spaces) {
       const indexes = indexesOf(ctx, ks.shard);
-      for (let hasMore = true; hasMore; ) {
+      for (let hasMore = true; hasMore;) {
         ctx.beginBackgroundStep();
         hasMore = indexes.maintain(this.nowMs, () => performance.now());
         onStep();

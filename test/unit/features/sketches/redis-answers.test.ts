@@ -121,7 +121,7 @@ describe.runIf(DATA.isThere)(`RedisBloom${DATA.note}`, () => {
       const server = new BloomServer({ journalled: false });
       const file = readFileSync(join(DATA.directory, `${name}-rewritten.aof`));
       const args = new Args();
-      for (let at = 0; at < file.length; ) {
+      for (let at = 0; at < file.length;) {
         at = new RequestReader().read(file, at, file.length, args);
         expect(server.run(...Array.from({ length: args.count }, (_, i) => args.text(i)))).toBe('+OK\r\n');
       }

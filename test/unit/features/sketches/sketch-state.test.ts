@@ -154,7 +154,7 @@ test('a cuckoo filter of several pages is copied in chunks, and shrinks when it 
   const server = new BloomServer({ journalled: false });
   server.call('CF.RESERVE f 4 EXPANSION 1024');
   server.call('CF.INSERT f ITEMS', ...items(9000));
-  for (let iterator = 0; ; ) {
+  for (let iterator = 0; ;) {
     const [next, chunk] = server.call(`CF.SCANDUMP f ${iterator}`) as [number, string];
     if (next === 0) break;
     expect(server.run('CF.LOADCHUNK', 'g', next, chunk)).toBe('+OK\r\n');

@@ -170,7 +170,7 @@ describe('a vector set', () => {
     linkAll(ks.arena);
     const before = [hits('EF', 16), checkGraphs(ks.arena)];
     ks.arena.isInSparseSlab = (handle) => ks.arena.blockBytes(handle) <= MAX_SMALL_BYTES;
-    for (const pass = new DefragPass(ks); pass.step(20); ) linkAll(ks.arena);
+    for (const pass = new DefragPass(ks); pass.step(20);) linkAll(ks.arena);
     expect([hits('EF', 16), checkGraphs(ks.arena)]).toEqual(before);
     add(2000, 2100);
     linkAll(ks.arena);

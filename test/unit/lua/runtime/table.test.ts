@@ -10,7 +10,7 @@ beforeEach(() => resetLimits());
 /** All entries, as `next` visits them. */
 function entries(table: LuaTable): [LuaValue, LuaValue][] {
   const found: [LuaValue, LuaValue][] = [];
-  for (let key: LuaValue; table.next(key); ) {
+  for (let key: LuaValue; table.next(key);) {
     key = table.nextKey;
     found.push([key, table.nextValue]);
   }

@@ -68,7 +68,7 @@ function spendAll(
   spender: (typeof SPENDERS)[number],
   random: () => number,
 ): void {
-  for (let left = bytes; left > 0; ) {
+  for (let left = bytes; left > 0;) {
     const request = spender(left, largest, random);
     arena.allocate(request);
     left -= Math.max(request, 16);

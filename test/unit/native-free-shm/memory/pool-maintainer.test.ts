@@ -13,7 +13,7 @@ function setUp(canDiscard = true) {
    * resident.
    */
   const work = (uptimeMs: number, maxGrowthBytes = Infinity): number => {
-    for (keeper.plan(uptimeMs, maxGrowthBytes); keeper.hasWork; ) keeper.step();
+    for (keeper.plan(uptimeMs, maxGrowthBytes); keeper.hasWork;) keeper.step();
     return arena.pool.sizes().dirtyBytes / MIB;
   };
   return { arena, work };

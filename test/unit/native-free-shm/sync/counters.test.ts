@@ -61,7 +61,7 @@ test('concurrent increments from several threads are all counted', async () => {
   let done = false;
   const run = runThreads('./counters-stress-thread.ts', jobs).finally(() => (done = true));
   // Read while the threads count: sums must only grow, and in whole steps.
-  for (let last = 0; !done; ) {
+  for (let last = 0; !done;) {
     const sum = counters.sum('second');
     expect(Number.isInteger(sum) && sum >= last).toBe(true);
     last = sum;

@@ -87,11 +87,7 @@ const action: fc.Arbitrary<Action> = fc.oneof(
 );
 
 type Action =
-  | { set: string; withExpiry: boolean }
-  | { remove: string }
-  | { fill: number }
-  | { empty: number }
-  | { steps: number };
+  { set: string; withExpiry: boolean } | { remove: string } | { fill: number } | { empty: number } | { steps: number };
 
 function play(pair: Pair, actions: readonly Action[]): void {
   let serial = 0;

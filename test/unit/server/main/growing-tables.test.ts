@@ -115,7 +115,7 @@ test('the event log reports a record that it could not store as lost, and delive
     const seen: unknown[] = [];
     const message = Buffer.alloc(bytes, 'message');
     const position = other.append(EVENT.message, 0, 0, 0, message, 0, bytes);
-    for (let outcome = -1; outcome !== READ_ALL; ) {
+    for (let outcome = -1; outcome !== READ_ALL;) {
       outcome = early.read(({ buf, aStart, aEnd }) => seen.push(message.equals(buf.subarray(aStart, aEnd))));
       if (outcome === READ_LOST) seen.push(early.lostFrom <= position ? 'lost' : 'lost unnoticed');
     }

@@ -37,7 +37,7 @@ function attach(memory: JournalMemory, files: MemoryFiles): Journal[] {
 /** Record bytes of a file without its batch headers. */
 function records(file: Buffer): string {
   let text = '';
-  for (let at = 0; at < file.length; ) {
+  for (let at = 0; at < file.length;) {
     const header = parseHeader(file, at, file.length);
     if (header === null) throw new Error(`no header at ${at}`);
     at += header.lineBytes + header.bytes;
@@ -71,7 +71,7 @@ function stage(journal: Journal, text: string): void {
 test('records can be skipped while the pool has no free page', () => {
   const { files, journals, pool } = inSmallPool();
   const pages: number[] = [];
-  for (let page: number; (page = pool.takeForLog(1)) !== 0; ) pages.push(page);
+  for (let page: number; (page = pool.takeForLog(1)) !== 0;) pages.push(page);
   journals[0].skipRecords();
   expect([journals[0].head(), journals[0].durable(), journals[0].undrained()]).toEqual([1, 1, false]);
   for (const page of pages) pool.give(page, 1);

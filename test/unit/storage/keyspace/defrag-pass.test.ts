@@ -223,7 +223,7 @@ test('a pass in short steps visits every block, except the root blocks of the da
   ks.arena.isInSparseSlab = (handle) => unseen.delete(handle) && false;
   const pass = new DefragPass(ks);
   let longest = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const { misses } = pass.mover;
     more = pass.step(1);
     longest = Math.max(longest, pass.mover.misses - misses);
@@ -241,7 +241,7 @@ test('a step ends inside a leaf of a sorted set, because each member that moves 
   moveEverything(ks);
   const pass = new DefragPass(ks);
   let most = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const { hits } = pass.mover;
     more = pass.step(16);
     most = Math.max(most, pass.mover.hits - hits);

@@ -18,7 +18,9 @@ test('slots are written as in CLUSTER NODES', () => {
 
 test('a series of node lists round-trips through one codec', async () => {
   const codec = new NodeListCodec();
-  await fc.assert(fc.property(list, (value) => void expect(codec.decode(structuredClone(packNodes(value)))).toEqual(value)));
+  await fc.assert(
+    fc.property(list, (value) => void expect(codec.decode(structuredClone(packNodes(value)))).toEqual(value)),
+  );
 });
 
 test('an unchanged slot set is not parsed again', () => {

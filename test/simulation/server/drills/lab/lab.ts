@@ -271,7 +271,7 @@ export class Lab {
   async until(what: string, findProblem: () => Promise<string | null> | string | null): Promise<void> {
     const { scheduler, loop } = this.run;
     const beganMs = scheduler.nowMs;
-    for (let problem: string | null; (problem = await findProblem()) !== null; ) {
+    for (let problem: string | null; (problem = await findProblem()) !== null;) {
       const waitedMs = scheduler.nowMs - beganMs;
       if (waitedMs > PATIENCE_MS) return this.require(false, `waited in vain for ${what}\n  but got ${problem}`);
       await loop.pause(10 + waitedMs / 2);

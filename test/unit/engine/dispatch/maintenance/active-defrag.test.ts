@@ -40,7 +40,7 @@ class Rig {
 
   /** Runs ticks until two consecutive ticks leave no work to do. */
   settle(): void {
-    for (let resting = 0; resting < 2; ) {
+    for (let resting = 0; resting < 2;) {
       this.defrag.tick();
       resting = this.defrag.intervalMs(RESTING_MS) === RESTING_MS ? resting + 1 : 0;
     }

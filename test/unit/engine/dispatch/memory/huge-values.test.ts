@@ -69,7 +69,7 @@ function given(server: InProcess, act: () => void): number {
 function freeInSteps(server: InProcess): number {
   const [ks] = server.access.spaces;
   let max = 0;
-  for (let more = true; more; ) {
+  for (let more = true; more;) {
     const blocks = given(server, () => {
       more = ks.freeDropped(STEP_BUDGET);
     });
@@ -144,7 +144,7 @@ describe.each(Object.keys(BUILDERS))('a huge %s', (name) => {
 
 test('a full shard frees a huge value in small steps, too', () => {
   const server = new InProcess({ arenaBytes: 2 ** 24 });
-  for (let i = 0; server.run('SADD', 'huge', `member ${i}`) === ':1\r\n'; ) i++;
+  for (let i = 0; server.run('SADD', 'huge', `member ${i}`) === ':1\r\n';) i++;
   const blocks = arenaOf(server).liveBlocks();
   while (arenaOf(server).reserve(4096)) arenaOf(server).allocate(4096);
   // The arena is full, so UNLINK must first free a page, and may exceed MAX_BLOCKS.

@@ -17,7 +17,7 @@ function oneByOne(input: Buffer): string[] {
   const reader = new RequestReader();
   const args = new OwnArgs();
   const out: string[] = [];
-  for (let pos = 0; ; ) {
+  for (let pos = 0; ;) {
     const next = reader.read(input, pos, input.length, args);
     if (next < 0) return [...out, next === PROTOCOL_ERROR ? reader.error : `more: ${reader.needBytes}`];
     out.push(`${next} ${wordsOf(args)}`);

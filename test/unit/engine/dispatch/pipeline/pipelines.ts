@@ -55,7 +55,7 @@ export function runPipeline(
   let batched = 0;
   for (let pos = 0; pos < input.length; pos = pipeline.ends[pipeline.count - 1]) {
     pipeline.read(reader, input, pos, input.length, session.db);
-    for (let i = 0; i < pipeline.count; ) {
+    for (let i = 0; i < pipeline.count;) {
       const ran = dispatcher.dispatchBatch(session, pipeline, i, NO_LIMIT);
       if (ran === 0) dispatcher.dispatchCommand(session, pipeline.commands[i], pipeline.args[i]);
       if (session.parked) return batched;

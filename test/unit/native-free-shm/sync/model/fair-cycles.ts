@@ -30,7 +30,7 @@ export function findFairCycle(graph: StateGraph, isWaiting: (state: number) => b
   const nextEdges = firstEdges.slice();
   const path = [0];
   const open: number[] = [];
-  for (let visited = 0; path.length > 0; ) {
+  for (let visited = 0; path.length > 0;) {
     const state = path[path.length - 1];
     if (order[state] === 0) {
       order[state] = lowest[state] = ++visited;

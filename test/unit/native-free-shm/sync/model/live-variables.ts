@@ -105,7 +105,7 @@ export class LiveVariables {
 
   /** Iterates to the fixed point. Returns the variables that are live before the test and before the body. */
   private loop(test: Node | null, body: Node, update: Node | null, exit: Names): { test: Names; body: Names } {
-    for (let known = NONE; ; ) {
+    for (let known = NONE; ;) {
       const atTest = this.expression(test, union(known, exit));
       const next = this.expression(update, atTest);
       const atBody = this.statement(body, next, { exit, next });

@@ -65,7 +65,7 @@ export class StateGraph {
   /** Returns the moves from the first state to `last`. */
   pathTo(last: number): { state: number; thread: number }[] {
     const path = [];
-    for (let state = last; state !== 0; ) {
+    for (let state = last; state !== 0;) {
       const origin = this.states[state * STATE_WORDS + ORIGIN];
       state = origin >> THREAD_BITS;
       path.unshift({ state, thread: origin & THREAD_MASK });

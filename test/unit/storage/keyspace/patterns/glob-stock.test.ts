@@ -7,13 +7,13 @@ import type { RespClient } from '../../../../support/resp-client.ts';
 import { STOCK } from '../../../../support/server-command.ts';
 import { ServerGroup } from '../../../../support/server-process.ts';
 
-  const keys = await fc.sample(
-    fc.array(fc.constantFrom('a', 'b', 'c', 'B', '[', ']', '*', '\\', '-', '^', '?', '\x01', '\x80', '\xff'), {
-      maxLength: 6,
-    }),
-    { numRuns: 300 },
-  );
-  const names = [...new Set(keys.map((letters) => letters.join('')))].map((name) => Buffer.from(name, 'latin1'));
+const keys = await fc.sample(
+  fc.array(fc.constantFrom('a', 'b', 'c', 'B', '[', ']', '*', '\\', '-', '^', '?', '\x01', '\x80', '\xff'), {
+    maxLength: 6,
+  }),
+  { numRuns: 300 },
+);
+const names = [...new Set(keys.map((letters) => letters.join('')))].map((name) => Buffer.from(name, 'latin1'));
 
 describeWith([STOCK.program], 'globMatch against Redis', () => {
   const servers = new ServerGroup();

@@ -17,7 +17,7 @@ function model(pattern: string, text: string, nocase: boolean): boolean {
   const fold = (ch: string): string => (nocase ? ch.toLowerCase() : ch);
   type Token = { star: boolean; takes: (ch: string) => boolean };
   const tokens: Token[] = [];
-  for (let i = 0; i < pattern.length; ) {
+  for (let i = 0; i < pattern.length;) {
     const ch = pattern[i];
     if (ch === '*') {
       tokens.push({ star: true, takes: () => true });

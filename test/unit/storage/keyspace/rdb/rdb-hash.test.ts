@@ -22,7 +22,7 @@ function read(server: InProcess, rdbType: number, out: RdbWriter): [fields: stri
   expect(reader.pos).toBe(out.pos);
   hashes.check(hashes.root, hashes.encoding);
   const found: string[] = [];
-  for (hashes.rewind(); hashes.next(); ) {
+  for (hashes.rewind(); hashes.next();) {
     hashes.loadField(hashes.at);
     hashes.loadValue(hashes.at);
     const field = hashes.fBuf.toString('latin1', hashes.fStart, hashes.fEnd);

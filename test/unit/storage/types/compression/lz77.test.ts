@@ -12,7 +12,10 @@ import {
 } from '../../../../../src/storage/types/compression/lz77.ts';
 
 const FUZZ_MS = 1000 * Number(process.env.FUZZ_SECONDS ?? 0);
-const RUNS = FUZZ_MS === 0 ? { numRuns: 300 } : { numRuns: Number.MAX_SAFE_INTEGER, plugins: [fc.interruptAfterTimeLimit(FUZZ_MS)] };
+const RUNS =
+  FUZZ_MS === 0
+    ? { numRuns: 300 }
+    : { numRuns: Number.MAX_SAFE_INTEGER, plugins: [fc.interruptAfterTimeLimit(FUZZ_MS)] };
 const GUARD = 0xa5;
 const OUTPUT_AT = 16;
 

@@ -143,7 +143,7 @@ class Pair {
     expect(hashes.firstExpiry()).toBe(Math.min(Number.POSITIVE_INFINITY, ...expiries));
     expect(hashes.hasLapsed()).toBe(this.live().length < this.model.size);
     const seen = new Map<string, Slot>();
-    for (hashes.rewind(); hashes.next(); ) {
+    for (hashes.rewind(); hashes.next();) {
       hashes.loadField(hashes.at);
       hashes.loadValue(hashes.at);
       const name = hashes.fBuf.toString('latin1', hashes.fStart, hashes.fEnd);

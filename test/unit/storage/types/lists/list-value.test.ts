@@ -211,7 +211,7 @@ describe('lists', () => {
         push(lists, model);
         limits.listCompressDepth = to;
         const mover = new BlockMover(arena);
-        for (let more = true; more && lists.encoding === LIST_ENCODING.quick; ) {
+        for (let more = true; more && lists.encoding === LIST_ENCODING.quick;) {
           mover.budget = 20;
           more = lists.quick.convert(lists.root, mover, () => true);
           const one = steps.pop();
