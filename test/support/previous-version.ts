@@ -35,7 +35,7 @@ function build(): string {
     execFileSync('git', ['archive', '--output', join(home, 'all.tar'), PREVIOUS_VERSION], { cwd: PROJECT_DIRECTORY });
     execFileSync('tar', ['-xf', 'all.tar'], { cwd: home });
     symlinkSync(join(PROJECT_DIRECTORY, 'node_modules'), join(home, 'node_modules'));
-    const main = execFileSync(process.execPath, ['test/support/server-bundle.ts'], { cwd: home, encoding: 'utf8' });
+    const main = execFileSync(process.execPath, ['build/cached-build.ts'], { cwd: home, encoding: 'utf8' });
     return realpathSync(main.trim());
   } finally {
     rmSync(home, { recursive: true });
