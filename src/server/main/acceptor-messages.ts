@@ -87,6 +87,7 @@ async function listen({ listeners, featureParts, startup }: Acceptor): Promise<s
   const errorText = startup.oomScore.applySettings();
   if (errorText !== null) return `-${configSetError('oom-score-adj', errorText)}\r\n`;
   const failure = await listeners.applySettings();
+  startup.oomScore.settle(failure === null);
   if (failure === null) for (const part of featureParts) await part.afterListen?.();
   return failure === null ? '+OK\r\n' : `-${configSetError(failure.setting, failure.reason)}\r\n`;
 }

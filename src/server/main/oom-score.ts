@@ -19,6 +19,8 @@ export class OomScore {
   private errorText: string | null = null;
   /** The settings that the server started with, or that CONFIG SET last accepted. */
   private accepted: string;
+  /** The settings of a failed CONFIG SET, until its worker has undone them. */
+  private rejected: string | null = null;
 
   constructor(settings: SettingsStore, files: OomScore['files'], log: OomScore['log']) {
     this.settings = settings;
@@ -33,7 +35,9 @@ export class OomScore {
 
   /** Writes the score if the settings or the role have changed. As in Redis, a failure is logged. */
   update(): void {
-    const [mode, ofMaster, ofReplica] = this.configured.split(' ');
+    const { configured } = this;
+    if (configured !== this.rejected) this.rejected = null;
+    const [mode, ofMaster, ofReplica] = (this.rejected === null ? configured : this.accepted).split(' ');
     const value = Number(this.log.isReplica() ? ofReplica : ofMaster);
     const wanted = mode === 'no' ? mode : `${mode} ${value}`;
     if (wanted === this.attempted) return;
@@ -53,9 +57,15 @@ export class OomScore {
 
   /** Applies a CONFIG SET. Returns an error message if it has changed these settings, and they cannot be applied. */
   applySettings(): string | null {
+    this.rejected = null;
     this.update();
-    if (this.errorText !== null && this.configured !== this.accepted) return this.errorText;
-    this.accepted = this.configured;
-    return null;
+    return this.configured === this.accepted ? null : this.errorText;
+  }
+
+  /** Ends a CONFIG SET that `applySettings` has applied. If another setting has failed, the old score is restored. */
+  settle(hasSucceeded: boolean): void {
+    if (hasSucceeded) this.accepted = this.configured;
+    else this.rejected = this.configured;
+    this.update();
   }
 }

@@ -21,4 +21,11 @@ test('a score that the kernel refuses fails the CONFIG SET that asked for it, an
   expect(score.applySettings()).toBe('EACCES');
   store = storeOf('7 0 0');
   expect([score.applySettings(), written]).toEqual([null, ['107\n']]);
+  score.settle(true);
+  // Another setting of the same CONFIG SET fails. The old score returns before the settings are undone.
+  store = storeOf('9 0 0');
+  expect(score.applySettings()).toBeNull();
+  score.settle(false);
+  score.update();
+  expect(written).toEqual(['107\n', '109\n', '107\n']);
 });
