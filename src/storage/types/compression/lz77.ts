@@ -134,6 +134,15 @@ function areNumerals(view: DataView, at: number, count: number): boolean {
   return true;
 }
 
+/** Packs the numerals at `at` into `half` bytes. Reads and writes up to 4 bytes more. */
+function writeNumerals(input: DataView, at: number, half: number, output: DataView, out: number): void {
+  for (let i = 0; i < half; i += 4) {
+    const low = (input.getInt32(at + i, true) - FIRST_NUMERALS) & LOW_HALVES;
+    const high = (input.getInt32(at + half + i, true) - FIRST_NUMERALS) & LOW_HALVES;
+    output.setInt32(out + i, low | (high << 4), true);
+  }
+}
+
 /** Returns the maximum of the field for the match length, of which the token has `matchBits`. */
 function maxFieldOf(matchBits: number, isExtended: boolean): number {
   return (1 << (isExtended ? matchBits + ADDRESS_MATCH_BITS : matchBits)) - 1;
@@ -248,7 +257,11 @@ export class Lz77Encoder {
     return this.base - this.length;
   }
 
-  /** Writes a sequence, and returns its end. `match` is 0 in the last sequence. `isPlain` means no dictionary. */
+  /**
+   * Writes a sequence, and returns its end. `match` is 0 in the last sequence. `isPlain` means no dictionary.
+   *
+   * V8 would inline a shorter method into `encode` in place of `commonBytes`, which takes a seventh more time.
+   */
   private writeSequence(
     out: number,
     literalsAt: number,
@@ -257,7 +270,7 @@ export class Lz77Encoder {
     match: number,
     isPlain: boolean,
   ): number {
-    const { outputView: output } = this;
+    const { inputView: input, outputView: output } = this;
     const extra = Math.max(match - MIN_MATCH, 0);
     if (literals === 0 && (address - DICTIONARY_BYTES) >>> 0 < NEAR_BYTES) {
       const max = maxFieldOf(MATCH_BITS, false);
@@ -270,32 +283,22 @@ export class Lz77Encoder {
     const field = Math.min(extra, maxField);
     const token = field & ((1 << matchBits) - 1);
     if (literals === 0) output.setUint8(out++, token);
-    else out = this.writeLiterals(out, token, literalsAt, literals);
+    else {
+      const isNumeric = literals >= MIN_NUMERALS && areNumerals(input, literalsAt, literals);
+      const code = isNumeric ? NUMERALS_CODE + literals - MIN_NUMERALS : BYTES_CODE + literals - 1;
+      const lastCode = isNumeric ? LAST_NUMERALS_CODE : LAST_BYTES_CODE;
+      output.setUint8(out++, (Math.min(code, lastCode) << MATCH_BITS) | token);
+      if (code >= lastCode) out = writeVarint(output, out, code - lastCode);
+      const stored = isNumeric ? (literals + 1) >> 1 : literals;
+      if (isNumeric) writeNumerals(input, literalsAt, stored, output, out);
+      else
+        for (let i = 0; i < stored; i += 8) output.setBigInt64(out + i, input.getBigInt64(literalsAt + i, true), true);
+      out += stored;
+    }
     if (match === 0) return out;
     if (isPlain) address = (address - DICTIONARY_BYTES) | ((field >> matchBits) << DISTANCE_BITS);
     output.setUint16(out, address, true);
     return extra >= maxField ? writeVarint(output, out + 2, extra - maxField) : out + 2;
-  }
-
-  /** Writes a token with the low bits `token`, and then input[at, at + count). Returns their end. */
-  private writeLiterals(out: number, token: number, at: number, count: number): number {
-    const { inputView: input, outputView: output } = this;
-    const isNumeric = count >= MIN_NUMERALS && areNumerals(input, at, count);
-    const code = isNumeric ? NUMERALS_CODE + count - MIN_NUMERALS : BYTES_CODE + count - 1;
-    const lastCode = isNumeric ? LAST_NUMERALS_CODE : LAST_BYTES_CODE;
-    output.setUint8(out++, (Math.min(code, lastCode) << MATCH_BITS) | token);
-    if (code >= lastCode) out = writeVarint(output, out, code - lastCode);
-    if (!isNumeric) {
-      for (let i = 0; i < count; i += 8) output.setBigInt64(out + i, input.getBigInt64(at + i, true), true);
-      return out + count;
-    }
-    const half = (count + 1) >> 1;
-    for (let i = 0; i < half; i += 4) {
-      const low = (input.getInt32(at + i, true) - FIRST_NUMERALS) & LOW_HALVES;
-      const high = (input.getInt32(at + half + i, true) - FIRST_NUMERALS) & LOW_HALVES;
-      output.setInt32(out + i, low | (high << 4), true);
-    }
-    return out + half;
   }
 }
 
