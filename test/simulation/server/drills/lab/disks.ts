@@ -4,6 +4,8 @@ import { type Drill, type Lab, setRules, textOf } from './lab.ts';
 import { expectNoLeftovers } from './saves.ts';
 
 const IN_USE = '…is in use by another server…';
+/** The server opens a new commit log some time after a rewrite, and can do without it. */
+const NO_COMMIT_LOG = '# The commit log…cannot be used…ENOSPC…';
 
 /** Lets system calls fail, for as long as `fails` returns true. */
 function failCalls(lab: Lab, fails: (syscall: string) => boolean): void {
@@ -23,8 +25,7 @@ async function failEachCall(lab: Lab, step: number, attempt: () => Promise<boole
     const hasSucceeded = await attempt();
     failCalls(lab, () => false);
     await lab.play('WAIT 5');
-    // The journal thread opens a new commit log after a rewrite, and can do without it.
-    if (calls >= first && lab.takeLog('# The commit log…cannot be used…')) {
+    if (calls >= first && lab.takeLog(NO_COMMIT_LOG)) {
       lab.require(hasSucceeded, `call ${first} fails for the commit log, and so does the attempt`);
       lab.run.history.reach('a failed call of a drill is for the commit log');
       continue;
@@ -98,6 +99,7 @@ export const DISK_DRILLS: Record<string, Drill> = {
       SET big ${'x'.repeat(9000)}; CONFIG SET auto-aof-rewrite-min-size 1 auto-aof-rewrite-percentage 1
       WAIT 300
       INFO → aof_last_bgrewrite_status:err`);
+    lab.takeLog(NO_COMMIT_LOG);
     await lab.expectDurable();
   },
 
