@@ -68,6 +68,8 @@ export interface SessionDeps {
   readonly reached: { probe: Probe | null };
   readonly archive: ArchiveWriter;
   readonly source: Peer;
+  /** A Unix time in ms before the source was asked for its `facts`. They are the first probe. */
+  readonly askedMs: number;
   readonly link: SyncLink;
   readonly options: FollowOptions;
   readonly log: (text: string) => void;
@@ -142,7 +144,7 @@ export class ArchiveSession {
   }
 
   private async beginTimeline({ id, offset }: SyncStart, redisVersion: number): Promise<void> {
-    const { host, archive, link, source, log, reached } = this.deps;
+    const { host, archive, link, source, askedMs, log, reached } = this.deps;
     const [ms, { end, completeMs, timeline: earlier }, { probe }] = [archive.now(), archive, reached];
     const maxKeys = end && probe && probe.keys + Math.ceil((end.offset - probe.offset) / MIN_BYTES_PER_KEY);
     const forkOffset = Number(source.facts.get('second_repl_offset')) - 1;
@@ -164,7 +166,8 @@ export class ArchiveSession {
       start.keys = (await verifySnapshot(host, path, this.warn).finally(() => timer.close())) ?? undefined;
     });
     reached.probe = null;
-    if (isMaster(source.facts) && !isOlderThan(source.facts, { id, offset })) archive.completeMs = ms;
+    // The snapshot can be much older than `ms`, because its announcement may have been delayed.
+    if (isMaster(source.facts) && !isOlderThan(source.facts, { id, offset })) archive.completeMs = askedMs;
     this.syncedMs = host.realClock.uptimeMs();
     log(`Began timeline ${archive.timeline!.number} with ${contentText(start.keys ?? null)} from ${this.address}.`);
     if (earlier === null) return;

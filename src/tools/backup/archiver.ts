@@ -103,6 +103,7 @@ class Archiver {
     if (archive.isAheadOfClock) archive.followClock();
     // If no server can be used, the error is that of the first.
     this.address = addressOf(this.sources[0]);
+    const askedMs = host.realClock.wallMs();
     const source = await chooseSource(host, this.sources, archive.end?.id);
     this.address = addressOf(source.endpoint);
     try {
@@ -114,6 +115,7 @@ class Archiver {
         reached: this.reached,
         archive,
         source,
+        askedMs,
         link,
         options,
         log,

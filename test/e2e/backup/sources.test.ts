@@ -4,6 +4,8 @@ import net from 'node:net';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
 import { createServer } from '../../../src/embedded/embedded-server.ts';
+import { systemPlatform } from '../../../src/env/process-host.ts';
+import { batchesOf, readTimelineStart, timelinesOf } from '../../../src/tools/backup/archive-files.ts';
 import { referenceServer, SKEIN } from '../../support/server-command.ts';
 import { ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { FILES, tlsOptions } from '../../support/tls-server.ts';
@@ -57,6 +59,34 @@ test('a snapshot that is damaged on its way never replaces a backup', async () =
   await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
   await expect(skein('backup', backup, '-p', (proxy.address() as net.AddressInfo).port)).rejects.toThrow('checksum');
   expect(readFileSync(backup)).toEqual(good);
+});
+
+test('a late announcement of the snapshot proves no later writes', async () => {
+  const server = await servers.start({ command: SKEIN });
+  let announcedMs = 0;
+  const proxy = net.createServer((client) => {
+    const upstream = net.connect(server.port);
+    client.on('error', () => {}).pipe(upstream);
+    upstream.on('error', () => {});
+    let delivered = Promise.resolve();
+    upstream.on('data', (bytes) => {
+      if (bytes.includes('+FULLRESYNC')) {
+        announcedMs = Date.now();
+        delivered = delivered.then(() => waitUntil('a later time', () => Date.now() > announcedMs));
+      }
+      delivered = delivered.then(() => void client.write(bytes));
+    });
+  });
+  onTestFinished(() => void proxy.close());
+  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+  const ARCHIVE = join(scratchDirectory(), 'archive');
+  const archiver = guide.startArchiver({ ARCHIVE, PORT: (proxy.address() as net.AddressInfo).port });
+  await archiver.untilStreaming();
+  await archiver.end();
+  const [timeline] = timelinesOf(systemPlatform.files, ARCHIVE);
+  const [{ completeMs }] = batchesOf(timeline, readTimelineStart(timeline).offset);
+  expect(completeMs).toBeGreaterThan(0);
+  expect(completeMs).toBeLessThanOrEqual(announcedMs);
 });
 
 test('an archiver leaves a replica for its master, and a replica proves nothing', async () => {
