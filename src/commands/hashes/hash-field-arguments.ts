@@ -8,10 +8,11 @@ import { ERR, invalidExpireTime } from '../../engine/api/errors.ts';
 import type { Args } from '../../resp/args.ts';
 import { parseLong } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import { MAX_FIELD_EXPIRY_MS } from '../../storage/types/hashes/hash-fields.ts';
 
 const MISPLACED = 'ERR Mandatory argument FIELDS is missing or not at the right position';
 const MISCOUNTED = 'ERR The `numfields` parameter must match the number of arguments';
+/** The latest expiry time of a field, in unix ms, as in Redis. */
+const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
 
 /**
  * Parses the keyword FIELDS at argument `at` and the count after it, and checks that exactly that many groups of `step`
@@ -75,7 +76,7 @@ export function fieldExpiry(
   if (given < 0) return reply.reject('ERR invalid expire time, must be >= 0', Number.NaN);
   const expiry = given * unitMs + baseMs;
   if (expiry <= MAX_FIELD_EXPIRY_MS) return expiry;
-  // A record may come from Valkey, which accepts any 64-bit time.
-  if (ctx.isRecord) return MAX_FIELD_EXPIRY_MS;
+  // A record may come from Valkey, which accepts any 64-bit time. Clamp it to 2^53 ms, as for key expiry times.
+  if (ctx.isRecord) return Math.min(expiry, Number.MAX_SAFE_INTEGER);
   return reply.reject(invalidExpireTime(name), Number.NaN);
 }

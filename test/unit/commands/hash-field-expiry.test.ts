@@ -412,18 +412,6 @@ function contents(server: InProcess): string[] {
   return lines;
 }
 
-test('a time from a record or a payload is stored as the latest one that Redis accepts', () => {
-  const server = new InProcess({ replays: true });
-  const latest = `*1\r\n:${2 ** 46 - 1}\r\n`;
-  server.run('HSET', 'h', 'f', 'v');
-  server.run('HPEXPIREAT', 'h', 2 ** 50, 'FIELDS', 1, 'f');
-  expect(server.run('HPEXPIRETIME', 'h', 'FIELDS', 1, 'f')).toBe(latest);
-  // Valkey's type, with one field that expires at 2^48 ms. The payload has the RDB version 80 and no checksum.
-  const payload = `\x16\x01\x01f\x01v\0\0\0\0\0\0\x01\0\x50\0${'\0'.repeat(8)}`;
-  expect(server.run('RESTORE', 'restored', 0, payload)).toBe('+OK\r\n');
-  expect(server.run('HPEXPIRETIME', 'restored', 'FIELDS', 1, 'f')).toBe(latest);
-});
-
 test('the journal of random commands replays to the same state with the clock at zero', async () => {
   await fc.assert(
     fc.property(fc.array(step, { maxLength: 50, size: 'max' }), (steps) => {

@@ -14,7 +14,7 @@ import type { Handle } from '../../../../native-free-shm/memory/handle.ts';
 import type { CompactList } from '../../types/encodings/compact-list.ts';
 import { DamagedRdbError, EmptyValueError, type RdbReader } from '../../types/encodings/rdb-reader.ts';
 import { ZipWalk } from '../../types/encodings/ziplist.ts';
-import { MAX_FIELD_BYTES, MAX_FIELD_EXPIRY_MS } from '../../types/hashes/hash-fields.ts';
+import { MAX_FIELD_BYTES } from '../../types/hashes/hash-fields.ts';
 import type { Keyspace } from '../keyspace.ts';
 import { readTemplateHash, TEMPLATE_FORMS } from './rdb-hash-templates.ts';
 import { checkedListpack } from './rdb-listpack.ts';
@@ -208,5 +208,5 @@ function addExpiry(ks: Keyspace, fBuf: Buffer, fStart: number, fEnd: number, exp
   const { hashes } = ks.values;
   if (!(expiry > 0) || !Number.isSafeInteger(expiry)) throw new DamagedRdbError('invalid expiry time');
   hashes.makeTimed();
-  hashes.setExpiry(hashes.locate(fBuf, fStart, fEnd), Math.min(expiry, MAX_FIELD_EXPIRY_MS));
+  hashes.setExpiry(hashes.locate(fBuf, fStart, fEnd), expiry);
 }

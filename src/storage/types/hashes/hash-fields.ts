@@ -37,11 +37,6 @@ export const MAX_EMBEDDED_BYTES = 4096;
 
 /** The longest field, in bytes. */
 export const MAX_FIELD_BYTES = 0xfffffe;
-/**
- * The latest expiry time of a field, in unix ms, as in Redis. A later one from a file or a master is stored as this
- * one, because Redis would reject the records and payloads that contain it.
- */
-export const MAX_FIELD_EXPIRY_MS = 2 ** 46 - 1;
 /** Stands for the expiry time of a field that has none. */
 export const NO_FIELD_EXPIRY = -1;
 

@@ -14,6 +14,8 @@ export type Vocabulary = ReadonlyMap<string, ReadonlySet<string>>;
 
 /** Skein stores later expiry times as 2^53 ms. */
 const LATE_MS = 2 ** 52;
+/** Redis loads no field that expires after 2^48 ms, unlike Skein and Valkey. The replay needs room to shift it. */
+const LATE_FIELD_MS = 2 ** 47;
 /** A lifetime above this may come from an absolute time, which the replay shifts as if it were relative. */
 const LONG_LIFE_MS = 10 ** 10;
 const TIME_REPLY = /^H?(P?)(TTL|EXPIRETIME)$/;
@@ -62,6 +64,7 @@ export function findOmission({ unit, accesses, serverMs }: Outcome, vocabulary: 
   const firstFieldMs = ({ payload }: Value): number =>
     Number(Buffer.from(payload.slice(1, 9), 'latin1').readBigInt64LE());
   if (timedHashes.some((hash) => firstFieldMs(hash) <= serverMs)) return 'a field has expired';
+  if (timedHashes.some((hash) => firstFieldMs(hash) > LATE_FIELD_MS)) return 'a field expires too late for Redis';
   const comparesTimes = unit.lines.some(
     (words) => /EXPIRE/.test(words[0]) && words.some((word) => /^(GT|LT)$/.test(word)),
   );
