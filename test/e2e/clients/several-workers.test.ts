@@ -96,7 +96,7 @@ describe('a script that is restarted', () => {
     const code = "redis.call('INCR', 'n') redis.call('SELECT', 1) redis.call('GET', 'n')";
     await restart(code);
     await clients[0].must('EVAL', code, 1, 'n');
-    const lines = ['0 lua] "INCR"', '0 lua] "SELECT"', '1 lua] "GET"'];
+    const lines = ['0 lua] "INCR"', '1 lua] "SELECT"', '1 lua] "GET"'];
     expect((await received(monitor)).match(/\d lua\] "\w+"/g)).toEqual([...lines, '1 lua] "PUBLISH"', ...lines]);
   });
 
