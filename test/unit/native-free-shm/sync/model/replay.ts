@@ -51,6 +51,7 @@ export class Replay implements Tracer {
       this.access(`compareExchange ${expected} ${value}`, words, at, (old) => (old === expected ? value : old)),
     wait: (words: object, at: number, expected: number) => this.wait(this.addressOf(words, at), expected),
     notify: (words: object, at: number) => this.notify(this.addressOf(words, at)),
+    pause() {},
   };
 
   /** Returns shared words whose addresses are `name[index]`. A plain access is a step, just like an atomic one. */
