@@ -60,12 +60,6 @@ export const MEMORY_SETTINGS = [
     'no',
     'FLUSHALL and FLUSHDB default to ASYNC. Skein always frees data incrementally.',
   ),
-  yesNo(
-    'string-compression',
-    'no',
-    'Keep strings of 64 bytes to 1 MiB compressed in memory, with dictionaries that the server samples by itself. Changing it converts the existing keys in the background.',
-    { implemented: true },
-  ),
   yesNo('activerehashing', 'yes', 'Use idle time to resize the main hash tables.'),
   yesNo(
     'activedefrag',

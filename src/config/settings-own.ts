@@ -158,6 +158,12 @@ export const OWN_SETTINGS = [
     "Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication, and so do a module's indexes at startup.",
     { implemented: true },
   ),
+  yesNo(
+    'string-compression',
+    'no',
+    'Keep strings of 64 bytes to 1 MiB compressed in memory, with dictionaries that the server samples by itself. Changing it converts the existing keys in the background.',
+    { implemented: true },
+  ),
   size(
     'snapshot-memory',
     '0',

@@ -36,6 +36,8 @@ export interface ServerSettings {
   'requirepass-file'?: string;
   /** Skip and log keys of unsupported types (those of other modules) when loading Redis files or replicating from a master. Otherwise the first such key aborts startup or replication, and so do a module's indexes at startup. Default: no. */
   'skip-unknown-types'?: boolean | 'yes' | 'no';
+  /** Keep strings of 64 bytes to 1 MiB compressed in memory, with dictionaries that the server samples by itself. Changing it converts the existing keys in the background. Default: no. */
+  'string-compression'?: boolean | 'yes' | 'no';
   /** Memory limit for old versions of data that is modified while a snapshot is written. Writes wait while the limit is reached. CLIENT SNAPSHOT may use the same amount again; above that, the oldest snapshot is closed. 0 = 30% of the data, but at least the smaller of 64mb and 30% of maxmemory, and never less than 16mb. Default: 0. */
   'snapshot-memory'?: number | string;
   /** Addresses to listen on. A leading - makes an address optional. Default: 127.0.0.1. */
@@ -204,8 +206,6 @@ export interface ServerSettings {
   'lfu-log-factor'?: number;
   /** Minutes after which the LFU access counter is reduced by 1. 0 = never. Default: 1. */
   'lfu-decay-time'?: number;
-  /** Keep strings of 64 bytes to 1 MiB compressed in memory, with dictionaries that the server samples by itself. Changing it converts the existing keys in the background. Default: no. */
-  'string-compression'?: boolean | 'yes' | 'no';
   /** Defragment memory by moving values out of sparsely used pages, so that the pages can be freed. Default: yes. */
   activedefrag?: boolean | 'yes' | 'no';
   /** Fragmentation, in bytes, at which activedefrag starts. Default: 16777216. */
