@@ -28,7 +28,11 @@ export interface Capacity {
 export function capacityOf(spec: ServerSpec, set: DataSet, maxmemoryMb: number): Promise<Capacity> {
   const options = { ...CACHE, maxmemory: maxmemoryMb * MB, 'maxmemory-policy': 'allkeys-lru' };
   return withServers([spec], options, async ([{ process: server }]) => {
-    const written = await writeUntil(server, set, 0, ['stats', 'evicted_keys'], 1);
+    const written = await writeUntil(server, set, 0, ['stats', 'evicted_keys'], 1).catch((error: Error) => {
+      // Redis 8.8 may refuse a write instead of evicting if it becomes full just after its table has doubled.
+      if (spec.command.kind === 'skein' || !error.message.includes('OOM')) throw error;
+      return keyCount(server);
+    });
     const capacity = { keys: await keyCount(server), peakMb: peakResidentMb(server.pid) };
     await checkKeys(server, set, 0, written);
     return capacity;
