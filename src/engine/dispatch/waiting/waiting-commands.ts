@@ -9,7 +9,7 @@ import type { LatchPriority } from '../../../../native-free-shm/sync/latch-prior
 import { ASSERTS_LATCHES } from '../../../env/runtime.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
-import { STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
+import { GENERATION_BITS, STATE, WAIT_BITS } from '../../../storage/shard/shared-memory.ts';
 import { THRESHOLDS } from '../../../thresholds.ts';
 import type { Command } from '../../api/command.ts';
 import type { PrivateBlocks } from '../../api/large-values.ts';
@@ -375,6 +375,8 @@ interface Paused {
   args: Args;
   /** The WAIT_BITS that were set when the command was paused. */
   bits: number;
+  /** The generation of the state at that time. */
+  generation: number;
 }
 
 /**
@@ -393,13 +395,13 @@ export class PausedCommands {
   add(session: Session, args: Args, flags: number, bits: number): void {
     session.park(isPostponed(flags, bits));
     session.server.clients.setFlag(session.record, CLIENT_FLAG.waiting, true);
-    this.list.push({ session, args: args.copyOwned(), bits: bits & WAIT_BITS });
+    this.list.push({ session, args: args.copyOwned(), bits: bits & WAIT_BITS, generation: bits & GENERATION_BITS });
     if ((bits & STATE.snapshotFull) !== 0) this.counters[COUNTER.throttledWrites]++;
   }
 
   /**
    * Calls `run` for each command for which a reason to wait has cleared in the state `bits`. Drops the commands of
-   * disconnected clients.
+   * disconnected clients. A throttled write also runs again in a new generation, because another node may serve it now.
    */
   resume(bits: number, run: (session: Session, args: Args) => void): void {
     if (this.list.length === 0) return;
@@ -407,11 +409,13 @@ export class PausedCommands {
     this.list = [];
     for (const item of list) {
       const { session, args } = item;
-      if ((bits & item.bits) === item.bits && session.peer !== null) {
+      const isThrottled = (item.bits & STATE.snapshotFull) !== 0;
+      const mayHaveMoved = isThrottled && (bits & GENERATION_BITS) !== item.generation;
+      if ((bits & item.bits) === item.bits && !mayHaveMoved && session.peer !== null) {
         this.list.push(item);
         continue;
       }
-      if ((item.bits & STATE.snapshotFull) !== 0) this.counters[COUNTER.admittedWrites]++;
+      if (isThrottled) this.counters[COUNTER.admittedWrites]++;
       if (session.peer === null) continue;
       session.parked = false;
       session.server.clients.setFlag(session.record, CLIENT_FLAG.waiting, false);
