@@ -3,7 +3,9 @@
  * copy that applies its changes must equal the master at each *checkpoint*: the master's data at a known position.
  * The consumer starts over only after an error that has its cause.
  */
+import { isLatchFree } from '../../../../native-free-shm/sync/latch.ts';
 import { FROM_SERVER } from '../../../../src/engine/api/origin.ts';
+import { SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import type { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { ReplyError } from '../../../support/reply-reader.ts';
@@ -113,10 +115,12 @@ export class FeedConsumer implements Companion {
 
   /** It stands for a transaction with `FEED READ $` and the reads of all keys. */
   private addCheckpoint(): Checkpoint | undefined {
-    const { servers, scheduler, history, probe } = this.run;
+    const { servers, scheduler, history, probe, isUnderLoad } = this.run;
     const life = servers.find((server) => server.isServing && isSource(server.life))?.life;
-    // A blocked thread may be in the middle of an operation.
-    if (life === undefined || !life.acceptor!.stream.isOpen || scheduler.blockedThreads > 0) return;
+    if (life === undefined || !life.acceptor!.stream.isOpen) return;
+    // A blocked thread may be in the middle of an operation. After the load, slow saves can block threads for minutes.
+    const isIdle = (): boolean => life.acceptor!.access.headers.every(({ i32 }) => isLatchFree(i32, SHARD.latch));
+    if (scheduler.blockedThreads > 0 && (isUnderLoad || !isIdle())) return;
     const { id, head } = life.acceptor!.stream.history();
     this.checkpoints.push({ id, offset: head, seq: history.nextSeq(), state: probe.readAll(life) });
     return this.checkpoints.at(-1);
