@@ -8,12 +8,22 @@ import type { Run } from '../run.ts';
 import type { Life } from '../server.ts';
 import { ABSENT, keyId } from './values.ts';
 
+/** A member reports its disk space to the leader within this time after its start. */
+const FIRST_REPORT_MS = 2000;
+
 /** What may have kept a server from running a request. */
 const CAUSES = {
   'a memory limit': (run, request) =>
     hadSetting(run, request, (settings) => (settings['maxmemory'] ?? '0') !== '0' || Boolean(settings['memory-rule'])),
   'refused memory': (run, request) => livesBefore(run, request).some((life) => life.hadMemoryError),
   'a disk error': (run, request) => livesBefore(run, request).some((life) => life.hadDiskError),
+  'the last report of a member that has ended': ({ servers }, { sentMs, answeredSeq }) =>
+    servers.some(({ lives }) =>
+      lives.some(
+        ({ hadDiskError, endSeq }, i) =>
+          hadDiskError && endSeq < answeredSeq && (lives[i + 1]?.startMs ?? Infinity) > sentMs - FIRST_REPORT_MS,
+      ),
+    ),
   'a replica': ({ plan }) => plan.topology !== 'single',
   'several slot owners': ({ plan }) => plan.topology === 'cluster' || plan.topology === 'raft',
   'an event': ({ history }, { answeredSeq }) => history.firstEventSeq < answeredSeq,
@@ -35,7 +45,7 @@ const CAUSES_OF_ERRORS: Readonly<Record<string, readonly Cause[]>> = {
   OOM: ['refused memory', 'a memory limit'],
   'max number of clients': ['refused memory'],
   MISCONF: ['a disk error', 'refused memory'],
-  NOSPACE: ['a disk error'],
+  NOSPACE: ['a disk error', 'the last report of a member that has ended'],
   UNSAVED: ['a disk error'],
   READONLY: ['a replica'],
   MOVED: ['several slot owners'],
