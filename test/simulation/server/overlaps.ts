@@ -72,6 +72,8 @@ let active: Overlaps | null = null;
 export class Overlaps {
   /** If a thread has waited for the lower worker, the number of the overlaps before that one. Otherwise null. */
   stuckAfter: number | null = null;
+  /** True if a worker has waited in place for the latch priority of another, before any overlap. */
+  isStuckByPriority = false;
   private readonly run: Run;
   private readonly choice: SeededChoice;
   private readonly chances: Readonly<Record<string, number>>;
@@ -97,6 +99,7 @@ export class Overlaps {
   during(run: () => void): void {
     const { plan, history } = this.run;
     if (plan.maxOverlaps !== undefined) history.reach('a run is repeated with fewer overlaps');
+    if (plan.thresholds.attemptsBeforePriority === Infinity) history.reach('a run is repeated without latch priority');
     active = plan.features.includes('overlap') ? this : null;
     try {
       run();
@@ -221,19 +224,20 @@ export class Overlaps {
   }
 
   /**
-   * Ends the run if a worker waits in place for the latch priority that an overlap has left with another worker, which
+   * Ends the run if a worker waits in place for the latch priority while another worker has it, because that worker
    * cannot run above it.
    */
   private checkPriority(): void {
     const { scheduler, probe, history } = this.run;
     const loop = scheduler.current!;
-    if (this.count === 0 || !loop.isExclusive || history.failure !== null) return;
+    if (!loop.isExclusive || history.failure !== null) return;
     const priorities = (probe.currentLife()?.workers ?? []).flatMap((worker) =>
       worker ? [{ isOwn: worker.host.files === THREADS.get(loop)!.host.files, of: worker.access.latchPriority }] : [],
     );
     if (!priorities.some(({ isOwn, of }) => isOwn && of.requested())) return;
     if (!priorities.some(({ isOwn, of }) => !isOwn && of.mine())) return;
-    this.stuckAfter = this.count - 1;
+    if (this.count > 0) this.stuckAfter = this.count - 1;
+    else this.isStuckByPriority = true;
     history.fail('hang', 'a worker waits in place for the latch priority of another worker');
   }
 

@@ -167,6 +167,8 @@ function simulateNow(plan: Plan, script?: Script): Run {
     forgetServers();
   }
   if (run.overlaps.stuckAfter !== null) return simulateNow({ ...plan, maxOverlaps: run.overlaps.stuckAfter }, script);
+  if (run.overlaps.isStuckByPriority && plan.thresholds.attemptsBeforePriority !== Infinity)
+    return simulateNow({ ...plan, thresholds: { ...plan.thresholds, attemptsBeforePriority: Infinity } }, script);
   return run;
 }
 
