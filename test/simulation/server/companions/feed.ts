@@ -37,7 +37,10 @@ interface Checkpoint extends Position {
   readonly state: State;
 }
 
-type Entry = [position: string, changes: [db: number, keys: string[], command: Words][]];
+type Change = [db: number, keys: string[], command: Words];
+type Entry = [position: string, changes: Change[]];
+
+const isSetOf = ([, , words]: Change, key: string): boolean => words[0] === 'SET' && words[1] === key;
 
 /** The reads between two starts. */
 interface Session {
@@ -222,15 +225,23 @@ export class FeedConsumer implements Companion {
         history.fail('feed', text, [found.id]);
       }
     };
+    // The other SET can fail for lack of memory, and is then in no entry.
+    const isOnlyPart = ([, , [, , value]]: Change): boolean =>
+      run.servers.some(({ lives }) => lives.some(({ hadMemoryError }) => hadMemoryError)) &&
+      replies
+        .flatMap(({ entries }) => entries.flatMap(([, changes]) => changes))
+        .filter((change) => PAIR.some((key) => isSetOf(change, key)) && change[2][2] === value).length === 1;
     for (const { next, entries } of replies) {
       for (const [text, changes] of entries) {
         const end = parsePosition(text).offset;
         if (end <= offset || end > next.offset)
           return history.fail('feed', `the entry ${text} follows offset ${offset}`);
-        const [first, second] = PAIR.map((key) =>
-          changes.some(([, , words]) => words[0] === 'SET' && words[1] === key),
-        );
-        if (first !== second) return history.fail('feed', `the entry ${text} has a part of a transaction`);
+        const [first, second] = PAIR.map((key) => changes.find((change) => isSetOf(change, key)));
+        if ((first === undefined) !== (second === undefined)) {
+          if (!isOnlyPart((first ?? second)!))
+            return history.fail('feed', `the entry ${text} has a part of a transaction`);
+          history.reach('a transaction in the feed lacks a write because of refused memory');
+        }
         compare(next.id, end);
         for (const [db, , words] of changes) apply(db, words);
         offset = end;
