@@ -34,7 +34,12 @@ const MAX_SHOWN = 400;
 export function checkKeyHistories(history: History, twin: Twin): Observation[] {
   const observations: Observation[] = [];
   const uses = new Map<string, [Execution, Access][]>();
+  /** For each key, the sequence numbers at which a node has deleted it because another node has it now. */
+  const moves = new Map<string, number[]>();
   for (const execution of history.executions) {
+    if (execution.isMove)
+      for (const [id, { seq, before, after }] of execution.accesses)
+        if (before !== ABSENT && after === ABSENT) moves.set(id, [...(moves.get(id) ?? []), seq]);
     const isVoid = fateOf(execution) === 'is void' && !isLostAttempt(execution, history);
     if (isVoid || execution.isMove || isRaftWatch(execution)) continue;
     for (const [id, access] of execution.accesses) {
@@ -48,6 +53,13 @@ export function checkKeyHistories(history: History, twin: Twin): Observation[] {
     if (isServersOwn(id)) continue;
     const key = new KeyHistory(id, history, twin, observations);
     for (const [execution, access] of list.sort(([, a], [, b]) => a.seq - b.seq)) {
+      // As in Redis, a replica does not know that its master moves a slot, so it shows a moved key as missing.
+      const hasMoved =
+        execution.life.server.settings['cluster-enabled'] === 'yes' && moves.get(id)?.some((seq) => seq < access.seq);
+      if (execution.isStale && access.before === ABSENT && hasMoved) {
+        history.reach('a replica lacks a key that has moved to another node');
+        continue;
+      }
       const text = key.add(execution, access);
       const oracle = execution.isStale ? 'replica' : isPromoted(execution) ? 'promotion' : 'key history';
       if (text !== null && access.seq < (first?.seq ?? Infinity)) first = { seq: access.seq, id, text, oracle };
