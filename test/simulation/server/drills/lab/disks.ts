@@ -33,7 +33,7 @@ async function failEachCall(lab: Lab, step: number, attempt: () => Promise<boole
     const hasMetFault = calls >= first;
     lab.require(hasSucceeded !== hasMetFault, `call ${first} of ${calls} fails, and the success is ${hasSucceeded}`);
     lab.require(lab.takeLog('# …') || !hasMetFault, `the log omits the failure of call ${first}`);
-    expectNoLeftovers(lab);
+    await expectNoLeftovers(lab);
     if (!hasMetFault) return;
   }
 }
@@ -140,7 +140,7 @@ export const DISK_DRILLS: Record<string, Drill> = {
     const size = (): number => lab.paths(/shard.*(aof|rdb)$/).reduce((sum, path) => sum + lab.read(path).length, 0);
     await lab.play('INCR a ⇒ …\nINFO ⇒ aof_last_write_status:ok\nCONFIG SET appendfsync always; SET b 1');
     await lab.play(`INFO → aof_current_size:${size()}`);
-    expectNoLeftovers(lab);
+    await expectNoLeftovers(lab);
     lab.takeLog('# …');
     const rule = choice.one<Record<string, string>>([{ appendfsync: 'always' }, { 'durability-rule': 'b always' }]);
     await lab.expectDurable(rule);

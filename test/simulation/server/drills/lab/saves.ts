@@ -13,11 +13,14 @@ function bytesOf(lab: Lab, pattern: RegExp): number {
   return lab.paths(pattern).reduce((sum, path) => sum + lab.read(path).length, 0);
 }
 
-export function expectNoLeftovers(lab: Lab): void {
+export async function expectNoLeftovers(lab: Lab): Promise<void> {
   const left = lab.paths(/temp-|\.making|\.reload/);
   lab.require(left.length === 0, `files are left: ${left}`);
-  const open = [...lab.server.life.process.descriptors.values()];
-  lab.require(!open.some((file) => file.links === 0 || file.descriptors > 1), 'a file is open twice, or was removed');
+  // A replaced file is closed in the thread pool, because freeing its blocks can take long.
+  await lab.until('the files to be closed', () => {
+    const open = [...lab.server.life.process.descriptors.values()];
+    return open.some((file) => file.links === 0 || file.descriptors > 1) ? 'one that is open twice, or removed' : null;
+  });
 }
 
 export const SAVE_DRILLS: Record<string, Drill> = {
@@ -76,7 +79,7 @@ export const SAVE_DRILLS: Record<string, Drill> = {
       INFO ⇒ ${IDLE} rdb_saves:3 rdb_changes_since_last_save:1
       WAIT 150
       INFO → ${IDLE} rdb_saves:3 aof_rewrites:2`);
-    expectNoLeftovers(lab);
+    await expectNoLeftovers(lab);
   },
 
   async 'FLUSHALL with save points'(lab) {
@@ -89,7 +92,7 @@ export const SAVE_DRILLS: Record<string, Drill> = {
       INFO ⇒ rdb_bgsave_in_progress:0 rdb_last_bgsave_status:ok rdb_changes_since_last_save:0`);
     const savedSeconds = Number(await lab.call('LASTSAVE'));
     lab.require(savedSeconds > EPOCH_MS / 1000, `LASTSAVE is ${savedSeconds}`);
-    expectNoLeftovers(lab);
+    await expectNoLeftovers(lab);
     await lab.expectDurable();
     await lab.play(`
       FCALL answer 0 → 42
@@ -155,7 +158,7 @@ export const SAVE_DRILLS: Record<string, Drill> = {
       SET c ${'c'.repeat(4500)}
       INFO ⇒ ${IDLE} aof_rewrites:2`);
     await lab.play(`INFO → aof_current_size:${bytesOf(lab, /shard.*(aof|rdb)$/)}`);
-    expectNoLeftovers(lab);
+    await expectNoLeftovers(lab);
     await lab.expectDurable();
   },
 
@@ -176,7 +179,7 @@ export const SAVE_DRILLS: Record<string, Drill> = {
       INFO ⇒ ${IDLE} aof_enabled:1
       ${setRules('durability', 'l:* none')}; DEBUG LOADAOF; EXISTS l:a0 b c → OK; OK; 2
       RPUSH l:new 1; ${setRules('durability', '')}`);
-    expectNoLeftovers(lab);
+    await expectNoLeftovers(lab);
     await lab.expectDurable({ appendonly: 'yes' });
     await lab.play('FCALL answer 0; CONFIG SET appendfsync no; SET d 1; CONFIG SET appendonly no');
     lab.require(lab.server.life.process.descriptors.size === 0, 'the AOF is still open');
