@@ -18,6 +18,8 @@ const LATE_MS = 2 ** 52;
 const LATE_FIELD_MS = 2 ** 47;
 /** A lifetime above this may come from an absolute time, which the replay shifts as if it were relative. */
 const LONG_LIFE_MS = 10 ** 10;
+/** The `proto-max-bulk-len` of COMMON_SETTINGS. Redis closes a connection that sends a longer argument. */
+const MAX_BULK_BYTES = 2 ** 20;
 const TIME_REPLY = /^H?(P?)(TTL|EXPIRETIME)$/;
 
 /** Lines, with their words joined by spaces, that Redis cannot repeat, by reason. */
@@ -59,6 +61,7 @@ export function findOmission({ unit, accesses, serverMs }: Outcome, vocabulary: 
   }
   const values = [...accesses.values()].flatMap(({ before, after }) => [before, after]).filter((one) => one !== ABSENT);
   if (values.some((value) => rdbTypeOf(value) === RDB_TYPE.moduleValue)) return 'a value needs a module';
+  if (values.some(({ payload }) => payload.length > MAX_BULK_BYTES)) return 'a value is too long for RESTORE';
   if (values.some(({ expiresAt }) => expiresAt === serverMs)) return 'a key expires in that millisecond';
   const timedHashes = values.filter((value) => rdbTypeOf(value) === RDB_TYPE.hashWithExpiries);
   const firstFieldMs = ({ payload }: Value): number =>
