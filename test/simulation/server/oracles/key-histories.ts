@@ -137,6 +137,11 @@ class KeyHistory {
     const regression = lasts ? this.addUse(execution, before, isFound) : null;
     if (regression !== null) return regression;
     if (lasts && execution.isStale && isNamed) this.observe(execution, isFound);
+    // PFCOUNT updates the cache of a replica's HyperLogLog, which does not make that copy newer than the master's.
+    if (execution.isStale && before !== after && this.twin.isSameCopy(before, after, execution.serverMs)) {
+      this.history.reach('a read on a replica updates only a cache');
+      return null;
+    }
     if (lasts && before !== after) this.lastUses.set(life, { execution, index: this.versions.length });
     const made = { value: after, origin: execution, visibleUntil: Infinity };
     const isConfirmed =
