@@ -5,6 +5,7 @@
  *         ──► either restart all servers and check again, or FLUSHALL and check the memory
  */
 
+import { STATE } from '../../../src/storage/shard/shared-memory.ts';
 import { SeededChoice } from '../../e2e/differential/seeded-choice.ts';
 import { type Reply, ReplyError } from '../../support/reply-reader.ts';
 import { type Companion, type CompanionName, startCompanions } from './companions/list.ts';
@@ -59,6 +60,8 @@ import { EventLoop, Scheduler } from './world/scheduler.ts';
 
 /** Once the faults are over, everything that is awaited must happen within this virtual time. */
 const LIVENESS_MS = 60_000;
+/** The slow snapshots of several servers may keep writes throttled for this long. */
+const MAX_THROTTLE_MS = 10 * LIVENESS_MS;
 /** Retransmissions and blocked threads outlast their fault by up to this long. */
 const AFTERMATH_MS = 600;
 /** How often the blocked clients are checked during the load. */
@@ -429,12 +432,30 @@ export class Run {
     const isSlow = this.plan.features.includes('slow snapshots');
     const beganMs = this.scheduler.nowMs;
     for (let oldest: string | null; (oldest = this.findWaitingClient()) !== null;) {
+      const sinceMs = this.scheduler.nowMs;
       await this.until('the replies', () => {
         const waiting = this.findWaitingClient();
+        const { nowMs } = this.scheduler;
+        if (
+          isSlow &&
+          nowMs > sinceMs + LIVENESS_MS / 2 &&
+          nowMs < beganMs + MAX_THROTTLE_MS &&
+          this.hasStackedSaves()
+        ) {
+          this.history.reach('a snapshot that throttles writes waits for the slow snapshot of another server');
+          return null;
+        }
         return isSlow && waiting !== oldest && this.scheduler.nowMs > beganMs + LIVENESS_MS / 2 ? null : waiting;
       });
     }
     if (this.scheduler.nowMs > beganMs + LIVENESS_MS) this.history.reach('slow snapshots delay a backlog for long');
+  }
+
+  /** Returns true if a snapshot throttles writes while others sleep too. Only the topmost on the stack can go on. */
+  private hasStackedSaves(): boolean {
+    const isThrottled = ({ isServing, life }: Server): boolean =>
+      isServing && (life.acceptor!.access.stateBits() & STATE.snapshotFull) !== 0;
+    return this.scheduler.blockedThreads > 1 && this.servers.some(isThrottled);
   }
 
   private findOpenConnection(): string | null {
