@@ -28,6 +28,7 @@ export const OTHER_IN_STOCK = [
   // Cursors are positions in each server's own hash table.
   /^s?scan( set)? \S+$/,
   /^lpos .* RANK -9223372036854775808/,
+  /^lrem \S+ -9223372036854775808/,
   // Redis tries to allocate memory for the whole count, and fails.
   /^xautoclaim .* COUNT 9007199254740993/,
   // Redis 8.2 and later have more fields.

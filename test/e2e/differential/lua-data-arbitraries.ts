@@ -40,15 +40,20 @@ function tableOf(key: LuaValue, value: LuaValue): LuaTable {
 /**
  * Generates values whose tables have a fixed iteration order: lists, possibly with holes, and tables with one entry.
  */
-const ordered: Arbitrary<LuaValue> = fc.letrec<{ value: LuaValue }>((tie) => ({
-  value: fc.oneof(
-    { depthSize: 'small', withCrossShrink: true },
-    { weight: 8, arbitrary: scalar },
-    { weight: 1, arbitrary: odd },
-    { weight: 3, arbitrary: fc.array(tie('value'), { maxLength: 20 }).map((values) => new LuaTable(values)) },
-    { weight: 3, arbitrary: fc.tuple(fc.oneof(text, number, scalar), tie('value')).map((entry) => tableOf(...entry)) },
-  ),
-})).value;
+const orderedWith = (key: Arbitrary<LuaValue>): Arbitrary<LuaValue> =>
+  fc.letrec<{ value: LuaValue }>((tie) => ({
+    value: fc.oneof(
+      { depthSize: 'small', withCrossShrink: true },
+      { weight: 8, arbitrary: scalar },
+      { weight: 1, arbitrary: odd },
+      { weight: 3, arbitrary: fc.array(tie('value'), { maxLength: 20 }).map((values) => new LuaTable(values)) },
+      { weight: 3, arbitrary: fc.tuple(key, tie('value')).map((entry) => tableOf(...entry)) },
+    ),
+  })).value;
+const anyKey = fc.oneof(text, number, scalar);
+const ordered = orderedWith(anyKey);
+/** With some settings of `encode_sparse_array`, Redis writes a null for each missing index, until memory runs out. */
+const withLowIndexes = orderedWith(anyKey.filter((key) => !Number.isInteger(key) || (key as number) <= 10_000));
 
 /**
  * Generates tables with several entries. None causes an error, because the first error would depend on the iteration
@@ -235,7 +240,7 @@ export const DATA_CALLS: Record<string, Arbitrary<Call>> = {
   'the settings of cjson': fc.oneof(
     manyArguments('cjson', JSON_SETTINGS, setting, 3),
     calls('cjson', 'decode', json),
-    calls('cjson', 'encode', ordered),
+    calls('cjson', 'encode', withLowIndexes),
   ),
   'cmsgpack.unpack': fc.oneof(
     calls('cmsgpack', 'unpack', damaged(packed, anyByte)),
