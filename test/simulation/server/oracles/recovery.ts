@@ -80,6 +80,16 @@ export function checkRecovery(next: Life, history: History, twin: Twin): void {
   if (text !== null) history.fail(oracle, `${next.server.name} after its ${life.ending?.how}: ${text.text}`, text.keys);
 }
 
+/**
+ * Returns the write whose worker has died without memory for its record. Its latches stay held, so nobody has seen it,
+ * but other workers may write to other shards until the process exits.
+ */
+function findUnrecordedWrite({ ending, process }: Life, history: History): Execution | undefined {
+  if (ending?.how !== 'exit' || !ending.cause.endsWith('the record of a write that has started')) return undefined;
+  const last = history.executions.findLast(({ task }) => task === process.failedTask);
+  return last?.request?.replies === null ? last : undefined;
+}
+
 function handsOut([name]: readonly string[]): boolean {
   return COMMANDS.byName(name)?.handsOut === true;
 }
@@ -121,7 +131,11 @@ class Recovery {
     this.hasLostPower = hasLostPower;
     this.twin = twin;
     this.hasAof = periods[0].settings['appendonly'] === 'yes';
-    this.executions = history.executions.filter((one) => one.life === life && one.seq > base.seq && !one.isUndone);
+    const unrecorded = findUnrecordedWrite(life, history);
+    if (unrecorded !== undefined) history.reach('a recovery lacks the write whose record has ended the process');
+    this.executions = history.executions.filter(
+      (one) => one.life === life && one.seq > base.seq && !one.isUndone && one !== unrecorded,
+    );
     this.syncedSeq = history.requests.findLast((request) => confirmsSync(request, life))?.sentSeq ?? 0;
     for (const execution of this.executions)
       for (const [id, { seq, before, after }] of execution.accesses)

@@ -107,6 +107,8 @@ export class Process {
   readonly random: Random;
   ending: Ending | null = null;
   hadFailedSync = false;
+  /** The first task in which a thread has ended itself with an error, or 0. */
+  failedTask = 0;
   /** The functions that close the listening sockets. */
   readonly listening: (() => void)[] = [];
   readonly stopListeners = new Set<() => void>();
@@ -214,6 +216,8 @@ export class Thread {
 
   end(code: number, error?: unknown): void {
     if (this.loop.hasEnded) return;
+    const { scheduler } = this.process.machine;
+    if (code !== 0 && scheduler.current === this.loop) this.process.failedTask ||= scheduler.task;
     this.onEnd(code, error);
     this.loop.end();
     this.process.threads.delete(this);
