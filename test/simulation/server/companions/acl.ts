@@ -235,8 +235,13 @@ export class AclChanges implements Companion {
       [...unit.commands, ...unit.lines].some((words) => mayDeny(rules, words)) === (denial !== undefined);
     if (denial !== undefined)
       history.reach(`${executions.some(({ hasBlocked }) => hasBlocked) ? 'a blocked' : 'a'} request is denied`);
-    if (!possible.some(explains))
-      history.fail('ACL', `request #${id} gets ${shown(denial ?? text, 200)} under ${shownRules(possible)}`);
+    if (possible.some(explains)) return;
+    const linked = executions.flatMap(({ accesses }) => [...accesses].filter(([, { isLinked }]) => isLinked));
+    const protectsLink = (rules: Rules): boolean =>
+      linked.some(([key]) => accessTo(rules, parseKeyId(key).key) !== 'RW');
+    if (denial?.includes('compaction rule') && possible.some(protectsLink))
+      history.reach('a write is denied because of a linked series');
+    else history.fail('ACL', `request #${id} gets ${shown(denial ?? text, 200)} under ${shownRules(possible)}`);
   }
 }
 
