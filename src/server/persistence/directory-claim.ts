@@ -142,7 +142,11 @@ export function claimsOf(host: Host): Claims {
   if (known !== undefined) return known;
   const claims = new Claims(host.files);
   claimsByHost.set(host, claims);
-  host.atExit(() => claims.releaseAll());
+  host.atExit(() => {
+    claims.releaseAll();
+    // An application may keep a closed server, and so its host. The listener would keep the server's memory alive.
+    claims.onChange = () => {};
+  });
   return claims;
 }
 
