@@ -12,7 +12,7 @@
 export const THRESHOLDS = {
   // ---- reply buffers
 
-  /** The initial size of a ReplyWriter's buffer, which is enough for the replies of most batches. */
+  /** The initial size of a ReplyWriter's buffer, which is enough for the replies of most quanta. */
   replyBufferBytes: 256 * 1024,
   /** A larger reply buffer is replaced as soon as it is empty, so that one large reply does not pin its memory. */
   keptReplyBytes: 4 * 1024 * 1024,

@@ -37,7 +37,7 @@ export function pipelineRunner({ dispatcher, executor, reply, session }: ServerD
   return (buf) => {
     const begun = performance.now();
     let commands = 0;
-    let inBatch = 0;
+    let inQuantum = 0;
     for (let pos = 0; pos < buf.length; pos = pipeline.ends[pipeline.count - 1]) {
       pipeline.read(reader, buf, pos, buf.length, 0);
       for (let i = 0; i < pipeline.count;) {
@@ -47,10 +47,10 @@ export function pipelineRunner({ dispatcher, executor, reply, session }: ServerD
         i += Math.max(ran, 1);
       }
       commands += pipeline.count;
-      inBatch += pipeline.count;
-      if (inBatch >= PIPELINE) {
-        inBatch = 0;
-        executor.batch.clear();
+      inQuantum += pipeline.count;
+      if (inQuantum >= PIPELINE) {
+        inQuantum = 0;
+        executor.dependencies.clear();
         reply.rewind(0);
       }
     }

@@ -117,7 +117,7 @@ export class SettingsStore {
   }
 
   /**
-   * Calls the listeners if a setting has changed. Each thread calls this between batches. If nothing changed, it costs
+   * Calls the listeners if a setting has changed. Each thread calls this between quanta. If nothing changed, it costs
    * one comparison.
    */
   refresh(): void {

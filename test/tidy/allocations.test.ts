@@ -88,7 +88,7 @@ const EXCEPTIONS: Readonly<Record<string, number>> = {
   'src/engine/dispatch/account/command-timing.ts': 1,
   'src/engine/dispatch/maintenance/key-sampler.ts': 1,
   'src/engine/dispatch/maintenance/evictor.ts': 1,
-  'src/engine/dispatch/publish/batch-effects.ts': 2,
+  'src/engine/dispatch/reply/reply-dependencies.ts': 2,
   'src/engine/pubsub/tracking-clients.ts': 2,
   'src/engine/scripting/script-sources.ts': 1,
   'src/features/raft/data/data-link.ts': 1,

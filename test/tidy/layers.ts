@@ -43,7 +43,7 @@ export const LAYERS = [
   'src/engine/dispatch/admit',
   'src/engine/dispatch/acquire',
   'src/engine/dispatch/memory',
-  'src/engine/dispatch/publish',
+  'src/engine/dispatch/reply',
   'src/engine/dispatch/run',
   'src/engine/dispatch/modes',
   'src/engine/dispatch/atomic',

@@ -53,7 +53,7 @@ export function clientSetinfo(session: Session, args: Args, reply: ReplyWriter):
 
 /**
  * If `info` describes the calling session, returns a copy that includes the buffer usage of the running command;
- * otherwise returns `info`. This is needed because client records are updated only between batches.
+ * otherwise returns `info`. This is needed because client records are updated only between quanta.
  */
 function withRunningCommand(session: Session, args: Args, info: ClientInfo): ClientInfo {
   if (info.id !== session.id) return info;

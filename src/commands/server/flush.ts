@@ -44,10 +44,11 @@ function flushDatabase(ctx: CommandContext, ks: Keyspace, db: number): void {
 
 /**
  * Frees a bounded amount of the flushed data before the reply, so that for a small data set INFO shows the effect
- * immediately, as in Redis. Skipped for ASYNC, for records, and inside an atomic batch, which may still be rolled back.
+ * immediately, as in Redis. Skipped for ASYNC, for records, and inside a compound operation, which may still be rolled
+ * back.
  */
 function freeSome(ctx: CommandContext, args: Args): void {
-  if (ctx.isBatch || ctx.isRecord || (args.count === 2 && args.equalsIgnoreCase(1, 'async'))) return;
+  if (ctx.isCompound || ctx.isRecord || (args.count === 2 && args.equalsIgnoreCase(1, 'async'))) return;
   let steps = FREE_STEPS;
   for (const shard of ctx.commandShards) {
     const ks = ctx.spaceOf(shard);

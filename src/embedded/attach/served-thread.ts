@@ -23,7 +23,7 @@ export class ServedThread {
   private readonly transactions: TransactionServer;
   private readonly bell: { ring(): void };
   /**
-   * Buffered request bytes, all for the connection `gatheredFor`. They run as one batch, which needs only one journal
+   * Buffered request bytes, all for the connection `gatheredFor`. They run as one quantum, which needs only one journal
    * write and one wake-up of the attached thread.
    */
   private gathered: Buffer[] = [];

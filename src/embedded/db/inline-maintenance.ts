@@ -49,7 +49,7 @@ export class InlineMaintenance {
   run(): void {
     const { worker } = this;
     this.monotonicMs = worker.readClock();
-    this.lastWallMs = worker.executor.time.batchClockMs;
+    this.lastWallMs = worker.executor.time.quantumClockMs;
     this.callsLeft = CALLS_PER_READING;
     const { uptimeMs } = worker.host.clock;
     const nowMs = uptimeMs();
@@ -59,7 +59,7 @@ export class InlineMaintenance {
       worker.host.soon(this.recordTurn);
     } else if (nowMs >= this.dueMs) {
       worker.maintenance.run();
-      worker.localExpiries.sweep(worker.executor.time.batchClockMs);
+      worker.localExpiries.sweep(worker.executor.time.quantumClockMs);
       worker.replication.trim();
       // Request huge pages now: the request affects only pages first touched afterwards, and applications often load
       // all their data in one synchronous loop.

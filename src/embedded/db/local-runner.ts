@@ -5,7 +5,8 @@
  *   run ──► reject if it would wait long ────► Dispatcher ──► write the journal ──► reply buffer ──► value
  *                                                  │ parked            │ not written or synced yet
  *                                                  ▼                   ▼
- *                                               `awaitReply`: does the event loop's work until the outbox releases the reply
+ *                                               `awaitReply`: does the event loop's work until the outbox releases the
+ *                                               reply
  *
  * Invariant 1: a result is returned only when the outbox would send it (rule "durable before visible").
  * Invariant 2: a call that throws SKEIN_MUST_WAIT has changed nothing.
@@ -304,7 +305,7 @@ export class LocalRunner implements CommandRunner {
       reply.max = Number.POSITIVE_INFINITY;
       if (verdict !== ANSWERED) return false;
       if (fits && this.isStored()) {
-        executor.batch.clear();
+        executor.dependencies.clear();
         return true;
       }
       dispatcher.replies.complete(session, start);
@@ -325,17 +326,18 @@ export class LocalRunner implements CommandRunner {
    */
   private isStored(): boolean {
     const { durability, executor } = this.worker;
-    const { batch, ctx } = executor;
+    const { dependencies, ctx } = executor;
     let mustSync = false;
-    for (let i = 0; i < batch.touchedCount; i++) {
-      const shard = batch.touched[i];
+    for (let i = 0; i < dependencies.touchedCount; i++) {
+      const shard = dependencies.touched[i];
       const journal = durability.journals[shard];
       if (!journal.enabled) continue;
       if (!journal.drain() || durability.diskBroken()) return false;
-      const needsSync = batch.waits[shard] !== 0 && (durability.isAlways(shard) || ctx.rules?.hasAlways === true);
-      if (!needsSync || journal.durable() >= Math.min(batch.shown[shard], journal.head())) continue;
+      const needsSync =
+        dependencies.waits[shard] !== 0 && (durability.isAlways(shard) || ctx.rules?.hasAlways === true);
+      if (!needsSync || journal.durable() >= Math.min(dependencies.shown[shard], journal.head())) continue;
       // A read must be able to time out, so it leaves the fsync to the journal thread instead of blocking in it.
-      if (!batch.wrote) return false;
+      if (!dependencies.wrote) return false;
       durability.control.requestSyncOf(shard);
       mustSync = true;
     }

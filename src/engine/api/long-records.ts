@@ -69,7 +69,7 @@ function reserve(
   const copies = ownCopies + Number(records.isStreaming) + Number(ctx.rules?.hasNone === true);
   const allBytes = bytes + args.ends[args.count - 1] - args.starts[0] + THRESHOLDS.longRecordBytes;
   if (!canAllocateBuffers(copies * GROWTH_FACTOR * bytes)) reply.error(ERR.NO_BUFFER);
-  else if (records.hasCapacity(ks.shard, allBytes, ctx.isBatch)) return true;
+  else if (records.hasCapacity(ks.shard, allBytes, ctx.isCompound)) return true;
   else reply.error(records.isFull(ks.shard) ? ERR.JOURNAL_FULL : ERR.OOM);
   return false;
 }

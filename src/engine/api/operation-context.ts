@@ -6,7 +6,7 @@
  *
  *   begin ─► the handler runs ─► stageEffects ─┬─► publish ─► the caller releases the latches
  *                 ▲                            │
- *                 └─── beginNextOfBatch ◄──────┘   EXEC and scripts: the next command of the same operation
+ *                 └─── beginNextCommand ◄──────┘   EXEC and scripts: the next command of the same operation
  *
  * Invariant 1: while a handler runs, this thread holds the latches of all shards in `commandShards`.
  * Invariant 2: the records of an operation become visible together, after all of them are written
@@ -129,7 +129,7 @@ export class OperationContext implements RecordingOperation {
    * (rule "time per shard").
    */
   nowMs = 0;
-  /** The monotonic time of the current batch in ms, used to measure the age of unsynced records. */
+  /** The monotonic time of the current quantum in ms, used to measure the age of unsynced records. */
   monotonicMs = 0;
   /** The epoch that a batch has entered with its tickets (epochs.ts). With NO_EPOCH, each publication enters one. */
   epoch = NO_EPOCH;
@@ -163,7 +163,7 @@ export class OperationContext implements RecordingOperation {
   /** True if the running command may modify data. */
   writes = false;
   /** True if the operation may consist of several commands (EXEC, scripts). Their records form one transaction. */
-  isBatch = false;
+  isCompound = false;
   /**
    * True if the commands are called by a script. The script's flags then decide whether they may run when the memory
    * limit is reached (src/engine/dispatch/atomic/scripts.ts).
@@ -399,7 +399,7 @@ export class OperationContext implements RecordingOperation {
     noTouch: boolean,
     shards = this.commandShards,
   ): void {
-    this.beginNextOfBatch(args, db, noTouch);
+    this.beginNextCommand(args, db, noTouch);
     this.reply = reply;
     this.nowMs = nowMs;
     this.listening = this.listeners === null ? 0 : this.interest(shards);
@@ -425,7 +425,7 @@ export class OperationContext implements RecordingOperation {
   }
 
   /** Starts the next command of the same operation. Staged records and modified keys are retained. */
-  beginNextOfBatch(args: Args, db: number, noTouch: boolean): void {
+  beginNextCommand(args: Args, db: number, noTouch: boolean): void {
     this.beginNext(args);
     this.db = db;
     this.noTouch = noTouch;

@@ -35,7 +35,7 @@ import { MemoryBudget } from './memory/memory-budget.ts';
 import { ClientViews } from './modes/client-views.ts';
 import { ModificationNotifier } from './modification-notifier.ts';
 import { PipelineReader } from './pipeline/pipeline-reader.ts';
-import type { ReplyLedger } from './publish/reply-ledger.ts';
+import type { ReplyLedger } from './reply/reply-ledger.ts';
 import type { WorkerRings } from './rings/ring-transport.ts';
 import { Executor, type ExecutorDeps } from './run/executor.ts';
 import { BlockedClients } from './waiting/blocked-clients.ts';
@@ -194,7 +194,7 @@ export function createWorker(deps: WorkerDeps): Engine {
     outgoing: blocked.outgoing,
     uptimeMs: deps.uptimeMs,
     nowMs: deps.nowMs,
-    executor: new Executor({ ...shared, ctx: serving, batch: executor.batch, memory: executor.memory }),
+    executor: new Executor({ ...shared, ctx: serving, dependencies: executor.dependencies, memory: executor.memory }),
   });
   const localExpiries = new LocalExpiries(executor, deps.uptimeMs);
   const reports = new DeferredReports();
@@ -268,9 +268,9 @@ export function createWorker(deps: WorkerDeps): Engine {
       ctx.placement = serving.placement = server.placement = dispatcher.placement = placement;
     },
     useLedger(ledger) {
-      executor.batch.ledger = ledger;
+      executor.dependencies.ledger = ledger;
       ctx.keyChanges.isOn = true;
-      dispatcher.atomicBatch.messages = pushes.transactionMessages;
+      dispatcher.compound.messages = pushes.transactionMessages;
       pushes.defersMessages = true;
     },
   };

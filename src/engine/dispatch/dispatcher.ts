@@ -1,13 +1,15 @@
 /**
- * The way of a client's command. Each stage is written once, and a single command is a batch of one:
+ * The way of a client's command. Each stage is written once, for a single command and for a pipeline batch:
  *
- *                     admit           acquire               run            publish                 account
- *                     gate.ts         command-latches.ts    executor.ts    executor.ts             call-statistics.ts
+ *                     admit           acquire               run            … and publish           account
+ *                     gate.ts         command-latches.ts    executor.ts                            call-statistics.ts
  *   dispatchCommand   all checks      latches               the handler    after the command       the command
  *   dispatchBatch     the fast path   latches or tickets    each handler   as batch-plan.ts says   each command
  *
+ * Between run and account, the reply stage (reply/) finds the changes that the reply must wait for.
+ *
  * A command that is paused or finds its latches busy is parked, and passes the stages again later. EXEC and scripts run
- * their commands in the third stage, and publish them as one transaction (atomic-batch.ts).
+ * their commands in the third stage, and publish them as one transaction (compound-operation.ts).
  *
  * Invariant 1: a parked session runs no further command until its reply has arrived, so each client's commands run in
  *              order. Exactly one component is responsible for a parked session: PausedCommands, WaitingCommands,
@@ -65,15 +67,15 @@ import type { ClientViews } from './modes/client-views.ts';
 import { refuseByMode, SessionModes } from './modes/session-modes.ts';
 import { PipelineBatch } from './pipeline/pipeline-batch.ts';
 import type { PipelineReader } from './pipeline/pipeline-reader.ts';
-import { CommandReplies } from './publish/command-replies.ts';
+import { CommandReplies } from './reply/command-replies.ts';
 import { encodeServed, MESSAGE, RingTransport, type WorkerRings } from './rings/ring-transport.ts';
 import { RunSender } from './rings/run-sender.ts';
 import { RingInbox } from './rings/run-server.ts';
-import { AtomicBatch } from './run/atomic-batch.ts';
 import { reportFailure } from './run/command-failures.ts';
+import { CompoundOperation } from './run/compound-operation.ts';
 import type { Executor } from './run/executor.ts';
 import type { BlockedClients } from './waiting/blocked-clients.ts';
-import { CommandStrategies, isAtomicBatch, SESSION, TRANSACTION } from './waiting/command-strategies.ts';
+import { CommandStrategies, isCompoundStrategy, SESSION, TRANSACTION } from './waiting/command-strategies.ts';
 import type { ReadyKeys } from './waiting/ready-keys.ts';
 import type { SteppedCopies } from './waiting/stepped-copy.ts';
 import { PausedCommands, WaitingCommands } from './waiting/waiting-commands.ts';
@@ -110,7 +112,7 @@ export interface DispatcherDeps {
   counters: Float64Array;
   calls: CallStatistics;
   readyKeys: ReadyKeys;
-  /** The change stream. The dispatcher wakes its readers after each batch. */
+  /** The change stream. The dispatcher wakes its readers after each quantum. */
   stream: Pick<StreamLog, 'wakeFeeders'>;
   /** The worker that owns each shard. Ownership changes at run time. */
   owners: Pick<ShardOwners, 'ofShard'>;
@@ -120,7 +122,7 @@ export interface DispatcherDeps {
 export class Dispatcher {
   /** Decides which commands this node may serve. Null on a server that serves all of its data by itself. */
   placement: Placement | null = null;
-  readonly atomicBatch: AtomicBatch;
+  readonly compound: CompoundOperation;
   readonly scripts: Scripts;
   readonly copies: SteppedCopies;
   readonly strategies: CommandStrategies;
@@ -131,7 +133,7 @@ export class Dispatcher {
   readonly transport: RingTransport;
   /** The generation bits of PROCESS.state at the time this thread last loaded the ACL users. */
   generation = 0;
-  /** Runs the maintenance that the commands of a batch owe (rule "deferred work has a bound"). */
+  /** Runs the maintenance that the commands of a quantum owe (rule "deferred work has a bound"). */
   repayDebts: (() => void) | null = null;
   private readonly deps: DispatcherDeps;
   private readonly executor: Executor;
@@ -153,10 +155,10 @@ export class Dispatcher {
     this.reply = deps.reply;
     this.calls = deps.calls;
     this.uses = new Int32Array(executor.ctx.shards);
-    const atomicBatch = (this.atomicBatch = new AtomicBatch(executor));
-    const modes = new SessionModes({ ...deps, atomicBatch });
-    const scripts = (this.scripts = new Scripts({ ...deps, atomicBatch, modes, runtime: server.scripting }));
-    const transactions = (this.transactions = new Transactions({ ...deps, atomicBatch, modes, scripts }));
+    const compound = (this.compound = new CompoundOperation(executor));
+    const modes = new SessionModes({ ...deps, compound });
+    const scripts = (this.scripts = new Scripts({ ...deps, compound, modes, runtime: server.scripting }));
+    const transactions = (this.transactions = new Transactions({ ...deps, compound, modes, scripts }));
     const replies = (this.replies = new CommandReplies(deps));
     const transport = (this.transport = new RingTransport(deps.rings));
     const parts = { ...deps, modes, scripts, transactions, replies, transport, cleanup, uptimeMs };
@@ -199,7 +201,7 @@ export class Dispatcher {
   /** Replaces the partial reply at `start` with an error, for a command that threw `error` without changing data. */
   private answerFailure(session: Session, command: Command | null, error: unknown, start: number): DispatchResult {
     const text = reportFailure(session, command, error);
-    this.executor.batch.written.takeBack(this.reply, start);
+    this.executor.dependencies.written.takeBack(this.reply, start);
     if (!session.parked && session.busyState === undefined) return this.replies.refuse(session, command, text, start);
     // Close the connection: another thread or node may still reply, and the client could not match replies to commands.
     session.peer?.close();
@@ -305,14 +307,14 @@ export class Dispatcher {
     // The choice of CLIENT CACHING applies to all commands of a transaction, so EXEC resets it afterwards.
     const tracks = strategy === TRANSACTION ? session.tracks : this.consumeTrackingChoice(session);
     if (typeof strategy === 'string') return this.replies.refuse(session, command, strategy, start);
-    const isBatch = isAtomicBatch(strategy);
-    if (!isBatch) this.countSingleShard(session);
+    const isCompound = isCompoundStrategy(strategy);
+    if (!isCompound) this.countSingleShard(session);
     const { ctx } = this.executor;
     ctx.enter(session, tracks);
     const outcome = strategies.run(strategy, session, command, args, bits, FIRST_ATTEMPT, null);
     ctx.exit();
     if (outcome === BUSY || outcome === GATE) return this.wait(session, command, args, tracks);
-    if (isBatch) return this.endAtomicBatch(session, command, args, start, began, outcome === ERROR_COUNTED);
+    if (isCompound) return this.endCompound(session, command, args, start, began, outcome === ERROR_COUNTED);
     if (command.runsOnClientThread && (session.blocked !== null || session.isDeferred)) return PARKED;
     this.calls.endCall(session, command, args, reply, start, began);
     return this.replies.finish(session, command, start);
@@ -329,7 +331,7 @@ export class Dispatcher {
     return session.parked ? PARKED : this.replies.finish(session, command, start);
   }
 
-  private endAtomicBatch(
+  private endCompound(
     session: Session,
     command: Command,
     args: Args,
@@ -506,7 +508,7 @@ export class Dispatcher {
     return waiting.isEmpty && blocked.isEmpty && !readyKeys.isUnsettled && transport.isIdle;
   }
 
-  /** Runs the maintenance that is owed, sends messages and wakes other threads. Call it at the end of a batch. */
+  /** Runs the maintenance that is owed, sends messages and wakes other threads. Call it at the end of a quantum. */
   notifyThreads(): void {
     this.repayDebts?.();
     this.notifyServed();
@@ -545,7 +547,7 @@ export class Dispatcher {
     this.waiting.retry();
     this.paused.resume(this.deps.facts.stateBits(), this.dispatchAgain);
     this.notifyThreads();
-    // A client that has resumed meanwhile may have read further SERVED messages during a batch.
+    // A client that has resumed meanwhile may have read further SERVED messages during a quantum.
     return this.transport.hasMore() || this.inbox.served.length > 0;
   }
 
@@ -561,7 +563,7 @@ export class Dispatcher {
   readonly dispatchAgain = (session: Session, args: Args): void => {
     if (session.isKilled) return session.peer?.close();
     const { reply } = this;
-    this.executor.time.batchClockMs = this.deps.server.nowMs();
+    this.executor.time.quantumClockMs = this.deps.server.nowMs();
     session.nowMs = this.deps.server.monotonicMs();
     const start = reply.mark();
     const { resp, max } = reply;

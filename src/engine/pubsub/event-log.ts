@@ -5,8 +5,9 @@
  *
  *   ring      … | record | record | record | …      position p is at byte p % ring size; records wrap at any byte
  *                  ^ a reader's cursor       ^ head
- *   record    u32 size (a multiple of 8) | u32 kind | i32 shard | i32 number | f64 extra | u32 a | u32 b | bytes a | bytes b
- *   control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | started workers | bits of each worker
+ *   record    u32 size (a multiple of 8) | u32 kind | i32 shard | i32 number | f64 extra | u32 a | u32 b | bytes a |
+ *   bytes b control   Int32: lock, version | Float64: head | number of workers for each bit of WANT | started workers |
+ *   bits of each worker
  *
  * `shard` identifies the journal that must be durable before clients see the record (rule "durable before visible"): -1
  * for no journal, ALL_SHARDS for several. EVENT defines `number`, `extra`, a and b for each kind.
@@ -188,14 +189,14 @@ export class EventLog {
   }
 
   /**
-   * True if this thread's current batch has filled more than half of the ring, so it risks overwriting records that no
-   * reader has had a chance to read.
+   * True if this thread's current quantum has filled more than half of the ring, so it risks overwriting records that
+   * no reader has had a chance to read.
    */
   get isInBurst(): boolean {
     return this.unannouncedBytes > this.ringBytes / 2;
   }
 
-  /** The bytes that this batch can still append before it overwrites its own first record. */
+  /** The bytes that this quantum can still append before it overwrites its own first record. */
   get burstCapacity(): number {
     return this.ringBytes - this.unannouncedBytes;
   }
@@ -311,7 +312,7 @@ export class EventLog {
   }
 
   /**
-   * Wakes all listening workers if this thread has appended records. It is called at the end of a batch, without
+   * Wakes all listening workers if this thread has appended records. It is called at the end of a quantum, without
    * latches.
    */
   wakeListeners(): void {

@@ -167,7 +167,7 @@ export class PushHub {
 
   /**
    * Cancels all subscriptions to the shard channels for which `isLost` returns true, and sends `sunsubscribe` to the
-   * affected clients. Must not be called during a batch.
+   * affected clients. Must not be called during a quantum.
    */
   endShardChannels(isLost: (name: string) => boolean, onEnd: (listener: Listener) => void): void {
     const { out } = this;
@@ -249,7 +249,7 @@ export class PushHub {
 
   /**
    * Queues all new records on their connections without sending them; flush() sends them later. May be called during a
-   * batch.
+   * quantum.
    */
   gather(): void {
     while (this.read());
@@ -286,7 +286,7 @@ export class PushHub {
 
   /**
    * Sends a message that the server itself originates to this worker's subscribers of `channel` for which `isFor`
-   * returns true. Must not be called during a batch.
+   * returns true. Must not be called during a quantum.
    */
   announce(channel: string, text: string, isFor: (listener: Listener) => boolean): void {
     const record = Object.assign(new LogRecord(), { kind: EVENT.message, position: Number.POSITIVE_INFINITY });

@@ -2,9 +2,11 @@
  * Scripting state shared by all threads (rule "no handler waits for a thread"): script sources by SHA1, function
  * libraries and their variables, definitions, the settings of cjson, and the script that each thread is running.
  *
- *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of libraries | the log is in use |
+ *   control   Int32:  | lock, generation and end of the log | scripts may run all commands | slow scripts | bytes of
+ *   libraries | the log is in use |
  *                     | bytes of definitions | last instance of a library | – … | Uint64: state of math.random | – … |
- *                     per thread, a cache line:  | kind | wrote, or killed | version of the description | number of scripts begun | bytes of the description | – |
+ *                     per thread, a cache line:  | kind | wrote, or killed | version of the description | number of
+ *                     scripts begun | bytes of the description | – |
  *                                                | Float64: start of its script, uptime in ms | – … |
  *             then 4 KiB per thread: description of a slow script, name and command as JSON
  *   sources   see script-sources.ts
@@ -38,7 +40,7 @@ const LIBRARY_BYTES = 5;
 const IS_LOG_USED = 6;
 const DEFINITION_BYTES = 7;
 const LAST_INSTANCE = 8;
-/** On a cache line of its own, because every batch reads the words above. */
+/** On a cache line of its own, because every quantum reads the words above. */
 const RANDOM = 32;
 const RUNNING = 64;
 const RUNNING_WORDS = 16;

@@ -2,8 +2,10 @@
  * Client connections in shared memory, for CLIENT LIST, CLIENT KILL, WATCH and blocking commands. Each connection has
  * one record.
  *
- *   head     for each worker:  Int32 [ its connections | 1: a client is to be closed ], Float64 [ what it has added to the memory of clients | to the part that counts for maxmemory ]
- *            then the pool:  Int64 [ the last client id ], Int32 [ lock | open records | records ever used | first free record + 1 | lock of evictLargest ]
+ *   head     for each worker:  Int32 [ its connections | 1: a client is to be closed ], Float64 [ what it has added to
+ *   the memory of clients | to the part that counts for maxmemory ]
+ *            then the pool:  Int64 [ the last client id ], Int32 [ lock | open records | records ever used | first free
+ *            record + 1 | lock of evictLargest ]
  *   records  one pool for all workers: a connection that moves to another worker keeps its record
  *   record   1088 bytes:
  *     0..63    Int32: sequence, state, kill word, flags, db, command id, fd, resp, lengths of the six texts, bytes that
@@ -13,8 +15,8 @@
  *     160..    texts with fixed offsets: addr, laddr, name, libName, libVersion, user
  *     1024..   Int32: subscriptions to channels, patterns, shard channels | Float64: id of the client that gets its
  *              invalidations
- *     1048..   Int32: watch word, queued commands + 1, watched keys, claim word | Float64: bytes of queued commands | Int32: tracked prefixes, number of the user
- *     1080..   Int32: worker and PINNED, next free record + 1
+ *     1048..   Int32: watch word, queued commands + 1, watched keys, claim word | Float64: bytes of queued commands |
+ *     Int32: tracked prefixes, number of the user 1080..   Int32: worker and PINNED, next free record + 1
  *
  * The connection's worker writes the record. All threads read it.
  * Invariant 1: the state, id and strings are protected by a seqlock: they change only while the sequence is odd, and
@@ -305,7 +307,7 @@ export class ClientRecords {
     return (Atomics.load(this.i32, record * RECORD_WORDS + WORKER) & PINNED) !== 0;
   }
 
-  /** Records the time, command and database of the connection's last use. It is called once per batch. */
+  /** Records the time, command and database of the connection's last use. It is called once per quantum. */
   touch(record: number, nowMs: number, commandId: number, db: number): void {
     const w = record * RECORD_WORDS;
     this.i32[w + COMMAND] = commandId;

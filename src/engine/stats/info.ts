@@ -410,7 +410,7 @@ function stats(source: InfoSource, fields: InfoFields): void {
   fields.add('current_active_defrag_time', highest(source, 'defragCurrentMs'));
   fields.add('eventloop_cycles', counters.sum('loopCycles'));
   fields.add('eventloop_duration_sum', Math.round(counters.sum('loopMs') * 1000));
-  fields.add('eventloop_duration_cmd_sum', Math.round(counters.sum('batchMs') * 1000));
+  fields.add('eventloop_duration_cmd_sum', Math.round(counters.sum('quantumMs') * 1000));
   fields.add('instantaneous_eventloop_cycles_per_sec', samples.cyclesPerSecond());
   fields.add('instantaneous_eventloop_duration_usec', samples.microsPerCycle());
   fields.zeros(...UNUSED_STATS);

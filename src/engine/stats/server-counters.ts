@@ -91,7 +91,7 @@ export const COUNTER_NAMES = [
   'busyMs',
   'loopCycles',
   'loopMs',
-  'batchMs',
+  'quantumMs',
   'replicaOutputBytes',
   'fullSyncs',
   'partialSyncs',

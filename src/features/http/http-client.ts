@@ -236,7 +236,7 @@ export class HttpClient implements ReplySink {
     if (this.connection === null) return sink.onClosed();
     this.sink = sink;
     if (!this.isDashboardRequest || commands.length > MAX_MEASURED_COMMANDS) return this.send(commands);
-    // Send the commands one at a time, because a batch that runs too long continues in a later event loop turn, where
+    // Send the commands one at a time, because a quantum that runs too long continues in a later event loop turn, where
     // it would not be measured.
     const endMs = this.server.uptimeMs() + MAX_MEASURED_MS;
     let sent = 0;

@@ -117,9 +117,9 @@ export class KeyMoves {
     if (session.peer === null) return;
     this.worker.readClock();
     // Delay the reply until the deletions are durable (rule "durable before visible").
-    for (const shard of transfer.changedShards) executor.batch.touch(shard);
+    for (const shard of transfer.changedShards) executor.dependencies.touch(shard);
     const start = reply.mark();
-    if (transfer.changedShards.size > 0 && !move.isInExec) executor.batch.markWrite(command, start);
+    if (transfer.changedShards.size > 0 && !move.isInExec) executor.dependencies.markWrite(command, start);
     if (error === null) reply.ok();
     else reply.error(error);
     if (!move.isInExec) dispatcher.replies.countAndFinish(session, command, start);

@@ -32,7 +32,7 @@ export function parseToken(token: string): number[] | null {
   return indexes;
 }
 
-// The last parsed token is cached, because all commands of a batch use the same token.
+// The last parsed token is cached, because all commands of a quantum use the same token.
 let lastToken = '';
 let lastIndexes: number[] = [];
 

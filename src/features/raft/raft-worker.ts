@@ -85,7 +85,7 @@ function quorumWaits({ host, durability, executor, server }: WorkerThread, raft:
   return new QuorumWaits({
     raft,
     journals: durability.journals,
-    batch: executor.batch,
+    dependencies: executor.dependencies,
     uptimeMs: host.clock.uptimeMs,
     wakeRaftThread: () => durability.control.wakeJournalThread(),
     countError: (line) => server.errorStats.count(line, 1, line.length),

@@ -43,7 +43,7 @@ export function replicationWorkerPart(worker: WorkerThread): WorkerPart {
     ctx: executor.ctx,
     counters,
   });
-  const readers = new FeedReaders(worker.blocked, executor.batch, start.worker);
+  const readers = new FeedReaders(worker.blocked, executor.dependencies, start.worker);
   const chunks = new ChunkQueue(start.features.replication!, executor.latching.spinLimits);
   let applier: ParallelApply | undefined;
   const parallel = (): ParallelApply => (applier ??= new ParallelApply(worker, chunks));

@@ -87,11 +87,11 @@ export class Reservation {
 
   /** Throws a CommandError, so call it before the first change. */
   take(): void {
-    const { records, isBatch } = this.ctx;
+    const { records, isCompound } = this.ctx;
     sampleBuffer();
     for (const [ks, { bytes, recordBytes }] of this.needs) {
       if (!ks.reserve(MAX_CHANGE_BYTES + bytes, MAX_CHANGE_BYTES)) throw new CommandError(ERR.OOM);
-      if (!records.hasCapacity(ks.shard, this.ctx.args.length(1) + recordBytes + 2 * MAX_LINK_BYTES, isBatch))
+      if (!records.hasCapacity(ks.shard, this.ctx.args.length(1) + recordBytes + 2 * MAX_LINK_BYTES, isCompound))
         throw new CommandError(records.isFull(ks.shard) ? ERR.JOURNAL_FULL : ERR.OOM);
     }
   }

@@ -14,11 +14,11 @@ export interface CommitWait {
    */
   readonly quietMs: number;
   /**
-   * Called at the end of a batch. Returns `positions`, or a copy with tickets for any other conditions that the batch's
-   * replies must wait for.
+   * Called at the end of a quantum. Returns `positions`, or a copy with tickets for any other conditions that the
+   * quantum's replies must wait for.
    */
   withTickets(positions: number[]): number[];
-  /** Called once for all batches of an event loop iteration, before the journals are written. */
+  /** Called once for all quanta of an event loop iteration, before the journals are written. */
   announceTickets(): void;
   /** Returns true if an output with these positions may be sent. */
   areMet(positions: readonly number[]): boolean;

@@ -22,10 +22,10 @@ export interface ConnectionLimits {
   bulkBytes: number;
   /** The maximum size of one reply, and of all unsent output of a client that has no hard limit. */
   replyBytes: number;
-  /** True if maxmemory is set. Unread output then causes key evictions, so replies are produced in smaller batches. */
+  /** True if maxmemory is set. Unread output then causes key evictions, so replies are produced in smaller quanta. */
   conservesMemory: boolean;
-  /** A batch ends once it has produced this many bytes of output. */
-  batchBytes: number;
+  /** A quantum ends once it has produced this many bytes of output. */
+  quantumBytes: number;
   /** The output limits, indexed by OUTPUT_CLASS. */
   readonly output: readonly OutputLimit[];
 }
@@ -44,12 +44,12 @@ export const MAX_ANONYMOUS_OUTPUT_BYTES = 64 * 1024;
  * argument.
  */
 export const MAX_CLIENT_ARGUMENTS = Math.floor(HEAP_SHARE.request / 64);
-const BATCH_BYTES = 1 << 20;
+const QUANTUM_BYTES = 1 << 20;
 /**
- * The batch size limit with maxmemory. A write of this size still costs far more than the event loop iterations between
- * two batches.
+ * The quantum size limit with maxmemory. A write of this size still costs far more than the event loop iterations
+ * between two quanta.
  */
-const SMALL_BATCH_BYTES = 64 * 1024;
+const SMALL_QUANTUM_BYTES = 64 * 1024;
 
 /** Returns placeholder limits, which `readConnectionLimits` must fill in before use. */
 export function newConnectionLimits(): ConnectionLimits {
@@ -59,7 +59,7 @@ export function newConnectionLimits(): ConnectionLimits {
     bulkBytes: 0,
     replyBytes: replyLimitFor(0),
     conservesMemory: false,
-    batchBytes: BATCH_BYTES,
+    quantumBytes: QUANTUM_BYTES,
     output,
   };
 }
@@ -70,7 +70,7 @@ export function readConnectionLimits(settings: SettingsStore, into: ConnectionLi
   into.bulkBytes = settings.number('proto-max-bulk-len');
   into.replyBytes = replyLimitFor(into.bulkBytes);
   into.conservesMemory = settings.number('maxmemory') !== 0;
-  into.batchBytes = into.conservesMemory ? SMALL_BATCH_BYTES : BATCH_BYTES;
+  into.quantumBytes = into.conservesMemory ? SMALL_QUANTUM_BYTES : QUANTUM_BYTES;
   const first = INDEX['client-output-buffer-limit'];
   for (let i = 0; i < into.output.length; i++) {
     const at = first + i * OUTPUT_LIMIT_NUMBERS;

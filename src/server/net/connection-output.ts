@@ -84,13 +84,13 @@ export class ConnectionOutput implements OutputSink {
 
   /**
    * True if backpressure should pause the client's commands: more than PAUSE_BYTES are unsent in total, or more than
-   * one batch of output is pending on the socket.
+   * one quantum of output is pending on the socket.
    */
   get isBackedUp(): boolean {
     if (this.bytes > PAUSE_BYTES) return true;
     // Exempt a connection that reads the replication stream: its output would not shrink if its acknowledgements were
     // paused.
-    return this.pendingBytes > this.limits.batchBytes && !this.owner.session.readsStream;
+    return this.pendingBytes > this.limits.quantumBytes && !this.owner.session.readsStream;
   }
 
   private get limit(): OutputLimit {

@@ -8,12 +8,12 @@ import type { PushHub } from '../../engine/pubsub/push-hub.ts';
 import type { ClientRecords } from '../../engine/stats/client-records.ts';
 import type { Host } from '../../env/host.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
-import type { BatchClock } from './batch-clock.ts';
 import type { ClientMemory } from './client-memory.ts';
 import type { Connection } from './connection.ts';
 import type { ConnectionLimits } from './connection-limits.ts';
 import type { InputBuffers } from './input-buffers.ts';
 import type { Outbox } from './outbox.ts';
+import type { QuantumClock } from './quantum-clock.ts';
 import type { ReleasedSocket } from './transport.ts';
 
 /** The worker components that all connections of a worker share. */
@@ -21,7 +21,7 @@ export interface ConnectionThread {
   readonly host: Pick<Host, 'soon' | 'guard' | 'network'>;
   readonly dispatcher: Dispatcher;
   readonly outbox: Outbox;
-  readonly executor: Pick<Executor, 'batch' | 'ctx'>;
+  readonly executor: Pick<Executor, 'dependencies' | 'ctx'>;
   readonly pushes: PushHub;
   readonly reply: ReplyWriter;
   readonly pipeline: PipelineReader;
@@ -30,9 +30,9 @@ export interface ConnectionThread {
   readonly inputs: InputBuffers;
   readonly clientRecords: ClientRecords;
   readonly clientMemory: ClientMemory;
-  readonly batchClock: BatchClock;
+  readonly quantumClock: QuantumClock;
   readonly timing: Pick<CommandTiming, 'openSegment' | 'closeSegment'>;
-  readonly loadMeter: { recordBatch(connection: Connection, ms: number): void };
+  readonly loadMeter: { recordQuantum(connection: Connection, ms: number): void };
   /** Transfers a connection and its unparsed input to worker `to`. Called instead of `forget`. */
   transferConnection(session: Session, socket: ReleasedSocket, input: Uint8Array, to: number): void;
   /** Returns the monotonic time in ms, and refreshes `limits`. */

@@ -2,7 +2,7 @@
  * One client connection: parses its input, runs its commands through the dispatcher, and passes the replies to the
  * outbox.
  *
- *   read buffer ──► onBytes ──► run ──► runCommands ──► endBatch ──► outbox ──► socket
+ *   read buffer ──► onBytes ──► run ──► runCommands ──► endQuantum ──► outbox ──► socket
  *                      │         │                         │
  *                      ▼         ▼                         ▼
  *                  UnparsedInput: partial frame, or commands that must wait ──► resume ──► run
@@ -10,8 +10,8 @@
  * Input is parsed in place in the worker's read buffer. Only input that cannot run yet is copied
  * (rule "waiting clients own their input").
  *
- * A batch ends after `limits.batchBytes` of replies or when its time limit expires, and the remaining input runs in a
- * later event loop iteration. No command runs while an earlier command is parked, or while the client is throttled
+ * A quantum ends after `limits.quantumBytes` of replies or when its time limit expires, and the remaining input runs in
+ * a later event loop iteration. No command runs while an earlier command is parked, or while the client is throttled
  * because of unsent output (`isPaused`).
  *
  * Many clients send a whole pipeline before they read the first reply. So a paused connection keeps reading, up to
@@ -21,7 +21,7 @@
  * moves once its output has been sent (`isLeaving`).
  *
  * Invariant 1: once the output is backed up, commands add at most as much output as there is unparsed input, plus one
- *              batch and one reply.
+ *              quantum and one reply.
  * Invariant 2: a paused connection is always resumed by some event: the reply to the parked command, more input, or
  *              output leaving the outbox or the socket's write queue. If there is only a backlog of commands, `resume`
  *              is scheduled.
@@ -40,11 +40,11 @@ import { isAllocationFailure } from '../../env/thrown.ts';
 import type { Args } from '../../resp/args.ts';
 import { NEED_MORE, PROTOCOL_ERROR, RequestReader } from '../../resp/request-reader.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
-import { BatchTimer } from './batch-timer.ts';
 import { MAX_ANONYMOUS_INPUT_BYTES, MAX_CLIENT_ARGUMENTS } from './connection-limits.ts';
 import { ConnectionOutput, type OutputOwner } from './connection-output.ts';
 import type { ConnectionThread } from './connection-thread.ts';
 import { LocalSocket } from './local-socket.ts';
+import { QuantumTimer } from './quantum-timer.ts';
 import type { ClientSocket } from './transport.ts';
 import { UnparsedInput } from './unparsed-input.ts';
 
@@ -73,7 +73,7 @@ export class Connection implements Peer, OutputOwner {
   private parkedBytes = 0;
   /** True while CLIENT LIST shows buffer sizes other than 0 for this client. */
   private showsSizes = false;
-  private readonly timer: BatchTimer;
+  private readonly timer: QuantumTimer;
   /** True if this kind of socket cannot move to another thread. */
   readonly isFixed: boolean;
   /** The worker that the connection is to move to, or STAYS. */
@@ -85,7 +85,7 @@ export class Connection implements Peer, OutputOwner {
     this.socket = socket;
     this.input = new UnparsedInput(thread.inputs);
     this.output = new ConnectionOutput(socket, this, thread);
-    this.timer = new BatchTimer(thread, session);
+    this.timer = new QuantumTimer(thread, session);
     this.session = session;
     this.thread = thread;
     session.peer = this;
@@ -169,7 +169,7 @@ export class Connection implements Peer, OutputOwner {
   }
 
   /**
-   * Stores the unprocessed rest of a batch as unparsed input. If the allocation fails, closes the connection, after
+   * Stores the unprocessed rest of a quantum as unparsed input. If the allocation fails, closes the connection, after
    * sending an error reply if `answers` is set.
    */
   private keep(buf: Buffer, start: number, end: number, answers = false): void {
@@ -217,27 +217,27 @@ export class Connection implements Peer, OutputOwner {
     if (buf !== null) this.run(buf, start, end);
   }
 
-  /** Runs the commands in buf[pos, end) as one batch, and stores any remainder as unparsed input. */
+  /** Runs the commands in buf[pos, end) as one quantum, and stores any remainder as unparsed input. */
   private run(buf: Buffer, pos: number, end: number): void {
     const { thread, session } = this;
     // Deliver pending pushes first, so that they precede the replies to these commands.
     if (session.isSubscriber || session.tracking !== null) {
       thread.pushes.catchUp();
-      thread.batchClock.expire();
+      thread.quantumClock.expire();
     }
     if (this.closed) return;
     // CLIENT KILL may already have replied while its wake-up has not reached this worker yet, so check the flag before
     // running input.
     if (thread.clientRecords.killWanted(session.record)) return this.close();
     const start = thread.reply.pos;
-    thread.executor.batch.ledger?.beginBatch(session, start);
+    thread.executor.dependencies.ledger?.beginQuantum(session, start);
     this.hasBacklog = false;
     this.timer.begin();
     const pipeline = thread.pipeline.take();
     const next = this.runCommands(buf, pos, end, pipeline);
     thread.reply.max = Number.POSITIVE_INFINITY;
     pipeline.release();
-    thread.loadMeter.recordBatch(this, this.timer.end(next === end));
+    thread.loadMeter.recordQuantum(this, this.timer.end(next === end));
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     if (next < end) this.keep(buf, next, end, true);
     else if (buf === this.input.buf) this.input.drop();
@@ -245,13 +245,13 @@ export class Connection implements Peer, OutputOwner {
     if (session.multi !== null && session.multi.bytes + this.input.bytes > thread.limits.queryBytes)
       this.closeOverInput();
     const isPipeline = pipeline.count > 1;
-    this.endBatch(start);
+    this.endQuantum(start);
     thread.dispatcher.notifyThreads();
-    if (thread.outbox.limitDelay(isPipeline, thread.batchClock.uptimeMs)) thread.batchClock.expire();
+    if (thread.outbox.limitDelay(isPipeline, thread.quantumClock.uptimeMs)) thread.quantumClock.expire();
   }
 
   /**
-   * Parses and dispatches commands until the input is consumed or the batch must end. Returns the offset of the
+   * Parses and dispatches commands until the input is consumed or the quantum must end. Returns the offset of the
    * remaining input.
    */
   private runCommands(buf: Buffer, pos: number, end: number, pipeline: PipelineReader): number {
@@ -262,7 +262,7 @@ export class Connection implements Peer, OutputOwner {
     const open = users.isOpen;
     const { isAnonymous } = this;
     const capacity = this.output.hardCapacity();
-    let endsAt = reply.pos + Math.min(limits.batchBytes, capacity);
+    let endsAt = reply.pos + Math.min(limits.quantumBytes, capacity);
     reply.max = reply.pos + capacity;
     let untilClock = THRESHOLDS.commandsPerClockRead;
     reader.maxBulkBytes = limits.bulkBytes;
@@ -300,7 +300,7 @@ export class Connection implements Peer, OutputOwner {
         // Force a clock reading before the next command. The reading also picks up settings that CONFIG SET has
         // changed.
         if (ctx.takeLongWork() || settings.needsRefresh) {
-          if (settings.needsRefresh) thread.batchClock.expire();
+          if (settings.needsRefresh) thread.quantumClock.expire();
           untilClock = 0;
         }
         if (session.tracking !== null && thread.pushes.log.hasNewRecords()) {
@@ -317,7 +317,7 @@ export class Connection implements Peer, OutputOwner {
         }
       }
       reader.authenticated = open || session.authenticated;
-      // The client has just authenticated: restart, so that the rest of the batch runs with the normal limits.
+      // The client has just authenticated: restart, so that the rest of the quantum runs with the normal limits.
       if (isAnonymous && !this.isAnonymous) return this.runCommands(buf, pos, end, pipeline);
     }
     return pos;
@@ -357,7 +357,7 @@ export class Connection implements Peer, OutputOwner {
       pos = this.runInScript(buf, end, args);
     });
     if (answer === null) return this.closeOverOutput();
-    thread.executor.batch.ledger?.endBatch(session, answer, 0, answer.length, false);
+    thread.executor.dependencies.ledger?.endQuantum(session, answer, 0, answer.length, false);
     if (answer.length > 0) output.send(answer, 0, answer.length);
     if (this.ending) return this.endIfDone();
     if (pos === end || this.closed) return;
@@ -387,8 +387,8 @@ export class Connection implements Peer, OutputOwner {
 
   // ---- output
 
-  /** Ends a batch whose output begins at `start` of the reply buffer. See Outbox.endBatch for `isLate`. */
-  private endBatch(start: number, isLate = false): void {
+  /** Ends a quantum whose output begins at `start` of the reply buffer. See Outbox.endQuantum for `isLate`. */
+  private endQuantum(start: number, isLate = false): void {
     const { reply, outbox, pushes } = this.thread;
     const made = reply.pos - start;
     if (reply.isTruncated || (made > 0 && made > this.output.hardCapacity())) {
@@ -397,10 +397,10 @@ export class Connection implements Peer, OutputOwner {
     }
     // Other clients may cache the same keys, so send their invalidation messages before this reply.
     const pushesFirst = this.session.tracking !== null && pushes.isGathered;
-    outbox.endBatch(this.output, start, isLate, pushesFirst ? pushes : null);
+    outbox.endQuantum(this.output, start, isLate, pushesFirst ? pushes : null);
     this.recordOutput();
     if (!this.closed) this.thread.clientRecords.countCommands(this.session.record, this.session.takeNewCommands());
-    // Enforce maxmemory-clients after every batch, because MULTI, WATCH and subscriptions also use client memory.
+    // Enforce maxmemory-clients after every quantum, because MULTI, WATCH and subscriptions also use client memory.
     this.thread.clientMemory.enforce(this.session.nowMs);
     if (this.hasBacklog || this.isLeaving) this.scheduleResume();
   }
@@ -411,7 +411,7 @@ export class Connection implements Peer, OutputOwner {
    */
   private recordOutput(): void {
     const { bytes } = this.output;
-    if (bytes > this.thread.limits.batchBytes && this.output.isBackedUp) this.draining = true;
+    if (bytes > this.thread.limits.quantumBytes && this.output.isBackedUp) this.draining = true;
     if (this.draining && this.session.isProxied && this.acceptsInput) this.socket.resume();
     if (this.output.exceedsSoftLimit(this.session.nowMs)) this.closeOverOutput();
     if (this.output.isWorthShowing || this.input.buf !== null || this.parkedBytes > 0 || this.showsSizes)
@@ -453,18 +453,18 @@ export class Connection implements Peer, OutputOwner {
   completeInPlace(start: number): void {
     const { session } = this;
     if (this.closed) return this.thread.reply.rewind(start);
-    this.thread.batchClock.expire();
+    this.thread.quantumClock.expire();
     session.parked = false;
     this.parkedBytes = 0;
     if (session.closeAfterReply) this.ending = true;
     const tracks = session.tracking !== null;
     if (tracks) this.takeInvalidations();
     else this.takePushes();
-    this.endBatch(start, !tracks);
+    this.endQuantum(start, !tracks);
     // Mark the buffered input as a backlog: if this reply throttles the client, the commands after it must still run
     // before the connection closes.
     if (this.input.buf !== null) this.hasBacklog = true;
-    // `resume` does nothing if the end of this connection's own batch has served the command, or if the connection is
+    // `resume` does nothing if the end of this connection's own quantum has served the command, or if the connection is
     // about to move. Nothing else would then run the backlog, or start the move.
     if (this.hasBacklog && (this.resuming || this.isLeaving)) this.scheduleResume();
     this.resume();
@@ -475,7 +475,7 @@ export class Connection implements Peer, OutputOwner {
     const at = reply.pos;
     this.session.nowMs = this.thread.readClock();
     reply.rawOrTruncate(buf, start, end);
-    this.endBatch(at);
+    this.endQuantum(at);
   }
 
   waits(): void {
@@ -509,7 +509,7 @@ export class Connection implements Peer, OutputOwner {
     if (shared === null || !this.thread.outbox.share(shared)) {
       const start = this.thread.reply.pos;
       this.takePushes();
-      this.endBatch(start);
+      this.endQuantum(start);
       return;
     }
     pushes.clear();
@@ -519,7 +519,7 @@ export class Connection implements Peer, OutputOwner {
   }
 
   private takePushes(): void {
-    this.output.pushes.moveTo(this.session, this.thread.reply, this.thread.executor.batch);
+    this.output.pushes.moveTo(this.session, this.thread.reply, this.thread.executor.dependencies);
   }
 
   /**

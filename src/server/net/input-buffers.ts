@@ -8,7 +8,7 @@ import { isLasting, lastingBuffer } from '../../resp/lasting-buffers.ts';
 
 /** The size of the small buffer, which fits the remainder of a typical frame. */
 const SHORT_BYTES = 512;
-/** A buffer of this size fits any remainder of a batch. */
+/** A buffer of this size fits any remainder of a quantum. */
 const LONG_BYTES = 512 * 1024;
 const LONG_FROM_BYTES = 8 * 1024;
 const MAX_REUSED_BYTES = 4 * 2 ** 20;

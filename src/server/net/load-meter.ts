@@ -8,7 +8,7 @@ import type { Transport } from './transport.ts';
 
 /** The interval at which workers report their load and the acceptor makes routing decisions. */
 export const ROUND_MS = 100;
-/** The estimated time of a batch's system calls, which its measured time does not include. */
+/** The estimated time of a quantum's system calls, which its measured time does not include. */
 const SOCKET_MS = 0.005;
 /** A load report lists at most this many connections. */
 const MAX_REPORTED = 256;
@@ -17,7 +17,7 @@ const MAX_REPORTED = 256;
  */
 const CONTENDED_SHARE = 0.0002;
 
-/** Adds up the time that each connection of a worker spends in batches, and turns it into load reports. */
+/** Adds up the time that each connection of a worker spends in quanta, and turns it into load reports. */
 export class LoadMeter {
   /** While this is false, connections are not measured. */
   isOn = false;
@@ -26,11 +26,11 @@ export class LoadMeter {
   private readonly counters: Float64Array;
   private readonly transport: Pick<Transport, 'waitedMs' | 'waits'>;
   private readonly machine: Machine;
-  /** The connections that have run a batch since the last report. */
+  /** The connections that have run a quantum since the last report. */
   private active: Connection[] = [];
   private last = { activeMs: 0, idleMs: 0, cpuMs: 0, commands: 0, contended: 0 };
-  /** The total duration of the batches since the last `countLoop`, and the event loop's totals at that call. */
-  private batchMs = 0;
+  /** The total duration of the quanta since the last `countLoop`, and the event loop's totals at that call. */
+  private quantumMs = 0;
   /** The time of background work since the last report. */
   private backgroundMs = 0;
   private counted = { cycles: 0, activeMs: 0 };
@@ -41,8 +41,8 @@ export class LoadMeter {
     this.counters = counters;
   }
 
-  recordBatch(connection: Connection, ms: number): void {
-    this.batchMs += ms;
+  recordQuantum(connection: Connection, ms: number): void {
+    this.quantumMs += ms;
     if (!this.isOn) return;
     const { traffic } = connection.session;
     if (traffic.busyMs === 0) this.active.push(connection);
@@ -69,9 +69,9 @@ export class LoadMeter {
     counters[COUNTER.loopCycles] += cycles - counted.cycles;
     counters[COUNTER.loopMs] += activeMs - counted.activeMs;
     counters[COUNTER.busyMs] += activeMs - counted.activeMs;
-    counters[COUNTER.batchMs] += this.batchMs;
+    counters[COUNTER.quantumMs] += this.quantumMs;
     this.counted = { cycles, activeMs };
-    this.batchMs = 0;
+    this.quantumMs = 0;
   }
 
   /** Returns the load since the last report, or null if no connection has run a command. */
@@ -86,14 +86,14 @@ export class LoadMeter {
     const backgroundMs = Math.min(this.backgroundMs, activeMs);
     this.backgroundMs = 0;
     const busy = (activeMs - backgroundMs) / Math.max(elapsedMs - backgroundMs, Number.EPSILON);
-    const batchesMs = active.reduce((sum, { session }) => sum + session.traffic.busyMs, 0);
+    const quantaMs = active.reduce((sum, { session }) => sum + session.traffic.busyMs, 0);
     const movable = [];
     let local = 0;
     for (const connection of active) {
       const { id, traffic, nodePort, addr } = connection.session;
       const home = traffic.estimateHome();
       if (movable.length < MAX_REPORTED && nodePort < 0 && connection.canMove)
-        movable.push({ id, home, load: (busy * traffic.busyMs) / batchesMs });
+        movable.push({ id, home, load: (busy * traffic.busyMs) / quantaMs });
       if (isLoopbackAddress(addr)) local++;
       traffic.busyMs = 0;
     }

@@ -1,18 +1,18 @@
 /**
  * Decides when replies are sent. All connections of a worker write into one reply buffer.
  *
- *   reply buffer:  | batch of connection a | batch of connection b | … | pos
+ *   reply buffer:  | quantum of connection a | quantum of connection b | … | pos
  *
- *   endBatch ──► staged range ──► flush: drain journals ──► socket
+ *   endQuantum ──► staged range ──► flush: drain journals ──► socket
  *                                              │              ▲
  *                                              ▼              │
  *                                   held copy, until its journal positions are durable ──► release
  *
- * An *output* is the reply bytes of one batch of one connection. It is *staged* while it waits as a range of the reply
- * buffer, and *held* once it has been copied out to wait for a commit. To *drain* a journal is to write its published
- * bytes to its file. A range stays staged until the event loop has served all clients with pending input, and until the
- * journal records that the batch created or observed are written to their files (rule "written before the reply").
- * Sending all ranges together wakes a client process with many connections once, not once per write.
+ * An *output* is the reply bytes of one quantum of one connection. It is *staged* while it waits as a range of the
+ * reply buffer, and *held* once it has been copied out to wait for a commit. To *drain* a journal is to write its
+ * published bytes to its file. A range stays staged until the event loop has served all clients with pending input, and
+ * until the journal records that the quantum created or observed are written to their files (rule "written before the
+ * reply"). Sending all ranges together wakes a client process with many connections once, not once per write.
  *
  * Replies do not wait for a failed disk: see `mayLeave` and `answerUnsaved`.
  *
@@ -24,7 +24,7 @@ import { canAllocateBuffers, tryAllocate } from '../../../native-free-shm/availa
 import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import type { OperationContext } from '../../engine/api/operation-context.ts';
 import type { Session } from '../../engine/api/session/session.ts';
-import { type BatchEffects, withErrors } from '../../engine/dispatch/publish/batch-effects.ts';
+import { type ReplyDependencies, withErrors } from '../../engine/dispatch/reply/reply-dependencies.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import type { Journal } from '../../storage/journal/journal.ts';
@@ -56,7 +56,7 @@ export interface HeldOutput {
   bytes: Buffer;
   /** Pairs of shard and journal position that must be durable before the bytes are sent. */
   positions: number[];
-  /** True if the batch changed data. */
+  /** True if the quantum changed data. */
   wrote: boolean;
   /**
    * `start` is the offset that the bytes had in the reply buffer. `written` identifies the replies that acknowledge a
@@ -64,13 +64,13 @@ export interface HeldOutput {
    */
   start: number;
   written: Int32Array;
-  /** The batch's entries in the ReplyLedger, or none if there is no ledger. */
+  /** The quantum's entries in the ReplyLedger, or none if there is no ledger. */
   ledgerEntries: readonly number[];
 }
 
 /** Pushes to other connections that have not been staged. */
 export interface WaitingPushes {
-  /** Stages the pushes by ending a batch on each of these connections. */
+  /** Stages the pushes by ending a quantum on each of these connections. */
   flush(): void;
 }
 
@@ -96,7 +96,7 @@ export interface Durability {
 
 export interface OutboxDeps {
   reply: ReplyWriter;
-  batch: BatchEffects;
+  dependencies: ReplyDependencies;
   /** The source of the durability rules currently in effect. */
   ctx: Pick<OperationContext, 'rules' | 'refreshRules'>;
   journals: readonly Journal[];
@@ -114,7 +114,7 @@ interface Staged {
   end: number;
   positions: number[];
   wrote: boolean;
-  /** The batch's entries in WrittenReplies are [writtenFrom, writtenTo). */
+  /** The quantum's entries in WrittenReplies are [writtenFrom, writtenTo). */
   writtenFrom: number;
   writtenTo: number;
   ledgerEntries: readonly number[];
@@ -146,7 +146,7 @@ export function replaceHeld(sink: OutputSink, output: HeldOutput, bytes: Buffer)
 export class Outbox {
   private readonly deps: OutboxDeps;
   private readonly reply: ReplyWriter;
-  private readonly batch: BatchEffects;
+  private readonly dependencies: ReplyDependencies;
   private readonly journals: readonly Journal[];
   private readonly durability: Durability;
   /** Decides when an output counts as committed. A feature may replace it before the first command. */
@@ -187,7 +187,7 @@ export class Outbox {
   constructor(deps: OutboxDeps) {
     this.deps = deps;
     this.reply = deps.reply;
-    this.batch = deps.batch;
+    this.dependencies = deps.dependencies;
     this.journals = deps.journals;
     this.durability = deps.durability;
     this.commitWait = new JournalWait(deps.journals, (shard) => this.hasAlwaysRules || this.durability.isAlways(shard));
@@ -198,29 +198,29 @@ export class Outbox {
   // ---- staging
 
   /**
-   * Ends a connection's batch, whose output begins at offset `start` of the reply buffer, and stages or sends the
+   * Ends a connection's quantum, whose output begins at offset `start` of the reply buffer, and stages or sends the
    * output.
    *
    * `isLate` means that the client has been waiting since an earlier event loop iteration, so its output is sent first.
    * Otherwise a BLPOP client would receive its element after the pushing client received its reply. Any `pushes` are
    * sent before this output.
    */
-  endBatch(sink: OutputSink, start: number, isLate = false, pushes: WaitingPushes | null = null): void {
-    const { batch } = this;
+  endQuantum(sink: OutputSink, start: number, isLate = false, pushes: WaitingPushes | null = null): void {
+    const { dependencies } = this;
     const reply = this.reply;
-    const wrote = batch.wrote;
-    const writtenFrom = batch.written.endBatch();
-    const positions = batch.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
+    const wrote = dependencies.wrote;
+    const writtenFrom = dependencies.written.endQuantum();
+    const positions = dependencies.touchedCount === 0 ? NO_POSITIONS : this.checkTouched(sink);
     const mayWait = positions !== NO_POSITIONS || sink.owedBytes > 0;
     const ledgerEntries =
-      batch.ledger?.endBatch(sink.session, reply.buf, start, reply.pos, mayWait) ?? NO_LEDGER_ENTRIES;
+      dependencies.ledger?.endQuantum(sink.session, reply.buf, start, reply.pos, mayWait) ?? NO_LEDGER_ENTRIES;
     if (reply.pos === start) return pushes?.flush();
     const mayLeave = pushes === null && !this.isOvertaken;
     const free = mayLeave && this.drainsNeeded === 0 && positions === NO_POSITIONS && sink.heldOutputs.length === 0;
     if (free && this.stagedCount + this.firstCount === 0 && reply.pos - start >= THRESHOLDS.longOutputBytes) {
       if (sink.send(reply.buf, start, reply.pos)) reply.rewind(start);
       else reply.takeOver();
-      batch.written.clear();
+      dependencies.written.clear();
       return;
     }
     this.stage(sink, start, reply.pos, positions, wrote, writtenFrom, isLate && sink.owedBytes === 0, ledgerEntries);
@@ -230,7 +230,7 @@ export class Outbox {
 
   /**
    * Sends the staged outputs before the turn ends, if a client without pipelining has been waiting for a bulk load.
-   * Call it after each batch of commands, once the replies of the blocked clients that it has served are staged.
+   * Call it after each quantum, once the replies of the blocked clients that it has served are staged.
    * Returns true if it may have written to files or sockets.
    */
   limitDelay(isPipeline: boolean, uptimeMs: number): boolean {
@@ -257,7 +257,7 @@ export class Outbox {
 
   /**
    * Copies pushes that several connections receive into the reply buffer, unless they are there. Returns false if there
-   * is no memory for them. The previous batch must have ended.
+   * is no memory for them. The previous quantum must have ended.
    */
   share(pushes: SharedPushes): boolean {
     const { reply } = this;
@@ -276,39 +276,39 @@ export class Outbox {
   }
 
   /**
-   * Marks the journals that must be drained for the batch, and clears the batch. Returns the positions that must be
-   * durable before its replies are sent.
+   * Marks the journals that must be drained for the quantum, and clears `dependencies`. Returns the positions that must
+   * be durable before its replies are sent.
    */
   private checkTouched(sink: OutputSink): number[] {
-    const { batch } = this;
+    const { dependencies } = this;
     this.deps.ctx.refreshRules();
     let positions = NO_POSITIONS;
     let mayWait = false;
-    for (let i = 0; i < batch.touchedCount; i++) {
-      const shard = batch.touched[i];
+    for (let i = 0; i < dependencies.touchedCount; i++) {
+      const shard = dependencies.touched[i];
       const journal = this.journals[shard];
       if (!journal.enabled) continue;
       if (journal.undrained()) this.needDrain(shard);
       if (!this.mustWait(shard)) continue;
       mayWait = true;
-      const position = Math.min(batch.shown[shard], journal.head());
+      const position = Math.min(dependencies.shown[shard], journal.head());
       if (journal.durable() >= position) continue;
       if (positions === NO_POSITIONS) positions = [shard, position];
       else positions.push(shard, position);
     }
     positions = this.commitWait.withTickets(positions);
     if (positions !== NO_POSITIONS) this.deps.pacing.recordWaiter(sink);
-    else if (mayWait && !batch.wrote) this.deps.pacing.markReader(sink);
-    batch.clear();
+    else if (mayWait && !dependencies.wrote) this.deps.pacing.markReader(sink);
+    dependencies.clear();
     if (this.drainsNeeded > 0) this.scheduleFlush();
     return positions;
   }
 
-  /** Returns true if the data that the batch accessed in this shard must be durable before the replies are sent. */
+  /** Returns true if the data that the quantum accessed in this shard must be durable before the replies are sent. */
   private mustWait(shard: number): boolean {
     const { rules } = this.deps.ctx;
     if (rules === null) return this.durability.isAlways(shard);
-    return this.batch.waits[shard] !== 0 && (rules.hasAlways || this.durability.isAlways(shard));
+    return this.dependencies.waits[shard] !== 0 && (rules.hasAlways || this.durability.isAlways(shard));
   }
 
   private needDrain(shard: number): void {
@@ -328,7 +328,7 @@ export class Outbox {
     isFirst: boolean,
     ledgerEntries: readonly number[],
   ): void {
-    const writtenTo = this.batch.written.ended;
+    const writtenTo = this.dependencies.written.ended;
     const list = isFirst ? this.firsts : this.staged;
     const slot = isFirst ? this.firstCount++ : this.stagedCount++;
     sink.owedBytes += end - start;
@@ -408,7 +408,7 @@ export class Outbox {
     if (!this.sendAll(this.staged, count)) reusable = false;
     this.firstCount = this.stagedCount = this.postponedFlushes = 0;
     this.dueMs = Number.POSITIVE_INFINITY;
-    this.batch.written.clear();
+    this.dependencies.written.clear();
     this.shared = null;
     if (reusable) this.reply.rewind(0);
     else this.reply.takeOver();
@@ -486,7 +486,7 @@ export class Outbox {
     // be wrong.
     if (!canAllocateBuffers(end - start)) return sink.close();
     const bytes = Buffer.from(this.reply.buf.subarray(start, end));
-    const written = this.batch.written.between(writtenFrom, writtenTo);
+    const written = this.dependencies.written.between(writtenFrom, writtenTo);
     sink.heldOutputs.push({ bytes, positions, wrote, start, written, ledgerEntries });
     sink.owedBytes += end - start;
     this.holders.add(sink);

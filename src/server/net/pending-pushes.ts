@@ -5,8 +5,8 @@
 
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { Session } from '../../engine/api/session/session.ts';
-import type { BatchEffects } from '../../engine/dispatch/publish/batch-effects.ts';
-import { PUSHES } from '../../engine/dispatch/publish/reply-ledger.ts';
+import type { ReplyDependencies } from '../../engine/dispatch/reply/reply-dependencies.ts';
+import { PUSHES } from '../../engine/dispatch/reply/reply-ledger.ts';
 import { ALL_SHARDS } from '../../engine/pubsub/event-log.ts';
 import type { SharedPushes } from '../../engine/pubsub/push-listener.ts';
 import { isAllocationFailure } from '../../env/thrown.ts';
@@ -68,17 +68,17 @@ export class PendingPushes {
     this.add(shared.buf, sharedStart, sharedStart + bytes, -1);
   }
 
-  /** Appends the pushes to the reply buffer, and marks their shards as touched by the current batch. */
-  moveTo(session: Session, reply: ReplyWriter, batch: BatchEffects): void {
+  /** Appends the pushes to the reply buffer, and marks their shards as touched by the current quantum. */
+  moveTo(session: Session, reply: ReplyWriter, dependencies: ReplyDependencies): void {
     const { shared, sharedStart, own, bytes, shards } = this;
     if (bytes === 0) return;
-    if (shards.size > 0) batch.ledger?.add(session, reply.pos, reply.pos + bytes, PUSHES, null, null);
+    if (shards.size > 0) dependencies.ledger?.add(session, reply.pos, reply.pos + bytes, PUSHES, null, null);
     if (this.hasGap) reply.truncate(bytes);
     else if (shared !== null) reply.rawOrTruncate(shared.buf, sharedStart, sharedStart + bytes);
     else reply.rawOrTruncate(own!, 0, bytes);
     this.clear();
-    if (shards.has(ALL_SHARDS)) for (let i = 0; i < batch.touched.length; i++) shards.add(i);
-    for (const shard of shards) if (shard >= 0) batch.touch(shard);
+    if (shards.has(ALL_SHARDS)) for (let i = 0; i < dependencies.touched.length; i++) shards.add(i);
+    for (const shard of shards) if (shard >= 0) dependencies.touch(shard);
     shards.clear();
   }
 

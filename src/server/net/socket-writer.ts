@@ -37,7 +37,7 @@ const cachedEnds = new Int32Array(CACHED_VIEWS);
 
 /**
  * Returns a view of buf[start, end), cached if possible: the replies of many clients have the same lengths and offsets
- * in every batch.
+ * in every quantum.
  */
 function viewOf(buf: Buffer, start: number, end: number): Buffer {
   if (end - start > CACHED_BYTES) return buf.subarray(start, end);

@@ -1,6 +1,6 @@
 /**
- * The buffered input of one connection that has not been executed: a partial frame, the rest of a batch, or input that
- * arrives while a command is parked.
+ * The buffered input of one connection that has not been executed: a partial frame, the rest of a quantum, or input
+ * that arrives while a command is parked.
  *
  *   buf   | consumed | start … end: unparsed | free |
  *

@@ -16,9 +16,9 @@ const NAP_MS = 0.2;
 /**
  * The thread sleeps for IDLE_INTERVAL_MS after it has worked for this long. Without the sleep, the OS scheduler lets it
  * occupy a core for up to 3 ms while a worker is waiting to run; a lower thread priority does not help. WORK_MS applies
- * if a worker has run a batch within the last SERVED_MS, otherwise LONG_WORK_MS. Under light load the shorter interval
- * lowers p99 latency during the first snapshot of a process from 1.6 ms to 1.2 ms, and the snapshot takes up to two
- * thirds longer.
+ * if a worker has run a quantum within the last SERVED_MS, otherwise LONG_WORK_MS. Under light load the shorter
+ * interval lowers p99 latency during the first snapshot of a process from 1.6 ms to 1.2 ms, and the snapshot takes up
+ * to two thirds longer.
  */
 const WORK_MS = 0.1;
 const LONG_WORK_MS = 0.25;
@@ -135,8 +135,8 @@ export class BackgroundPace implements SnapshotPace {
   }
 
   /**
-   * Returns true if any worker has run a batch within the last SERVED_MS. Each batch increments the worker's heartbeat
-   * counter.
+   * Returns true if any worker has run a quantum within the last SERVED_MS. Each quantum increments the worker's
+   * heartbeat counter.
    */
   private areClientsServed(nowMs: number): boolean {
     const { heartbeats } = this.access;

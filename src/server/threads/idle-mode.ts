@@ -86,7 +86,7 @@ export class IdleMode {
   }
 }
 
-/** Wakes all threads if one is in idle mode, and then returns true. Called before each batch of a client. */
+/** Wakes all threads if one is in idle mode, and then returns true. Called before each quantum of a client. */
 export function endIdleMode({ process, doorbells }: ShardAccess): boolean {
   if (process[PROCESS.idle] === 0 || Atomics.exchange(process, PROCESS.idle, 0) === 0) return false;
   for (let thread = ACCEPTOR; thread < doorbells.length; thread++) doorbells[thread].ring();

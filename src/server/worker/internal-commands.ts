@@ -28,6 +28,6 @@ export function tryInternalCommand(worker: WorkerThread, args: Args, db: number,
   executor.router.route(command, args, db);
   reply.rewind(0);
   const outcome = executor.execute(command, args, reply, db, true, stateBits, FIRST_ATTEMPT);
-  executor.batch.clear();
+  executor.dependencies.clear();
   return outcome === DONE ? decodeReplies(reply.buf.subarray(0, reply.pos))[0] : null;
 }

@@ -78,8 +78,8 @@ export class SlowScriptPoller {
     return this.ownBits !== 0;
   }
 
-  /** Checks for slow scripts on other threads. Called before each client batch. */
-  beforeBatch(): void {
+  /** Checks for slow scripts on other threads. Called before each client quantum. */
+  beforeQuantum(): void {
     if (this.otherBits !== 0 || this.deps.store.isAnySlow) this.checkOthers();
   }
 

@@ -66,11 +66,11 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
     },
   });
   const repay = (): void => {
-    // A slow script ends the batches of other clients while it holds its latches and the command context.
+    // A slow script ends the quanta of other clients while it holds its latches and the command context.
     if (executor.ctx.inScript || heldByMe(access.latches) >= 0) return;
     const beganMs = host.clock.uptimeMs();
-    shards.repay(executor.time.batchClockMs);
-    if (localExpiries.isDue) localExpiries.sweep(executor.time.batchClockMs, 0);
+    shards.repay(executor.time.quantumClockMs);
+    if (localExpiries.isDue) localExpiries.sweep(executor.time.quantumClockMs, 0);
     latency.record('expire-cycle', host.clock.uptimeMs() - beganMs);
   };
   dispatcher.repayDebts = () => {
@@ -86,7 +86,7 @@ export function shardMaintenance(worker: WorkerThread): Maintenance {
   const run = (): void => {
     const beganMs = host.clock.uptimeMs();
     const hasMore = latency.time('expire-cycle', () => {
-      const more = shards.tick(executor.time.batchClockMs);
+      const more = shards.tick(executor.time.quantumClockMs);
       dispatcher.notifyThreads();
       return more;
     });

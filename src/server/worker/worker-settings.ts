@@ -30,7 +30,7 @@ export function copySettings(worker: WorkerThread): void {
   worker.clientMemory.setLimit(limit, worker.host.clock.monotonicMs());
   executor.memory.maxReplyBytes = executor.ctx.settings.maxReplyBytes;
   dispatcher.useRings(enumWord('cross-shard', settings.number('cross-shard')) === 'ring');
-  executor.ctx.keyChanges.isOn = executor.batch.ledger !== null || mayHoldReplies(worker);
+  executor.ctx.keyChanges.isOn = executor.dependencies.ledger !== null || mayHoldReplies(worker);
   worker.timing.refresh();
   latency.thresholdMs = settings.number('latency-monitor-threshold');
   for (const journal of worker.durability.journals) journal.isStrict = settings.flag('aof-strict-everysec');

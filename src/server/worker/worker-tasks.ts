@@ -120,7 +120,7 @@ export function workerTasks(worker: WorkerThread): PeriodicTask[] {
       get idleMs() {
         return worker.localExpiries.isBehind ? 1 : counters[COUNTER.localExpiries] > 0 ? 100 : IDLE_INTERVAL_MS;
       },
-      run: () => worker.localExpiries.sweep(worker.executor.time.batchClockMs),
+      run: () => worker.localExpiries.sweep(worker.executor.time.quantumClockMs),
     },
   ];
 }

@@ -27,7 +27,6 @@ import { ReplyWriter } from '../../resp/reply-writer.ts';
 import { StreamLog } from '../../storage/backlog/stream-log.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { NOTIFY, PROCESS } from '../../storage/shard/shared-memory.ts';
-import { BatchClock } from '../net/batch-clock.ts';
 import { ClientMemory } from '../net/client-memory.ts';
 import { newConnectionLimits } from '../net/connection-limits.ts';
 import type { ConnectionThread } from '../net/connection-thread.ts';
@@ -35,6 +34,7 @@ import { InputBuffers } from '../net/input-buffers.ts';
 import { createTransport } from '../net/io-backend.ts';
 import { LoadMeter } from '../net/load-meter.ts';
 import { Outbox } from '../net/outbox.ts';
+import { QuantumClock } from '../net/quantum-clock.ts';
 import { SyncPacing } from '../net/sync-pacing.ts';
 import { SslServer } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
@@ -98,7 +98,7 @@ export class WorkerThread implements ConnectionThread {
   readonly blocked;
   readonly server;
   readonly timing;
-  readonly batchClock: BatchClock;
+  readonly quantumClock: QuantumClock;
   readonly dispatcher;
   readonly evictor: Evictor;
   readonly localExpiries;
@@ -204,8 +204,8 @@ export class WorkerThread implements ConnectionThread {
     const { executor, pipeline, blocked, server, timing, dispatcher, evictor, localExpiries } = this.engine;
     this.executor = executor;
     this.pipeline = pipeline;
-    this.batchClock = new BatchClock(() => this.readClock(), uptimeMs);
-    transport.listener = this.batchClock;
+    this.quantumClock = new QuantumClock(() => this.readClock(), uptimeMs);
+    transport.listener = this.quantumClock;
     this.blocked = blocked;
     this.server = server;
     this.timing = timing;
@@ -216,7 +216,7 @@ export class WorkerThread implements ConnectionThread {
     this.outbox = new Outbox({
       scheduler: host,
       reply: this.reply,
-      batch: executor.batch,
+      dependencies: executor.dependencies,
       ctx: executor.ctx,
       journals: durability.journals,
       durability,
@@ -352,7 +352,7 @@ export class WorkerThread implements ConnectionThread {
   // ---- ConnectionThread
 
   readClock(): number {
-    // The doorbell is answered only after the batch, which would be too late to measure a stall in the batch.
+    // The doorbell is answered only after the quantum, which would be too late to measure a stall in the quantum.
     if (endIdleMode(this.access)) this.wakeTasks();
     return this.beat();
   }
@@ -360,13 +360,13 @@ export class WorkerThread implements ConnectionThread {
   private beat(): number {
     const { clock } = this.host;
     const now = clock.monotonicMs();
-    this.executor.time.beginBatch(clock.wallMs(), now);
+    this.executor.time.beginQuantum(clock.wallMs(), now);
     this.access.usage.advance(now);
     this.access.heartbeats.beat(this.start.thread, now);
     this.access.followPools();
     this.settings.refresh();
     this.server.users.sync();
-    this.slowScripts.beforeBatch();
+    this.slowScripts.beforeQuantum();
     return now;
   }
 

@@ -212,7 +212,7 @@ export class StreamLog extends ChainAppender {
 
   /**
    * Wakes the workers that serve replicas, if this thread has appended since the last call. Call it at the end of a
-   * batch, without holding latches.
+   * quantum, without holding latches.
    */
   wakeFeeders(): void {
     if (!this.hasAppended) return;

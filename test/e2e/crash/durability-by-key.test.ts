@@ -239,7 +239,7 @@ describeSkein(`durability rules (seed ${SEED})`, () => {
     const noWait = planted([
       {
         file: 'src/server/net/outbox.ts',
-        text: 'return this.batch.waits[shard] !== 0 && (rules.hasAlways || this.durability.isAlways(shard));',
+        text: 'return this.dependencies.waits[shard] !== 0 && (rules.hasAlways || this.durability.isAlways(shard));',
         replacement: 'return false;',
       },
     ]);

@@ -211,13 +211,13 @@ describeSkein('while syncs are held back', () => {
   test('planted faults are detected: each one releases a reply too early', async () => {
     const server = await start({ workers: 1 }, [
       {
-        file: 'src/engine/dispatch/publish/shown-keys.ts',
+        file: 'src/engine/dispatch/reply/shown-keys.ts',
         text: 'if (hasChanged) changes.addAll(ctx.commandShards.ids[i]);',
         replacement: '',
       },
       {
-        file: 'src/engine/dispatch/publish/shown-keys.ts',
-        text: 'this.batch.mark(ctx.commandShards.ids[i], HEAD);',
+        file: 'src/engine/dispatch/reply/shown-keys.ts',
+        text: 'this.dependencies.mark(ctx.commandShards.ids[i], HEAD);',
         replacement: '',
       },
       {

@@ -154,9 +154,9 @@ async function pipelineMeetsFullDisk(server: ServerProcess): Promise<void> {
  * the second turn on the server would already have detected the disk failure.
  */
 const ONE_TURN: Plant = {
-  file: 'src/server/net/batch-timer.ts',
-  text: 'const BATCH_MS = 4;',
-  replacement: 'const BATCH_MS = 10_000;',
+  file: 'src/server/net/quantum-timer.ts',
+  text: 'const QUANTUM_MS = 4;',
+  replacement: 'const QUANTUM_MS = 10_000;',
 };
 
 /**

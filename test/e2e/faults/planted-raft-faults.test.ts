@@ -45,7 +45,7 @@ const FAULTS: readonly Fault[] = [
     name: 'a read shows what is not committed',
     file: 'src/server/net/outbox.ts',
     text: 'if (journal.durable() >= position) continue;',
-    replacement: 'if (journal.durable() >= position || !batch.wrote) continue;',
+    replacement: 'if (journal.durable() >= position || !dependencies.wrote) continue;',
     check: ['real story', 'a deposed leader shows nothing of its uncommitted writes'],
     finding: /showed an uncommitted write/,
   },

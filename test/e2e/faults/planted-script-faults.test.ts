@@ -24,7 +24,7 @@ const SLOW: Plant = { file: SCRIPTS, text: BEFORE_A_CALL, replacement: `${busy(6
 const RELEASED_BETWEEN_CALLS: Plant[] = [
   {
     ...SLOW,
-    replacement: `const mine = Array.from(this.atomicBatch.latched.shards).sort((a, b) => a - b);
+    replacement: `const mine = Array.from(this.compound.latched.shards).sort((a, b) => a - b);
       for (const shard of mine) this.executor.latched.latches[shard].release();
       ${busy(60)}
       for (const shard of mine) while (!this.executor.latched.latches[shard].acquireSpin());
@@ -34,7 +34,7 @@ const RELEASED_BETWEEN_CALLS: Plant[] = [
 const ONE_SHARD_NOT_UNDONE: Plant[] = [
   SLOW,
   {
-    file: 'src/engine/dispatch/run/atomic-batch.ts',
+    file: 'src/engine/dispatch/run/compound-operation.ts',
     text: TAKE_BACK,
     replacement: `if (i === 0) { this.logs[shard].keep(); ctx.spaces[shard].keep(); continue; } ${TAKE_BACK}`,
   },

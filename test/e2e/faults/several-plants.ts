@@ -1,7 +1,7 @@
 /** These faults are in the code that EXEC and scripts share. */
 import type { Plant } from '../../support/planted-server.ts';
 
-const SEVERAL = 'src/engine/dispatch/run/atomic-batch.ts';
+const SEVERAL = 'src/engine/dispatch/run/compound-operation.ts';
 
 /** Lets the latch set contain shards whose latches the thread does not hold. */
 export const RELEASES_ONLY_HELD: Plant = {

@@ -104,7 +104,7 @@ const REWRITTEN = /^(?=.*aof_rewrite_in_progress:0)(?=.*aof_last_bgrewrite_statu
 
 /** A script that needs an additional shard always finds its latch busy, so the script is rolled back and restarted. */
 const BUSY_LATCHES: Plant = {
-  file: 'src/engine/dispatch/run/atomic-batch.ts',
+  file: 'src/engine/dispatch/run/compound-operation.ts',
   text: 'tryLatchMore(wanted: ReadonlyShardList): boolean {',
   replacement: 'tryLatchMore(wanted: ReadonlyShardList): boolean { if (wanted.count > 0) return false;',
 };

@@ -286,7 +286,7 @@ test('a script that is rolled back leaves the index unchanged', async () => {
   const text = 'tryLatchMore(wanted: ReadonlyShardList): boolean {';
   const build = planted([
     {
-      file: 'src/engine/dispatch/run/atomic-batch.ts',
+      file: 'src/engine/dispatch/run/compound-operation.ts',
       text,
       replacement: `${text} if (wanted.count > 0) return false;`,
     },

@@ -47,7 +47,7 @@ const FAULTS: [name: string, finding: string, Plant][] = [
   [
     'a reply of the feed that counts as no data',
     'the feed',
-    { file: 'src/engine/dispatch/publish/command-replies.ts', text: ' || command.spec.showsStream', replacement: '' },
+    { file: 'src/engine/dispatch/reply/command-replies.ts', text: ' || command.spec.showsStream', replacement: '' },
   ],
 ];
 

@@ -46,7 +46,7 @@ class RealDatabase implements Database {
 
   constructor(process: SimulatedProcess) {
     const { rig, worker, journals, raft } = this.data;
-    const { batch, ctx } = worker.executor;
+    const { dependencies, ctx } = worker.executor;
     const uptimeMs = (rig.uptimeMs = () => process.nowMs());
     const wakeRaftThread = () => process.regions.wake();
     this.process = process;
@@ -55,7 +55,7 @@ class RealDatabase implements Database {
     this.outbox = new Outbox({
       scheduler: systemScheduler,
       reply: worker.reply,
-      batch,
+      dependencies,
       ctx,
       journals,
       durability: {
@@ -70,14 +70,21 @@ class RealDatabase implements Database {
       transport: { afterTurn: (run) => process.defer(run), flush() {} },
       pacing: new SyncPacing({ connections: () => 1, syncsAlone: () => false, uptimeMs: () => 0 }),
     });
-    this.outbox.commitWait = new QuorumWaits({ raft, batch, journals, uptimeMs, wakeRaftThread, countError() {} });
+    this.outbox.commitWait = new QuorumWaits({
+      raft,
+      dependencies,
+      journals,
+      uptimeMs,
+      wakeRaftThread,
+      countError() {},
+    });
   }
 
   open(region: number, shards: ShardRange): RegionData {
     return new RealRegion(this.process, this.data, this.outbox, region, shards);
   }
 
-  /** Runs each request as a batch on its own connection. */
+  /** Runs each request as a quantum on its own connection. */
   execute(request: Request, answer: Answer): void {
     const { session } = this.data.client;
     const start = this.data.worker.reply.pos;
@@ -88,7 +95,7 @@ class RealDatabase implements Database {
       return true;
     };
     const sink = { session, send, owedBytes: 0, heldOutputs: [], closed: false, close() {}, released() {} };
-    this.outbox.endBatch(sink, start);
+    this.outbox.endQuantum(sink, start);
     if (request.kind !== 'get') this.process.regions.wake();
   }
 
@@ -116,7 +123,7 @@ class RealDatabase implements Database {
     const words = line.split(' ').map((word) => `$${word.length}\r\n${word}\r\n`);
     const frame = Buffer.from(`*${words.length}\r\n${words.join('')}`);
     this.reader.read(frame, 0, frame.length, this.args);
-    executor.time.batchClockMs = this.data.rig.nowMs;
+    executor.time.quantumClockMs = this.data.rig.nowMs;
     if (dispatcher.dispatch(session, this.args) !== ANSWERED) throw new Error(`${line} waits`);
     dispatcher.notifyThreads();
   }

@@ -20,7 +20,7 @@ import { OperationContext } from '../../../src/engine/api/operation-context.ts';
 import { CommandLatches } from '../../../src/engine/dispatch/acquire/command-latches.ts';
 import { PipelineBatch } from '../../../src/engine/dispatch/pipeline/pipeline-batch.ts';
 import type { PipelineReader } from '../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
-import { AtomicBatch } from '../../../src/engine/dispatch/run/atomic-batch.ts';
+import { CompoundOperation } from '../../../src/engine/dispatch/run/compound-operation.ts';
 import type { Executor } from '../../../src/engine/dispatch/run/executor.ts';
 import { run as luaCounters } from '../../../src/lua/runtime/limits.ts';
 import { ReadBuffer } from '../../../src/server/net/socket-adoption.ts';
@@ -300,12 +300,12 @@ wrap(Latch, 'countWait', (overlaps, call) => {
   call();
 });
 
-wrap(AtomicBatch, 'runNested', (overlaps, call, batch) => {
+wrap(CompoundOperation, 'runNested', (overlaps, call, compound) => {
   const result = call();
-  overlaps.pass(`between the commands of a ${batch['ctx'].inScript ? 'script' : 'transaction'}`);
+  overlaps.pass(`between the commands of a ${compound['ctx'].inScript ? 'script' : 'transaction'}`);
   return result;
 });
-wrap(AtomicBatch, 'tryLatchMore', (overlaps, call) => {
+wrap(CompoundOperation, 'tryLatchMore', (overlaps, call) => {
   const hasLatched = call();
   if (!hasLatched) overlaps.reach('a script finds a latch busy');
   return hasLatched;

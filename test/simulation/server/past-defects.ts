@@ -276,12 +276,12 @@ export const PAST_DEFECTS: Record<string, { commit: string; summary: string; pla
     summary: 'An EXEC or script on a migrating slot uses and overwrites the time of shards that it has not latched.',
     plants: [
       {
-        file: 'src/engine/dispatch/run/atomic-batch.ts',
+        file: 'src/engine/dispatch/run/compound-operation.ts',
         text: 'executor.router.selectShards(wanted);',
         replacement: '',
       },
       {
-        file: 'src/engine/dispatch/run/atomic-batch.ts',
+        file: 'src/engine/dispatch/run/compound-operation.ts',
         text: 'this.gateBits = gateBits;',
         replacement: 'this.gateBits = gateBits; executor.router.selectShards(wanted);',
       },

@@ -150,7 +150,7 @@ export class Run {
     const raceChoice = new SeededChoice(fork());
     this.races = new Races(this, raceChoice, plan.features.includes('contention') ? choice.one([0.02, 0.2]) : 0);
     this.overlaps = new Overlaps(this, new SeededChoice(fork()));
-    if (plan.features.includes('preemption')) this.probe.afterWriteInBatch = (life) => this.races.preempt(life);
+    if (plan.features.includes('preemption')) this.probe.afterWriteInCompound = (life) => this.races.preempt(life);
   }
 
   /** Runs the plan, or another script, to its end or to its first failure. It must not be called from a microtask. */

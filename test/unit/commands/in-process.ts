@@ -480,7 +480,7 @@ export class InProcess {
   /** Returns the components that a benchmark drives directly. */
   parts() {
     const { dispatcher, executor, reply, session } = this;
-    executor.time.batchClockMs = session.nowMs = this.nowMs;
+    executor.time.quantumClockMs = session.nowMs = this.nowMs;
     return { dispatcher, executor, reply, session };
   }
 
@@ -498,7 +498,7 @@ export class InProcess {
     this.reader.authenticated = true;
     if (this.reader.read(bytes, 0, bytes.length, this.args) !== bytes.length)
       throw new Error('the frame was not parsed whole');
-    this.executor.time.batchClockMs = session.nowMs = this.nowMs;
+    this.executor.time.quantumClockMs = session.nowMs = this.nowMs;
     this.access.usage.advance(this.nowMs);
     this.reply.resp = session.resp;
     const start = this.reply.pos;
@@ -513,7 +513,7 @@ export class InProcess {
     if (session.parked && !wasParked && (last?.payloadArg > 0 || last?.hasSteps || last?.copiesValue))
       this.finishSteps(session);
     if (session.lastCommand >= 0) this.unsaid.afterCommand(COMMANDS.byId[session.lastCommand], this.args);
-    this.executor.batch.clear();
+    this.executor.dependencies.clear();
     const out = this.reply.buf.subarray(start, this.reply.pos);
     this.reply.rewind(start);
     return out;

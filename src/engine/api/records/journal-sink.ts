@@ -130,7 +130,7 @@ export class JournalSink extends RecordSink {
     journal.begin(ctx.monotonicMs);
     // Write MULTI only if there is a single journal. Skein's recovery does not need it, because it keeps or drops whole
     // batches. It is for Redis's tools, which cannot keep several files consistent anyway.
-    if (ctx.isBatch && this.journals.length === 1 && !journal.hasDurabilityProvider) journal.transactionOpen();
+    if (ctx.isCompound && this.journals.length === 1 && !journal.hasDurabilityProvider) journal.transactionOpen();
   }
 
   override publish(ctx: Operation): boolean {

@@ -33,7 +33,7 @@ export interface Operation {
   readonly shardOfArg: Int32Array;
   ks: Keyspace;
   readonly writes: boolean;
-  readonly isBatch: boolean;
+  readonly isCompound: boolean;
   readonly isRecord: boolean;
   readonly mayBlock: boolean;
   readonly servesWaiter: boolean;

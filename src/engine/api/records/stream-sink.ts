@@ -134,7 +134,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
    * maintenance are independent of each other.
    */
   private isTransaction(ctx: Operation): boolean {
-    return this.staged.count - this.staged.first > 1 && (ctx.writes || ctx.isBatch);
+    return this.staged.count - this.staged.first > 1 && (ctx.writes || ctx.isCompound);
   }
 
   private putStaged(first: number, end: number, isTransaction: boolean): void {

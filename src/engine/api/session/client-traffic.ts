@@ -19,7 +19,7 @@ export const NO_HOME = -1;
  * changes owner.
  */
 export class ClientTraffic {
-  /** The time spent on the connection's batches since the last report, in ms. */
+  /** The time spent on the connection's quanta since the last report, in ms. */
   busyMs = 0;
   /**
    * The current candidate for the home shard. Counting hits for a single candidate needs neither a table nor a branch.

@@ -31,7 +31,7 @@ export interface StreamTunnel {
   send(words: readonly string[]): void;
   /** Resumes forwarding after the client's pending output has been sent. */
   continue(): void;
-  /** Closes the client if the connection to the other node is lost. Call it periodically, but not during a batch. */
+  /** Closes the client if the connection to the other node is lost. Call it periodically, but not during a quantum. */
   check(): void;
   close(): void;
 }

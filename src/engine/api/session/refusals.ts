@@ -28,7 +28,7 @@ export function recordRefusal(
   ownCounters[COUNTER[COUNTERS[reason]]]++;
   const info = clients.read(session.record);
   const context: RefusalContext = inScript ? 'lua' : session.multi === null ? 'toplevel' : 'multi';
-  // The client's record is updated only between batches, so its command and database may be out of date.
+  // The client's record is updated only between quanta, so its command and database may be out of date.
   const current = { commandId: session.lastCommand, db: session.db, lastMs: session.nowMs };
   const client = info === null ? '' : clientLine({ ...info, ...current }, commands, session.nowMs);
   aclLog.add({ reason, context, object, user, client }, session.server.nowMs(), settings.number('acllog-max-len'));

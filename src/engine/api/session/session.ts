@@ -116,7 +116,7 @@ export interface Peer extends PushPeer {
   close(): void;
   /** Closes the connection after its pending output has been sent. */
   endAfterOutput(): void;
-  /** Forwards replies from another node to the client. Must not be called during a batch. */
+  /** Forwards replies from another node to the client. Must not be called during a quantum. */
   passOn(buf: Buffer, start: number, end: number): void;
   /** Signals that the connection's pending output has decreased. */
   onOutputSent(): void;
@@ -168,7 +168,7 @@ export class Session implements Listener {
    */
   nodePort = -1;
   createdMs = 0;
-  /** Monotonic ms when the batch began (Clock.monotonicMs). */
+  /** Monotonic ms when the quantum began (Clock.monotonicMs). */
   nowMs = 0;
   /** Command.id of the last command, -1 before the first. */
   lastCommand = -1;
@@ -374,7 +374,7 @@ export class Session implements Listener {
 
   /**
    * Returns and resets the number of commands started since the last call. The count for CLIENT LIST is updated this
-   * way once per batch.
+   * way once per quantum.
    */
   takeNewCommands(): number {
     const commands = this.newCommands;

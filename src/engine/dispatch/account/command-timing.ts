@@ -11,7 +11,7 @@
  *   sampled  One in SAMPLE_EVERY calls of a quick command. It represents the untimed calls in the statistics.
  *   large    An untimed call whose request and reply reach LARGE_CALL_BYTES. Size is what makes a quick command slow,
  *            so SLOWLOG and LATENCY receive the time since the last clock reading, which is an upper bound.
- *   segment  The commands of a batch between two clock readings by Connection. Time not accounted for by timed
+ *   segment  The commands of a quantum between two clock readings by Connection. Time not accounted for by timed
  *            commands was spent in untimed commands or in parsing. If it exceeds the SLOWLOG or LATENCY threshold, a
  *            quick command was slow. If the segment contained one command, that command is recorded. Otherwise the
  *            thread goes on *alert* for ALERT_MS: it times every call, in order to catch the next slow command.

@@ -11,7 +11,7 @@
  * Each executor has one instance. The caller must hold the latches of the shards involved.
  *
  * Invariant 1: a shard's time moves by more than TOLERANCE_MS only based on a clock reading taken under its latch. So
- *              keys cannot expire because of a single wrong reading, or a reading that a batch took before the clock
+ *              keys cannot expire because of a single wrong reading, or a reading that a quantum took before the clock
  *              was changed.
  */
 
@@ -44,8 +44,8 @@ export interface ShardTimeDeps {
 
 /** Reads and updates the time in each shard's header. All timestamps are in unix ms. */
 export class ShardTime {
-  /** The system clock reading for the current batch of commands. */
-  batchClockMs = 0;
+  /** The system clock reading for the current quantum. */
+  quantumClockMs = 0;
   /** True if a shard of the running operation is ahead of the clock. `enter` sets it. */
   isOperationAhead = false;
   /** The clock reading that the last `advance` or `enterByClock` used. */
@@ -64,9 +64,9 @@ export class ShardTime {
     this.usage = deps.ctx.ks.usage;
   }
 
-  /** Stores the clock readings for the next batch of commands, in ms. See Clock.monotonicMs. */
-  beginBatch(clockMs: number, monotonicMs: number): void {
-    this.batchClockMs = clockMs;
+  /** Stores the clock readings for the next quantum, in ms. See Clock.monotonicMs. */
+  beginQuantum(clockMs: number, monotonicMs: number): void {
+    this.quantumClockMs = clockMs;
     this.ctx.monotonicMs = monotonicMs;
   }
 
@@ -77,7 +77,7 @@ export class ShardTime {
   enter(shards = this.ctx.commandShards): number {
     const { f64s } = this;
     const { ids, count } = shards;
-    const clockMs = this.batchClockMs;
+    const clockMs = this.quantumClockMs;
     if (ASSERTS_LATCHES) this.deps.latched.assertHas(shards, 'sets the time of');
     let now = clockMs;
     this.isOperationAhead = false;
@@ -96,12 +96,12 @@ export class ShardTime {
    */
   enterShared({ ids, count }: ReadonlyShardList): number {
     const clock = this.usageBits();
-    let now = this.batchClockMs;
+    let now = this.quantumClockMs;
     for (let i = 0; i < count; i++) {
       now = Math.max(now, this.f64s[ids[i]][NEWEST_MS]);
       this.ctx.spaces[ids[i]].clock = clock;
     }
-    this.isOperationAhead = now > this.batchClockMs + this.toleranceMs;
+    this.isOperationAhead = now > this.quantumClockMs + this.toleranceMs;
     return now;
   }
 
@@ -116,13 +116,13 @@ export class ShardTime {
     let now = 0;
     for (let i = 0; i < count; i++) {
       const newestMs = f64s[ids[i]][NEWEST_MS];
-      isFar ||= Math.abs(newestMs - this.batchClockMs) > this.toleranceMs;
+      isFar ||= Math.abs(newestMs - this.quantumClockMs) > this.toleranceMs;
       now = Math.max(now, newestMs);
     }
-    if (isFar) this.batchClockMs = this.deps.nowMs();
-    now = Math.max(now, this.batchClockMs);
+    if (isFar) this.quantumClockMs = this.deps.nowMs();
+    now = Math.max(now, this.quantumClockMs);
     this.isOperationAhead = false;
-    for (let i = 0; isFar && i < count; i++) this.isOperationAhead ||= this.isAhead(ids[i], this.batchClockMs);
+    for (let i = 0; isFar && i < count; i++) this.isOperationAhead ||= this.isAhead(ids[i], this.quantumClockMs);
     if (!this.isOperationAhead) this.enterAt(shards, now);
     return now;
   }
@@ -133,13 +133,13 @@ export class ShardTime {
   }
 
   /**
-   * The slow path of `enter`, for a shard whose time is far from the batch's clock reading: the shard was idle,
+   * The slow path of `enter`, for a shard whose time is far from the quantum's clock reading: the shard was idle,
    * the reading is old, or the system clock was changed.
    */
   private enterByClock(shards: ReadonlyShardList): number {
     const { ctx } = this;
     const { ids, count } = shards;
-    let now = (this.batchClockMs = this.clockMs = this.deps.nowMs());
+    let now = (this.quantumClockMs = this.clockMs = this.deps.nowMs());
     for (let i = 0; i < count; i++) now = Math.max(now, this.follow(ids[i]));
     for (let i = 0; i < count; i++) this.isOperationAhead ||= this.isAhead(ids[i]);
     if (!this.isOperationAhead) {

@@ -1,5 +1,5 @@
 /**
- * Runs EVAL and FCALL on the client's thread, as one atomic batch of the commands that the script calls
+ * Runs EVAL and FCALL on the client's thread, as one compound operation of the commands that the script calls
  * (rule "scripts can be undone").
  *
  *   latch the shards of the declared keys ──► run ──► a command needs another shard ──► try its latch ──► free: continue
@@ -40,8 +40,8 @@ import type { Attempt } from '../acquire/attempt.ts';
 import { type ExecAdmission, type GateFacts, refuseByFlags, refuseStale } from '../admit/gate.ts';
 import { refuseInScript, type ScriptRights, snapshotRights } from '../admit/rights.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
-import { type AtomicBatch, BatchUndo } from '../run/atomic-batch.ts';
 import { runNestedSessionCommand } from '../run/command-failures.ts';
+import { type CompoundOperation, CompoundUndo } from '../run/compound-operation.ts';
 import type { Executor } from '../run/executor.ts';
 
 const NO_SUCH_SCRIPT = 'NOSCRIPT No matching script. Please use EVAL.';
@@ -88,7 +88,7 @@ function declaredSlot({ keys }: ScriptCall, { buf, starts, ends }: Args): number
 export class Scripts implements ScriptHost {
   private readonly server: ServerContext;
   private readonly executor: Executor;
-  private readonly atomicBatch: AtomicBatch;
+  private readonly compound: CompoundOperation;
   /** Handles CLIENT ONCE and CLIENT SNAPSHOT. Null if these scripts are not run by clients. */
   private readonly modes: SessionModes | null;
   private readonly runtime: ScriptRuntime;
@@ -96,7 +96,7 @@ export class Scripts implements ScriptHost {
   private readonly counters: Float64Array;
   private readonly calls: CallStatistics;
   private readonly scriptCalls: ScriptCalls;
-  private readonly batchUndo: BatchUndo;
+  private readonly compoundUndo: CompoundUndo;
   /** The names of scripts known to use undeclared keys. These scripts start with all latches. */
   private readonly undeclared = new Set<string>();
   private undeclaredLength = 0;
@@ -126,7 +126,7 @@ export class Scripts implements ScriptHost {
   constructor(parts: {
     server: ServerContext;
     executor: Executor;
-    atomicBatch: AtomicBatch;
+    compound: CompoundOperation;
     modes?: SessionModes;
     runtime: ScriptRuntime;
     facts: GateFacts;
@@ -136,14 +136,14 @@ export class Scripts implements ScriptHost {
     this.server = parts.server;
     this.scriptLog = new ScriptLog(parts.server, parts.calls.reports);
     this.executor = parts.executor;
-    this.atomicBatch = parts.atomicBatch;
+    this.compound = parts.compound;
     this.modes = parts.modes ?? null;
     this.runtime = parts.runtime;
     this.currentFacts = parts.facts;
     this.counters = parts.counters;
     this.calls = parts.calls;
     this.scriptCalls = new ScriptCalls(parts.calls, parts.server);
-    this.batchUndo = new BatchUndo(parts.executor.ctx, parts.executor.latched);
+    this.compoundUndo = new CompoundUndo(parts.executor.ctx, parts.executor.latched);
   }
 
   /** Works like Transactions.run for a script command. */
@@ -161,47 +161,47 @@ export class Scripts implements ScriptHost {
       reply.error(called);
       return DONE;
     }
-    const { executor, atomicBatch } = this;
+    const { executor, compound } = this;
     const { ctx } = executor;
     this.collect(called, args);
     const modes = session.hasMode ? this.modes : null;
     modes?.begin(session, command, args);
-    const outcome = (modes ?? atomicBatch).latchCollected(reply, called.mayWrite, gateBits, attempt);
+    const outcome = (modes ?? compound).latchCollected(reply, called.mayWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
     if (called.isFunction && this.runtime.libraries.isOutdated) {
       // The library may have been replaced while this thread held no latch (rule "decide under the latch").
-      atomicBatch.releaseLatches();
+      compound.releaseLatches();
       return this.run(session, command, args, reply, gateBits, attempt);
     }
-    const mayMeetLock = atomicBatch.hasLocks && called.mayWrite;
-    if (mayMeetLock && executor.locks.isAnyKeyLocked(command, args)) return atomicBatch.waitForLocks();
+    const mayMeetLock = compound.hasLocks && called.mayWrite;
+    if (mayMeetLock && executor.locks.isAnyKeyLocked(command, args)) return compound.waitForLocks();
     if (modes?.answers(reply)) {
-      atomicBatch.releaseLatches();
+      compound.releaseLatches();
       return DONE;
     }
     const hasAllLatches = executor.latched.shards.count === ctx.shards;
     this.undoable = !hasAllLatches || mayMeetLock;
-    atomicBatch.hitLockedKey = false;
-    if (this.undoable) this.batchUndo.begin();
+    compound.hitLockedKey = false;
+    if (this.undoable) this.compoundUndo.begin();
     const mark = reply.mark();
     const hits = ctx.counters[COUNTER.keyspaceHits];
     const misses = ctx.counters[COUNTER.keyspaceMisses];
     const result = this.execute(session, called, args, reply);
     if (this.restart) {
       reply.rewind(mark);
-      this.batchUndo.undo();
+      this.compoundUndo.undo();
       ctx.counters[COUNTER.keyspaceHits] = hits;
       ctx.counters[COUNTER.keyspaceMisses] = misses;
-      if (hasAllLatches || atomicBatch.hitLockedKey) return atomicBatch.waitForLocks();
-      atomicBatch.releaseLatches();
+      if (hasAllLatches || compound.hitLockedKey) return compound.waitForLocks();
+      compound.releaseLatches();
       this.remember(called.name);
       this.counters[COUNTER.scriptsTakenBack]++;
       // The script runs again, now with all latches.
       return this.run(session, command, args, reply, gateBits, attempt);
     }
-    if (this.undoable) this.batchUndo.keep();
+    if (this.undoable) this.compoundUndo.keep();
     modes?.finish(reply, mark);
-    if (atomicBatch.end(reply, command, mark)) executor.batch.written.add(mark);
+    if (compound.end(reply, command, mark)) executor.dependencies.written.add(mark);
     session.takeDeferredSettings()?.apply(session.id, () => {});
     return result;
   }
@@ -224,12 +224,12 @@ export class Scripts implements ScriptHost {
   }
 
   private collect(called: ScriptCall, args: Args): void {
-    const { atomicBatch, undeclared } = this;
+    const { compound, undeclared } = this;
     const { shards } = this.executor.ctx;
     this.executor.router.reserveFor(args);
-    atomicBatch.collected.clear();
+    compound.collected.clear();
     const needsAll = (undeclared.size > 0 && undeclared.has(called.name)) || this.collectDeclared(called, args);
-    if (needsAll) for (let shard = 0; shard < shards; shard++) atomicBatch.collected.add(shard);
+    if (needsAll) for (let shard = 0; shard < shards; shard++) compound.collected.add(shard);
   }
 
   /**
@@ -241,14 +241,14 @@ export class Scripts implements ScriptHost {
    * keys.
    */
   private collectDeclared({ keys, mayWrite }: ScriptCall, args: Args): boolean {
-    const { atomicBatch } = this;
+    const { compound } = this;
     const { shards } = this.executor.ctx;
     let collected = 0;
     let isWide = false;
     for (let i = 0; i < keys && collected < shards && !isWide; i++) {
       const shard = this.executor.router.locateAhead(args, FIRST_KEY + i);
-      if (shard < 0 || atomicBatch.collected.has(shard)) continue;
-      atomicBatch.collected.add(shard);
+      if (shard < 0 || compound.collected.has(shard)) continue;
+      compound.collected.add(shard);
       collected++;
       isWide = mayWrite && collected * collected >= 2 * shards;
     }
@@ -365,7 +365,7 @@ export class Scripts implements ScriptHost {
     this.restart = this.wrote = this.reads = false;
     this.isStale = refuseStale(0, this.stateBits()) !== null;
     ctx.placement?.beginScript(declaredSlot(called, args), called.crossesSlots, this.latchForPlacement);
-    ctx.isBatch = ctx.inScript = true;
+    ctx.isCompound = ctx.inScript = true;
     if (!isExecuting) session.executionMicros = 0;
     session.isExecuting = true;
     store.begin(server.thread, called.isFunction ? RUNS.function : RUNS.script, server.uptimeMs());
@@ -463,7 +463,7 @@ export class Scripts implements ScriptHost {
 
   /** Runs a data command. Returns false if it needs a shard whose latch is busy, or a locked key. */
   private runData(command: Command, args: Args, reply: ReplyWriter): boolean {
-    const { executor, atomicBatch } = this;
+    const { executor, compound } = this;
     const { ctx } = executor;
     const session = this.session!;
     if (ctx.reads !== null && ctx.reads.readerWorker >= 0 && (command.flagBits & FLAG.readonly) !== 0)
@@ -472,9 +472,9 @@ export class Scripts implements ScriptHost {
     const { pinned } = executor.large;
     const start = reply.pos;
     // SCAN chooses its shards by their key counts, so a second attempt can need even more latches.
-    while (atomicBatch.runNested(command, args, reply, session.db, session.noTouch, this.undoable) === NEEDS_LATCHES)
+    while (compound.runNested(command, args, reply, session.db, session.noTouch, this.undoable) === NEEDS_LATCHES)
       if (!this.latchMore(ctx.commandShards)) return false;
-    if (atomicBatch.hitLockedKey && this.undoable) return false;
+    if (compound.hitLockedKey && this.undoable) return false;
     if (ctx.records.muted !== 0 && command.isWrite && reply.buf[start] !== MINUS) ctx.records.omitted(ctx);
     // The script reads the reply now, so it must be complete.
     if (executor.large.active) executor.large.finish(reply, pinned);
@@ -484,8 +484,8 @@ export class Scripts implements ScriptHost {
   private latchMore(wanted: ReadonlyShardList): boolean {
     const { shards } = this.executor.latched;
     const before = shards.count;
-    if (!this.atomicBatch.tryLatchMore(wanted)) return false;
-    for (let i = before; this.undoable && i < shards.count; i++) this.batchUndo.capture(shards.ids[i]);
+    if (!this.compound.tryLatchMore(wanted)) return false;
+    for (let i = before; this.undoable && i < shards.count; i++) this.compoundUndo.capture(shards.ids[i]);
     // A function without keys has held no latch so far, so its library or the variables may have changed.
     const { engine, libraries } = this.runtime;
     return before > 0 || !this.called!.isFunction || !(engine.hasOldVariables || libraries.isOutdated);
@@ -609,7 +609,7 @@ export class Scripts implements ScriptHost {
     const { latched, ctx, locks } = this.executor;
     if (latched.shards.count < ctx.shards || locks.hasTransferLocks) return false;
     this.undoable = false;
-    this.batchUndo.keep();
+    this.compoundUndo.keep();
     this.calls.reports.end(true);
     return true;
   }

@@ -1,5 +1,5 @@
 /**
- * MULTI … EXEC: queues the commands, and runs them as one atomic batch on the client's thread.
+ * MULTI … EXEC: queues the commands, and runs them as one compound operation on the client's thread.
  *
  *   collect the shards of all commands and watched keys ──► latch them, all or none ──► was a watched key modified? then reply null
  *   ──► remove the watches ──► run the commands in order ──► publish one transaction, notify clients, release
@@ -42,9 +42,9 @@ import {
 } from '../admit/gate.ts';
 import { refuseInExec } from '../admit/rights.ts';
 import type { SessionModes } from '../modes/session-modes.ts';
-import { LATE_WRITE } from '../publish/reply-ledger.ts';
-import { type AtomicBatch, BatchUndo } from '../run/atomic-batch.ts';
+import { LATE_WRITE } from '../reply/reply-ledger.ts';
 import { runNestedSessionCommand } from '../run/command-failures.ts';
+import { type CompoundOperation, CompoundUndo } from '../run/compound-operation.ts';
 import type { Executor } from '../run/executor.ts';
 import type { Scripts } from './scripts.ts';
 import type { Watches } from './watches.ts';
@@ -102,11 +102,11 @@ class ReplyWithGaps implements SplicedReply {
 
   show(session: Session, start: number, end: number): void {
     const { executor } = this;
-    for (const shard of this.shards) executor.batch.touch(shard);
-    if (this.changed.length > 0) executor.batch.wrote = true;
-    executor.batch.written.addElements(start, this.changed);
-    for (const shard of this.shards) executor.batch.ledger?.use(shard);
-    executor.batch.ledger?.add(session, start, end, 0, null, LATE_WRITE);
+    for (const shard of this.shards) executor.dependencies.touch(shard);
+    if (this.changed.length > 0) executor.dependencies.wrote = true;
+    executor.dependencies.written.addElements(start, this.changed);
+    for (const shard of this.shards) executor.dependencies.ledger?.use(shard);
+    executor.dependencies.ledger?.add(session, start, end, 0, null, LATE_WRITE);
   }
 
   fail(error: Buffer): void {
@@ -145,7 +145,7 @@ export interface TransactionsDeps {
   facts: GateFacts;
   watches: Watches;
   executor: Executor;
-  atomicBatch: AtomicBatch;
+  compound: CompoundOperation;
   modes: SessionModes;
   scripts: Scripts;
   reply: ReplyWriter;
@@ -176,8 +176,8 @@ export class Transactions {
 
   /** Queues a command and replies QUEUED. `flags` are those of the command and its script (gate.ts). */
   queue(session: Session, transaction: Transaction, command: Command, args: Args, flags: number): void {
-    const { atomicBatch, server, reply } = this.deps;
-    atomicBatch.markShards(command, args, transaction.shards);
+    const { compound, server, reply } = this.deps;
+    compound.markShards(command, args, transaction.shards);
     transaction.queue(command, args, flags);
     if (command.session !== null) transaction.db = databaseAfter(session, command, args, transaction.db);
     // Clear the cached key location, because `args` is reused for the next command.
@@ -191,7 +191,7 @@ export class Transactions {
    * `gateBits` and `attempt`, see `Executor.execute`.
    */
   run(session: Session, exec: Command, gateBits: number, attempt: Attempt): ExecutionResult {
-    const { executor, atomicBatch, reply, watches, facts } = this.deps;
+    const { executor, compound, reply, watches, facts } = this.deps;
     const transaction = session.multi!;
     if (transaction.aborted) {
       session.leave();
@@ -201,13 +201,13 @@ export class Transactions {
     this.collect(session, transaction);
     const modes = session.hasMode ? this.deps.modes : null;
     modes?.begin(session, exec, null);
-    const outcome = (modes ?? atomicBatch).latchCollected(reply, transaction.writes, gateBits, attempt);
+    const outcome = (modes ?? compound).latchCollected(reply, transaction.writes, gateBits, attempt);
     if (outcome !== DONE) return outcome;
-    if (atomicBatch.hasLocks && executor.locks.blocksTransaction(session)) return atomicBatch.waitForLocks();
+    if (compound.hasLocks && executor.locks.blocksTransaction(session)) return compound.waitForLocks();
     const mark = reply.pos;
     const broken = watches.broken(session, executor.ctx.nowMs);
     // The null reply reveals that a watched key has changed, so it must wait until that change is durable.
-    if (broken) for (const { shard } of session.watched) executor.batch.touch(shard);
+    if (broken) for (const { shard } of session.watched) executor.dependencies.touch(shard);
     watches.endLatched(session);
     const hasFullRule =
       executor.ctx.memoryRules !== null && !executor.ctx.isRecord && executor.memory.rules.hasFullLimit();
@@ -215,24 +215,24 @@ export class Transactions {
       ? captureAdmission(facts, gateBits, transaction.gateFlags(exec), hasFullRule)
       : null;
     if (modes?.answers(reply) || (hasFullRule && this.refusesByMemoryRule(session, transaction))) {
-      atomicBatch.releaseLatches();
+      compound.releaseLatches();
     } else if (executor.reservation.exceedsJournal(transaction)) {
       reply.error(execRefused(ERR.JOURNAL_FULL));
-      atomicBatch.releaseLatches();
+      compound.releaseLatches();
     } else if (broken || modes?.hasConflict()) {
       executor.ctx.counters[COUNTER.watchConflicts]++;
       reply.nullArray();
       modes?.finish(reply, mark);
-      atomicBatch.end(reply, exec, mark);
+      compound.end(reply, exec, mark);
     } else if (session.transactionBody !== null) {
       this.interactive ??= new InteractiveTransaction({ ...this.deps, runCommand: this.runCommand.bind(this) });
       this.interactive.run(session, exec, reply, modes);
     } else if (!this.runAll(session, transaction.commands, null, 0, transaction.count, admission, attempt.guard)) {
       reply.rewind(mark);
-      atomicBatch.abandon();
+      compound.abandon();
     } else {
       modes?.finish(reply, mark, this.gaps.length === 0);
-      if (!atomicBatch.end(reply, exec, mark)) this.changed = [];
+      if (!compound.end(reply, exec, mark)) this.changed = [];
       this.finishReply(session, mark);
     }
     modes?.endTransaction();
@@ -259,19 +259,19 @@ export class Transactions {
    * if they have changed data.
    */
   runParsed(session: Session, { commands, args }: ParsedCommands, multi: number, exec: number): boolean {
-    const { executor, atomicBatch, reply } = this.deps;
+    const { executor, compound, reply } = this.deps;
     const mark = reply.pos;
-    atomicBatch.enter(reply);
+    compound.enter(reply);
     this.runAll(session, commands, args, multi + 1, exec, null, null);
-    if (atomicBatch.publish(reply, commands[exec]!, mark)) executor.batch.written.addElements(mark, this.changed);
-    return atomicBatch.hasChanged;
+    if (compound.publish(reply, commands[exec]!, mark)) executor.dependencies.written.addElements(mark, this.changed);
+    return compound.hasChanged;
   }
 
   private collect(session: Session, transaction: Transaction): void {
-    const { atomicBatch } = this.deps;
-    atomicBatch.collected.clear();
-    for (const { shard } of session.watched) atomicBatch.collected.add(shard);
-    atomicBatch.collected.addAll(transaction.shards);
+    const { compound } = this.deps;
+    compound.collected.clear();
+    for (const { shard } of session.watched) compound.collected.add(shard);
+    compound.collected.addAll(transaction.shards);
   }
 
   /** Replies with EXECABORT and returns true if a queued command adds data to a key whose memory rule is full. */
@@ -309,7 +309,7 @@ export class Transactions {
     this.changed = [];
     session.isExecuting = true;
     session.executionMicros = 0;
-    executor.ctx.isBatch = end - first > 1 || session.hasMode;
+    executor.ctx.isCompound = end - first > 1 || session.hasMode;
     reply.array(end - first);
     guard?.begin(queue!);
     let isAccepted = true;
@@ -350,7 +350,7 @@ export class Transactions {
     reply: ReplyWriter,
     admission: ExecAdmission | null = null,
   ): boolean {
-    const { atomicBatch, calls, scripts, server } = this.deps;
+    const { compound, calls, scripts, server } = this.deps;
     const start = reply.pos;
     const began = calls.beginCall(session, command, args, CALLER.exec);
     const refusal = session.user.isUnrestricted ? null : refuseInExec(session, command, args, session.db);
@@ -363,7 +363,7 @@ export class Transactions {
       runNestedSessionCommand(session, command, args, reply);
       // CLIENT TRACKING and CACHING affect the next commands.
       server.pushes.reads.begin(session, session.tracks);
-    } else if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
+    } else if (compound.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
       throw new Error(`${command.fullName} needs a shard that EXEC has not latched`);
     }
     calls.endCall(session, command, args, reply, start, began, CALLER.exec, isErrorCounted);
@@ -389,7 +389,7 @@ export class Transactions {
       if (whole === null) return void (session.spliced = spliced);
       reply.rawOrTruncate(whole);
     }
-    executor.batch.written.addElements(mark, this.changed);
+    executor.dependencies.written.addElements(mark, this.changed);
   }
 
   /** Takes a reply with gaps out of the reply buffer. */
@@ -400,7 +400,7 @@ export class Transactions {
     const starts = [mark, ...gaps.map(({ position, change }) => position + (change ? OK.length : 0))];
     const fragments = starts.map((start, i) => Buffer.from(reply.buf.subarray(start, gaps[i]?.position ?? reply.pos)));
     reply.rewind(mark);
-    const shards = Array.from(executor.batch.touched.subarray(0, executor.batch.touchedCount));
+    const shards = Array.from(executor.dependencies.touched.subarray(0, executor.dependencies.touchedCount));
     return new ReplyWithGaps(executor, fragments, gaps, shards, this.changed);
   }
 }
@@ -414,7 +414,7 @@ function answerSettings({ spliced, peer }: Session): void {
 
 // ---- interactive transactions
 //
-// Runs the EXEC of a session that has a `transactionBody` (open-transaction.ts): an atomic batch with an undo log.
+// Runs the EXEC of a session that has a `transactionBody` (open-transaction.ts): a compound operation with an undo log.
 //
 //   all latches ──► capture ──► body: call, call, … ─┬─ true ───────────► keep, publish   +OK
 //                                                    ├─ false ──────────► undo            null
@@ -433,7 +433,7 @@ const REPLY_TOO_LARGE = 'a reply exceeds client-output-buffer-limit or the avail
 export interface InteractiveTransactionDeps {
   server: ServerContext;
   executor: Executor;
-  atomicBatch: AtomicBatch;
+  compound: CompoundOperation;
   facts: GateFacts;
   calls: CallStatistics;
   /** Runs and counts one admitted command of an EXEC. */
@@ -445,7 +445,7 @@ export class InteractiveTransaction implements OpenTransaction {
   readonly reply = new ReplyWriter(FIRST_REPLY_BYTES);
   abortReason: string | null = null;
   private readonly deps: InteractiveTransactionDeps;
-  private readonly undo: BatchUndo;
+  private readonly undo: CompoundUndo;
   private session!: Session;
   /** The total size of the arguments of the commands that may have written. */
   private writtenBytes = 0;
@@ -453,16 +453,16 @@ export class InteractiveTransaction implements OpenTransaction {
 
   constructor(deps: InteractiveTransactionDeps) {
     this.deps = deps;
-    this.undo = new BatchUndo(deps.executor.ctx, deps.executor.latched);
+    this.undo = new CompoundUndo(deps.executor.ctx, deps.executor.latched);
     this.reply.resp = 3;
   }
 
   /**
-   * Runs the session's body, writes the reply of EXEC, and ends the atomic batch, which must hold all latches. `modes`
-   * is null unless the session uses CLIENT ONCE.
+   * Runs the session's body, writes the reply of EXEC, and ends the compound operation, which must hold all latches.
+   * `modes` is null unless the session uses CLIENT ONCE.
    */
   run(session: Session, exec: Command, reply: ReplyWriter, modes: SessionModes | null): void {
-    const { executor, atomicBatch, server } = this.deps;
+    const { executor, compound, server } = this.deps;
     const { transactionMessages } = server.pushes;
     const mark = reply.pos;
     this.undo.begin();
@@ -470,13 +470,13 @@ export class InteractiveTransaction implements OpenTransaction {
       this.undo.keep();
       reply.ok();
       if (this.writtenBytes > 0) modes?.finish(reply, mark);
-      if (atomicBatch.end(reply, exec, mark)) executor.batch.written.add(mark);
+      if (compound.end(reply, exec, mark)) executor.dependencies.written.add(mark);
       transactionMessages.release();
       return;
     }
     this.undo.undo();
     transactionMessages.discard();
-    atomicBatch.abandon();
+    compound.abandon();
     if (this.abortReason === null) reply.nullArray();
     else reply.error(`${TRANSACTION_ABORTED} ${this.abortReason}`);
   }

@@ -154,13 +154,13 @@ export class Evictor implements ShardLimits {
     this.ensureCapacity();
     if (!this.isBehind) return;
     // The commands of a script or a transaction are checked under its latches, where it is too late to free memory.
-    const isBatch = command.isScript || command.runsTransaction;
-    if (!isBatch && (command.flagBits & FLAG.denyoom) === 0) return;
+    const isCompound = command.isScript || command.runsTransaction;
+    if (!isCompound && (command.flagBits & FLAG.denyoom) === 0) return;
     const { budget } = this;
     this.freeWhile(
       () =>
         (!budget.canEvict && budget.isExceeded()) ||
-        (isBatch ? budget.rules.hasFullLimit() : budget.rules.fullLimit(command, args, db) !== null),
+        (isCompound ? budget.rules.hasFullLimit() : budget.rules.fullLimit(command, args, db) !== null),
     );
   }
 
@@ -271,7 +271,7 @@ export class Evictor implements ShardLimits {
   private capacityAfterEviction(limit: MemoryLimit): MemoryAvailability {
     if (this.ctx.spaces.some((ks) => ks.hasDropped)) return 'soon';
     // A transaction cannot wait for evictions, so it may continue until it reaches twice the limit.
-    return limit.canEvict && !(this.ctx.isBatch && limit.isExceeded(-limit.maxBytes)) ? 'soon' : 'none';
+    return limit.canEvict && !(this.ctx.isCompound && limit.isExceeded(-limit.maxBytes)) ? 'soon' : 'none';
   }
 
   private evictUntil({ limit, keys }: Eviction, bytes: number, endMs: number): void {

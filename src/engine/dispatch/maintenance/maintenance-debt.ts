@@ -4,8 +4,8 @@
  *
  * Each added step uses up some of the shard's *credit*, and each step that maintenance runs restores as much. All of it
  * is restored when maintenance has nothing to do. Without credit, an added step is a *debt* of the thread that added
- * it, which runs that many steps after its batch. So the backlog cannot grow, and a mass expiry delays no write as long
- * as maintenance is faster than the writes.
+ * it, which runs that many steps after its quantum. So the backlog cannot grow, and a mass expiry delays no write as
+ * long as maintenance is faster than the writes.
  */
 
 import { LOADING_BITS, PROCESS, SHARD, type ShardHeader } from '../../../storage/shard/shared-memory.ts';

@@ -71,7 +71,7 @@ export class WriteReservation {
       if (!ctx.spaces[shard].reserve(bytes, largest) && command.spec.freesOnly !== true) return ERR.OOM;
       if ((batchBits & HAS_JOURNAL_SPACE) !== 0) continue;
       const recordBytes = frame > SLACK_BYTES ? this.recordBytesIn(shard, command, args, frame) : frame;
-      if (!ctx.records.hasCapacity(shard, recordBytes + SLACK_BYTES, ctx.isBatch))
+      if (!ctx.records.hasCapacity(shard, recordBytes + SLACK_BYTES, ctx.isCompound))
         return this.journals[shard]?.isChainFull === false ? ERR.OOM : ERR.JOURNAL_FULL;
     }
     return null;

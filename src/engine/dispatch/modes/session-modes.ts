@@ -1,8 +1,8 @@
 /**
  * Runs the requests of a client that uses CLIENT ONCE or CLIENT SNAPSHOT. A request is a command, a script or EXEC, and
- * runs as an atomic batch:
+ * runs as a compound operation:
  *
- *   collect its shards ──► latch ──► answers? a stored reply, a conflict, an error ──► it runs ──► finish ──► AtomicBatch.end
+ *   collect its shards ──► latch ──► answers? a stored reply, a conflict, an error ──► it runs ──► finish ──► CompoundOperation.end
  *
  * Invariant 1: a request that has to wait, or a script that restarts, has not changed any mode state yet.
  */
@@ -18,7 +18,7 @@ import { FLAG } from '../../api/spec/spec.ts';
 import type { Attempt } from '../acquire/attempt.ts';
 import { flagsWithScript, type GateFacts, isPaused, refuseByFlags } from '../admit/gate.ts';
 import { routeError, SEVERAL_SHARDS } from '../admit/shard-router.ts';
-import type { AtomicBatch } from '../run/atomic-batch.ts';
+import type { CompoundOperation } from '../run/compound-operation.ts';
 import type { Executor } from '../run/executor.ts';
 import { hasUnnamedKeys, ONLY_IN_EXEC, UNNAMED_KEYS } from '../run/versioned-commands.ts';
 import { ClientSnapshot, type ClientViews, ENDED } from './client-views.ts';
@@ -48,11 +48,11 @@ export function usesKeys(command: Command): boolean {
   return command.run !== null && (command.flagBits & (FLAG.write | FLAG.readonly)) !== 0;
 }
 
-/** Applies CLIENT ONCE and CLIENT SNAPSHOT to one request at a time, under the latches of an AtomicBatch. */
+/** Applies CLIENT ONCE and CLIENT SNAPSHOT to one request at a time, under the latches of a CompoundOperation. */
 export class SessionModes {
   private readonly executor: Executor;
   private readonly ctx: OperationContext;
-  private readonly atomicBatch: AtomicBatch;
+  private readonly compound: CompoundOperation;
   private readonly facts: GateFacts;
   private readonly readViews: ClientViews;
   private spareBytes = SPARE_BYTES;
@@ -65,10 +65,10 @@ export class SessionModes {
   /** True if the request is an EXEC that writes while a snapshot is open. Such an EXEC closes the snapshot. */
   private commits = false;
 
-  constructor(parts: { executor: Executor; atomicBatch: AtomicBatch; facts: GateFacts; readViews: ClientViews }) {
+  constructor(parts: { executor: Executor; compound: CompoundOperation; facts: GateFacts; readViews: ClientViews }) {
     this.executor = parts.executor;
     this.ctx = parts.executor.ctx;
-    this.atomicBatch = parts.atomicBatch;
+    this.compound = parts.compound;
     this.facts = parts.facts;
     this.readViews = parts.readViews;
   }
@@ -82,27 +82,27 @@ export class SessionModes {
     gateBits: number,
     attempt: Attempt,
   ): ExecutionResult {
-    const { atomicBatch, executor, ctx } = this;
+    const { compound, executor, ctx } = this;
     const shard = executor.router.route(command.wide ?? command, args, session.db);
     if (shard < SEVERAL_SHARDS) {
       reply.error(routeError(shard));
       return DONE;
     }
-    atomicBatch.collected.clear();
-    for (let i = 0; i < ctx.commandShards.count; i++) atomicBatch.collected.add(ctx.commandShards.ids[i]);
+    compound.collected.clear();
+    for (let i = 0; i < ctx.commandShards.count; i++) compound.collected.add(ctx.commandShards.ids[i]);
     this.begin(session, command, args);
     const outcome = this.latchCollected(reply, command.isWrite, gateBits, attempt);
     if (outcome !== DONE) return outcome;
     const mark = reply.pos;
     if (!this.answers(reply)) {
-      if (atomicBatch.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
+      if (compound.runNested(command, args, reply, session.db, session.noTouch) !== DONE) {
         // Route again: SCAN selects its shards by their key counts, which changed before the latches were acquired.
-        atomicBatch.releaseLatches();
+        compound.releaseLatches();
         return this.run(session, command, args, reply, gateBits, attempt);
       }
       this.finish(reply, mark);
     }
-    if (atomicBatch.end(reply, command, mark) && !command.handsOut) executor.batch.written.add(mark);
+    if (compound.end(reply, command, mark) && !command.handsOut) executor.dependencies.written.add(mark);
     return DONE;
   }
 
@@ -113,12 +113,12 @@ export class SessionModes {
     this.args = args;
     this.commits = args === null && session.readView !== null && this.commands().some((one) => this.mayWrite(...one));
     this.once = session.onceNumber > 0 ? new OnceRecord(this.ctx, session, this.commands()) : null;
-    if (this.once !== null) this.atomicBatch.collected.add(this.once.ks.shard);
+    if (this.once !== null) this.compound.collected.add(this.once.ks.shard);
   }
 
-  /** Works like AtomicBatch.latchCollected. It also returns BUSY while a large old value is copied. */
+  /** Works like CompoundOperation.latchCollected. It also returns BUSY while a large old value is copied. */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
-    const { atomicBatch, executor, once } = this;
+    const { compound, executor, once } = this;
     const snapshot = this.session.readView instanceof ClientSnapshot ? this.session.readView : null;
     // Storing the CLIENT ONCE record is a write, so a write pause applies even if the request only reads.
     if (snapshot?.isCopying || (once !== null && isPaused(FLAG.write, gateBits))) {
@@ -126,10 +126,10 @@ export class SessionModes {
       return BUSY;
     }
     this.readViews.trimCopies();
-    const outcome = atomicBatch.latchCollected(reply, writes || once !== null, gateBits, attempt);
-    if (outcome === DONE && atomicBatch.hasLocks && this.needsLockedKey()) return atomicBatch.waitForLocks();
+    const outcome = compound.latchCollected(reply, writes || once !== null, gateBits, attempt);
+    if (outcome === DONE && compound.hasLocks && this.needsLockedKey()) return compound.waitForLocks();
     if (outcome !== DONE || snapshot === null || this.prepare(snapshot)) return outcome;
-    atomicBatch.releaseLatches();
+    compound.releaseLatches();
     return BUSY;
   }
 
@@ -168,7 +168,7 @@ export class SessionModes {
    * did not make (rule "durable before visible").
    */
   private showAllChanges(): void {
-    for (const shard of this.executor.latched.shards) this.executor.batch.touch(shard);
+    for (const shard of this.executor.latched.shards) this.executor.dependencies.touch(shard);
   }
 
   private answerOnce(resp: number): Buffer | string | null {
@@ -225,7 +225,7 @@ export class SessionModes {
     } catch (error) {
       executor.poison(error);
     }
-    executor.batch.touch(once.ks.shard);
+    executor.dependencies.touch(once.ks.shard);
   }
 
   /** Closes the snapshot after an EXEC that writes. Call it when EXEC has released its latches. */

@@ -306,7 +306,7 @@ export class BatchPlan {
    * observers register under the latches. `session` is null for a borrowed run.
    */
   decide(session: Session | null, pipeline: PipelineReader): void {
-    const { ctx, batch } = this.executor;
+    const { ctx, dependencies } = this.executor;
     const needsLastStage = this.mode === 'queued' && (this.lastStage.isNeeded() || this.upstream !== null);
     this.order = this.chooseOrder(session, pipeline, needsLastStage);
     this.hasLastStage = needsLastStage && this.order === 'sorted';
@@ -315,7 +315,8 @@ export class BatchPlan {
     const isObserved = hasListeners || ctx.rules !== null || (ctx.records.isStreaming && !this.hasLastStage);
     let isJoined: boolean;
     if (isObserved || this.hasTransactions) isJoined = false;
-    else if (batch.ledger !== null) isJoined = this.hasOnlyWrites(pipeline) && !!ctx.placement?.joinsWrites(session!);
+    else if (dependencies.ledger !== null)
+      isJoined = this.hasOnlyWrites(pipeline) && !!ctx.placement?.joinsWrites(session!);
     // Records in several journals are published as one transaction, which only cross-shard commands are worth.
     else isJoined = this.order === 'sorted' || this.isCrossShard || this.hasParts || this.shards.count === 1;
     this.publication = this.mode === 'shared' ? 'never' : isJoined ? 'beforeRelease' : 'afterCommand';
@@ -328,7 +329,7 @@ export class BatchPlan {
     const count = this.end - this.from;
     const isSent = count > 1 && !needsLastStage && executor.runSender?.isRemote(shards.ids[0]) === true;
     if (mode === 'shared' || (shards.count === 1 && !isSent && this.upstream === null)) return 'unsorted';
-    if (executor.batch.ledger !== null) return 'consensus';
+    if (executor.dependencies.ledger !== null) return 'consensus';
     if (this.isCrossShard) return 'crossShard';
     if (this.hasParts && !(this.maySplit && executor.reservation.admitsParts(shards))) return 'crossShard';
     // Only a batch in program order can stop after any command, which keeps long replies from piling up.

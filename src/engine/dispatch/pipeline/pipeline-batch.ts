@@ -137,7 +137,7 @@ export class PipelineBatch {
     this.lastStage = new LastStage(executor.ctx, calls.server.pushes.changes, executor.latching.queue);
     this.plan = new BatchPlan(executor, calls.timing.slowCalls, this.lastStage);
     this.commandParts = new CommandParts(executor.router);
-    this.runs = new SortedRuns(reply, executor.large, executor.batch);
+    this.runs = new SortedRuns(reply, executor.large, executor.dependencies);
   }
 
   /**
@@ -275,7 +275,7 @@ export class PipelineBatch {
       const start = (this.lastReplyAt = reply.pos);
       const began = calls.timing.begin(command.id, this.followsTimed);
       const result = this.runCommand(command, args, 0);
-      if (result === WROTE) executor.batch.markWrite(command, start);
+      if (result === WROTE) executor.dependencies.markWrite(command, start);
       else if (result === NEEDS_LATCHES) {
         this.needsExclusive = true;
         return i;
@@ -484,7 +484,7 @@ export class PipelineBatch {
       this.openCallBegan = began;
       return false;
     }
-    executor.batch.ledger?.add(session, lastReplyAt, reply.pos, args.keyShard, args, null);
+    executor.dependencies.ledger?.add(session, lastReplyAt, reply.pos, args.keyShard, args, null);
     return this.endCall(command, args, lastReplyAt, reply.pos - lastReplyAt, began);
   }
 

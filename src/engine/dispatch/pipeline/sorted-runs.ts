@@ -12,7 +12,7 @@ import { LastView, MAX_VIEW_COPY } from '../../../../native-free-shm/bytes.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { LargeValues } from '../../api/large-values.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
-import type { BatchEffects } from '../publish/batch-effects.ts';
+import type { ReplyDependencies } from '../reply/reply-dependencies.ts';
 import type { BatchPlan } from './batch-plan.ts';
 import { type CommandParts, MAX_ENTRIES } from './command-parts.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
@@ -43,7 +43,7 @@ export class SortedRuns {
   bytes = 0;
   private readonly reply: ReplyWriter;
   private readonly large: LargeValues;
-  private readonly batch: BatchEffects;
+  private readonly dependencies: ReplyDependencies;
   /** The offset of the first reply in the reply buffer. */
   private start = 0;
   /** The offset of each reply from `start`, and its length. They are invalid if the output is truncated. */
@@ -54,11 +54,11 @@ export class SortedRuns {
   private kept: Buffer | null = null;
   private readonly views = new LastView();
 
-  constructor(reply: ReplyWriter, large: LargeValues, batch: BatchEffects) {
+  constructor(reply: ReplyWriter, large: LargeValues, dependencies: ReplyDependencies) {
     this.reply = reply;
     this.large = large;
-    this.batch = batch;
-    this.firsts = newArray(Int32Array, batch.touched.length);
+    this.dependencies = dependencies;
+    this.firsts = newArray(Int32Array, dependencies.touched.length);
   }
 
   /** Sorts the commands of the plan. `parts` is null if they all use a single shard. */
@@ -109,7 +109,7 @@ export class SortedRuns {
     if (copy === null) reply.truncate(1);
     else this.permute(copy, from, end);
     for (let i = from, at = this.start; i < end; at += lengths[i++])
-      if (wrote[i] !== 0) this.batch.markWrite(commands[i]!, at);
+      if (wrote[i] !== 0) this.dependencies.markWrite(commands[i]!, at);
   }
 
   /** Returns a buffer for all replies and one more word, or null if there is no memory. */

@@ -1,7 +1,7 @@
 /**
  * Exchanges messages between this worker and the other workers, through one ring per direction for each pair of workers
  * (native-free-shm/sync/ring.ts). If a ring is full, messages are queued here in order. `publish` makes the messages
- * visible to their receivers, once per batch.
+ * visible to their receivers, once per quantum.
  */
 import { MAX_THREAD } from '../../../../native-free-shm/sync/latch.ts';
 import type { RingReader, RingWriter } from '../../../../native-free-shm/sync/ring.ts';
@@ -110,7 +110,7 @@ export class RingTransport {
     this.unpublished[worker] = 1;
   }
 
-  /** Makes this worker poll once more after the batch. */
+  /** Makes this worker poll once more after the quantum. */
   pollAgain(): void {
     this.mustPollAgain = true;
   }
@@ -173,7 +173,7 @@ export const RESULT = {
   bytes: 8,
   /** i32: the private block of the shard's arena that contains the replies, or 0 if they follow the lengths. */
   block: 12,
-  /** i32 and f64: the shard's entries in BatchEffects. */
+  /** i32 and f64: the shard's entries in ReplyDependencies. */
   waits: 16,
   shown: 24,
   /** f64: see SortedRuns. */

@@ -186,8 +186,8 @@ export class RunSender {
       this.runs.add(firsts[shard], length < 0 ? ~length : length, length < 0);
     }
     this.runs.grownBytes += view.getFloat64(start + RESULT.grownBytes, true);
-    executor.batch.mark(shard, view.getFloat64(start + RESULT.shown, true));
-    executor.batch.waits[shard] |= view.getInt32(start + RESULT.waits, true);
+    executor.dependencies.mark(shard, view.getFloat64(start + RESULT.shown, true));
+    executor.dependencies.waits[shard] |= view.getInt32(start + RESULT.waits, true);
     executor.ctx.counters[COUNTER.forwardedCommands] += count;
     this.endOffer(shard);
   }

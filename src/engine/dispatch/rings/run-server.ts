@@ -156,14 +156,14 @@ export class RunServer {
     view.setInt32(start + RESULT.count, count, true);
     view.setInt32(start + RESULT.bytes, bytes, true);
     view.setInt32(start + RESULT.block, block, true);
-    view.setInt32(start + RESULT.waits, executor.batch.waits[shard], true);
-    view.setFloat64(start + RESULT.shown, executor.batch.shown[shard], true);
+    view.setInt32(start + RESULT.waits, executor.dependencies.waits[shard], true);
+    view.setFloat64(start + RESULT.shown, executor.dependencies.shown[shard], true);
     view.setFloat64(start + RESULT.grownBytes, runs.grownBytes, true);
     for (let i = 0; i < count; i++)
       view.setInt32(start + RESULT.lengths + 4 * i, runs.wrote[i] === 0 ? runs.lengths[i] : ~runs.lengths[i], true);
     reply.buf.copy(transport.reservedIn, start + RESULT.lengths + 4 * count, 0, inlineBytes);
     reply.rewind(0);
-    executor.batch.clear();
+    executor.dependencies.clear();
   }
 
   /** Copies the replies into a private block of the shard, which the sender frees. Returns 0 if there is no memory. */

@@ -4,8 +4,8 @@
  *   acquire (command-latches.ts) ──► begin ──► runAndPublish … ──► release
  *                                              reserve memory, run the handler, signal keys, stage records, publish
  *
- * `execute` takes a batch of one command through them. A pipeline batch (pipeline-batch.ts) repeats the third stage for
- * each of its commands. EXEC and scripts (atomic-batch.ts) repeat only `runCommand`, and publish once.
+ * `execute` takes a single command through them. A pipeline batch (pipeline-batch.ts) repeats the third stage for
+ * each of its commands. EXEC and scripts (compound-operation.ts) repeat only `runCommand`, and publish once.
  *
  * Invariant 1: `execute` returns with no latch held, even if the handler throws.
  * Invariant 2: if a handler throws after its first change, the shard is unusable and the process terminates
@@ -44,8 +44,8 @@ import { ShardRouter } from '../admit/shard-router.ts';
 import { type HugeWriteDeps, LargeWrites } from '../memory/large-writes.ts';
 import type { MemoryBudget } from '../memory/memory-budget.ts';
 import { IS_PART, WriteReservation } from '../memory/write-reservation.ts';
-import { BatchEffects } from '../publish/batch-effects.ts';
-import { ShownKeys } from '../publish/shown-keys.ts';
+import { ReplyDependencies } from '../reply/reply-dependencies.ts';
+import { ShownKeys } from '../reply/shown-keys.ts';
 import { VersionedCommands } from './versioned-commands.ts';
 
 // V8 compiles a module-local constant to an immediate operand, but not a field of an imported object.
@@ -69,8 +69,8 @@ export interface ExecutorDeps extends CommandLatchDeps, HugeWriteDeps, ShardTime
   commands: CommandTable;
   hasher: HalfSipHash;
   interests: readonly InterestTable[];
-  /** Another executor's BatchEffects, to be shared if both executors run commands of the same batches. */
-  batch?: BatchEffects;
+  /** Another executor's ReplyDependencies, to be shared if both executors run commands of the same quanta. */
+  dependencies?: ReplyDependencies;
   /** The memory budget, which the executors of a thread share. */
   memory: MemoryBudget;
 }
@@ -83,7 +83,7 @@ export class Executor {
   readonly latching: CommandLatches;
   readonly latched: LatchSet;
   readonly locks: KeyLocks;
-  readonly batch: BatchEffects;
+  readonly dependencies: ReplyDependencies;
   readonly shown: ShownKeys;
   readonly large: LargeValues;
   readonly versioned: VersionedCommands;
@@ -109,8 +109,8 @@ export class Executor {
     this.latching = new CommandLatches(deps);
     this.latched = deps.latched;
     this.locks = new KeyLocks(ctx, this.router, deps.interests);
-    this.batch = deps.batch ?? new BatchEffects(ctx.shards);
-    this.shown = new ShownKeys(ctx, deps.journals, this.router, this.batch);
+    this.dependencies = deps.dependencies ?? new ReplyDependencies(ctx.shards);
+    this.shown = new ShownKeys(ctx, deps.journals, this.router, this.dependencies);
     this.versioned = new VersionedCommands(this, ctx.versions!);
     this.memory = deps.memory;
     this.large = ctx.large;
@@ -121,7 +121,7 @@ export class Executor {
     this.fail = deps.fail;
   }
 
-  // ---- a batch of one command
+  // ---- a single command
 
   /**
    * Runs a routed data command. `gateBits` is the state in which the caller has admitted the command. A read first
@@ -217,7 +217,7 @@ export class Executor {
     const start = reply.pos;
     this.shown.touchCommand(command, args);
     const result = this.runAndPublish(command, args, reply, prepared, isShared ? 'never' : 'afterCommand', 0);
-    if (result === WROTE) this.batch.markWrite(command, start);
+    if (result === WROTE) this.dependencies.markWrite(command, start);
     return result !== NEEDS_LATCHES;
   }
 
@@ -479,7 +479,7 @@ export class Executor {
   /** Works like `publish` for a client's request. See `ReplyLedger.beforePublish` for the parameters. */
   publishRequest(command: Command, reply: ReplyWriter, start: number, firstAt = start, replyTag = ''): boolean {
     try {
-      this.batch.ledger?.beforePublish(this.ctx, command, reply, firstAt, start, replyTag);
+      this.dependencies.ledger?.beforePublish(this.ctx, command, reply, firstAt, start, replyTag);
     } catch (error) {
       this.poison(error);
     }

@@ -45,11 +45,12 @@ export class RecordApplier {
   }
 
   /**
-   * Switches the executor back to client commands. Clears the batch effects, so that no reply waits for the records.
+   * Switches the executor back to client commands. Clears the reply dependencies, so that no reply waits for the
+   * records.
    */
   endTurn(): void {
     this.executor.ctx.exit();
-    this.executor.batch.clear();
+    this.executor.dependencies.clear();
   }
 
   /**
@@ -94,7 +95,7 @@ export class RecordApplier {
    */
   applyHeld(command: Command, args: Args, db: number, reply: ReplyWriter, build: PayloadBuild | null): void {
     const { executor } = this;
-    executor.ctx.beginNextOfBatch(args, db, false);
+    executor.ctx.beginNextCommand(args, db, false);
     executor.runCommand(command, args, reply, build === null ? NOTHING_PREPARED : { ...NOTHING_PREPARED, build });
     if (executor.large.active) executor.large.finish(reply);
   }

@@ -31,11 +31,11 @@ interface Executor {
 
 /** Wraps the handlers of data commands while snapshots or histories are in use. */
 export class VersionedCommands {
-  /** The view that the commands of the running atomic batch read, or null if they read the live data. */
+  /** The view that the commands of the running compound operation read, or null if they read the live data. */
   readView: ReadView | null = null;
   /**
-   * The hashes of the keys that the batch may write. These keys have not changed since `readView` was opened, so the
-   * batch reads them from the live data.
+   * The hashes of the keys that the operation may write. These keys have not changed since `readView` was opened, so
+   * the operation reads them from the live data.
    */
   readonly writable = new Set<number>();
   private readonly executor: Executor;
@@ -170,7 +170,7 @@ export class VersionedCommands {
 
   /**
    * Returns the error for a write while a snapshot is open, or null. Only commands called by scripts are rejected here,
-   * because all other commands were checked before the batch started.
+   * because all other commands were checked before the operation started.
    */
   private refuseWrite(command: Command, args: Args): string | null {
     if (!this.ctx.inScript || this.isWritable(command, args)) return null;

@@ -38,8 +38,8 @@ import { COUNTER } from '../../stats/server-counters.ts';
 import type { CallStatistics } from '../account/call-statistics.ts';
 import { CALLER } from '../account/command-timing.ts';
 import { refuseByRights } from '../admit/rights.ts';
-import type { CommandReplies } from '../publish/command-replies.ts';
-import { NO_RECORDS } from '../publish/reply-ledger.ts';
+import type { CommandReplies } from '../reply/command-replies.ts';
+import { NO_RECORDS } from '../reply/reply-ledger.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-transport.ts';
 import type { Executor } from '../run/executor.ts';
 
@@ -84,7 +84,7 @@ const nothing = (reply: ReplyWriter): void => reply.nullArray();
 export class BlockedClients implements WaitingClients {
   /** The waiter queues of each shard. */
   readonly queues: readonly WaiterQueues[];
-  /** SERVED messages for clients that this thread has unblocked. They are sent at the end of the batch. */
+  /** SERVED messages for clients that this thread has unblocked. They are sent at the end of the quantum. */
   readonly outgoing: Served[] = [];
   private readonly deps: BlockedClientsDeps;
   private answers: BlockedAnswers | null = null;
@@ -469,14 +469,14 @@ export class BlockedClients implements WaitingClients {
     const { session, command, args } = blocked;
     const { executor, reply, calls, replies } = this.answers!;
     if (!this.end(blocked)) return;
-    for (const shard of shards) executor.batch.touch(shard);
+    for (const shard of shards) executor.dependencies.touch(shard);
     // Even a timeout reveals that the keys were empty, so the reply must wait for their shards.
     for (const { shard } of blocked.requests) {
-      executor.batch.touch(shard);
-      executor.batch.ledger?.use(shard);
+      executor.dependencies.touch(shard);
+      executor.dependencies.ledger?.use(shard);
     }
     const start = reply.mark();
-    if (wrote) executor.batch.markWrite(command, start);
+    if (wrote) executor.dependencies.markWrite(command, start);
     const kept = reply.resp;
     reply.resp = session.resp;
     try {

@@ -27,7 +27,7 @@ export const PLAIN = 0;
 const STEPS = 1;
 const BUILD = 2;
 const COPY = 3;
-/** An atomic batch: EXEC, a script, or a command under CLIENT ONCE or CLIENT SNAPSHOT. */
+/** A compound operation: EXEC, a script, or a command under CLIENT ONCE or CLIENT SNAPSHOT. */
 export const TRANSACTION = 4;
 const SCRIPT = 5;
 const MODE = 6;
@@ -40,7 +40,7 @@ export type Strategy = 0 | 1 | 2 | 3 | 4 | 5 | 6 | 7;
 export const isStepped = (strategy: Strategy): boolean => strategy >= STEPS && strategy <= COPY;
 
 /** Returns true if the command selects its shards while it runs, so that `choose` has not routed it. */
-export const isAtomicBatch = (strategy: Strategy): boolean => strategy >= TRANSACTION && strategy <= MODE;
+export const isCompoundStrategy = (strategy: Strategy): boolean => strategy >= TRANSACTION && strategy <= MODE;
 
 /** The work that the earlier attempts of one command have done. `CommandStrategies.end` frees it. */
 export class Progress {

@@ -43,7 +43,7 @@ import type { OperationContext } from '../../api/operation-context.ts';
 import { removeExpiredKey } from '../../api/records/expired-keys.ts';
 import type { ClientRecords } from '../../stats/client-records.ts';
 import { refuseRemotely } from '../admit/rights.ts';
-import { NO_RECORDS } from '../publish/reply-ledger.ts';
+import { NO_RECORDS } from '../reply/reply-ledger.ts';
 import { SERVED_KIND, type Served } from '../rings/ring-transport.ts';
 import type { Executor } from '../run/executor.ts';
 import { ROLE_CHANGED } from './blocked-clients.ts';
@@ -181,11 +181,11 @@ export class ReadyKeys {
     this.serving = true;
     // Reread the clock, because the command may have been slow. As in Redis, a key that has expired meanwhile is not
     // served.
-    executor.time.batchClockMs = this.deps.nowMs();
+    executor.time.quantumClockMs = this.deps.nowMs();
     const latchedBefore = this.latched.shards.count;
     while (this.head < this.readyEntries.length) {
       const at = this.head++;
-      const nowMs = executor.time.advance(this.readyShards[at], executor.time.batchClockMs);
+      const nowMs = executor.time.advance(this.readyShards[at], executor.time.quantumClockMs);
       this.serveKey(this.readyShards[at], this.readyEntries[at], nowMs);
     }
     this.head = this.readyShards.length = this.readyEntries.length = 0;
@@ -322,7 +322,7 @@ export class ReadyKeys {
           for (const one of commandShards) this.needed[one] = 1;
           return false;
         }
-        executor.batch.touch(shard);
+        executor.dependencies.touch(shard);
       }
       wanted.add(shard);
     }
@@ -344,7 +344,7 @@ export class ReadyKeys {
     const { executor, args, reply } = this;
     executor.runCommand(command, args, reply, NOTHING_PREPARED);
     const isRecorded = executor.publishRequest(command, reply, 0, 0, this.who.replyTag);
-    if (isRecorded) executor.batch.wrote = true;
+    if (isRecorded) executor.dependencies.wrote = true;
     if (executor.large.active) executor.finishLarge(reply, 0, command);
     return isRecorded;
   }
@@ -385,9 +385,9 @@ export class ReadyKeys {
     const priority = mayPrioritize && ++this.attempts > THRESHOLDS.attemptsBeforePriority;
     if (!executor.latching.acquireWaiting(wanted, priority)) return false;
     this.attempts = 0;
-    for (const shard of wanted) executor.batch.touch(shard);
+    for (const shard of wanted) executor.dependencies.touch(shard);
     executor.router.selectShards(wanted);
-    executor.time.batchClockMs = this.deps.nowMs();
+    executor.time.quantumClockMs = this.deps.nowMs();
     ctx.beginBackground(0, executor.time.enter(), false);
     for (const shard of this.unsettledShards) this.readyShards.push(shard);
     for (const entry of this.unsettledEntries) this.readyEntries.push(entry);

@@ -35,7 +35,7 @@ import { type Attempt, type WaitingRead, waitingAttempt } from '../acquire/attem
 import { checkState, execRefused, type GateFacts, gateFlags, isPostponed, withoutRoleBits } from '../admit/gate.ts';
 import { refuseByRights } from '../admit/rights.ts';
 import type { Evictor } from '../maintenance/evictor.ts';
-import type { CommandReplies } from '../publish/command-replies.ts';
+import type { CommandReplies } from '../reply/command-replies.ts';
 import type { RingTransport } from '../rings/ring-transport.ts';
 import type { Executor } from '../run/executor.ts';
 import { type CommandStrategies, isStepped, Progress, SESSION } from './command-strategies.ts';
@@ -178,7 +178,7 @@ export class WaitingCommands {
   /** Serves blocked clients that need latches of several shards. */
   private serveBlockedClients(): void {
     const { executor, server, readyKeys, latchPriority } = this.deps;
-    executor.time.batchClockMs = server.nowMs();
+    executor.time.quantumClockMs = server.nowMs();
     const priority = this.prioritized === null || this.prioritized === readyKeys;
     if (priority) this.prioritized = readyKeys;
     if (readyKeys.settle(priority) || !latchPriority.requested()) this.prioritized = null;
@@ -197,7 +197,7 @@ export class WaitingCommands {
       this.abandon(item);
       return true;
     }
-    executor.time.batchClockMs = server.nowMs();
+    executor.time.quantumClockMs = server.nowMs();
     const start = reply.mark();
     const { resp, max } = reply;
     reply.resp = item.session.resp;

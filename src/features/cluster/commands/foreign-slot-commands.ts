@@ -96,7 +96,7 @@ function deleteSlots(ctx: CommandContext, chosen: Uint8Array, event: KeyEvent | 
       }
       found.push({ ks, db, entries });
     }
-    if (!ctx.records.hasCapacity(ks.shard, bytes, ctx.isBatch)) return reply.error(ERR.JOURNAL_FULL);
+    if (!ctx.records.hasCapacity(ks.shard, bytes, ctx.isCompound)) return reply.error(ERR.JOURNAL_FULL);
   }
   for (const { ks, db, entries } of found) for (const h of entries) deleteEntry(ctx, ks, db, h, event);
   reply.ok();

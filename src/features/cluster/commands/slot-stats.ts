@@ -65,7 +65,7 @@ export function slotStats(ctx: CommandContext, args: Args, reply: ReplyWriter): 
   blocked.blockUntil(session, args, 0, write, { positions: [], areDurable: () => isCounted }, reply);
   const done = (): void => {
     isCounted = true;
-    // Wake the worker instead of replying here, because a counting step may run inside another client's batch.
+    // Wake the worker instead of replying here, because a counting step may run inside another client's quantum.
     session.server.wakeWorker(session.server.clients.workerOf(session.record));
   };
   cleanup.addDuringOperation(countInSteps(session.blocked!, spaces, keys, done));

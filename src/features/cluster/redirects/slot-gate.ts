@@ -176,7 +176,7 @@ export class SlotGate {
     if (hasLocked) return BUSY;
     // Delay the reply until the key's deletion is durable. If a crash restored the key here, it would hide the client's
     // write on the target.
-    this.executor.batch.touch(shard);
+    this.executor.dependencies.touch(shard);
     return target === undefined || hasPresent ? SLOT_ERROR.tryAgain : redirection('ASK', slot, target, session);
   }
 

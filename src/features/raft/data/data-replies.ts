@@ -1,6 +1,6 @@
 /**
- * Records which replies of the running batch expose data and which acknowledge a write. If the leader is deposed before
- * it has sent them, each reply is resolved individually (rule "a deposed leader answers exactly").
+ * Records which replies of the running quantum expose data and which acknowledge a write. If the leader is deposed
+ * before it has sent them, each reply is resolved individually (rule "a deposed leader answers exactly").
  *
  * Each reply has a *mark* of four numbers. The marks ascend by `start`, the offset in the reply buffer. `request` is
  * the position of the request in the RequestRing.
@@ -20,7 +20,7 @@ import {
   PUSHES,
   type ReplyLedger,
   UNKNOWN_RECORDS,
-} from '../../../engine/dispatch/publish/reply-ledger.ts';
+} from '../../../engine/dispatch/reply/reply-ledger.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { Deposals } from '../failover/deposals.ts';
@@ -43,19 +43,19 @@ export const UNKNOWN_OUTCOME = Buffer.from(
   '-UNKNOWN The leader changed before the write was committed. It may or may not take effect\r\n',
 );
 
-/** The reply ledger of one worker, reused for each batch. */
+/** The reply ledger of one worker, reused for each quantum. */
 export class DataReplies implements ReplyLedger {
   /** The setting raft-reads, as a READ_MODE number. */
   standardMode: number = READ_MODE.index;
   /**
-   * The strictest read mode used in the batch. A leader treats the follower read modes (`stale`, `after`) as `lease`.
+   * The strictest read mode used in the quantum. A leader treats the follower read modes (`stale`, `after`) as `lease`.
    */
   readMode: number = READ_MODE.lease;
-  /** The sequence number of the current batch. */
-  batch = 1;
+  /** The sequence number of the current quantum. */
+  quantum = 1;
   /**
-   * `ledIn`, indexed by shard: the last batch that accessed the shard as leader. `provedIn`, indexed by region: the
-   * last batch that needs no further confirmation of leadership.
+   * `ledIn`, indexed by shard: the last quantum that accessed the shard as leader. `provedIn`, indexed by region: the
+   * last quantum that needs no further confirmation of leadership.
    */
   readonly ledIn: Float64Array;
   readonly provedIn: Float64Array;
@@ -67,7 +67,7 @@ export class DataReplies implements ReplyLedger {
   private readonly runningTag: Float64Array;
   private readonly marks: number[] = [];
   private count = 0;
-  /** The client that the marks belong to, or null between batches. */
+  /** The client that the marks belong to, or null between quanta. */
   private session: Session | null = null;
 
   constructor(raft: SharedRaftState, { ctx, server }: Pick<Engine, 'ctx' | 'server'>) {
@@ -81,11 +81,11 @@ export class DataReplies implements ReplyLedger {
   }
 
   /**
-   * Records that the batch accesses a shard. Must run under the shard's latch, because the node's role may change
-   * before the batch ends.
+   * Records that the quantum accesses a shard. Must run under the shard's latch, because the node's role may change
+   * before the quantum ends.
    */
   use(shard: number): void {
-    if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.batch;
+    if (this.raft.regionOf(shard).mode >= MODE.deposed) this.ledIn[shard] = this.quantum;
   }
 
   /** Shows the Raft thread whose request this worker is executing. A slow script serves other clients meanwhile. */
@@ -93,9 +93,9 @@ export class DataReplies implements ReplyLedger {
     if (!this.ctx.inScript) this.runningTag[0] = session === null ? 0 : tagOfSession(session);
   }
 
-  beginBatch(session: Session, start: number): void {
+  beginQuantum(session: Session, start: number): void {
     this.showRunning(session);
-    session.states.raft?.receipts?.beginBatch(start);
+    session.states.raft?.receipts?.beginQuantum(start);
   }
 
   /** Works like `keepRequest` for any command that has arrived. Only a data command that runs now is kept. */
@@ -194,7 +194,7 @@ export class DataReplies implements ReplyLedger {
   }
 
   /**
-   * Discards what is left of a request that has not ended its batch, because it has no reply yet or its client left.
+   * Discards what is left of a request that has not ended its quantum, because it has no reply yet or its client left.
    */
   private switchTo(session: Session): void {
     if (this.session !== null && this.session !== session) {
@@ -215,12 +215,12 @@ export class DataReplies implements ReplyLedger {
     const client = raftClient(session);
     client.lastWriteShard = shard;
     client.lastWritePosition = position;
-    // The commit of this write proves that the node was still leader after the batch arrived. This does not apply with
-    // durability rules, under which the reply might not wait for the commit.
-    if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.batch;
+    // The commit of this write proves that the node was still leader after the quantum arrived. This does not apply
+    // with durability rules, under which the reply might not wait for the commit.
+    if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.quantum;
   }
 
-  endBatch(session: Session, buf: Buffer, start: number, end: number, mayWait: boolean): number[] | null {
+  endQuantum(session: Session, buf: Buffer, start: number, end: number, mayWait: boolean): number[] | null {
     session.states.raft?.receipts?.endOutput(buf, start, end);
     if (this.ctx.inScript) return null;
     this.switchTo(session);
@@ -229,7 +229,7 @@ export class DataReplies implements ReplyLedger {
     const entries = mayWait ? this.marks.slice(0, this.count) : null;
     this.showRunning(null);
     this.session = null;
-    this.batch++;
+    this.quantum++;
     this.count = 0;
     this.readMode = READ_MODE.lease;
     return entries;

@@ -176,9 +176,9 @@ export class EntryApplier {
     const f64s = ctx.headerTimes;
     const offsetMs = Math.min(Math.max(leaderMs - nowMs, 0), MAX_AHEAD_MS);
     for (let shard = first; shard < end; shard++) f64s[shard][SHARD_F64.leaderOffsetMs] = offsetMs;
-    executor.time.batchClockMs = nowMs;
+    executor.time.quantumClockMs = nowMs;
     const shardsMs = executor.time.enter(this.wanted);
-    const entryMs = Math.min(leaderMs, executor.time.batchClockMs + offsetMs);
+    const entryMs = Math.min(leaderMs, executor.time.quantumClockMs + offsetMs);
     for (const shard of this.wanted) {
       const f64 = f64s[shard];
       f64[SHARD_F64.newestMs] = Math.max(f64[SHARD_F64.newestMs], entryMs);

@@ -64,7 +64,7 @@ export class EntryQueue {
     const { eventBits } = changes;
     changes.eventBits = 0;
     try {
-      this.applySlice(worker.executor.time.batchClockMs);
+      this.applySlice(worker.executor.time.quantumClockMs);
     } catch (error) {
       if (error instanceof HalfAppliedError) {
         if (error.cause !== undefined) worker.control.die(fatalIfRefused(LOG_ENTRY, error.cause));

@@ -6,8 +6,8 @@
  * extra pair is appended to its `positions`: in place of the shard, a negative number that encodes region and TICKET
  * kind; in place of the position, the ticket.
  */
-import type { BatchEffects } from '../../../engine/dispatch/publish/batch-effects.ts';
-import { PUSHES } from '../../../engine/dispatch/publish/reply-ledger.ts';
+import type { ReplyDependencies } from '../../../engine/dispatch/reply/reply-dependencies.ts';
+import { PUSHES } from '../../../engine/dispatch/reply/reply-ledger.ts';
 import { replyEnd } from '../../../resp/reply-end.ts';
 import type { CommitWait } from '../../../server/net/commit-wait.ts';
 import { type HeldOutput, type OutputSink, replaceHeld } from '../../../server/net/outbox.ts';
@@ -21,7 +21,7 @@ const NOTHING = Buffer.alloc(0);
 
 export interface QuorumWaitsDeps {
   raft: SharedRaftState;
-  batch: BatchEffects;
+  dependencies: ReplyDependencies;
   journals: readonly Journal[];
   uptimeMs: () => number;
   wakeRaftThread: () => void;
@@ -44,18 +44,20 @@ export class QuorumWaits implements CommitWait {
 
   constructor(deps: QuorumWaitsDeps) {
     this.deps = deps;
-    this.replies = deps.batch.ledger as DataReplies;
+    this.replies = deps.dependencies.ledger as DataReplies;
   }
 
-  /** Returns `positions`, or a copy extended by the read tickets that the batch needs. Called at the end of a batch. */
+  /**
+   * Returns `positions`, or a copy extended by the read tickets that the quantum needs. Called at the end of a quantum.
+   */
   withTickets(positions: number[]): number[] {
-    const { raft, batch, uptimeMs } = this.deps;
-    const { ledIn, provedIn, readMode, batch: now } = this.replies;
+    const { raft, dependencies, uptimeMs } = this.deps;
+    const { ledIn, provedIn, readMode, quantum: now } = this.replies;
     let all = positions;
-    for (let i = 0; i < batch.touchedCount; i++) {
-      const shard = batch.touched[i];
+    for (let i = 0; i < dependencies.touchedCount; i++) {
+      const shard = dependencies.touched[i];
       const region = raft.regionOf(shard);
-      if (ledIn[shard] !== now || batch.waits[shard] === 0 || provedIn[region.number] === now) continue;
+      if (ledIn[shard] !== now || dependencies.waits[shard] === 0 || provedIn[region.number] === now) continue;
       provedIn[region.number] = now;
       if (readMode === READ_MODE.lease && uptimeMs() < region.status[STATUS.leaseUntilMs]) continue;
       const kind = readMode === READ_MODE.log ? TICKET.log : TICKET.index;
@@ -65,7 +67,7 @@ export class QuorumWaits implements CommitWait {
     return all;
   }
 
-  /** Wakes the Raft thread if there are new tickets. It is called once for all batches of an event loop iteration. */
+  /** Wakes the Raft thread if there are new tickets. It is called once for all quanta of an event loop iteration. */
   announceTickets(): void {
     if (this.hasNewTickets) this.deps.wakeRaftThread();
     this.hasNewTickets = false;

@@ -127,7 +127,7 @@ export class RegionTasks {
 
   private async pause({ region, shards }: RegionRequest): Promise<void> {
     await this.setMode(region, MODE.paused);
-    // Flush the running batches, so that the last reads take their tickets while this node can still confirm them.
+    // Flush the running quanta, so that the last reads take their tickets while this node can still confirm them.
     await this.onAllWorkers('flush', shards);
   }
 

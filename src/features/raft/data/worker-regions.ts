@@ -29,7 +29,7 @@ export const REGION_STEPS: Record<RegionStep, Step> = {
 async function failWaiting(worker: WorkerThread, { first, end }: ShardRange): Promise<void> {
   const { blocked, dispatcher, clients, outbox, pushes, executor, durability } = worker;
   const isInside = (shard: number): boolean => shard >= first && shard < end;
-  (executor.batch.ledger as DataReplies).deposals.record({ first, end });
+  (executor.dependencies.ledger as DataReplies).deposals.record({ first, end });
   worker.readClock();
   clients.breakWatches(isInside);
   // A write without a reply is not resent, so later replies, and above all WAIT, must not suggest that it took effect.

@@ -28,7 +28,7 @@ const RUN_OVERHEAD_BYTES = 40;
 const NOT_LOGGED = '-NOREPLY The command has run, but its reply was too large to survive the loss of the leader\r\n';
 /** An incomplete reply tells the member that the outcome of its unanswered writes is unknown. */
 const INCOMPLETE = '*1\r\n';
-const NO_BATCH = -1;
+const NO_QUANTUM = -1;
 const NO_RUNS: readonly Run[] = [];
 const PUSH = 62;
 
@@ -66,8 +66,8 @@ export class ReceiptWriter {
   private readonly terms: readonly number[];
   private readonly scanner = new ReplyScanner();
   private nextReply: number;
-  /** The offset in the reply buffer up to which the running batch has been counted, or NO_BATCH. */
-  private counted = NO_BATCH;
+  /** The offset in the reply buffer up to which the running quantum has been counted, or NO_QUANTUM. */
+  private counted = NO_QUANTUM;
   /** The number of the last reply that has a receipt of its own. */
   private lastLogged = -1;
   /** The unacknowledged replies of requests without records, oldest first. */
@@ -107,14 +107,14 @@ export class ReceiptWriter {
     while (this.runs.length > 0 && this.runs[0].end <= count) this.dropRun();
   }
 
-  beginBatch(start: number): void {
+  beginQuantum(start: number): void {
     this.counted = start;
   }
 
-  /** Counts the link's output buf[start, end), except for what the running batch has already counted. */
+  /** Counts the link's output buf[start, end), except for what the running quantum has already counted. */
   endOutput(buf: Buffer, start: number, end: number): void {
     this.count(buf, Math.max(start, this.counted), end, false);
-    this.counted = NO_BATCH;
+    this.counted = NO_QUANTUM;
   }
 
   /** Returns the tag for `writeServedReceipt` of a request that is about to block. */
@@ -151,8 +151,8 @@ export class ReceiptWriter {
   /** Returns the number of the reply that begins at `at`. The replies before it are kept unless `areLogged`. */
   private numberAt(reply: ReplyWriter, at: number, areLogged = false): number {
     if (reply.isTruncated) return UNCOUNTED;
-    // A command that has waited runs outside a batch, after all earlier output has been counted.
-    if (this.counted === NO_BATCH) return this.nextReply;
+    // A command that has waited runs outside a quantum, after all earlier output has been counted.
+    if (this.counted === NO_QUANTUM) return this.nextReply;
     this.count(reply.buf, this.counted, at, areLogged);
     this.counted = at;
     return this.nextReply;

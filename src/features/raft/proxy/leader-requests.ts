@@ -238,7 +238,7 @@ export class LeaderRequests implements LinkEvents {
     this.timeoutSinceMs += waitedMs;
   }
 
-  /** Schedules the processing of the queue for after the current batch. */
+  /** Schedules the processing of the queue for after the current quantum. */
   schedule(): void {
     if (this.isScheduled) return;
     this.isScheduled = true;

@@ -74,7 +74,7 @@ function adopt(session: Session, args: Args, reply: ReplyWriter): void {
   if (refusal !== null) return reply.error(refusal);
   takeState(session, state);
   if (state.receipts !== undefined && raftClient(session).receipts === null)
-    (raftClient(session).receipts = new ReceiptWriter(state.receipts)).beginBatch(reply.pos);
+    (raftClient(session).receipts = new ReceiptWriter(state.receipts)).beginQuantum(reply.pos);
   reply.resp = session.resp;
   if (takeTracking(session, state)) reply.ok();
   else reply.error(NO_CAPACITY_FOR_PREFIXES);

@@ -89,7 +89,7 @@ export class OutputRecovery {
     this.pollLater();
   }
 
-  /** Does what can be done now. Returns true once all outputs have been released. Must not run during a batch. */
+  /** Does what can be done now. Returns true once all outputs have been released. Must not run during a quantum. */
   advance(): boolean {
     const { worker, sink, client } = this.deps;
     if (this.isAbandoned()) return this.disconnect();

@@ -143,7 +143,7 @@ export class RelayedClient implements Relayed {
 
   /**
    * Resumes a parked command or withheld reply, and calls `end` if this object is no longer needed. Must not be called
-   * during a batch.
+   * during a quantum.
    */
   readonly continue = (): void => {
     const { session, requests, finalErrorReply } = this;

@@ -3,7 +3,7 @@
 import type { Session } from '../../../engine/api/session/session.ts';
 import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
 import { refuseByRights } from '../../../engine/dispatch/admit/rights.ts';
-import type { BatchEffects } from '../../../engine/dispatch/publish/batch-effects.ts';
+import type { ReplyDependencies } from '../../../engine/dispatch/reply/reply-dependencies.ts';
 import type { BlockedClients } from '../../../engine/dispatch/waiting/blocked-clients.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -12,7 +12,7 @@ import type { FeedRead } from './feed-read.ts';
 /** Runs the FeedReads of one worker. The worker must call `continue` whenever it is woken. */
 export class FeedReaders {
   private readonly blocked: BlockedClients;
-  private readonly batch: BatchEffects;
+  private readonly dependencies: ReplyDependencies;
   private readonly worker: number;
   /**
    * The waiting clients. Those that have disconnected stay until the next `continue`, or until the map has grown to
@@ -21,9 +21,9 @@ export class FeedReaders {
   private readonly waiting = new Map<BlockedCommand, FeedRead>();
   private purgeAt = 1;
 
-  constructor(blocked: BlockedClients, batch: BatchEffects, worker: number) {
+  constructor(blocked: BlockedClients, dependencies: ReplyDependencies, worker: number) {
     this.blocked = blocked;
-    this.batch = batch;
+    this.dependencies = dependencies;
     this.worker = worker;
   }
 
@@ -84,7 +84,7 @@ export class FeedReaders {
   private answer(session: Session, read: FeedRead, reply: ReplyWriter): void {
     // Delay the reply until all journals are as durable as required. That covers the returned changes, because a record
     // is journaled before it enters the replication stream (rule "durable before visible").
-    for (let shard = 0; shard < session.server.shards; shard++) this.batch.touch(shard);
+    for (let shard = 0; shard < session.server.shards; shard++) this.dependencies.touch(shard);
     read.answer(reply);
   }
 }

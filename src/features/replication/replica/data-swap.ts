@@ -31,7 +31,7 @@ export async function swapData(worker: WorkerThread, { position, libraries, jour
     access.renewGeneration();
     executor.runUnderAllLatches({ first: 0, end: access.spaces.length }, swapDatabases);
   });
-  executor.batch.clear();
+  executor.dependencies.clear();
   worker.dispatcher.notifyThreads();
   worker.control.send({ kind: 'data-swapped' });
 }

@@ -155,7 +155,7 @@ export class MasterClient {
     socket.frameBytes = commands.reader.needBytes;
     this.offset += bytes;
     worker.clientRecords.countRead(this.session.record, bytes);
-    if (bytes > 0) this.endBatch();
+    if (bytes > 0) this.endQuantum();
     if (this.hasStopped || this.isAsked) this.acknowledge();
     if (!this.hasStopped && bytes > 0) this.applyErrors.recordApplied(worker.replication.headNow());
     if (commands.stop === STOP.malformed) {
@@ -183,7 +183,7 @@ export class MasterClient {
     this.busyMs = 0;
   }
 
-  private endBatch(): void {
+  private endQuantum(): void {
     const { durability, dispatcher, clientRecords, replication } = this.worker;
     const { record, nowMs, lastCommand, db } = this.session;
     durability.drainAll();

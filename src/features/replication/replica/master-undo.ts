@@ -6,7 +6,7 @@
 import type { Transaction } from '../../../engine/api/session/transaction.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { TransactionGuard } from '../../../engine/dispatch/acquire/attempt.ts';
-import { BatchUndo } from '../../../engine/dispatch/run/atomic-batch.ts';
+import { CompoundUndo } from '../../../engine/dispatch/run/compound-operation.ts';
 import type { SavedLibraries } from '../../../engine/scripting/script-store.ts';
 import type { MasterCommandsDeps } from './master-commands.ts';
 import type { MasterErrors } from './master-errors.ts';
@@ -17,7 +17,7 @@ const changesLibraries = (command: CommandInfo): boolean => command.isWrite && c
 export class MasterUndo implements TransactionGuard {
   private readonly deps: MasterCommandsDeps;
   private readonly errors: MasterErrors;
-  private readonly shards: BatchUndo;
+  private readonly shards: CompoundUndo;
   /**
    * The function libraries before the transaction, saved separately because they are not stored in the shards. Null if
    * the transaction does not change them.
@@ -27,7 +27,7 @@ export class MasterUndo implements TransactionGuard {
   constructor(deps: MasterCommandsDeps, errors: MasterErrors) {
     this.deps = deps;
     this.errors = errors;
-    this.shards = new BatchUndo(deps.executor.ctx, deps.executor.latched);
+    this.shards = new CompoundUndo(deps.executor.ctx, deps.executor.latched);
   }
 
   begin({ commands }: Transaction): void {

@@ -77,7 +77,7 @@ export function* pause(ctx: CommandContext, indexes: ShardIndexes, uptimeMs: () 
   const endMs = uptimeMs() + EVICTION_TIMEOUT_MS;
   yield indexes.shard;
   // Do not wait inside a transaction or script, during which no key is evicted.
-  while (!ctx.isBatch && indexes.tools.awaitsEviction()) {
+  while (!ctx.isCompound && indexes.tools.awaitsEviction()) {
     if (uptimeMs() > endMs) throw new SearchError(NO_MEMORY);
     yield indexes.shard;
   }

@@ -13,7 +13,7 @@ import type { CallStatistics } from '../../../engine/dispatch/account/call-stati
 import { FIRST_ATTEMPT } from '../../../engine/dispatch/acquire/attempt.ts';
 import type { GateFacts } from '../../../engine/dispatch/admit/gate.ts';
 import { Scripts } from '../../../engine/dispatch/atomic/scripts.ts';
-import { AtomicBatch } from '../../../engine/dispatch/run/atomic-batch.ts';
+import { CompoundOperation } from '../../../engine/dispatch/run/compound-operation.ts';
 import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import { CompiledEngine, type EngineDeps } from '../../../engine/scripting/compiled-engine.ts';
 import { type KnownCommand, OUTCOME, type ScriptHost } from '../../../engine/scripting/engine.ts';
@@ -57,7 +57,7 @@ class ReportingEngine extends CompiledEngine {
 /** Runs the script records of a Redis append-only file during a load, with a script engine and a session of its own. */
 export class RecordedScripts implements ScriptHost {
   private readonly executor: Executor;
-  private readonly atomicBatch: AtomicBatch;
+  private readonly compound: CompoundOperation;
   private readonly scripts: Scripts;
   private readonly session: Session;
   /** The first error among the commands of the last script that Redis would not return, or else the latest error. */
@@ -73,9 +73,9 @@ export class RecordedScripts implements ScriptHost {
     );
     const own = { ...server, scripting: runtime };
     const counters = executor.ctx.counters;
-    const atomicBatch = (this.atomicBatch = new AtomicBatch(executor));
+    const compound = (this.compound = new CompoundOperation(executor));
     this.executor = executor;
-    this.scripts = new Scripts({ server: own, executor, atomicBatch, runtime, facts: OPEN_GATE, counters, calls });
+    this.scripts = new Scripts({ server: own, executor, compound, runtime, facts: OPEN_GATE, counters, calls });
     this.session = new Session(own, 0);
     this.session.user = server.users.server;
     this.session.authenticated = true;
@@ -83,17 +83,17 @@ export class RecordedScripts implements ScriptHost {
 
   /** Runs EVAL, EVALSHA or FCALL. Returns false if a latch is busy; the caller must then retry. */
   run(command: Command, args: Args, db: number, reply: ReplyWriter, gateBits: number): boolean {
-    const { atomicBatch, session, executor } = this;
-    atomicBatch.collected.clear();
-    for (let shard = 0; shard < executor.ctx.shards; shard++) atomicBatch.collected.add(shard);
-    if (atomicBatch.latchCollected(reply, true, gateBits, FIRST_ATTEMPT) !== DONE) return false;
+    const { compound, session, executor } = this;
+    compound.collected.clear();
+    for (let shard = 0; shard < executor.ctx.shards; shard++) compound.collected.add(shard);
+    if (compound.latchCollected(reply, true, gateBits, FIRST_ATTEMPT) !== DONE) return false;
     session.db = db;
     this.commandError = null;
     this.hasReturned = false;
     const mark = reply.mark();
     executor.ctx.enter(session);
     this.scripts.runInside(session, command, args, reply);
-    atomicBatch.end(reply, command, mark);
+    compound.end(reply, command, mark);
     executor.ctx.exit();
     return true;
   }

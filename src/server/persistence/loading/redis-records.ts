@@ -93,7 +93,7 @@ export function* loadRecords(request: RecordsRequest, deps: RecordLoadDeps): Gen
     progress: deps.progress,
   };
   yield* replaySteps(deps.files, [{ path, from, end: wholeTo }], handler);
-  deps.executor.batch.clear();
+  deps.executor.dependencies.clear();
   return { records, size, loadedTo: wholeTo, leftOut: [...load.leftOut], failed: load.failed };
 }
 
@@ -155,7 +155,7 @@ export class RecordLoad {
   private run(command: Command, args: Args, db: number, offset: number): boolean {
     const { executor, access, nowMs } = this.deps;
     const { reply } = this;
-    executor.time.batchClockMs = nowMs();
+    executor.time.quantumClockMs = nowMs();
     if (command.isScript) return this.ownScripts().run(command, args, db, reply, access.stateBits());
     if (command.run === null) {
       if (SCRIPT_RECORDS.has(command.fullName)) this.ownScripts().runForSession(command, args, reply);

@@ -233,7 +233,7 @@ export class WorkerLoader {
         )).keys;
       else yield* replaySteps(this.deps.host.files, [file], handlerFor(file.path));
     }
-    executor.batch.clear();
+    executor.dependencies.clear();
     const { count, first } = records.skipped;
     if (count > 0) {
       const text = `Skipped ${count} failing records of shard ${shard}, whose AOF lacks changes that a script excluded with redis.set_repl. The first is ${first}`;

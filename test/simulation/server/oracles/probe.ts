@@ -57,7 +57,7 @@ export class Probe {
   /** Returns true if a request kills the process that is about to run it. */
   isFatal: ((request: Request, life: Life) => boolean) | null = null;
   /** Called after each write of a transaction or a script, under its latches. */
-  afterWriteInBatch = (_life: Life): void => {};
+  afterWriteInCompound = (_life: Life): void => {};
   /** Called before each handler that runs for a client, with the keys that the command names. */
   readonly beforeHandler: ((ctx: OperationContext, execution: Execution, command: Command, keys: string[]) => void)[] =
     [];
@@ -183,7 +183,7 @@ export class Probe {
     for (const id of [...before.keys(), ...after.keys()]) execution.accesses.get(id)!.isWritten = true;
     // As in Redis, PFCOUNT updates its cache without counting as the first write of a script.
     if (command.fullName !== 'pfcount') execution.firstChangeAt ??= [...(this.indexes.get(execution) ?? [])].at(-1);
-    if (ctx.isBatch) this.afterWriteInBatch(life);
+    if (ctx.isCompound) this.afterWriteInCompound(life);
   }
 
   /** Returns the steps of a query, with an observer of the keys that they may read. */
@@ -272,7 +272,7 @@ export class Probe {
       isStale:
         life.server.settings['raft-peers'] === undefined
           ? (ctx.process[PROCESS.state] & STATE.replica) !== 0
-          : request?.acceptsStale === true && (ctx.isBatch ? isFollower(ctx) : !ctx.writes),
+          : request?.acceptsStale === true && (ctx.isCompound ? isFollower(ctx) : !ctx.writes),
       loadSeq: life.loadSeq,
       regions: new Set(),
       term: 0,
@@ -284,7 +284,7 @@ export class Probe {
     };
     history.executions.push(execution);
     request?.executions.push(execution);
-    if (!ctx.isBatch) this.unpublished.length = 0;
+    if (!ctx.isCompound) this.unpublished.length = 0;
     else this.unpublished.push(execution);
     const what =
       request === null

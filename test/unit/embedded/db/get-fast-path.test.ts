@@ -121,7 +121,7 @@ test('HGETALL returns the right field names when they differ in one byte or are 
   for (let i = 0; i < 2; i++) expect([db.hgetall('hash'), db.hgetall('bytes')]).toEqual([fields, { '\ufffd': 'x' }]);
 });
 
-test('after a slow batch the server times every call, and stops doing so within ten seconds', async () => {
+test('after a slow quantum the server times every call, and stops doing so within ten seconds', async () => {
   const { server, db } = await start();
   const { timing } = server['running'];
   timing.openSegment(0, server['embeddedHost'].clock.uptimeMs() - 1000);

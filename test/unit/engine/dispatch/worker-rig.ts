@@ -344,14 +344,14 @@ export class RigWorker {
     const frame = Buffer.concat(parts);
     this.reader.authenticated = true;
     this.reader.read(frame, 0, frame.length, this.args);
-    this.executor.time.batchClockMs = this.rig.nowMs;
+    this.executor.time.quantumClockMs = this.rig.nowMs;
     this.access.usage.advance(this.rig.nowMs);
     const outcome = this.dispatcher.dispatch(client.session, this.args);
     this.dispatcher.notifyThreads();
-    // Overwrite the request, as a connection does when it reuses its read buffer for the next batch.
+    // Overwrite the request, as a connection does when it reuses its read buffer for the next quantum.
     frame.fill(0);
     if (outcome !== ANSWERED) {
-      this.executor.batch.clear();
+      this.executor.dependencies.clear();
       return null;
     }
     client.shown = this.shown();
@@ -363,13 +363,13 @@ export class RigWorker {
   }
 
   shown(): number[] {
-    const { shown, waits } = this.executor.batch;
+    const { shown, waits } = this.executor.dependencies;
     return Array.from(shown, (position, shard) => (waits[shard] === 0 ? 0 : position));
   }
 
   takeTouched(): number[] {
-    const touched = [...this.executor.batch.touched.subarray(0, this.executor.batch.touchedCount)].sort();
-    this.executor.batch.clear();
+    const touched = [...this.executor.dependencies.touched.subarray(0, this.executor.dependencies.touchedCount)].sort();
+    this.executor.dependencies.clear();
     return touched;
   }
 }

@@ -51,7 +51,7 @@ describe('the event log', () => {
     expect(readAll(second)).toEqual([`${behind}:two|`]);
   });
 
-  test('wakes listening workers once per batch, and tracks which kinds of events they need', () => {
+  test('wakes listening workers once per quantum, and tracks which kinds of events they need', () => {
     const memory = createEventLog(2, RING_BYTES);
     const rung: number[] = [];
     const [first, second] = [open(memory, 0, rung), open(memory, 1)];

@@ -261,7 +261,7 @@ describe('client-side caching over two workers', () => {
     expect(reader.take()).toEqual(['tracking-redir-broken', `:${target.id}`]);
   });
 
-  test('BCAST sends the changed keys of a batch together, filtered by prefix', () => {
+  test('BCAST sends the changed keys of a quantum together, filtered by prefix', () => {
     const { hubs, connect } = workers();
     const listener = connect(0, 3);
     hubs[0].tracking.start(listener, { ...OPTIONS, broadcast: true, prefixes: ['ke'] });

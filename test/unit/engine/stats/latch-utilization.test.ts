@@ -37,10 +37,10 @@ class TimedServer extends InProcess {
     const { dispatcher, executor, reply } = this.parts();
     const pipeline = new PipelineReader(executor);
     const input = Buffer.from(commands.map((words) => frameText(words)).join(''));
-    executor.time.batchClockMs = this.nowMs;
+    executor.time.quantumClockMs = this.nowMs;
     pipeline.read(new RequestReader(), input, 0, input.length, 0);
     expect(dispatcher.dispatchBatch(this.session, pipeline, 0, Infinity)).toBe(commands.length);
-    executor.batch.clear();
+    executor.dependencies.clear();
     reply.rewind(0);
   }
 }

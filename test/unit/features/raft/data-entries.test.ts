@@ -256,7 +256,13 @@ describe('with two regions', () => {
 describe('the replies of a batch', () => {
   function batchOf(node: DataRig) {
     const { executor, dispatcher } = node.worker;
-    const parts = { ...node, batch: executor.batch, uptimeMs: () => 100, wakeRaftThread() {}, countError() {} };
+    const parts = {
+      ...node,
+      dependencies: executor.dependencies,
+      uptimeMs: () => 100,
+      wakeRaftThread() {},
+      countError() {},
+    };
     const run = (...words: string[]): void => {
       const [bytes, args] = [frame(words), new Args()];
       new RequestReader().read(bytes, 0, bytes.length, args);
@@ -301,7 +307,7 @@ describe('the replies of a batch', () => {
       wrote: true,
       written: new Int32Array(),
       positions: [0, node.journals[0].head()],
-      ledgerEntries: executor.batch.ledger!.endBatch(node.client.session, reply.buf, 0, reply.pos, true)!,
+      ledgerEntries: executor.dependencies.ledger!.endQuantum(node.client.session, reply.buf, 0, reply.pos, true)!,
     });
     expect(String(bytes).match(/^\S+/gm)).toEqual([':1', '-UNKNOWN', '+PONG', '-TRYAGAIN', '-TRYAGAIN']);
   });

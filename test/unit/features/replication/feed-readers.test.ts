@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { Session } from '../../../../src/engine/api/session/session.ts';
-import type { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
+import type { ReplyDependencies } from '../../../../src/engine/dispatch/reply/reply-dependencies.ts';
 import type { BlockedClients } from '../../../../src/engine/dispatch/waiting/blocked-clients.ts';
 import type { FeedRead } from '../../../../src/features/replication/feed/feed-read.ts';
 import { FeedReaders } from '../../../../src/features/replication/feed/feed-readers.ts';
@@ -16,7 +16,7 @@ test('a read that cannot block does not stay counted, so that writes stop waking
       throw new RangeError('Array buffer allocation failed');
     },
   } as unknown as BlockedClients;
-  const readers = new FeedReaders(blocked, {} as BatchEffects, 0);
+  const readers = new FeedReaders(blocked, {} as ReplyDependencies, 0);
   const read = { advance: () => false } as FeedRead;
   expect(() => readers.read(session, new Args(), read, 0, new ReplyWriter())).toThrow(RangeError);
   expect(feeders).toBe(0);

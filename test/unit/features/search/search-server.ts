@@ -1,5 +1,5 @@
 import type { Peer } from '../../../../src/engine/api/session/session.ts';
-import { BatchUndo } from '../../../../src/engine/dispatch/run/atomic-batch.ts';
+import { CompoundUndo } from '../../../../src/engine/dispatch/run/compound-operation.ts';
 import { indexesOf } from '../../../../src/features/search/index/shard-indexes.ts';
 import { Args } from '../../../../src/resp/args.ts';
 import { ShardList } from '../../../../src/storage/shard/shard-list.ts';
@@ -59,7 +59,7 @@ export class SearchServer extends JsonServer {
   beginUndoable(): () => void {
     const shards = new ShardList(this.access.spaces.length);
     shards.select(() => true);
-    const undo = new BatchUndo(this.parts().executor.ctx, { shards });
+    const undo = new CompoundUndo(this.parts().executor.ctx, { shards });
     undo.begin();
     return () => undo.undo();
   }

@@ -8,7 +8,7 @@ import { ANSWERED, PARKED } from '../../../../src/engine/api/session/verdict.ts'
 import type { BlockedCommand } from '../../../../src/engine/api/session/waiting.ts';
 import type { Dispatcher } from '../../../../src/engine/dispatch/dispatcher.ts';
 import { PipelineReader } from '../../../../src/engine/dispatch/pipeline/pipeline-reader.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
+import { ReplyDependencies } from '../../../../src/engine/dispatch/reply/reply-dependencies.ts';
 import type { Executor } from '../../../../src/engine/dispatch/run/executor.ts';
 import type { PushHub } from '../../../../src/engine/pubsub/push-hub.ts';
 import type { ClientInfo } from '../../../../src/engine/stats/client-info.ts';
@@ -18,13 +18,13 @@ import { processHost } from '../../../../src/env/process-host.ts';
 import { COMMANDS } from '../../../../src/features/list.ts';
 import type { Args } from '../../../../src/resp/args.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
-import { BatchClock } from '../../../../src/server/net/batch-clock.ts';
 import { ClientMemory } from '../../../../src/server/net/client-memory.ts';
 import { Connection } from '../../../../src/server/net/connection.ts';
 import { newConnectionLimits } from '../../../../src/server/net/connection-limits.ts';
 import type { ConnectionThread } from '../../../../src/server/net/connection-thread.ts';
 import { InputBuffers } from '../../../../src/server/net/input-buffers.ts';
 import { Outbox } from '../../../../src/server/net/outbox.ts';
+import { QuantumClock } from '../../../../src/server/net/quantum-clock.ts';
 import { SyncPacing } from '../../../../src/server/net/sync-pacing.ts';
 import { ClientSocket } from '../../../../src/server/net/transport.ts';
 import { type Command, frame } from '../../../support/resp-client.ts';
@@ -94,12 +94,12 @@ class World {
     this.limits.bulkBytes = 512 * MIB;
     for (const limit of this.limits.output) Object.assign(limit, { hardBytes: Infinity, softBytes: Infinity });
     const reply = new ReplyWriter();
-    const batch = new BatchEffects(1);
-    const executor = { ctx: { takeLongWork: () => false }, commands: COMMANDS, batch } as unknown as Executor;
+    const dependencies = new ReplyDependencies(1);
+    const executor = { ctx: { takeLongWork: () => false }, commands: COMMANDS, dependencies } as unknown as Executor;
     const outbox = new Outbox({
       scheduler: systemScheduler,
       reply,
-      batch,
+      dependencies,
       ctx: { rules: null, refreshRules() {} },
       journals: [],
       durability: {
@@ -133,11 +133,11 @@ class World {
       clientMemory: new ClientMemory(this.records, () => {}),
       inputs: new InputBuffers(),
       timing: { openSegment() {}, closeSegment: () => this.uptimeMs },
-      batchClock: new BatchClock(
+      quantumClock: new QuantumClock(
         () => this.nowMs,
         () => this.uptimeMs,
       ),
-      loadMeter: { recordBatch() {} },
+      loadMeter: { recordQuantum() {} },
       transferConnection() {},
       readClock: () => this.nowMs,
       forget: () => {},
@@ -195,7 +195,7 @@ class World {
 const echo = (text: string): Command => ['ECHO', text];
 const bulk = (text: string) => `$${text.length}\r\n${text}\r\n`;
 
-describe('output of one batch', () => {
+describe('output of one quantum', () => {
   test('stops near 1 MiB; the rest of the pipeline runs in later turns while the client reads', async () => {
     const world = new World();
     const big: Command = ['BIG', 300_000];
@@ -254,7 +254,7 @@ describe('output of one batch', () => {
   });
 });
 
-describe('duration of one batch', () => {
+describe('duration of one quantum', () => {
   test('is limited to a few milliseconds, so that other work runs before the rest of the pipeline', async () => {
     const world = new World();
     world.commandMs = 0.1;
@@ -546,7 +546,7 @@ describe('settings', () => {
   });
 });
 
-test('a client that CLIENT KILL has marked runs no further batch, even before its worker is woken', () => {
+test('a client that CLIENT KILL has marked runs no further quantum, even before its worker is woken', () => {
   const world = new World();
   world.send(echo('before'));
   world.records.kill(world.session.record, world.session.id);

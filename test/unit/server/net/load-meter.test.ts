@@ -18,7 +18,7 @@ function meteredRounds(): (clientMs: number, backgroundMs: number) => number | u
   return (clientMs, backgroundMs) => {
     loop.active += clientMs + backgroundMs;
     loop.idle += 100 - clientMs - backgroundMs;
-    if (clientMs > 0) meter.recordBatch(connection, clientMs);
+    if (clientMs > 0) meter.recordQuantum(connection, clientMs);
     meter.recordBackground(backgroundMs);
     return meter.report()?.busy;
   };

@@ -1,9 +1,9 @@
-/** Tests which journals a batch's output waits for, and what the thread does meanwhile. */
+/** Tests which journals a quantum's output waits for, and what the thread does meanwhile. */
 
 import { describe, expect, test } from 'vitest';
 import { systemScheduler } from '../../../../native-free-shm/sync/scheduler.ts';
 import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
+import { ReplyDependencies } from '../../../../src/engine/dispatch/reply/reply-dependencies.ts';
 import { OPEN } from '../../../../src/env/files.ts';
 import { ReplyWriter } from '../../../../src/resp/reply-writer.ts';
 import { type HeldOutput, Outbox, type OutputSink } from '../../../../src/server/net/outbox.ts';
@@ -47,17 +47,17 @@ class World {
   readonly journals: Journal[];
   readonly reply = new ReplyWriter();
   readonly outbox: Outbox;
-  readonly effects: BatchEffects;
-  /** Whether the batches write data. */
+  readonly effects: ReplyDependencies;
+  /** Whether the quanta write data. */
   wrote = true;
   /** The number of callbacks scheduled for the thread's next event loop turn. */
   turns = 0;
-  /** Counts the checks for undrained bytes in journals that the batch did not touch. */
+  /** Counts the checks for undrained bytes in journals that the quantum did not touch. */
   strangersAsked = 0;
 
   /** The positions that the journal thread was asked to sync. */
   readonly asked: number[] = [];
-  /** One flag per shard, set if the batch touched data that may have to be durable. */
+  /** One flag per shard, set if the quantum touched data that may have to be durable. */
   readonly waits: Uint8Array;
 
   /** A sync has failed. */
@@ -78,11 +78,11 @@ class World {
     }
     this.journals = Array.from({ length: shards }, (_, shard) => new Journal(this.memory, shard, files));
     for (const journal of this.journals) this.watch(journal);
-    this.effects = new BatchEffects(shards);
+    this.effects = new ReplyDependencies(shards);
     this.outbox = new Outbox({
       scheduler: systemScheduler,
       reply: this.reply,
-      batch: this.effects,
+      dependencies: this.effects,
       ctx: { rules, refreshRules() {} },
       journals: this.journals,
       durability: {
@@ -132,20 +132,20 @@ class World {
     this.effects.wrote = this.wrote;
   }
 
-  /** Ends a batch that touched these shards and replies with `text`. */
-  batch(sink: Sink, text: string, ...shards: number[]): void {
+  /** Ends a quantum that touched these shards and replies with `text`. */
+  dependencies(sink: Sink, text: string, ...shards: number[]): void {
     const start = this.reply.pos;
     this.reply.simple(text);
     this.touch(...shards);
-    this.outbox.endBatch(sink, start);
+    this.outbox.endQuantum(sink, start);
   }
 
-  /** Like `batch`, but for a client that has been waiting since an earlier event loop turn. */
-  lateBatch(sink: Sink, text: string, ...shards: number[]): void {
+  /** Like `quantum`, but for a client that has been waiting since an earlier event loop turn. */
+  lateQuantum(sink: Sink, text: string, ...shards: number[]): void {
     const start = this.reply.pos;
     this.reply.simple(text);
     this.touch(...shards);
-    this.outbox.endBatch(sink, start, true);
+    this.outbox.endQuantum(sink, start, true);
   }
 }
 
@@ -154,10 +154,10 @@ test('only the touched journals are checked, and their flush writes the whole ep
   const [one, other] = [new Sink(), new Sink()];
   world.write(1);
   world.write(3);
-  world.batch(one, 'reads 0', 0);
+  world.dependencies(one, 'reads 0', 0);
   await waitUntil('the turn of the loop ends', () => one.sent === '+reads 0\r\n');
   expect([world.strangersAsked, world.journals[1].written()]).toEqual([0, 0]);
-  world.batch(other, 'wrote 1', 1);
+  world.dependencies(other, 'wrote 1', 1);
   expect(other.sent).toBe('');
   expect(other.owedBytes).toBe('+wrote 1\r\n'.length);
   await waitUntil('the journal is written', () => other.sent === '+wrote 1\r\n');
@@ -171,12 +171,12 @@ test('if a transaction is not yet in all its files, all its parts are written fi
   const sink = new Sink();
   for (const shard of [0, 2]) world.stage(shard);
   publishTransaction([world.journals[0], world.journals[2]]);
-  world.batch(sink, 'saw part 2', 2);
+  world.dependencies(sink, 'saw part 2', 2);
   expect(sink.sent).toBe('');
   await waitUntil('the other part is written', () => sink.sent !== '');
   expect(world.journals[0].written()).toBe(world.journals[0].head());
   world.strangersAsked = 0;
-  world.batch(sink, 'again', 2);
+  world.dependencies(sink, 'again', 2);
   await waitUntil('the turn of the loop ends', () => sink.sent === '+saw part 2\r\n+again\r\n');
   expect(world.strangersAsked).toBe(0);
 });
@@ -190,18 +190,18 @@ test('a sync on this thread is deferred for a few turns while more outputs arriv
     syncs.push(world.turns);
     words.resetDurable(world.journals[0].head());
   };
-  const batches: string[] = [];
+  const quanta: string[] = [];
   for (let turn = 0; turn < 6; turn++) {
     world.write(0);
-    world.batch(sink, `${turn}`, 0);
-    batches.push(`+${turn}\r\n`);
+    world.dependencies(sink, `${turn}`, 0);
+    quanta.push(`+${turn}\r\n`);
     await new Promise(setImmediate);
   }
-  await waitUntil('all have left', () => sink.sent === batches.join(''));
+  await waitUntil('all have left', () => sink.sent === quanta.join(''));
   // Each sync covers the outputs of three event loop turns.
   expect(syncs.length).toBe(2);
   world.write(0);
-  world.batch(sink, 'alone', 0);
+  world.dependencies(sink, 'alone', 0);
   const turn = world.turns;
   await waitUntil('it has left', () => sink.sent.endsWith('alone\r\n'));
   // The sync waited for one more event loop turn, in which no output arrived.
@@ -212,7 +212,7 @@ test('a sync on this thread is deferred for a few turns while more outputs arriv
 test('no journal is checked when journaling is off', async () => {
   const world = new World(4, POLICY.none);
   const sink = new Sink();
-  world.batch(sink, 'done', 0, 1, 2, 3);
+  world.dependencies(sink, 'done', 0, 1, 2, 3);
   await waitUntil('the turn of the loop ends', () => sink.sent === '+done\r\n');
   expect(world.strangersAsked).toBe(0);
 });
@@ -220,7 +220,7 @@ test('no journal is checked when journaling is off', async () => {
 test('without journaling, the outputs of one turn are sent together and in order', async () => {
   const world = new World(2, POLICY.none);
   const sinks = [new Sink(), new Sink()];
-  for (let i = 0; i < 3; i++) for (const sink of sinks) world.batch(sink, `part ${i}`, 0);
+  for (let i = 0; i < 3; i++) for (const sink of sinks) world.dependencies(sink, `part ${i}`, 0);
   expect(sinks.map((sink) => sink.sent)).toEqual(['', '']);
   await waitUntil('the turn of the loop ends', () => sinks[1].sent !== '');
   for (const sink of sinks) expect(sink.sent).toBe('+part 0\r\n+part 1\r\n+part 2\r\n');
@@ -238,11 +238,11 @@ test('clients waiting since an earlier turn get their replies first, and each co
   }
   const [pusher, waiter] = [new Noted(), new Noted()];
   world.write(0);
-  world.batch(pusher, 'pushed', 0);
-  world.lateBatch(waiter, 'popped', 0);
-  world.batch(waiter, 'next of the waiter', 0);
-  world.lateBatch(pusher, 'late, but behind what it is owed', 0);
-  world.lateBatch(waiter, 'popped again', 0);
+  world.dependencies(pusher, 'pushed', 0);
+  world.lateQuantum(waiter, 'popped', 0);
+  world.dependencies(waiter, 'next of the waiter', 0);
+  world.lateQuantum(pusher, 'late, but behind what it is owed', 0);
+  world.lateQuantum(waiter, 'popped again', 0);
   expect(order).toEqual([]);
   await waitUntil('the turn of the loop ends', () => order.length === 5);
   expect(order[0]).toBe('popped');
@@ -252,7 +252,7 @@ test('clients waiting since an earlier turn get their replies first, and each co
   expect(world.journals[0].written()).toBe(world.journals[0].head());
 });
 
-test('pushes caused by a batch are sent before its output and after earlier outputs', async () => {
+test('pushes caused by a quantum are sent before its output and after earlier outputs', async () => {
   const world = new World(2, POLICY.none);
   const order: string[] = [];
   class Noted extends Sink {
@@ -262,30 +262,30 @@ test('pushes caused by a batch are sent before its output and after earlier outp
     }
   }
   const [reader, writer] = [new Noted(), new Noted()];
-  world.batch(reader, 'read', 0);
+  world.dependencies(reader, 'read', 0);
   for (const reply of ['written', 'w'.repeat(200_000)]) {
     const start = world.reply.pos;
     world.reply.simple(reply);
     const flush = () => {
-      for (const push of ['push', 'p'.repeat(150_000)]) world.batch(reader, push);
+      for (const push of ['push', 'p'.repeat(150_000)]) world.dependencies(reader, push);
     };
-    world.outbox.endBatch(writer, start, false, { flush });
+    world.outbox.endQuantum(writer, start, false, { flush });
   }
   await waitUntil('the turn of the loop ends', () => order.length === 7);
   const pushes = ['push', 'p'.repeat(10)];
   expect(order).toEqual(['read', ...pushes, 'written', ...pushes, 'w'.repeat(10)]);
   const start = world.reply.pos;
   let flushed = 0;
-  world.outbox.endBatch(writer, start, false, { flush: () => flushed++ });
+  world.outbox.endQuantum(writer, start, false, { flush: () => flushed++ });
   expect(flushed).toBe(1);
 });
 
 test('long outputs, or many bytes in total, are sent before the end of the turn', () => {
   const world = new World(1, POLICY.none);
   const sinks = Array.from({ length: 7 }, () => new Sink());
-  world.batch(sinks[0], 'x'.repeat(40_000), 0);
+  world.dependencies(sinks[0], 'x'.repeat(40_000), 0);
   expect(sinks[0].sent.length).toBe(40_003);
-  for (const sink of sinks) world.batch(sink, 'y'.repeat(25_000), 0);
+  for (const sink of sinks) world.dependencies(sink, 'y'.repeat(25_000), 0);
   expect(sinks[0].sent).toMatch(/\+y+\r\n$/);
   expect(sinks[4].sent.length).toBe(25_003);
   expect(sinks[6].sent).toBe('');
@@ -297,7 +297,7 @@ test('this thread sleeps while another one writes the journal, and then continue
   const { i32 } = new JournalWords(world.memory, 0);
   world.write(0);
   expect(Atomics.compareExchange(i32, GLOBAL.flush, 0, 1)).toBe(0);
-  world.batch(sink, 'wrote', 0);
+  world.dependencies(sink, 'wrote', 0);
   for (let i = 0; i < 200; i++) await new Promise(setImmediate);
   expect(sink.sent).toBe('');
   expect(world.turns).toBeLessThan(5);
@@ -306,37 +306,37 @@ test('this thread sleeps while another one writes the journal, and then continue
   expect(world.turns).toBeLessThan(5);
 });
 
-test('a client that keeps sending does not delay a reply forever while another thread is always in a batch', async () => {
+test('a client that keeps sending does not delay a reply forever while another thread is always in a quantum', async () => {
   const world = new World(1);
   const [single, bulk] = [new Sink(), new Sink()];
   const { i32 } = world.journals[0];
   let epoch = enterEpoch(i32);
-  const beginNextBatch = (): void => {
+  const beginNextQuantum = (): void => {
     leaveEpoch(i32, epoch);
     epoch = enterEpoch(i32);
   };
   world.drainAllBlocking = () => {
-    while (!world.journals[0].drain()) beginNextBatch();
+    while (!world.journals[0].drain()) beginNextQuantum();
   };
   world.write(0);
-  world.batch(single, 'wrote', 0);
+  world.dependencies(single, 'wrote', 0);
   await waitUntil('the reply is sent', () => {
-    beginNextBatch();
+    beginNextQuantum();
     world.write(0);
-    world.batch(bulk, 'more', 0);
+    world.dependencies(bulk, 'more', 0);
     return single.sent !== '';
   });
   leaveEpoch(i32, epoch);
 });
 
-test('a batch that touched a key with an `always` rule requests a sync and is held until its shard is durable', async () => {
+test('a quantum that touched a key with an `always` rule requests a sync and is held until its shard is durable', async () => {
   const world = new World(2, POLICY.no, new DurabilityRules('a always'));
   const [holds, free] = [new Sink(), new Sink()];
   world.write(0);
   world.write(1);
-  world.batch(free, 'touched another key', 0);
+  world.dependencies(free, 'touched another key', 0);
   world.waits[1] = 1;
-  world.batch(holds, 'touched a', 1);
+  world.dependencies(holds, 'touched a', 1);
   world.waits[1] = 0;
   await waitUntil('the other one is answered', () => free.sent !== '');
   expect(holds.sent).toBe('');
@@ -354,25 +354,25 @@ test('after a failed sync, clients waiting for a sync are disconnected, but not 
   world.write(0);
   world.write(1);
   world.waits[1] = 1;
-  world.batch(early, 'touched a', 1);
+  world.dependencies(early, 'touched a', 1);
   await waitUntil('it is held', () => early.heldOutputs.length === 1);
   world.outbox.release();
   expect(early.closed).toBe(false);
   world.syncFailed = true;
   world.outbox.release();
   expect([early.closed, early.sent, early.owedBytes, early.heldOutputs]).toEqual([true, '', 0, []]);
-  world.batch(late, 'touched a', 1);
+  world.dependencies(late, 'touched a', 1);
   world.waits[1] = 0;
-  world.batch(free, 'touched another key', 0);
+  world.dependencies(free, 'touched another key', 0);
   await waitUntil('it is told, too', () => late.closed);
   expect([late.sent, free.sent, free.closed]).toEqual(['', '+touched another key\r\n', false]);
 });
 
 describe('a full disk', () => {
-  /** Ends a batch of one read-only command that replies with `text`. */
+  /** Ends a quantum of one read-only command that replies with `text`. */
   function read(world: World, sink: Sink, text: string, shard: number): void {
     world.wrote = false;
-    world.batch(sink, text, shard);
+    world.dependencies(sink, text, shard);
     world.wrote = true;
   }
 
@@ -387,7 +387,7 @@ describe('a full disk', () => {
       world.reply.simple(text);
     }
     world.touch(0);
-    world.outbox.endBatch(sink, start);
+    world.outbox.endQuantum(sink, start);
   }
 
   test.each([['no'], ['always']] as const)(
@@ -440,7 +440,7 @@ describe('readers under `always`', () => {
       const start = world.reply.pos;
       world.reply.simple('x');
       world.effects.touch(0, shown);
-      world.outbox.endBatch(sink, start);
+      world.outbox.endQuantum(sink, start);
       await waitUntil('the output is sent or held', () => world.reply.pos === 0, undefined, 0);
     };
     const write = (sink: Sink): Promise<void> => {
@@ -520,7 +520,7 @@ describe('the reply to a single command', () => {
   function stageSingle(world: World): Sink {
     const sink = new Sink();
     world.write(0);
-    world.batch(sink, 'single', 0);
+    world.dependencies(sink, 'single', 0);
     world.outbox.limitDelay(false, 10);
     return sink;
   }

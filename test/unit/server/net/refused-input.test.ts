@@ -2,7 +2,7 @@ import { Socket } from 'node:net';
 import { afterEach, expect, onTestFinished, test, vi } from 'vitest';
 import { oldValueOf } from '../../../../src/engine/api/records/key-history.ts';
 import type { Session } from '../../../../src/engine/api/session/session.ts';
-import { BatchEffects } from '../../../../src/engine/dispatch/publish/batch-effects.ts';
+import { ReplyDependencies } from '../../../../src/engine/dispatch/reply/reply-dependencies.ts';
 import { PacketSocket } from '../../../../src/features/cluster/node/packet-socket.ts';
 import { ImportFrames } from '../../../../src/features/cluster/slot-migration/import-frames.ts';
 import { runImportStep } from '../../../../src/features/cluster/slot-migration/import-work.ts';
@@ -28,7 +28,7 @@ test('a push whose allocation fails marks the output as truncated, even if later
   refuseNext('allocUnsafe');
   pushes.add(BYTES, 0, 100, -1);
   pushes.add(BYTES, 0, 10, -1);
-  pushes.moveTo({} as Session, reply, new BatchEffects(1));
+  pushes.moveTo({} as Session, reply, new ReplyDependencies(1));
   expect(reply.isTruncated).toBe(true);
 });
 

@@ -61,7 +61,7 @@ describe('timing of commands', () => {
     expect(server.run('INFO', 'commandstats')).toContain(line);
     expect(server.run('INFO', 'latencystats')).toContain('latency_percentiles_usec_get:p50=3.');
     expect(server.run('LATENCY', 'HISTOGRAM', 'get')).toContain('$3\r\nget\r\n');
-    // A thread that did not run RESETSTAT notices the reset with its next batch.
+    // A thread that did not run RESETSTAT notices the reset with its next quantum.
     for (let i = 0; i < 100; i++) server.run('GET', 'k');
     server.server.commandStats.reset();
     server.timing.openSegment(0);

@@ -115,7 +115,7 @@ describe('a master', () => {
     send('SET', a, 'v', 'PX', 500);
     const { executor } = worker;
     expect(executor.time.advance(0, rig.nowMs + HOUR)).toBe(rig.nowMs);
-    executor.time.batchClockMs = rig.nowMs + HOUR;
+    executor.time.quantumClockMs = rig.nowMs + HOUR;
     executor.tryShard(0);
     expect(executor.time.enter()).toBe(rig.nowMs);
     executor.latched.release();

@@ -96,7 +96,7 @@ export class Pipelines {
     this.batched = runPipeline(parts, session, commands);
     this.replies = parts.reply.buf.toString('latin1', 0, parts.reply.pos);
     parts.reply.rewind(0);
-    parts.executor.batch.clear();
+    parts.executor.dependencies.clear();
     return this.replies;
   }
 

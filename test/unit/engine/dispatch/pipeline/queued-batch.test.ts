@@ -7,8 +7,8 @@ import { describe, expect, test, vi } from 'vitest';
 import { isLatchFree } from '../../../../../native-free-shm/sync/latch.ts';
 import { heldByMe } from '../../../../../native-free-shm/sync/latch-watch.ts';
 import { CALLS_AFTER_SLOW } from '../../../../../src/engine/dispatch/account/command-timing.ts';
-import { withErrors } from '../../../../../src/engine/dispatch/publish/batch-effects.ts';
-import type { ReplyLedger } from '../../../../../src/engine/dispatch/publish/reply-ledger.ts';
+import { withErrors } from '../../../../../src/engine/dispatch/reply/reply-dependencies.ts';
+import type { ReplyLedger } from '../../../../../src/engine/dispatch/reply/reply-ledger.ts';
 import { FIRST_WORKER, INTEREST, SHARD, SHARD_F64, STATE } from '../../../../../src/storage/shard/shared-memory.ts';
 import {
   type Command,
@@ -464,8 +464,8 @@ test('reply offsets follow the reordering, so a disk failure replaces exactly th
     ['GET', LEFT],
   ];
   expect(pipelines.offer(commands)).toBe(commands.length);
-  const { written } = executor.batch;
-  const offsets = written.between(written.endBatch(), written.ended);
+  const { written } = executor.dependencies;
+  const offsets = written.between(written.endQuantum(), written.ended);
   const failed = withErrors(reply.buf.subarray(0, reply.pos), 0, offsets, () => Buffer.from('-DISK\r\n'));
   expect(failed.toString().replace(large, '…')).toBe(
     `${OK}-DISK\r\n${bulk('data')}$70000\r\n…\r\n-DISK\r\n:0\r\n-DISK\r\n${bulk('1')}`,
@@ -507,18 +507,18 @@ describe('a sorted batch that stops early has run a prefix of the pipeline', () 
 });
 
 describe('a batch keeps program order, and INFO counts why', () => {
-  const ledger: ReplyLedger = { beginBatch() {}, use() {}, beforePublish() {}, add() {}, endBatch: () => null };
+  const ledger: ReplyLedger = { beginQuantum() {}, use() {}, beforePublish() {}, add() {}, endQuantum: () => null };
 
   test('under Raft', () => {
     const pipelines = twoShards();
-    pipelines.server.parts().executor.batch.ledger = ledger;
+    pipelines.server.parts().executor.dependencies.ledger = ledger;
     expect(pipelines.send(zigzag(4, 'INCR'))).toBe(integers(1, 1, 2, 2));
     expect(recordedShards(pipelines)).toEqual([0, 1, 0, 1]);
     expect(pipelines.batchCounts()).toEqual({ in_order_consensus: 1 });
   });
 
   test.each<[string, (pipelines: Pipelines) => unknown]>([
-    ['under Raft', ({ server }) => (server.parts().executor.batch.ledger = ledger)],
+    ['under Raft', ({ server }) => (server.parts().executor.dependencies.ledger = ledger)],
     ['with a replica', (pipelines) => pipelines.readStream()],
     ['with keyspace events', (pipelines) => pipelines.subscribeToEvents()],
   ])('within one shard, where it publishes each command separately %s', (_, observe) => {

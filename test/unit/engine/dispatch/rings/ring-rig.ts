@@ -45,7 +45,7 @@ export function sendPipeline(worker: RigWorker, client: RigClient, line: string)
   const reader = new RequestReader();
   reader.authenticated = true;
   pipeline.read(reader, input, 0, input.length, client.session.db);
-  executor.time.batchClockMs = server.nowMs();
+  executor.time.quantumClockMs = server.nowMs();
   for (let i = 0, ran = 1; ran > 0 && i < pipeline.count; i += ran)
     ran = dispatcher.dispatchBatch(client.session, pipeline, i, Number.POSITIVE_INFINITY);
   client.shown = worker.shown();

@@ -33,7 +33,7 @@ function besideReader(server: InProcess, ...words: string[]): string | null {
   for (const latch of others) expect(latch.tryShare()).toBe(true);
   const { dispatcher, executor, reply } = server.parts();
   const session = server.connect();
-  executor.time.batchClockMs = server.nowMs;
+  executor.time.quantumClockMs = server.nowMs;
   dispatcher.dispatch(session, Args.of(...words));
   const answer = reply.buf.toString('latin1', 0, reply.pos);
   reply.rewind(0);

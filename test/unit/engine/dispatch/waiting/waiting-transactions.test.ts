@@ -1,9 +1,9 @@
-/** Tests EXEC with busy latches, and atomic batches of commands as scripts use them. */
+/** Tests EXEC with busy latches, and compound operations as scripts use them. */
 
 import { expect, test } from 'vitest';
 import { DONE, NEEDS_LATCHES } from '../../../../../src/engine/api/session/verdict.ts';
 import { FIRST_ATTEMPT } from '../../../../../src/engine/dispatch/acquire/attempt.ts';
-import { AtomicBatch } from '../../../../../src/engine/dispatch/run/atomic-batch.ts';
+import { CompoundOperation } from '../../../../../src/engine/dispatch/run/compound-operation.ts';
 import { COMMANDS } from '../../../../../src/features/list.ts';
 import { Args } from '../../../../../src/resp/args.ts';
 import { ShardList } from '../../../../../src/storage/shard/shard-list.ts';
@@ -96,51 +96,51 @@ test('replies from other threads are inserted at their positions in the EXEC rep
   expect(answers).toEqual(['*5\r\n+OK\r\n+one\r\n$1\r\n1\r\n+two\r\n+PONG\r\n']);
 });
 
-test('a running batch can take more latches if they are free and their shards are not ahead in time', () => {
+test('a running operation can take more latches if they are free and their shards are not ahead in time', () => {
   const rig = new WorkerRig({ shards: 3 });
   const [worker] = rig.workers;
   const { executor, reply } = worker;
-  const atomicBatch = new AtomicBatch(executor);
+  const compound = new CompoundOperation(executor);
   const set = COMMANDS.byName('set')!;
-  const run = (shard: number) => atomicBatch.runNested(set, Args.of('set', rig.keyOf(shard), 'v'), reply, 0, false);
+  const run = (shard: number) => compound.runNested(set, Args.of('set', rig.keyOf(shard), 'v'), reply, 0, false);
   const listOf = (...shards: number[]): ShardList => {
     const list = new ShardList(3);
     list.select((shard) => shards.includes(shard));
     return list;
   };
-  executor.time.batchClockMs = rig.nowMs;
-  atomicBatch.collected.clear();
-  atomicBatch.collected.add(0);
-  expect(atomicBatch.latchCollected(reply, true, 0, FIRST_ATTEMPT)).toBe(DONE);
+  executor.time.quantumClockMs = rig.nowMs;
+  compound.collected.clear();
+  compound.collected.add(0);
+  expect(compound.latchCollected(reply, true, 0, FIRST_ATTEMPT)).toBe(DONE);
   expect([run(0), run(1)]).toEqual([DONE, NEEDS_LATCHES]);
   rig.outside.latches[2].tryAcquire();
-  expect(atomicBatch.tryLatchMore(listOf(1, 2))).toBe(false);
+  expect(compound.tryLatchMore(listOf(1, 2))).toBe(false);
   expect([run(1), rig.outside.latches[1].tryAcquire()]).toEqual([NEEDS_LATCHES, true]);
   rig.outside.latches[1].release();
   rig.outside.latches[2].release();
   rig.outside.headers[2].f64[SHARD_F64.newestMs] = rig.nowMs + 5;
-  expect(atomicBatch.tryLatchMore(listOf(2))).toBe(false);
-  expect(atomicBatch.tryLatchMore(listOf(1))).toBe(true);
+  expect(compound.tryLatchMore(listOf(2))).toBe(false);
+  expect(compound.tryLatchMore(listOf(1))).toBe(true);
   expect(run(1)).toBe(DONE);
-  atomicBatch.end(reply, set, 0);
+  compound.end(reply, set, 0);
   for (const latch of rig.outside.latches) {
     expect(latch.tryAcquire()).toBe(true);
     latch.release();
   }
 });
 
-test('the confirm callback of an atomic batch sees the shards of the batch, not of the last routed command', () => {
+test('the confirm callback of a compound operation sees the shards of the operation, not of the last routed command', () => {
   const rig = new WorkerRig({ shards: 3 });
   const [{ executor, reply }] = rig.workers;
-  const atomicBatch = new AtomicBatch(executor);
+  const compound = new CompoundOperation(executor);
   let seen: number[] = [];
   const confirm = (): boolean => {
     seen = [...executor.ctx.commandShards];
     return false;
   };
-  atomicBatch.collected.clear();
-  atomicBatch.collected.add(1);
+  compound.collected.clear();
+  compound.collected.add(1);
   executor.router.route(COMMANDS.byName('dbsize')!, Args.of('dbsize'), 0);
-  atomicBatch.latchCollected(reply, true, 0, { ...FIRST_ATTEMPT, confirm });
+  compound.latchCollected(reply, true, 0, { ...FIRST_ATTEMPT, confirm });
   expect(seen).toEqual([1]);
 });

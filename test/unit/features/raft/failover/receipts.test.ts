@@ -48,10 +48,10 @@ class Link {
     this.observer.observe(this.log, 0);
   }
 
-  /** Runs commands as one batch. Each command gets a log entry of its own, which is empty if it has no records. */
+  /** Runs commands as one quantum. Each command gets a log entry of its own, which is empty if it has no records. */
   run(...commands: string[]): void {
     const { reply, dispatcher } = this.node.worker;
-    this.writer.beginBatch(reply.pos);
+    this.writer.beginQuantum(reply.pos);
     for (const command of commands) {
       const start = reply.pos;
       this.queue.writeStrings(command.split(' '));
@@ -104,14 +104,14 @@ class Link {
 test('requests up to the last committed write get their original replies, and the others are resent', async () => {
   const node = new DataRig(MODE.leading);
   const command = fc.constantFrom('INCR a', 'INCR b', 'GET a', 'GET b', 'DEL a b', 'SETNX a 5', 'GETDEL b');
-  const batches = fc.array(fc.array(command, { minLength: 1 }), { minLength: 1 });
+  const quanta = fc.array(fc.array(command, { minLength: 1 }), { minLength: 1 });
   await fc.assert(
-    fc.property(batches, fc.nat(), fc.nat(), (all, keptChoice, receivedChoice) => {
+    fc.property(quanta, fc.nat(), fc.nat(), (all, keptChoice, receivedChoice) => {
       const link = new Link(node);
       const kept = keptChoice % (all.flat().length + 1);
       const received = receivedChoice % (kept + 1);
-      for (const batch of all) {
-        link.run(...batch);
+      for (const quantum of all) {
+        link.run(...quantum);
         link.receive(Math.min(received, link.replies.length));
       }
       link.elect(kept);

@@ -1,7 +1,7 @@
 /**
- * Tracks which shards' data the replies of the current batch reflect, and whether the batch changed data. The outbox
- * delays the replies until those changes are as durable as the sync policies require (rule "durable before visible",
- * rule "written before the reply").
+ * Tracks which shards' data the replies of the current quantum reflect, and whether the quantum changed data. The
+ * outbox delays the replies until those changes are as durable as the sync policies require (rule "durable before
+ * visible", rule "written before the reply").
  */
 
 import { LF, MINUS } from '../../../resp/ascii.ts';
@@ -11,22 +11,22 @@ import { THRESHOLDS } from '../../../thresholds.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import type { ReplyLedger } from './reply-ledger.ts';
 
-/** A placeholder position that stands for the journal's head at the end of the batch. */
+/** A placeholder position that stands for the journal's head at the end of the quantum. */
 export const HEAD = Number.POSITIVE_INFINITY;
 
 /**
- * Collects what the replies of one batch must wait for: the shards whose data they reflect, and a position in each
+ * Collects what the replies of one quantum must wait for: the shards whose data they reflect, and a position in each
  * shard's journal.
  */
-export class BatchEffects {
-  /** The distinct shards that the batch has used, in the first `touchedCount` elements. */
+export class ReplyDependencies {
+  /** The distinct shards that the quantum has used, in the first `touchedCount` elements. */
   readonly touched: Int32Array;
   touchedCount = 0;
   /** A flag for each shard: 1 if replies may have to wait until its journal is synced. */
   readonly waits: Uint8Array;
   /** For each touched shard, the journal position up to which the replies may reflect changes. */
   readonly shown: Float64Array;
-  /** True if the batch changed data. */
+  /** True if the quantum changed data. */
   wrote = false;
   /** The replies that acknowledge changes. */
   readonly written = new WrittenReplies();
@@ -42,7 +42,8 @@ export class BatchEffects {
   }
 
   /**
-   * Records that the batch has read or changed `shard`, and that its replies reflect changes up to journal `position`.
+   * Records that the quantum has read or changed `shard`, and that its replies reflect changes up to journal
+   * `position`.
    */
   touch(shard: number, position = HEAD): void {
     this.waits[shard] = 1;
@@ -68,7 +69,7 @@ export class BatchEffects {
     if (!command.handsOut) this.written.add(start);
   }
 
-  /** Resets the state for the next batch. Call it at the end of a batch, or of a run for another worker. */
+  /** Resets the state for the next quantum. Call it at the end of a quantum, or of a run for another worker. */
   clear(): void {
     for (let i = 0; i < this.touchedCount; i++) {
       this.marks[this.touched[i]] = 0;
@@ -76,7 +77,7 @@ export class BatchEffects {
     }
     this.touchedCount = 0;
     this.wrote = false;
-    this.written.dropBatch();
+    this.written.dropQuantum();
   }
 }
 
@@ -86,7 +87,8 @@ export class BatchEffects {
 // changes exist only in memory and would be lost if the process exited, so the outbox (src/server/net/outbox.ts)
 // replaces these replies with an error. Replies to reads are sent unchanged.
 //
-//   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     ascending by buffer position
+//   offsets | reply | reply | EXEC's reply | -1 | -2 - element | -2 - element | reply |     ascending by buffer
+//   position
 //                                            ^ the next entries are elements of EXEC's reply; only these are replaced
 //
 // Invariant: `add` runs for every write, so it costs only one comparison and one store.
@@ -94,13 +96,13 @@ export class BatchEffects {
 const ELEMENTS = -1;
 
 /**
- * The offsets for one reply buffer. Entries are kept until `clear`. `between` copies the entries of finished batches.
+ * The offsets for one reply buffer. Entries are kept until `clear`. `between` copies the entries of finished quanta.
  */
 class WrittenReplies {
   private offsets = new Int32Array(THRESHOLDS.firstReplyOffsets);
   private count = 0;
-  /** The index in `offsets` where the running batch begins. */
-  private batch = 0;
+  /** The index in `offsets` where the running quantum begins. */
+  private quantum = 0;
 
   /** Records that the reply at offset `start` of the buffer acknowledges a change. */
   add(start: number): void {
@@ -126,20 +128,20 @@ class WrittenReplies {
   takeBack(reply: ReplyWriter, start: number): void {
     reply.rewind(start);
     let at = this.count;
-    while (at > this.batch && this.offsets[at - 1] < 0) at--;
-    if (at > this.batch && this.offsets[at - 1] === start) this.count = at - 1;
+    while (at > this.quantum && this.offsets[at - 1] < 0) at--;
+    if (at > this.quantum && this.offsets[at - 1] === start) this.count = at - 1;
   }
 
-  /** Discards the entries of the current batch, because another worker sends its output. */
-  dropBatch(): void {
-    this.count = this.batch;
+  /** Discards the entries of the current quantum, because another worker sends its output. */
+  dropQuantum(): void {
+    this.count = this.quantum;
   }
 
-  /** Ends a batch. Returns the index of its first entry, for `between`. */
-  endBatch(): number {
-    const { batch } = this;
-    this.batch = this.count;
-    return batch;
+  /** Ends a quantum. Returns the index of its first entry, for `between`. */
+  endQuantum(): number {
+    const { quantum } = this;
+    this.quantum = this.count;
+    return quantum;
   }
 
   /** Returns a copy of the entries `first` to `end` - 1. */
@@ -147,16 +149,16 @@ class WrittenReplies {
     return this.offsets.slice(first, end);
   }
 
-  /** The number of entries of the batches that have ended. */
+  /** The number of entries of the quanta that have ended. */
   get ended(): number {
-    return this.batch;
+    return this.quantum;
   }
 
-  /** Forgets all batches that have ended. */
+  /** Forgets all quanta that have ended. */
   clear(): void {
-    if (this.batch < this.count) this.offsets.copyWithin(0, this.batch, this.count);
-    this.count -= this.batch;
-    this.batch = 0;
+    if (this.quantum < this.count) this.offsets.copyWithin(0, this.quantum, this.count);
+    this.count -= this.quantum;
+    this.quantum = 0;
   }
 }
 

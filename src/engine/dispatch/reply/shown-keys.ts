@@ -14,27 +14,33 @@ import type { OperationContext } from '../../api/operation-context.ts';
 import type { KeyChanges } from '../../api/records/key-changes.ts';
 import { REACH } from '../../api/spec/command-info.ts';
 import type { ShardRouter } from '../admit/shard-router.ts';
-import { type BatchEffects, HEAD } from './batch-effects.ts';
+import { HEAD, type ReplyDependencies } from './reply-dependencies.ts';
 
 /**
- * Stores the journal positions in BatchEffects. Call `touch` for each latched shard, and `record` after each command.
+ * Stores the journal positions in ReplyDependencies. Call `touch` for each latched shard, and `record` after each
+ * command.
  */
 export class ShownKeys {
   private readonly ctx: OperationContext;
   private readonly journals: readonly Journal[];
   private readonly router: ShardRouter;
-  private readonly batch: BatchEffects;
+  private readonly dependencies: ReplyDependencies;
 
-  constructor(ctx: OperationContext, journals: readonly Journal[], router: ShardRouter, batch: BatchEffects) {
+  constructor(
+    ctx: OperationContext,
+    journals: readonly Journal[],
+    router: ShardRouter,
+    dependencies: ReplyDependencies,
+  ) {
     this.ctx = ctx;
     this.journals = journals;
     this.router = router;
-    this.batch = batch;
+    this.dependencies = dependencies;
   }
 
   /** Records that the operation uses `shard`, so replies may have to wait for its journal. Call after `ctx.begin`. */
   touch(shard: number): void {
-    this.batch.touch(shard, this.atStart(shard));
+    this.dependencies.touch(shard, this.atStart(shard));
   }
 
   /** Works like `touch` for all shards of a command. */
@@ -49,22 +55,22 @@ export class ShownKeys {
    * (rule "durable before visible", rule "durability by key").
    */
   touchByDurabilityRule(command: Command, args: Args): void {
-    const { ctx, router, batch } = this;
+    const { ctx, router, dependencies } = this;
     for (let i = 0; i < ctx.commandShards.count; i++)
-      batch.mark(ctx.commandShards.ids[i], this.atStart(ctx.commandShards.ids[i]));
+      dependencies.mark(ctx.commandShards.ids[i], this.atStart(ctx.commandShards.ids[i]));
     const keys = router.keysOf(command, args);
     const rules = ctx.rules!;
     const showsAnyKey = keys <= 0 || (command.spec.readsUnnamedKeys?.(args) ?? null) !== null;
     // The second database of MOVE and COPY can have a rule of its own.
     if (showsAnyKey || (rules.hasDatabases && command.spec.otherDatabase !== undefined)) {
-      for (const shard of ctx.commandShards) batch.waits[shard] = 1;
+      for (const shard of ctx.commandShards) dependencies.waits[shard] = 1;
       return;
     }
     for (let i = 0; i < keys; i++) {
       const arg = router.keyArgs[i];
       const shard = ctx.shardOfArg[arg];
       const policy = rules.policyOf(ctx.db, args.buf, args.starts[arg], args.ends[arg], this.journals[shard].policy);
-      if (policy === POLICY.always) batch.waits[shard] = 1;
+      if (policy === POLICY.always) dependencies.waits[shard] = 1;
     }
   }
 
@@ -75,7 +81,7 @@ export class ShownKeys {
   private atStart(shard: number): number {
     if (this.ctx.changes === null) return HEAD;
     if (!this.ctx.mayUse(shard)) return 0;
-    this.batch.ledger?.use(shard);
+    this.dependencies.ledger?.use(shard);
     const journal = this.journals[shard];
     return journal.changes.lastChangeOfAll(journal.latchedHead());
   }
@@ -93,7 +99,7 @@ export class ShownKeys {
     if (keys > 0) return;
     for (let i = 0; i < ctx.commandShards.count; i++) {
       if (hasChanged) changes.addAll(ctx.commandShards.ids[i]);
-      this.batch.mark(ctx.commandShards.ids[i], HEAD);
+      this.dependencies.mark(ctx.commandShards.ids[i], HEAD);
     }
   }
 
@@ -102,9 +108,9 @@ export class ShownKeys {
     const shard = ctx.shardOfArg[arg];
     const hash = ctx.hashes[arg];
     if (hasChanged) changes.addKey(shard, hash);
-    // The reply of a blocked client belongs to another batch, and not all of its shards are latched.
+    // The reply of a blocked client belongs to another quantum, and not all of its shards are latched.
     if (ctx.servesWaiter) return;
     const journal = this.journals[shard];
-    this.batch.mark(shard, hasChanged ? HEAD : journal.changes.lastChange(hash, journal.latchedHead()));
+    this.dependencies.mark(shard, hasChanged ? HEAD : journal.changes.lastChange(hash, journal.latchedHead()));
   }
 }

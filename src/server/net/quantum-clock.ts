@@ -1,22 +1,22 @@
 /**
- * The start time of batches. Reading the clocks and checking for changed settings costs as much as a short command, so
- * the batches of one event loop turn share a single reading. Clients cannot observe this, because all their input
+ * The start time of quanta. Reading the clocks and checking for changed settings costs as much as a short command, so
+ * the quanta of one event loop turn share a single reading. Clients cannot observe this, because all their input
  * arrived before that reading (rule "time per shard").
  */
 
-/** A clock reading is reused by the batches that begin within this time. */
+/** A clock reading is reused by the quanta that begin within this time. */
 const SHARED_MS = 1;
 
 /**
  * Caches a clock reading for at most SHARED_MS, and only within one event loop turn. The times are NaN until the first
- * `beginBatch`.
+ * `beginQuantum`.
  */
-export class BatchClock {
+export class QuantumClock {
   /** See Clock.monotonicMs. */
   monotonicMs = Number.NaN;
   /**
-   * The latest known uptime. Each batch updates it when it ends, and the next batch of the turn uses it as its start
-   * time.
+   * The latest known uptime. Each quantum updates it when it ends, and the next quantum of the turn uses it as its
+   * start time.
    */
   uptimeMs = Number.NaN;
   private sharedUntilMs = Number.NEGATIVE_INFINITY;
@@ -31,7 +31,7 @@ export class BatchClock {
   }
 
   /**
-   * Enables sharing of a reading until `endTurn`. The batches in between must process only input that has already
+   * Enables sharing of a reading until `endTurn`. The quanta in between must process only input that has already
    * arrived.
    */
   beginTurn(): void {
@@ -45,14 +45,14 @@ export class BatchClock {
   }
 
   /**
-   * Invalidates the cached reading. Call it for potentially slow work between two batches, which SLOWLOG would
+   * Invalidates the cached reading. Call it for potentially slow work between two quanta, which SLOWLOG would
    * otherwise attribute to the next command.
    */
   expire(): void {
     this.sharedUntilMs = Number.NEGATIVE_INFINITY;
   }
 
-  beginBatch(): void {
+  beginQuantum(): void {
     if (this.uptimeMs < this.sharedUntilMs) return;
     this.monotonicMs = this.readAll();
     this.uptimeMs = this.readUptime();

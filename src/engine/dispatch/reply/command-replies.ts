@@ -14,13 +14,13 @@ import type { CommandInfo } from '../../api/spec/command-info.ts';
 import { hidesUserData, withoutArguments } from '../../stats/user-data.ts';
 import type { CallStatistics } from '../account/call-statistics.ts';
 import { execRefused } from '../admit/gate.ts';
-import type { BatchEffects } from './batch-effects.ts';
+import type { ReplyDependencies } from './reply-dependencies.ts';
 import type { LateReply } from './reply-ledger.ts';
 
 export interface CommandRepliesDeps {
   server: ServerContext;
   reply: ReplyWriter;
-  executor: { readonly ctx: OperationContext; readonly batch: BatchEffects };
+  executor: { readonly ctx: OperationContext; readonly dependencies: ReplyDependencies };
   calls: CallStatistics;
 }
 
@@ -28,14 +28,14 @@ export interface CommandRepliesDeps {
 export class CommandReplies {
   private readonly server: ServerContext;
   private readonly reply: ReplyWriter;
-  private readonly batch: BatchEffects;
+  private readonly dependencies: ReplyDependencies;
   private readonly calls: CallStatistics;
   private readonly ctx: OperationContext;
 
   constructor(deps: CommandRepliesDeps) {
     this.server = deps.server;
     this.reply = deps.reply;
-    this.batch = deps.executor.batch;
+    this.dependencies = deps.executor.dependencies;
     this.ctx = deps.executor.ctx;
     this.calls = deps.calls;
   }
@@ -57,7 +57,7 @@ export class CommandReplies {
   ): typeof ANSWERED {
     if (session.onceNumber !== 0) session.consumeOnce(command);
     if (session.replyMode !== REPLY_MODE.on) this.applyReplyMode(session, start);
-    const { ledger } = this.batch;
+    const { ledger } = this.dependencies;
     if (ledger !== null && (command.usesData || command.spec.showsStream))
       ledger.add(session, start, this.reply.pos, shard, request, late);
     return ANSWERED;
@@ -92,7 +92,7 @@ export class CommandReplies {
       session.replyMode = REPLY_MODE.skipping;
       return;
     }
-    this.batch.written.takeBack(this.reply, start);
+    this.dependencies.written.takeBack(this.reply, start);
     if (session.replyMode === REPLY_MODE.skipping) session.replyMode = REPLY_MODE.on;
   }
 
@@ -106,7 +106,7 @@ export class CommandReplies {
       server.control.log(`== CRITICAL == This master is sending an error to its replica: '${shown}'`);
     }
     server.control.log(`Replica generated a reply to command '${name}', disconnecting it: ${session.addr}`);
-    this.batch.written.takeBack(reply, start);
+    this.dependencies.written.takeBack(reply, start);
     session.closeAfterReply = true;
   }
 
@@ -114,15 +114,15 @@ export class CommandReplies {
    * Moves a reply from the reply buffer to a parked session. If the reply was truncated, closes the connection instead.
    */
   complete(session: Session, start: number): void {
-    const { reply, batch } = this;
+    const { reply, dependencies } = this;
     const { peer } = session;
     if (peer?.completeInPlace !== undefined && session.spliced === null && !reply.isTruncated)
       return peer.completeInPlace(start);
     const bytes = peer === null ? null : reply.copyFrom(start);
     reply.rewind(start);
     if (bytes !== null) return peer!.complete(bytes);
-    // No batch ends here, so the next connection's batch would inherit the entries of this reply.
-    batch.written.takeBack(reply, start);
+    // No quantum ends here, so the next connection's quantum would inherit the entries of this reply.
+    dependencies.written.takeBack(reply, start);
     peer?.closeOverOutput();
   }
 }

@@ -1,5 +1,5 @@
 /**
- * An atomic batch runs several commands as one operation, for EXEC and scripts. It acquires the latches of all its
+ * A compound operation runs several commands as one operation, for EXEC and scripts. It acquires the latches of all its
  * shards, runs the commands, and then publishes one transaction to the journal.
  *
  *   fill `collected` ──► latchCollected ──► runNested … (tryLatchMore) ──► end, or releaseLatches if nothing was changed
@@ -41,17 +41,17 @@ const NEWEST_MS = SHARD_F64.newestMs;
  * Holds the latches of several shards for the duration of an EXEC or a script, and publishes the records of its
  * commands as one transaction.
  */
-export class AtomicBatch {
+export class CompoundOperation {
   readonly latched: LatchSet;
-  /** The shards that the next batch starts with. */
+  /** The shards that the next operation starts with. */
   readonly collected = new ShardSet();
   /** True if `runNested` rejected a write to a locked key. A script that can be undone then rolls back and waits. */
   hitLockedKey = false;
   /** The pub/sub messages that a transaction defers until its commit, or null if commits cannot fail. */
   messages: TransactionMessages | null = null;
-  /** The value of this thread's COUNTER.changes when the batch began. */
+  /** The value of this thread's COUNTER.changes when the operation began. */
   private changesBefore = 0;
-  /** The server state in which the running batch was admitted. */
+  /** The server state in which the running operation was admitted. */
   private gateBits = 0;
   private readonly executor: Executor;
   private readonly ctx: OperationContext;
@@ -87,7 +87,7 @@ export class AtomicBatch {
   }
 
   /**
-   * Acquires the latches of all collected shards, all or none, and begins the batch. After BUSY or GATE nothing has
+   * Acquires the latches of all collected shards, all or none, and begins the operation. After BUSY or GATE nothing has
    * changed, and the caller must collect the shards again. For the other parameters, see `CommandLatches.acquire`.
    */
   latchCollected(reply: ReplyWriter, writes: boolean, gateBits: number, attempt: Attempt): ExecutionResult {
@@ -107,19 +107,19 @@ export class AtomicBatch {
     return begun;
   }
 
-  /** Begins the batch within an operation that has its latches. `publish` or `releaseLatches` must follow. */
+  /** Begins the operation under latches that are already held. `publish` or `releaseLatches` must follow. */
   enter(reply: ReplyWriter): void {
     const { ctx } = this;
     this.changesBefore = ctx.counters[COUNTER.changes];
     reply.mustFinish = this.executor.mustFinish;
-    ctx.isBatch = true;
+    ctx.isCompound = true;
     ctx.mayBlock = false;
   }
 
   /**
-   * Runs one command of the batch. Returns DONE, or NEEDS_LATCHES if the command uses a shard that is not latched. If
-   * the command fails before its first change, its reply is the error, and the changes of earlier commands are kept.
-   * Scripts can undo the whole batch (rule "scripts can be undone"): they capture the latched arenas after
+   * Runs one command of the operation. Returns DONE, or NEEDS_LATCHES if the command uses a shard that is not latched.
+   * If the command fails before its first change, its reply is the error, and the changes of earlier commands are kept.
+   * Scripts can undo the whole operation (rule "scripts can be undone"): they capture the latched arenas after
    * latchCollected, and restore them before releaseLatches. They pass `canWait`, and wait after `hitLockedKey`.
    */
   runNested(
@@ -142,7 +142,7 @@ export class AtomicBatch {
     }
     for (let i = 0; i < ctx.commandShards.count; i++)
       if (!this.latched.has(ctx.commandShards.ids[i])) return NEEDS_LATCHES;
-    ctx.beginNextOfBatch(args, db, noTouch);
+    ctx.beginNextCommand(args, db, noTouch);
     if (executor.needsAllShards(command, args)) return this.runNested(command.wide!, args, reply, db, noTouch, canWait);
     // Switch to the caller's reply buffer: a script has its own, and the command's budget uses that buffer's limit.
     ctx.reply = reply;
@@ -160,8 +160,8 @@ export class AtomicBatch {
       const shard = this.executor.router.route(command, args, db);
       return shard < SEVERAL_SHARDS ? routeError(shard) : null;
     } catch (error) {
-      // Some commands parse their arguments to find their shards, which can throw. No data has changed, so the batch
-      // continues.
+      // Some commands parse their arguments to find their shards, which can throw. No data has changed, so the
+      // operation continues.
       return exceptionError(command.fullName, error);
     }
   }
@@ -171,15 +171,15 @@ export class AtomicBatch {
     return (this.ctx.listening & LOCKS) !== 0;
   }
 
-  /** Releases the latches of a batch that has changed nothing and must wait for a locked key. Returns BUSY. */
+  /** Releases the latches of an operation that has changed nothing and must wait for a locked key. Returns BUSY. */
   waitForLocks(): ExecutionResult {
     this.releaseLatches();
     return BUSY;
   }
 
   /**
-   * Returns true if the routed command stays within the batch's region. This is checked here because the gate saw only
-   * the keys that the batch declared.
+   * Returns true if the routed command stays within the operation's region. This is checked here because the gate saw
+   * only the keys that the operation declared.
    */
   private staysInRegion(command: Command): boolean {
     const { ctx } = this;
@@ -188,9 +188,9 @@ export class AtomicBatch {
   }
 
   /**
-   * Tries to latch more shards for the running batch, without waiting (rule "scripts can be undone"). On failure,
-   * returns false and holds the same latches as before. Besides a busy latch, it fails if the batch's time is earlier
-   * than the shard's time or ahead of the clock (rule "time per shard").
+   * Tries to latch more shards for the running operation, without waiting (rule "scripts can be undone"). On failure,
+   * returns false and holds the same latches as before. Besides a busy latch, it fails if the operation's time is
+   * earlier than the shard's time or ahead of the clock (rule "time per shard").
    */
   tryLatchMore(wanted: ReadonlyShardList): boolean {
     const { latched } = this;
@@ -227,14 +227,14 @@ export class AtomicBatch {
   }
 
   /**
-   * Publishes the records of the batch together, and notifies clients of changed keys. `mark` is where the reply of
+   * Publishes the records of the operation together, and notifies clients of changed keys. `mark` is where the reply of
    * `command`, the EXEC or script, begins. Returns false if there were no records.
    */
   publish(reply: ReplyWriter, command: Command, mark: number): boolean {
     const { executor } = this;
     executor.router.selectShards(this.latched.shards);
     const journalled = executor.publishRequest(command, reply, mark);
-    if (journalled) executor.batch.wrote = true;
+    if (journalled) executor.dependencies.wrote = true;
     this.messages?.release();
     this.leave();
     return journalled;
@@ -253,7 +253,7 @@ export class AtomicBatch {
     return this.ctx.counters[COUNTER.changes] !== this.changesBefore;
   }
 
-  /** Ends a batch whose changes were undone and that will not be retried. */
+  /** Ends an operation whose changes were undone and that will not be retried. */
   abandon(): void {
     const { ctx } = this;
     this.executor.router.selectShards(this.latched.shards);
@@ -263,14 +263,14 @@ export class AtomicBatch {
     this.releaseLatches();
   }
 
-  /** Releases the latches of a batch that changed nothing, or undid its changes. */
+  /** Releases the latches of an operation that changed nothing, or undid its changes. */
   releaseLatches(): void {
     this.leave();
     this.latched.release();
   }
 
   private leave(): void {
-    this.ctx.isBatch = false;
+    this.ctx.isCompound = false;
     this.ctx.mayBlock = true;
     this.executor.versioned.readView = null;
   }
@@ -278,13 +278,14 @@ export class AtomicBatch {
 
 // ---- undo
 //
-// Rolls back an atomic batch while it still holds its latches: restores the shards and discards the staged records.
+// Rolls back a compound operation while it still holds its latches: restores the shards and discards the staged
+// records.
 
 /**
- * Keeps an undo log for each latched shard of an AtomicBatch. After `begin`, the caller must call `keep` or `undo`
+ * Keeps an undo log for each latched shard of a CompoundOperation. After `begin`, the caller must call `keep` or `undo`
  * before it releases the latches.
  */
-export class BatchUndo {
+export class CompoundUndo {
   private readonly ctx: OperationContext;
   private readonly latched: ReadonlyShardList;
   private readonly logs: readonly UndoLog[];
@@ -318,7 +319,7 @@ export class BatchUndo {
     for (let i = 0; i < this.latched.count; i++) this.capture(this.latched.ids[i]);
   }
 
-  /** Starts undo logging for one shard. Call it for each shard that the batch latches after `begin`. */
+  /** Starts undo logging for one shard. Call it for each shard that the operation latches after `begin`. */
   capture(shard: number): void {
     this.logs[shard].begin();
     this.ctx.spaces[shard].beginUndoable();

@@ -1,12 +1,12 @@
 /**
- * Tracks which replies of a connection's batch return data and which acknowledge a write. A ledger exists only if a
+ * Tracks which replies of a connection's quantum return data and which acknowledge a write. A ledger exists only if a
  * commit can fail after the command has run. Its entries are passed with the delayed output to CommitWait
  * (src/server/net/commit-wait.ts). A ledger may also keep requests and journal replies, to recover from such a failure.
  *
- *   beginBatch ──► for each request: use … ──► beforePublish ──► add ──► endBatch
+ *   beginQuantum ──► for each request: use … ──► beforePublish ──► add ──► endQuantum
  *
  * Writes that publish together (`Placement.joinsWrites`) are added first, and share one `beforePublish`.
- * A request that has waited has no `beginBatch`, and no `endBatch` if its client has left.
+ * A request that has waited has no `beginQuantum`, and no `endQuantum` if its client has left.
  */
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
@@ -20,7 +20,7 @@ export const UNKNOWN_RECORDS = -2;
 /** The `shard` of `ReplyLedger.add` for push messages that reveal changes. */
 export const PUSHES = -3;
 
-/** Describes the reply of a request that has published its records in an earlier batch, or on another thread. */
+/** Describes the reply of a request that has published its records in an earlier quantum, or on another thread. */
 export interface LateReply {
   /** The records end at position `recordEnd` of this shard's journal. */
   readonly recordShard: number;
@@ -34,7 +34,7 @@ export const LATE_WRITE: LateReply = { recordShard: UNKNOWN_RECORDS, recordEnd: 
 
 /** In all hooks, `start` and `end` are offsets in the reply buffer. */
 export interface ReplyLedger {
-  beginBatch(session: Session, start: number): void;
+  beginQuantum(session: Session, start: number): void;
   /** Records that the running command uses `shard`. Called under the shard's latch. */
   use(shard: number): void;
   /**
@@ -56,8 +56,8 @@ export interface ReplyLedger {
    */
   add(session: Session, start: number, end: number, shard: number, request: Args | null, late: LateReply | null): void;
   /**
-   * Called with all output of a connection, in order, before it is sent or held. Returns the entries of the batch if
+   * Called with all output of a connection, in order, before it is sent or held. Returns the entries of the quantum if
    * the output `mayWait`, otherwise null.
    */
-  endBatch(session: Session, buf: Buffer, start: number, end: number, mayWait: boolean): number[] | null;
+  endQuantum(session: Session, buf: Buffer, start: number, end: number, mayWait: boolean): number[] | null;
 }
