@@ -43,7 +43,11 @@ const OTHER_THREADS: Omit<Program, 'main'> = {
       });
     },
     journal: runJournalThread,
-    raft: (host, port, data) => new RaftThread(data, port as never, host).answerRequests(),
+    raft(host, port, data) {
+      const thread = new RaftThread(data, port as never, host);
+      LIVES.get(THREADS.get(port.loop)!.process)!.raft = thread;
+      thread.answerRequests();
+    },
     cluster: (host, port, data) => new ClusterThread(data, port as never, host).open(),
   },
   pools: { background: backgroundTaskRunner },
@@ -86,6 +90,7 @@ export class Life {
   process!: Process;
   acceptor: Acceptor | null = null;
   readonly workers: WorkerThread[] = [];
+  raft: RaftThread | null = null;
   isReady = false;
   isOutOfMemory = false;
   /** Decides on each buffer while the system refuses some. */

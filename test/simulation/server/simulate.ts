@@ -5,7 +5,6 @@ import { parseArgs } from 'node:util';
 import type { Plant } from '../../support/planted-server.ts';
 import { referenceServer } from '../../support/server-command.ts';
 import type { LineCoverage } from './coverage.ts';
-import { DRILL_STEP } from './drills/step.ts';
 import { drawMutants, type Mutant } from './mutants.ts';
 import { PAST_DEFECTS } from './past-defects.ts';
 import { countFaults, describeDensity, formatReport } from './report.ts';
@@ -18,7 +17,7 @@ const USAGE = `npm run simulate -- [options]
   --shrink S      shrinks each failure for up to S seconds (60 with --seed, otherwise 0)
   --seeds COUNT   runs this many consecutive seeds (100), from a random one or --from N
   --step 4        runs only every fourth seed, which all have one topology
-  --drills        omits the load, and runs only the drills of every third seed
+  --drills        omits the load, and runs only the drills
   --seconds S     starts no seed after this time
   --jobs J        the number of processes (1)
   --twice         runs each seed twice, and compares all replies and files
@@ -95,7 +94,7 @@ async function runSeeds(plants: readonly Plant[], maxCpuSeconds = Infinity, firs
     (plants.length > 0 && reports.some(({ failure }) => failure));
   const work = async (runner: SeedRunner): Promise<void> => {
     while (!isDone()) {
-      const seed = first + Number(options.step ?? (options.drills ? DRILL_STEP : 1)) * started++;
+      const seed = first + Number(options.step ?? 1) * started++;
       const report = await runner.run({
         seed,
         twice: options.twice,

@@ -41,8 +41,8 @@ test('the fixed seeds pass, replay byte for byte, and reach every topology, feat
 test('each drill passes', async () => {
   const runner = newRunner();
   const reached: string[] = [];
-  // A mutant gets about this many seeds.
-  for (let seed = 0; seed < 40; seed++) {
+  // A mutant gets at least this many seeds.
+  for (let seed = 0; seed < 20; seed++) {
     const { failure, states } = await runner.run({ ...ONCE, seed, onlyDrill: true });
     expect(failure?.text, `npm run simulate -- --drills --seed ${seed}`).toBeUndefined();
     reached.push(...Object.keys(states));

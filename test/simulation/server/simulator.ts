@@ -10,7 +10,7 @@ import { decodeReply } from '../../support/reply-reader.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';
 import { COMPANION_NAMES, withCompanions } from './companions/list.ts';
 import { LAB_STATES, labPlanOf, performLabDrills } from './drills/lab/list.ts';
-import { DRILL_STATES, drillPlanOf, hasDrill, performDrill } from './drills/list.ts';
+import { DRILL_STATES, drillPlanOf, drillsOf, performDrill } from './drills/list.ts';
 import { EVENTS, type EventKind } from './events.ts';
 import { type Failure, outcomeOf, type TraceLine } from './history.ts';
 import { loseLatchesIf } from './lost-latches.ts';
@@ -84,11 +84,14 @@ export async function simulate(plan: Plan): Promise<Result> {
 }
 
 export async function simulateDrill(seed: number): Promise<Result> {
-  const lab = resultOf(await simulateSoon(labPlanOf(seed), performLabDrills));
-  if (!hasDrill(seed)) return lab;
-  const other = resultOf(await simulateSoon(drillPlanOf(seed), performDrill));
-  const result = await followedBy(lab, async () => other);
-  return result.failure === null ? { ...result, trace: [...lab.trace, ...other.trace] } : result;
+  let result = resultOf(await simulateSoon(labPlanOf(seed), performLabDrills));
+  for (const name of drillsOf(seed)) {
+    if (result.failure !== null) break;
+    const other = resultOf(await simulateSoon(drillPlanOf(seed, name), (run) => performDrill(run, name)));
+    const trace = other.failure === null ? [...result.trace, ...other.trace] : other.trace;
+    result = { ...(await followedBy(result, async () => other)), trace };
+  }
+  return result;
 }
 
 /** Adds the result of drills, unless the first run has failed. */

@@ -6,6 +6,7 @@ import { findLeak } from '../oracles/leaks.ts';
 import type { Settings } from '../plan.ts';
 import type { Run } from '../run.ts';
 import { PORT, type Server } from '../server.ts';
+import type { Thresholds } from '../thresholds.ts';
 import type { TopologyName } from '../topologies/list.ts';
 import { type Exchange, type Expected, Wire } from './wire.ts';
 
@@ -19,6 +20,8 @@ export interface Drill {
   readonly topology?: TopologyName;
   /** The settings of each server, in addition to plain ones. */
   servers(choice: SeededChoice): Settings[];
+  /** The thresholds on which the expected replies depend. The others are drawn. */
+  readonly thresholds?: Thresholds;
   script(bench: Bench, ...servers: Server[]): Promise<unknown>;
 }
 

@@ -1,6 +1,6 @@
 /**
  * A *drill* is a short script for new, idle servers. It provokes what random load seldom does, such as a lost step of a
- * protocol or a peer that misbehaves, and checks what the guides promise for that case. Some seeds end with one.
+ * protocol or a peer that misbehaves, and checks what the guides promise for that case. Each seed ends with some.
  */
 import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import type { Plan } from '../plan.ts';
@@ -14,7 +14,6 @@ import { RAFT_DRILLS } from './raft.ts';
 import { MASTER_DRILLS } from './scripted-master.ts';
 import { REPLICA_DRILLS } from './scripted-replicas.ts';
 import { SLOT_DRILLS } from './slot-migration.ts';
-import { DRILL_STEP } from './step.ts';
 
 const DRILLS: Readonly<Record<string, Drill>> = {
   ...MIGRATE_DRILLS,
@@ -39,14 +38,18 @@ const PLAIN_SETTINGS = {
 };
 const DRAWN_SETTINGS = { shards: ['1', '2'], workers: ['1', '1', '2'] };
 
-/** These seeds take the drills in turn. The seeds that a mutant gets are enough for one turn (mutants.ts). */
-export const hasDrill = (seed: number): boolean => seed % DRILL_STEP === 0;
-const nameOf = (seed: number): string => NAMES[Math.floor(seed / DRILL_STEP) % NAMES.length];
+/** Any run of this many seeds performs all drills. A mutant gets more seeds than that (mutants.ts). */
+const TURN_SEEDS = 16;
 
-/** Returns the world of a seed's drill. Its delays are short, so that a drill can check the times of timeouts. */
-export function drillPlanOf(seed: number): Plan {
+/** Returns those of the drills that a seed performs. */
+export function drillsOf(seed: number, names = NAMES): string[] {
+  return names.filter((_, i) => i % TURN_SEEDS === seed % TURN_SEEDS);
+}
+
+/** Returns the world of a drill. Its delays are short, so that a drill can check the times of timeouts. */
+export function drillPlanOf(seed: number, name = drillsOf(seed)[0] ?? NAMES[0]): Plan {
   const choice = new SeededChoice(seed + 11);
-  const { topology = 'single', servers } = DRILLS[nameOf(seed)];
+  const { topology = 'single', servers, thresholds } = DRILLS[name];
   const common = { ...PLAIN_SETTINGS, ...draw(choice, DRAWN_SETTINGS) };
   const traits = { cores: 4, syncMs: choice.one([0.3, 1]), readAheadBytes: 2 ** 20 };
   return {
@@ -57,7 +60,7 @@ export function drillPlanOf(seed: number): Plan {
     servers: servers(choice).map((own) => ({ settings: { ...common, ...own }, traits })),
     pace: { clockReadMs: choice.one([0.0005, 0.002]), wakeMs: choice.one([0.02, 0.2]) },
     network: { latencyMs: choice.one([0.1, 1]), windowBytes: 2 ** 16, splitChance: choice.one([0, 0.5]) },
-    thresholds: { ...(choice.chance(0.3) && drawThresholds(choice)), latchedCopyBytes: 16_384 },
+    thresholds: { ...(choice.chance(0.3) && drawThresholds(choice)), latchedCopyBytes: 16_384, ...thresholds },
     counterLimit: choice.one([0, 2 ** 32]),
     garbageLimitBytes: 2 ** 20,
     clients: [],
@@ -66,9 +69,8 @@ export function drillPlanOf(seed: number): Plan {
 }
 
 /** The script of a run whose plan comes from `drillPlanOf`. */
-export async function performDrill(run: Run): Promise<void> {
+export async function performDrill(run: Run, name: string): Promise<void> {
   const { plan, history, topology, servers } = run;
-  const name = nameOf(plan.seed);
   const bench = new Bench(run, name, new SeededChoice(plan.seed + 12));
   run.log.allowAll('a drill');
   for (const server of servers) history.note(server.name, `has for the drill ${JSON.stringify(server.settings)}`);

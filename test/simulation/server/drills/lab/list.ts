@@ -5,7 +5,7 @@
 import { SeededChoice } from '../../../../e2e/differential/seeded-choice.ts';
 import type { Plan } from '../../plan.ts';
 import type { Run } from '../../run.ts';
-import { drillPlanOf } from '../list.ts';
+import { drillPlanOf, drillsOf } from '../list.ts';
 import { COMMAND_DRILLS } from './commands.ts';
 import { DISK_DRILLS } from './disks.ts';
 import { type Drill, Lab } from './lab.ts';
@@ -26,15 +26,9 @@ const LAB_DRILLS: Readonly<Record<string, Drill>> = {
 };
 
 const NAMES = Object.keys(LAB_DRILLS);
-/** Any run of this many seeds performs all drills. */
-const CYCLE_SEEDS = 32;
 const successOf = (name: string): string => `the drill "${name}" ends`;
 /** The entries of `History.states` that count the drills. */
 export const LAB_STATES = NAMES.map(successOf);
-
-function drillsOf(seed: number): string[] {
-  return NAMES.filter((_, i) => i % CYCLE_SEEDS === seed % CYCLE_SEEDS);
-}
 
 /** Returns the world of a seed's lab drills, which make their own servers. */
 export function labPlanOf(seed: number): Plan {
@@ -44,7 +38,7 @@ export function labPlanOf(seed: number): Plan {
 }
 
 /** The script of a run whose plan comes from `labPlanOf`. */
-export async function performLabDrills(run: Run, names = drillsOf(run.plan.seed)): Promise<void> {
+export async function performLabDrills(run: Run, names = drillsOf(run.plan.seed, NAMES)): Promise<void> {
   for (const name of names) {
     const number = NAMES.indexOf(name);
     const choice = new SeededChoice(run.plan.seed * NAMES.length + number);
