@@ -3,11 +3,11 @@
  * expression.ts.
  */
 
-import { isUtf8 } from 'node:buffer';
 import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import { RealDate } from '../../../env/real-time.ts';
 import { distanceMeters } from '../../../storage/types/geo/geo-hash.ts';
 import { SearchError } from '../search-error.ts';
+import { decodeUtf8, encodeUtf8 } from '../utf8-text.ts';
 import { asNumber, asText, ENTRY_BYTES, isList, type Value } from './row-values.ts';
 import { dayOfYear, formatTime, ISO_FORMAT, parseTime } from './time-texts.ts';
 
@@ -67,8 +67,9 @@ function changingCase(change: (text: string) => string): ExpressionFunction {
   const ascii = Uint8Array.from({ length: 128 }, (_, byte) => change(String.fromCharCode(byte)).charCodeAt(0));
   const run = (value: Value): Value => {
     if (typeof value !== 'string') return null;
+    const text = decodeUtf8(value);
+    if (text !== null) return encodeUtf8(change(text));
     const bytes = Buffer.from(value, 'latin1');
-    if (isUtf8(bytes)) return Buffer.from(change(bytes.toString())).toString('latin1');
     for (let i = 0; i < bytes.length; i++) if (bytes[i] < 128) bytes[i] = ascii[bytes[i]];
     return bytes.toString('latin1');
   };

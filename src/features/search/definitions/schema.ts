@@ -1,5 +1,4 @@
 /** Index definitions, and their parser for the arguments of FT.CREATE. All strings are latin1. */
-import { isUtf8 } from 'node:buffer';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { JsonError } from '../../json/json-error.ts';
 import { parsePath, parsePathWithBudget } from '../../json/path/parse-path.ts';
@@ -9,6 +8,7 @@ import type { GraphOptions } from '../../vectors/graph-layout.ts';
 import { ArgumentCursor, numberOf } from '../argument-cursor.ts';
 import { ENGLISH, takeLanguage } from '../languages/languages.ts';
 import { notSupported, SearchError, shown } from '../search-error.ts';
+import { decodeUtf8, encodeUtf8 } from '../utf8-text.ts';
 import { heapBytesOf, Synonyms, type TermRecord } from './term-lists.ts';
 
 export const MAX_FIELDS = 1024;
@@ -280,11 +280,11 @@ export function jsonPathOf(path: string, budget: Budget | null): Path {
  * Lower-cases UTF-8 text that is given as a latin1 string. If the bytes are not valid UTF-8, only ASCII letters are
  * converted.
  */
-export function lowerCase(text: string): string {
-  if (!/[\x80-\xff]/.test(text)) return text.toLowerCase();
-  const bytes = Buffer.from(text, 'latin1');
-  if (!isUtf8(bytes)) return text.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
+export function lowerCase(bytes: string): string {
+  const text = decodeUtf8(bytes);
+  if (text === bytes) return text.toLowerCase();
+  if (text === null) return bytes.replace(/[A-Z]+/g, (letters) => letters.toLowerCase());
   // Map the final sigma (ς) to σ. `toLowerCase` produces it at the end of a string, so a lower-cased prefix would
   // otherwise not match its word.
-  return Buffer.from(bytes.toString().toLowerCase().replaceAll('ς', 'σ')).toString('latin1');
+  return encodeUtf8(text.toLowerCase().replaceAll('ς', 'σ'));
 }

@@ -2,10 +2,10 @@
  * The languages of indexes and queries, which differ only in their stemmer. All strings are UTF-8 bytes represented as
  * latin1.
  */
-import { isUtf8 } from 'node:buffer';
 import { stem as englishStem } from 'porter2';
 import type { ArgumentCursor } from '../argument-cursor.ts';
 import { notSupported } from '../search-error.ts';
+import { decodeUtf8, encodeUtf8 } from '../utf8-text.ts';
 import { loadStemmer } from './load-stemmer.ts';
 
 /**
@@ -37,21 +37,14 @@ export class Language {
 
   /** Returns the stem of a query term. A word that is too long or not valid UTF-8 is returned unchanged. */
   queryStem(word: string): string {
-    if (word.length > MAX_STEMMED_BYTES) return word;
-    if (!/[\x80-\xff]/.test(word)) return this.bytesOfStem(word);
-    const bytes = Buffer.from(word, 'latin1');
-    return isUtf8(bytes) ? this.bytesOfStem(bytes.toString()) : word;
+    const letters = word.length > MAX_STEMMED_BYTES ? null : decodeUtf8(word);
+    // Fall back to the word if its stem is empty, because an empty stem would match empty fields.
+    return letters === null ? word : encodeUtf8(this.stem(letters) || letters);
   }
 
   /** Returns the stem under which a document's word is indexed. A short word is returned unchanged. */
   documentStem(word: string): string {
     return word.length < MIN_STEMMED_BYTES ? word : this.queryStem(word);
-  }
-
-  private bytesOfStem(letters: string): string {
-    // Fall back to the word if its stem is empty, because an empty stem would match empty fields.
-    const stem = this.stem(letters) || letters;
-    return /[\x80-\uffff]/.test(stem) ? Buffer.from(stem).toString('latin1') : stem;
   }
 }
 

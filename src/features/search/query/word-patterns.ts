@@ -1,8 +1,8 @@
 /**
  * Term matchers for the affix, wildcard and fuzzy patterns of a query. Strings are UTF-8 bytes represented as latin1.
  */
-import { isUtf8 } from 'node:buffer';
 import { unescaped } from '../index/tokens.ts';
+import { decodeUtf8 } from '../utf8-text.ts';
 
 export interface WordPattern {
   /** A prefix that every matching term starts with. May be empty. */
@@ -21,10 +21,9 @@ export interface WordPattern {
 const MAX_COMPARED_BYTES = 256;
 
 /** Splits a string into code points, or into bytes if it is not valid UTF-8. */
-function lettersOf(text: string): ArrayLike<string> {
-  if (!/[\x80-\xff]/.test(text)) return text;
-  const bytes = Buffer.from(text, 'latin1');
-  return isUtf8(bytes) ? [...bytes.toString()] : text;
+function lettersOf(bytes: string): ArrayLike<string> {
+  const text = decodeUtf8(bytes);
+  return text === null || text === bytes ? bytes : [...text];
 }
 
 /** Returns the pattern for `part*`, `*part` or `*part*`. */
