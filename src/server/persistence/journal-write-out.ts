@@ -19,11 +19,7 @@ export function writeOutJournals(
   const control = new JournalControl(memory);
   const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, files));
   const endMs = realClock.uptimeMs() + MAX_WAIT_MS;
-  for (;;) {
-    let left = false;
-    for (const journal of journals) left = (journal.enabled && journal.undrained() && !journal.drain()) || left;
-    if (!left) return true;
-    if (control.state !== 0 || realClock.uptimeMs() > endMs) return false;
-    control.nap();
-  }
+  // Every journal is tried, even after one has failed.
+  const drain = (): boolean => journals.filter((journal) => journal.enabled && !journal.drain()).length === 0;
+  return control.drainBlocking(drain, () => realClock.uptimeMs() <= endMs);
 }

@@ -167,11 +167,7 @@ class LiveSink implements RecordSink {
   }
 
   private drain(): void {
-    while (!this.hasFailed && this.journal.undrained()) {
-      if (this.journal.drain()) continue;
-      if (this.control.state !== 0) this.hasFailed = true;
-      else this.control.nap();
-    }
+    this.hasFailed ||= !this.control.drainBlocking(() => this.journal.drain());
   }
 
   /** Writes the remaining records. Returns false on a disk error. */

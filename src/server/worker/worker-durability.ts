@@ -109,7 +109,9 @@ export class WorkerDurability implements Durability {
   /** Works like `drainAll`, but blocks while other threads are in the way. Gives up if the disk is broken. */
   drainAllBlocking(maxNaps = Number.POSITIVE_INFINITY): void {
     const heads = this.captureHeads();
-    for (let naps = 0; !this.drainToHeads(heads) && !this.diskBroken() && naps < maxNaps; naps++) this.control.nap();
+    let naps = 0;
+    const mayNap = (): boolean => naps++ < maxNaps;
+    this.control.drainBlocking(() => this.drainToHeads(heads), mayNap);
   }
 
   /** Returns the head of each journal, or 0 if the journal has nothing to write. */

@@ -116,13 +116,7 @@ export class JournalControl {
    * write or fsync fails, it closes nothing and returns false.
    */
   closeJournals(journals: readonly Journal[], files: Files): boolean {
-    for (const journal of journals) {
-      while (journal.undrained()) {
-        if (journal.drain()) continue;
-        if (this.state !== 0) return false;
-        this.nap();
-      }
-    }
+    if (!this.drainBlocking(() => journals.every((journal) => journal.drain()))) return false;
     let closed = false;
     exclusively(this.i32, () => {
       if (!this.syncFiles(files)) return;
@@ -177,13 +171,7 @@ export class JournalControl {
     begin: (shard: number, position: number) => RotatedFile,
     name: (shard: number) => void,
   ): { heads: number[]; oldFds: number[]; rotated: number } | null {
-    for (const journal of journals) {
-      while (journal.undrained()) {
-        if (journal.drain()) continue;
-        if (this.state !== 0) return null;
-        this.nap();
-      }
-    }
+    if (!this.drainBlocking(() => journals.every((journal) => journal.drain()))) return null;
     while (Atomics.compareExchange(this.i32, GLOBAL.round, 0, 1) !== 0) this.nap();
     if (this.state !== 0) {
       releaseWord(this.i32, GLOBAL.round);
@@ -329,6 +317,18 @@ export class JournalControl {
       if (isUnchanged(i32, GLOBAL.flushVersion, version)) return;
       if ((tries & 63) === 0) this.nap();
     }
+  }
+
+  /**
+   * Repeats `drain` until it succeeds, and naps while other threads are in the way. Returns false if the disk has
+   * failed, or once `mayNap` returns false.
+   */
+  drainBlocking(drain: () => boolean, mayNap = (): boolean => true): boolean {
+    while (!drain()) {
+      if (this.state !== 0 || !mayNap()) return false;
+      this.nap();
+    }
+    return true;
   }
 
   /** Sleeps for 50 µs. Used while polling for another thread to finish a short operation. */
