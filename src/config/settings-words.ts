@@ -4,6 +4,7 @@
  */
 
 import { Args } from '../resp/args.ts';
+import { hexEscape } from '../resp/ascii.ts';
 import { splitInline } from '../resp/inline-request.ts';
 import { digitsValue, MAX_INT64, MIN_INT64, parseInt64 } from '../resp/numbers.ts';
 
@@ -38,21 +39,19 @@ export function splitComment(line: string): [directive: string, comment: string]
   return [line, ''];
 }
 
+const SHORT_ESCAPES: Readonly<Record<string, string>> = {
+  '"': '\\"',
+  '\\': '\\\\',
+  '\n': '\\n',
+  '\r': '\\r',
+  '\t': '\\t',
+  '\x07': '\\a',
+  '\b': '\\b',
+};
+
 /** Puts a word in double quotes and escapes all bytes outside printable ASCII. splitWords() restores it. */
 export function quoteWord(word: string): string {
-  let out = '"';
-  for (const ch of word) {
-    const code = ch.charCodeAt(0);
-    if (ch === '"' || ch === '\\') out += `\\${ch}`;
-    else if (ch === '\n') out += '\\n';
-    else if (ch === '\r') out += '\\r';
-    else if (ch === '\t') out += '\\t';
-    else if (ch === '\x07') out += '\\a';
-    else if (ch === '\b') out += '\\b';
-    else if (code >= 0x20 && code < 0x7f) out += ch;
-    else out += `\\x${code.toString(16).padStart(2, '0')}`;
-  }
-  return `${out}"`;
+  return `"${word.replace(/[^ -~]|["\\]/gu, (byte) => SHORT_ESCAPES[byte] ?? hexEscape(byte))}"`;
 }
 
 /** Joins words into a line, quoting only where necessary. The inverse of splitWords(). */

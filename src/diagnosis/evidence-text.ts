@@ -1,4 +1,6 @@
 /** Formats the measurements of an interval (`Evidence`) as text for an operator. */
+
+import { hexEscape } from '../resp/ascii.ts';
 import { allowedWorkers, busiestLatch, type Evidence } from './evidence.ts';
 import type { KeyShare } from './hot-key-shares.ts';
 
@@ -22,9 +24,7 @@ export const commandName = (name: string) => name.toUpperCase().replace('|', ' '
  * terminal.
  */
 export function keyText({ key, cpu, net }: KeyShare): string {
-  const escaped = key
-    .slice(0, MAX_KEY_BYTES)
-    .replace(/[^ -~]|["\\]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  const escaped = key.slice(0, MAX_KEY_BYTES).replace(/[^ -~]|["\\]/g, hexEscape);
   const name = `"${escaped}"${key.length > MAX_KEY_BYTES ? '...' : ''}`;
   return `${name} had ${percent(cpu)} of the command time and ${percent(net)} of the network traffic`;
 }

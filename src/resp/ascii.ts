@@ -34,3 +34,8 @@ export const TILDE = 0x7e;
 export function isSpace(byte: number): boolean {
   return byte === SPACE || (byte >= TAB && byte <= CR);
 }
+
+/** Returns the escape sequence `\xhh` for a byte, which is given as one latin1 character. */
+export function hexEscape(byte: string): string {
+  return `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
+}

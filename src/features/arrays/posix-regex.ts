@@ -8,6 +8,7 @@ import { isAscii } from 'node:buffer';
 import { newPooledBuffer } from '../../../native-free-shm/available-memory.ts';
 import type { Budget } from '../../engine/api/budget.ts';
 import { CommandError } from '../../engine/api/command-error.ts';
+import { hexEscape } from '../../resp/ascii.ts';
 import { matcherFor } from '../json/path/patterns.ts';
 import type { Element } from './slices.ts';
 
@@ -88,7 +89,7 @@ function translate(pattern: string): string {
 function literal(text: string): string {
   return text.replace(/\W/g, (character) => {
     const code = character.charCodeAt(0);
-    return code < 128 ? `\\x${code.toString(16).padStart(2, '0')}` : String.fromCharCode(PRIVATE_USE + code);
+    return code < 128 ? hexEscape(character) : String.fromCharCode(PRIVATE_USE + code);
   });
 }
 

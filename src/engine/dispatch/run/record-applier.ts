@@ -8,7 +8,7 @@
 
 import { isError, outOfMemoryLine } from '../../../env/thrown.ts';
 import type { Args } from '../../../resp/args.ts';
-import { MINUS } from '../../../resp/ascii.ts';
+import { hexEscape, MINUS } from '../../../resp/ascii.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.ts';
 import type { Command } from '../../api/command.ts';
@@ -160,6 +160,6 @@ export function describeFailedRecord(
 
 function printable(bytes: Buffer, start: number, end: number): string {
   const text = bytes.toString('latin1', start, Math.min(end, start + MAX_SHOWN_BYTES));
-  const escaped = text.replace(/[^ -~]/g, (byte) => `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`);
+  const escaped = text.replace(/[^ -~]/g, hexEscape);
   return end - start > MAX_SHOWN_BYTES ? `${escaped}...` : escaped;
 }

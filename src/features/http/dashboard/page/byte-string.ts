@@ -2,6 +2,8 @@
  * Keys and values are binary. The page stores them as strings with one character per byte (U+0000 to U+00FF), so that
  * they can be compared and used as Map keys. They are decoded to text only for display.
  */
+import { hexEscape } from '../../../../resp/ascii.ts';
+
 export type Bytes = string;
 
 // The library bundles this module, but uses neither object. The annotations let the bundler drop them, because Jest's
@@ -36,18 +38,14 @@ const NON_PRINTABLE = /[\p{Cc}\p{Cf}\p{Zl}\p{Zp}\p{Co}\p{Cn}]/gu;
 const SHORT: Readonly<Record<string, string>> = { '\n': '\\n', '\r': '\\r', '\t': '\\t' };
 
 function escapeCharacter(char: string): string {
-  return SHORT[char] ?? [...bytesOfText(char)].map(escapeByte).join('');
-}
-
-function escapeByte(byte: string): string {
-  return `\\x${byte.charCodeAt(0).toString(16).padStart(2, '0')}`;
+  return SHORT[char] ?? [...bytesOfText(char)].map(hexEscape).join('');
 }
 
 /** Formats the bytes as one line for display. Non-printable characters are escaped (`\n`, `\x00`). */
 export function shownBytes(bytes: Bytes): string {
   const text = textOfBytes(bytes);
   if (text !== null) return text.replace(NON_PRINTABLE, escapeCharacter);
-  return bytes.replace(/[^\x20-\x7e]/g, (byte) => SHORT[byte] ?? escapeByte(byte));
+  return bytes.replace(/[^\x20-\x7e]/g, (byte) => SHORT[byte] ?? hexEscape(byte));
 }
 
 /**
