@@ -6,7 +6,6 @@
  *            before any data changes.
  */
 
-import { crc32 } from 'node:zlib';
 import { readWhole, replaceFile } from '../../env/files.ts';
 import {
   DIALECT_FIELD,
@@ -14,30 +13,24 @@ import {
   positionOfFields,
   type StreamPosition,
 } from '../../storage/backlog/stream-position.ts';
+import { withChecksumLine } from '../../storage/files/checksum-text.ts';
 import { type DataSetLocation, readDataSet } from '../../storage/files/data-set.ts';
 import { fileRightsIn } from '../../storage/files/data-set-rights.ts';
 import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 
 const NAME = 'skein.replication';
 
-function format(home: DataSetLocation, memory: JournalMemory, position: StreamPosition): string {
+function format(home: DataSetLocation, memory: JournalMemory, position: StreamPosition): Buffer {
   const heads = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard).loadHead());
   // The default dialect is omitted, because earlier versions wrote no dialect and their files must stay valid.
   const fields = positionFields(position).filter(([name, value]) => name !== DIALECT_FIELD || value !== 'redis-7');
   const lines = [['data-set', readDataSet(home)?.id], ['positions', ...heads], ...fields];
-  const text = lines.map((words) => `${words.join(' ')}\n`).join('');
-  return `${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`;
+  return withChecksumLine(lines.map((words) => `${words.join(' ')}\n`).join(''));
 }
 
 /** Writes the file. The journals must be sealed. Throws DamageError and system errors. */
 export function savePosition(home: DataSetLocation, memory: JournalMemory, position: StreamPosition): void {
-  replaceFile(
-    home.files,
-    home.directory,
-    NAME,
-    Buffer.from(format(home, memory, position), 'latin1'),
-    fileRightsIn(home.directory),
-  );
+  replaceFile(home.files, home.directory, NAME, format(home, memory, position), fileRightsIn(home.directory));
 }
 
 /** Reads and removes the file. The journals must have been recovered. Returns null if there is no valid file. */
@@ -49,10 +42,11 @@ export function takeSavedPosition(
   const { files, directory } = home;
   const path = `${directory}/${NAME}`;
   if (!files.exists(path)) return null;
-  const text = readWhole(files, path).toString('latin1');
+  const content = readWhole(files, path);
   files.remove(path);
   files.syncDirectory(directory);
-  const fields = new Map(text.split('\n').map((line) => line.split(' ') as [string, string]));
+  const lines = content.toString().split('\n');
+  const fields = new Map(lines.map((line) => line.split(' ') as [string, string]));
   const position = positionOfFields(fields, databases);
-  return position !== null && text === format(home, memory, position) ? position : null;
+  return position !== null && content.equals(format(home, memory, position)) ? position : null;
 }

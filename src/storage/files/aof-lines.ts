@@ -5,6 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import type { BatchLink } from '../journal/batch-header.ts';
+import { hex32 } from './checksum-text.ts';
 
 /** The version of the file format. Increment it whenever the meaning of any byte changes. */
 const FORMAT_VERSION = 3;
@@ -18,10 +19,6 @@ export interface FileLine {
   start: number;
   /** The seed of the checksums in the file. */
   salt: number;
-}
-
-function hex32(value: number): string {
-  return (value >>> 0).toString(16).padStart(8, '0');
 }
 
 /** Returns the first line of a journal file, with its checksum and CRLF. */

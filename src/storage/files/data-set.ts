@@ -17,7 +17,6 @@
  *              Startup completes an interrupted move. Leftovers of an interrupted creation are removed by the next
  *              creation or startup.
  */
-import { crc32 } from 'node:zlib';
 import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
 import type { Random } from '../../env/random.ts';
 import { THRESHOLDS } from '../../thresholds.ts';
@@ -29,6 +28,7 @@ import {
   readManifest,
   type ShardManifest,
 } from './aof-manifest.ts';
+import { withChecksumLine } from './checksum-text.ts';
 import { DamageError } from './damage.ts';
 import { directoryRightsOf, fileRightsIn, TOP_MANIFEST } from './data-set-rights.ts';
 import { BaseWriter, createBaseMemory, createIncrement } from './journal-file.ts';
@@ -93,18 +93,16 @@ export function shardDirectoryName(shard: number): string {
 
 /** Returns the content of skein.manifest. Its last line is the CRC-32 of the preceding lines. */
 export function formatTopManifest({ shards, isStriped, id }: DataSet): Buffer {
-  const text = `skein-data ${isStriped ? STRIPED_FORMAT : RANGES_FORMAT}\nshards ${shards}\nid ${id}\n`;
-  return Buffer.from(`${text}crc32 ${crc32(text).toString(16).padStart(8, '0')}\n`, 'latin1');
+  return withChecksumLine(`skein-data ${isStriped ? STRIPED_FORMAT : RANGES_FORMAT}\nshards ${shards}\nid ${id}\n`);
 }
 
 /** Parses skein.manifest; `path` is only for errors. Throws DamageError, or DataSetError for an unknown format. */
 export function parseTopManifest(path: string, content: Buffer): DataSet {
-  const match = /^(skein-data (\d{1,9})\nshards (\d{1,4})\nid ([0-9a-f]{32})\n)crc32 ([0-9a-f]{8})\n$/.exec(
+  const match = /^(skein-data (\d{1,9})\nshards (\d{1,4})\nid ([0-9a-f]{32})\n)crc32 [0-9a-f]{8}\n$/.exec(
     content.toString('latin1'),
   );
   if (match === null) throw new DamageError(path, 0, 'it is not a manifest of a Skein data set');
-  if (crc32(match[1]).toString(16).padStart(8, '0') !== match[5])
-    throw new DamageError(path, 0, 'its checksum is wrong');
+  if (!withChecksumLine(match[1]).equals(content)) throw new DamageError(path, 0, 'its checksum is wrong');
   if (Number(match[2]) === STRIPED_FORMAT) return { shards: Number(match[3]), isStriped: true, id: match[4] };
   if (Number(match[2]) !== RANGES_FORMAT)
     throw new DataSetError(`${path}: format ${match[2]} is not known to this version`);

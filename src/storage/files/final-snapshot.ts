@@ -5,6 +5,7 @@
  */
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN, readFully, readWhole, replaceFile, withFile } from '../../env/files.ts';
+import { hex32 } from './checksum-text.ts';
 import { fileRightsIn, TOP_MANIFEST } from './data-set-rights.ts';
 
 const NAME = 'skein.snapshot';
@@ -29,7 +30,7 @@ function stampOf(files: Files, directory: string, snapshotPath: string): Buffer 
   const increments = entries(directory, /^shard-\d+$/).flatMap((shard) => entries(shard, /\.incr\.aof$/));
   const paths = [snapshotPath, `${directory}/${TOP_MANIFEST}`, ...increments.sort()];
   const sum = paths.reduce((crc, path) => addSamples(files, path, crc), 0);
-  return Buffer.from(`${sum.toString(16).padStart(8, '0')}\n`);
+  return Buffer.from(`${hex32(sum)}\n`);
 }
 
 /** Adds the size of a file and its first and last bytes to a CRC-32. */

@@ -12,6 +12,7 @@
 import { crc32 } from 'node:zlib';
 import { type Files, OPEN, readFully, readWhole, withFile } from '../../env/files.ts';
 import { manifestFileName, readManifest } from './aof-manifest.ts';
+import { hex32, withChecksumLine } from './checksum-text.ts';
 import { DamageError } from './damage.ts';
 import type { DataSetLocation } from './data-set.ts';
 import { withoutGuardLine } from './redis-guard.ts';
@@ -99,22 +100,18 @@ export function describeRedisFiles(location: DataSetLocation): Buffer {
   if (content === null) return Buffer.alloc(0);
   const line = (facts: string, path: string): string => `${facts} ${path.slice(path.lastIndexOf('/') + 1)}\n`;
   const lines = [
-    line(`${content.length} ${hex(crc32(content.subarray(-TAIL_BYTES)))}`, manifest),
+    line(`${content.length} ${hex32(crc32(content.subarray(-TAIL_BYTES)))}`, manifest),
     ...filesOf(location, manifest).map(({ path }) => line(describe(files, path), path)),
   ].join('');
-  return Buffer.from(`${lines}crc32 ${hex(crc32(lines))}\n`, 'utf8');
+  return withChecksumLine(lines);
 }
 
 function describe(files: Files, path: string): string {
   return withFile(files, path, OPEN.read, (fd) => {
     const size = files.size(fd);
     const tail = Buffer.alloc(Math.min(size, TAIL_BYTES));
-    return `${size} ${hex(crc32(tail.subarray(0, readFully(files, fd, tail, tail.length, size - tail.length))))}`;
+    return `${size} ${hex32(crc32(tail.subarray(0, readFully(files, fd, tail, tail.length, size - tail.length))))}`;
   });
-}
-
-function hex(value: number): string {
-  return value.toString(16).padStart(8, '0');
 }
 
 /**

@@ -13,6 +13,7 @@ import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
 import { frameText } from '../../resp/request-frame.ts';
 import { ByteWindow } from '../../storage/files/byte-window.ts';
+import { hex32 } from '../../storage/files/checksum-text.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
 import type { StreamPoint } from '../transfer/sync-link.ts';
 
@@ -54,15 +55,13 @@ export interface Batch extends Records, BatchTimes {
   readonly fileOffset: number;
 }
 
-const hex = (crc: number): string => crc.toString(16).padStart(8, '0');
-
 function formatStart({ id, offset, db, redisVersion }: SegmentStart): Buffer {
   const fields = `#SKEIN-ARCHIVE ${FORMAT} ${id} ${offset} ${db} ${redisVersion} `;
-  return Buffer.from(`${fields}${hex(crc32(fields))}\r\n${frameText(['SELECT', db])}`, 'latin1');
+  return Buffer.from(`${fields}${hex32(crc32(fields))}\r\n${frameText(['SELECT', db])}`, 'latin1');
 }
 
 function checksumOf(fields: string, records: Buffer): string {
-  return hex(records.length === 0 ? crc32(fields) : crc32(records, crc32(fields)));
+  return hex32(records.length === 0 ? crc32(fields) : crc32(records, crc32(fields)));
 }
 
 /** Appends to a new segment. All methods throw system errors. */

@@ -1,10 +1,11 @@
 /** Small files of two lines: a value as JSON, and the CRC-32 of that line. */
 import { crc32 } from 'node:zlib';
 import { type Files, readWhole } from '../../../env/files.ts';
+import { hex32 } from '../../../storage/files/checksum-text.ts';
 import { damage } from './store-disk.ts';
 
 function withSum(line: string): string {
-  return `${line}\n${crc32(line).toString(16).padStart(8, '0')}\n`;
+  return `${line}\n${hex32(crc32(line))}\n`;
 }
 
 /** Returns the whole content of such a file, which `readCheckedJson` reads back. */
