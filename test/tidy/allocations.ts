@@ -3,7 +3,7 @@
  * worker whose allocation fails, so a buffer whose size a client controls must come from an allocator in
  * native-free-shm/available-memory.ts.
  */
-import { codeOf, type Source } from './house-rules.ts';
+import { findInCode, lineOf, type Source } from './parsed-source.ts';
 
 const SERVER_CODE = /^(native-free-shm\/(?!available-memory)|workers\/|src\/(?!tools\/|.*\/dashboard\/page\/))/;
 const ALLOCATOR = /\b(?:Buffer\.(?:alloc\w*|concat|from)|new (?:\w+\d+Array|ArrayBuffer))(?=\()/g;
@@ -40,12 +40,12 @@ function isUnchecked(allocator: string, [size = '0', offset]: string[]): boolean
 }
 
 /** Returns the unchecked allocations of variable size in the server's code, each as `path:line: call`. */
-export function uncheckedAllocations({ path, text }: Source): string[] {
-  if (!SERVER_CODE.test(path)) return [];
-  const code = codeOf(text);
-  return [...code.matchAll(ALLOCATOR)].flatMap(({ 0: allocator, index }) => {
+export function uncheckedAllocations(source: Source): string[] {
+  if (!SERVER_CODE.test(source.path)) return [];
+  return findInCode(source, ALLOCATOR).flatMap((match) => {
+    const { 0: allocator, index, input: code } = match;
     const args = argumentsAt(code, index + allocator.length);
     if (!isUnchecked(allocator, args)) return [];
-    return `${path}:${code.slice(0, index).split('\n').length}: ${allocator}(${args[0]})`;
+    return `${source.path}:${lineOf(match)}: ${allocator}(${args[0]})`;
   });
 }

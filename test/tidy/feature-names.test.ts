@@ -1,12 +1,13 @@
 /**
- * Checks that the core mentions no feature, in code or in comments, except as listed in REMAINING. The `max` counts in
- * that list may only be lowered.
+ * Checks that the core's code names no feature, except as listed in REMAINING. The `max` counts in that list may only
+ * be lowered. Comments may name features.
  */
 import { basename } from 'node:path';
 import { expect, test } from 'vitest';
 import { PROJECT_DIRECTORY } from '../support/server-command.ts';
-import { projectSources, type Source } from './house-rules.ts';
+import { projectSources } from './house-rules.ts';
 import { LAYERS } from './layers.ts';
+import { type Source, withoutComments } from './parsed-source.ts';
 
 /**
  * "Search" and "JSON" alone are ordinary words, so those two features are detected by their command prefixes and by the
@@ -31,12 +32,12 @@ const REMAINING: readonly Remaining[] = [
     why: 'Settings of Redis 8 and Valkey 9 that nothing reads. They only let the files of those servers start Skein.',
     text: /cluster|migrat|replica|vector set/gi,
     files: /^settings-peers/,
-    max: 35,
+    max: 34,
   },
   {
     why: "Redis's names of two settings that the core reads: for the links to other nodes, and for the dispatcher's samples.",
     text: /tls-cluster|cluster-slot-stats-enabled/g,
-    max: 8,
+    max: 6,
   },
   {
     why: 'Replies, fields of INFO, flags of scripts and records in files, which Redis has fixed.',
@@ -50,15 +51,15 @@ const REMAINING: readonly Remaining[] = [
     max: 7,
   },
   {
-    why: 'Redis Cluster defines hash slots, the forms in which they are shown, and what its clients expect of any server.',
-    text: /Redis Cluster|redis-cli --cluster|CLUSTER (NODES|SLOT)|[Cc]luster client/g,
-    max: 15,
+    why: 'Descriptions of settings, which name the commands that report them.',
+    text: /CLUSTER SLOT/g,
+    max: 2,
   },
   {
-    why: 'Fields that only cluster mode sets, in structures that the core owns: the topology, specs, flags of clients.',
-    text: /cluster mode|of the cluster|migrating:/g,
-    files: /^(topology|spec|client-records)\./,
-    max: 7,
+    why: 'A field that only cluster mode sets, in the topology, which the core owns.',
+    text: /migrating:/g,
+    files: /^topology\./,
+    max: 1,
   },
   {
     why: "Redis's error codes, which INFO always counts.",
@@ -66,29 +67,27 @@ const REMAINING: readonly Remaining[] = [
     files: /^error-stats\./,
     max: 2,
   },
-  { why: 'A module of Node.js.', text: /node:cluster|Node's cluster/g, max: 4 },
   {
     why: 'Like Redis, the core turns away HTTP requests on its own port, whether there is an HTTP port or not.',
     text: /http/gi,
     files: /^(http-request|command|gate)\./,
-    max: 12,
+    max: 10,
   },
   {
     why: 'All shares of the heap are in one table, so that their sum can be seen.',
     text: /http/gi,
     files: /^heap-budget\./,
-    max: 4,
+    max: 2,
   },
   {
     why: 'Keys that move are locked in their shards, and slots that move hold the stream. Each command must respect that.',
     text: /MIGRATE|'migrate'|migrated|migration/g,
-    max: 26,
+    max: 7,
   },
-  { why: 'An example of a definition.', text: /search index/g, files: /^definitions\./, max: 1 },
   {
     why: 'The stream of changes and the role of a replica are in the core: they decide about expiry, the gate and each record.',
     text: /replica/gi,
-    max: 506,
+    max: 270,
   },
 ];
 
@@ -99,9 +98,9 @@ const countNames = (text: string): number => text.match(FEATURE_NAME)?.length ??
  */
 function findNames(sources: readonly Source[]): { counts: number[]; unlisted: string[] } {
   const counts = REMAINING.map(() => 0);
-  const unlisted = sources.flatMap(({ path, text }) => {
-    // Join the lines, because a phrase may continue on the next line of a comment.
-    let rest = text.replace(/\s*\n\s*(\* |\/\/ )?/g, ' ');
+  const unlisted = sources.flatMap((source) => {
+    const { path } = source;
+    let rest = withoutComments(source);
     for (const [i, entry] of REMAINING.entries()) {
       if (entry.files?.test(basename(path)) === false) continue;
       const before = countNames(rest);
@@ -132,9 +131,9 @@ test.each(REMAINING.map((entry, i) => ({ ...entry, count: inCore.counts[i] })))(
 
 test.each([
   ["settings.flag('raft')", 1],
-  ['const feedsRaftLog = true; // in a cluster', 2],
+  ['const feedsRaftLog = true; // in a cluster', 1],
   ["settings.flag('cluster-enabled') && settings.flag('http-tls')", 2],
-  ['/** A draft for\n * Redis\n * Cluster. */', 0],
+  ['const draft = 1; /** For Raft. */', 0],
 ])('in the source text %j, the check finds %i unlisted feature names', (text, count) => {
   expect(findNames([{ path: 'src/server/main/a.ts', text }]).unlisted).toHaveLength(count);
 });

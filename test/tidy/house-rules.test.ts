@@ -16,6 +16,7 @@ import {
   unknownRules,
 } from './house-rules.ts';
 import { filesInCircles, upwardImports } from './layers.ts';
+import { withoutComments } from './parsed-source.ts';
 
 const sources = projectSources(PROJECT_DIRECTORY);
 const MADE_BY_USE = ['node_modules', 'dist', 'data', 'appendonlydir'];
@@ -43,8 +44,8 @@ describe('the project', () => {
     const hottest = /^src\/(engine|server\/net)\/(\w+\/)*(dispatcher|executor|connection|outbox|command-context)\.ts$/;
     const files = sources.filter(({ path }) => hottest.test(path));
     expect(files).toHaveLength(5);
-    for (const { path, text } of files)
-      expect(text.match(/raft|cluster|replica|master|migrat|http/gi), path).toBeNull();
+    for (const file of files)
+      expect(withoutComments(file).match(/raft|cluster|replica|master|migrat|http/gi), file.path).toBeNull();
   });
 
   test('commands and features use the budget of their context, and create none of their own', () => {
@@ -169,6 +170,8 @@ describe('the checks detect', () => {
     ['src/env/a.ts', 'if (!fs.existsSync(path)) create(path);'],
     ['src/resp/a.ts', 'f({ ...{ a, b }, c });'],
     ['src/resp/a.ts', "export * from './b.ts';"],
+    ['src/resp/a.ts', 'const tick = /`/; const x = y as any; const other = /`/;'],
+    ['src/resp/a.ts', `const text = \`the value \${y as any}\`;`],
   ])('a banned construct in %s: %s', (path, text) => {
     expect(banned(code(path, text))).toHaveLength(1);
   });
@@ -182,8 +185,8 @@ describe('the checks detect', () => {
     ]);
   });
 
-  test('no banned construct in text that is only a comment', () => {
-    expect(banned(code('src/resp/a.ts', '// never x as any\n/* nor y as any */ f(any(1));'))).toEqual([]);
+  test('no banned construct in text that is only a comment or a string', () => {
+    expect(banned(code('src/resp/a.ts', "// never x as any\n/* nor y as any */ f(any(1), 'z as any');"))).toEqual([]);
   });
 
   test('long comments, missing comments, and crowded directories', () => {

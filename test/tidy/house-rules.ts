@@ -1,15 +1,7 @@
-/**
- * The project's code rules, as functions from source text to violations. They scan text, because TypeScript 7 has no
- * stable compiler API.
- */
+/** The project's code rules, as functions from source text to violations. */
 import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
-
-export interface Source {
-  /** The path is relative to the project directory, and uses `/`. */
-  readonly path: string;
-  readonly text: string;
-}
+import { findInCode, importsOf, lineOf, type Source } from './parsed-source.ts';
 
 export const CODE_DIRECTORIES = ['bench', 'build', 'native-free-shm', 'src', 'test', 'workers'];
 const MAX_LINES = 700;
@@ -28,15 +20,6 @@ export function projectFiles(root: string, pattern: string): string[] {
 export function projectSources(root: string): Source[] {
   const paths = projectFiles(root, `{${CODE_DIRECTORIES}}/**/*.{ts,tsx}`);
   return paths.map((path) => ({ path, text: readFileSync(join(root, path), 'utf8') }));
-}
-
-/** Returns the text without comments and without strings that contain spaces. Line numbers are preserved. */
-export function codeOf(text: string): string {
-  const tokens = /\/\*[\s\S]*?\*\/|\/\/[^\n]*|'(?:\\.|[^'\\\n])*'|"(?:\\.|[^"\\\n])*"|`(?:\\.|[^`\\])*`/g;
-  return text.replace(tokens, (token) => {
-    const isCode = !token.startsWith('/') && !token.includes(' ');
-    return isCode ? token : token.replace(/[^\n]/g, '');
-  });
 }
 
 interface Ban {
@@ -97,11 +80,9 @@ const BANS: readonly Ban[] = [
 /** Returns the uses of constructs that are banned in this file. */
 export function banned(source: Source): string[] {
   if (source.path.startsWith('test/tidy/')) return []; // These files contain banned constructs as samples.
-  const code = codeOf(source.text);
-  return BANS.filter((ban) => !ban.allowed(source.path) && ban.pattern.test(code)).map((ban) => {
-    const line = code.slice(0, code.search(ban.pattern)).split('\n').length;
-    return `${source.path}:${line}: ${ban.what}`;
-  });
+  return BANS.filter((ban) => !ban.allowed(source.path)).flatMap(({ pattern, what }) =>
+    findInCode(source, pattern).map((match) => `${source.path}:${lineOf(match)}: ${what}`),
+  );
 }
 
 /** The code that a simulation must be able to run. The rest of `src` creates hosts, or is not part of a server. */
@@ -125,14 +106,11 @@ const WORLD_MODULES: readonly (readonly [module: RegExp, harmless: RegExp])[] = 
 ];
 
 /** Returns the names by which a file reaches the outside world without a host: expressions and imported values. */
-function worldUses(text: string): string[] {
-  const code = codeOf(text);
-  const uses = WORLD_EXPRESSIONS.flatMap((pattern) => code.match(new RegExp(pattern, 'g')) ?? []);
-  for (const [, clause, from] of code.matchAll(/^import (?!type )([^;]*) from '([^']+)'/gm)) {
+function worldUses(source: Source): string[] {
+  const uses = WORLD_EXPRESSIONS.flatMap((pattern) => findInCode(source, pattern).map(([use]) => use));
+  for (const { from, values } of importsOf(source)) {
     const harmless = WORLD_MODULES.find(([module]) => module.test(from))?.[1];
-    const names = clause.split(/[,{}]/).map((name) => name.trim());
-    if (harmless)
-      uses.push(...names.filter((name) => name !== '' && !name.startsWith('type ') && !harmless.test(name)));
+    if (harmless) uses.push(...values.filter((name) => !harmless.test(name)));
   }
   return [...new Set(uses)];
 }
@@ -178,11 +156,12 @@ export const HOST_EXEMPTIONS: readonly { path: RegExp; uses?: readonly string[];
 ];
 
 /** Returns the violations of rule "everything comes from the host". */
-export function hostBypasses({ path, text }: Source, exemptions = HOST_EXEMPTIONS): string[] {
+export function hostBypasses(source: Source, exemptions = HOST_EXEMPTIONS): string[] {
+  const { path } = source;
   if (!HOSTED.test(path)) return [];
   const isExempt = (use: string): boolean =>
     exemptions.some((one) => one.path.test(path) && (one.uses?.includes(use) ?? true));
-  return worldUses(text).flatMap((use) => (isExempt(use) ? [] : `${path}: ${use}`));
+  return worldUses(source).flatMap((use) => (isExempt(use) ? [] : `${path}: ${use}`));
 }
 
 /** Returns violations of the rules for file names and sizes. */

@@ -1,7 +1,7 @@
 /** The layers of the source, and the check that imports only run downwards. ARCHITECTURE.md explains the layers. */
 import { readFileSync } from 'node:fs';
 import { dirname, join, normalize } from 'node:path/posix';
-import { codeOf, type Source } from './house-rules.ts';
+import { importsOf, type Source } from './parsed-source.ts';
 
 /** Returns the directories of the features, in the order in which src/features/list.ts declares them. */
 function featureDirectories(): string[] {
@@ -77,8 +77,6 @@ export const LAYERS = [
   'src/main.ts',
 ];
 
-const IMPORT = /^(?:import|export)\b[^;'"]*?\bfrom\s+'([^']+)'|^import\s+'([^']+)'|\bimport\('([^']+)'\)/gm;
-
 /** Returns the index in LAYERS for a path relative to the project directory, or -1 if the path is in no layer. */
 function layerOf(path: string): number {
   const matches = LAYERS.filter((layer) => path === layer || path.startsWith(`${layer}/`));
@@ -88,8 +86,8 @@ function layerOf(path: string): number {
 /**
  * Returns the files that a source imports, including type-only and dynamic imports, relative to the project directory.
  */
-function importsOf(source: Source): string[] {
-  const targets = [...codeOf(source.text).matchAll(IMPORT)].map((match) => match[1] ?? match[2] ?? match[3]);
+function importedFiles(source: Source): string[] {
+  const targets = importsOf(source).map(({ from }) => from);
   const paths = targets.filter((target) => target.startsWith('.'));
   return [...new Set(paths.map((target) => normalize(join(dirname(source.path), target))))];
 }
@@ -100,14 +98,14 @@ export function upwardImports(source: Source): string[] {
   const layer = layerOf(source.path);
   if (layer === -1) return [`${source.path} is in no layer`];
   const isAllowed = (target: string): boolean => layerOf(target) !== -1 && layerOf(target) <= layer;
-  return importsOf(source)
+  return importedFiles(source)
     .filter((target) => !isAllowed(target))
     .map((target) => `${source.path} imports ${target}`);
 }
 
 /** Returns the paths of the sources that are part of an import cycle within `sources`. Type-only imports count. */
 export function filesInCircles(sources: readonly Source[]): string[] {
-  const imports = new Map(sources.map((source) => [source.path, importsOf(source)]));
+  const imports = new Map(sources.map((source) => [source.path, importedFiles(source)]));
   return [...imports.keys()].filter((path) => {
     const reached = new Set(imports.get(path));
     for (const other of reached) for (const next of imports.get(other) ?? []) reached.add(next);
