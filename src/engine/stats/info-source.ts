@@ -96,7 +96,7 @@ export interface InfoSource {
   readonly health: HealthSource;
   readonly diskWaits: DiskWaits;
   readonly features: FeatureContext;
-  /** Statistics of the links to other nodes. Set by a feature that maintains such links. */
+  /** Statistics of the links to other nodes. Set by Raft or cluster mode. */
   peerLinks?: { readonly linkCount: number; readonly unsentBytes: number };
   /** See src/engine/api/session/placement.ts. */
   readonly placement: { readonly splitsBySlot: boolean; readonly sendsRedirects: boolean } | null;

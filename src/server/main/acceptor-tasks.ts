@@ -56,7 +56,7 @@ export function acceptorTasks(acceptor: Acceptor): PeriodicTask[] {
     unusedThreadTask({
       host: acceptor.host,
       thread: acceptor.snapshots.background,
-      // A durability provider starts the thread ahead of its snapshots, and relies on the thread being ready.
+      // Raft starts the thread ahead of its snapshots, and relies on the thread being ready.
       isNeeded: () => acceptor.snapshots.running || acceptor.memory.journal.hasDurabilityProvider,
       dataBytes: () => access.liveBytes(),
       changes: () => counters.sum('changes'),

@@ -79,12 +79,12 @@ export interface MainPart extends ShutdownHooks {
   /** Called after CONFIG SET has changed ports or addresses. */
   afterListen?(): Promise<void>;
   /**
-   * Called by a DurabilityProvider under all latches, when this server becomes or ceases to be the leader for all data.
+   * Called by Raft under all latches, when this server becomes or ceases to be the leader for all data.
    * A server starts as a non-leader. The call with `false` precedes any advance of a durable position past an
    * uncommitted change.
    */
   onLeadChange?(leads: boolean): void;
-  /** Called repeatedly by a DurabilityProvider that urgently needs a snapshot while another snapshot is in progress. */
+  /** Called repeatedly by Raft when it urgently needs a snapshot while another snapshot is in progress. */
   onSnapshotDemand?(): void;
   /** Returns false while no worker thread may be terminated. */
   mayEndWorkers?(): boolean;
@@ -98,7 +98,7 @@ export interface DurabilityProvider {
   readonly reloadError: string;
   /** Returns true while the data in memory may lack committed changes. */
   isBehind(): boolean;
-  /** Returns true while the provider needs the remaining disk space, so that no RDB file may be saved. */
+  /** Returns true while Raft needs the remaining disk space, so that no RDB file may be saved. */
   isDiskFull(): boolean;
   /**
    * Returns a predicate that becomes true once the current data is committed and is known to include every write

@@ -31,8 +31,8 @@ export interface JournalThreadsDeps {
 }
 
 /**
- * Starts the journal thread and the sync lanes on demand, on the acceptor. It starts no journal thread if a durability
- * provider consumes the journals.
+ * Starts the journal thread and the sync lanes on demand, on the acceptor. It starts no journal thread if Raft
+ * consumes the journals.
  */
 export class JournalThreads {
   private readonly deps: JournalThreadsDeps;

@@ -110,7 +110,7 @@ export class Shutdown {
   isHandingOver = false;
   private readonly deps: ShutdownDeps;
   private readonly control: JournalControl;
-  /** True if a restart with the same configuration loads the AOF or a provider's files, and not the snapshot. */
+  /** True if a restart with the same configuration loads the AOF or Raft's files, and not the snapshot. */
   private readonly startsFromJournal: boolean;
   /** The uptime at the last signal. It is reset if that signal's shutdown fails. */
   private signalledMs = Number.NEGATIVE_INFINITY;
@@ -300,7 +300,7 @@ export class Shutdown {
   }
 
   /**
-   * Saves the final snapshot if one was requested, or by default if there are save points and no durability provider.
+   * Saves the final snapshot if one was requested, or by default if there are save points and Raft is off.
    * A start that has only shown that the RDB file is ignored leaves that file, which may be the only copy of its data.
    * Returns false if the save failed and the shutdown must be cancelled.
    */

@@ -14,7 +14,7 @@ const FSYNC: Readonly<Record<string, string>> = {
 
 /**
  * Returns the startup summary lines. `addressesOf` returns the open listening addresses of a port kind.
- * `providerDurability` is `DurabilityProvider.durability`, if there is a provider.
+ * `providerDurability` is `DurabilityProvider.durability`, if Raft is on.
  */
 export function startSummary(
   settings: SettingsStore,

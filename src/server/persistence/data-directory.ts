@@ -67,9 +67,9 @@ export function hasNoDirectory(settings: SettingsStore): boolean {
  * the shared memory is allocated.
  */
 export interface DataMode {
-  /** A DurabilityProvider consumes the journal records. Existing files are only read, and no data set is created. */
+  /** Raft consumes the journal records. Existing files are only read, and no data set is created. */
   readonly hasDurabilityProvider?: boolean;
-  /** The durability provider already stores the data, so existing files are not even read. */
+  /** Raft already stores the data, so existing files are not even read. */
   readonly skipsFiles?: boolean;
   /**
    * Other nodes own some of the slots (Placement.splitsBySlot). Each shard then indexes its keys by slot, and slots are
@@ -101,7 +101,7 @@ export function dataSetLocation(
 export function claimData(settings: SettingsStore, host: Host, mode: DataMode): string | null {
   const claims = claimsOf(host);
   const { parent, directory } = dataSetLocation(settings, host);
-  // With a durability provider the AOF directory is locked as well, because the Redis guard is written there.
+  // With Raft the AOF directory is locked as well, because the Redis guard is written there.
   const keepsLog = settings.flag('appendonly') || mode.hasDurabilityProvider;
   const inUse = keepsLog ? claims.takePath('journal', directory) : null;
   const name = settings.path('dbfilename');
@@ -230,8 +230,8 @@ export class DataDirectory {
   }
 
   /**
-   * Throws if both an AOF and an RDB file exist. Data is imported only once, from Redis or into a new durability
-   * provider, so the server must not guess which of the two is current.
+   * Throws if both an AOF and an RDB file exist. Data is imported only once, from Redis or into a new Raft
+   * group, so the server must not guess which of the two is current.
    */
   private refuseTwoSources(): void {
     const { location, snapshotPath } = this;
@@ -380,7 +380,7 @@ export class DataDirectory {
 
   /**
    * Writes the guard (redis-guard.ts) that prevents Redis from starting in a directory whose data it cannot read. A new
-   * data set already has the guard; a data set of an earlier version and a server with a durability provider do not. A
+   * data set already has the guard; a data set of an earlier version and a Raft member do not. A
    * failure is only logged, because a full disk must not prevent the server from serving reads.
    */
   writeGuard(): void {

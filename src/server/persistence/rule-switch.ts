@@ -65,8 +65,7 @@ function journalChanges(
   after: DurabilityRules,
 ): string | null {
   if (!before.hasNone && !after.hasNone) return null;
-  // With a durability provider the rules are set only once, before the regions are loaded, so there is nothing to
-  // journal.
+  // With Raft the rules are set only once, before the regions are loaded, so there is nothing to journal.
   if (memory.hasDurabilityProvider) return null;
   const control = new JournalControl(memory);
   const files = new DiskWaits(memory, host.realClock).measuredFiles('admin', host.files);

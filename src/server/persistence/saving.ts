@@ -40,7 +40,7 @@ export interface SavingDeps {
   journal: JournalMemory;
   snapshots: Snapshots;
   /**
-   * Returns the durability provider, if there is one. A rewrite then compacts the provider's log instead of the
+   * Returns Raft's `DurabilityProvider`, if Raft is on. A rewrite then compacts the Raft log instead of the
    * journals.
    */
   durabilityProvider: () => { compact(): Promise<string | null> } | undefined;

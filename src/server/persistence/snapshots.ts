@@ -105,12 +105,9 @@ export interface SnapshotDeps {
    * would be incomplete.
    */
   isBehind: () => boolean;
-  /** Returns true while the durability provider needs the remaining disk space. A save fails then. */
+  /** Returns true while Raft needs the remaining disk space. A save fails then. */
   isDiskFull: () => boolean;
-  /**
-   * Returns true if there is a durability provider. The RDB file is then only a copy, so a failed save does not block
-   * writes.
-   */
+  /** Returns true if Raft is on. The RDB file is then only a copy, so a failed save does not block writes. */
   hasDurabilityProvider: () => boolean;
   /** Returns the code of all function libraries. Called under all latches. */
   libraries: () => string[];

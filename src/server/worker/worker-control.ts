@@ -134,7 +134,7 @@ export class WorkerControl implements ServerControl {
 
   afterFlushAll(): void {
     const { host, start, settings, access } = this;
-    // With a durability provider a restart does not read the RDB file, and the flush is not committed yet.
+    // With Raft a restart does not read the RDB file, and the flush is not committed yet.
     if (start.journal.hasDurabilityProvider || (access.stateBits() & STATE.loading) !== 0) return;
     const saves = new Float64Array(start.saves);
     const errorText = saveAfterFlush({

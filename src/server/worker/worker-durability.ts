@@ -56,7 +56,7 @@ export class WorkerDurability implements Durability {
   }
 
   private awaitGroupCommit(positions: readonly number[], cause: 'always' | 'strict' | 'backlog'): void {
-    // With a durability provider, only register: the provider was already woken when the journals were drained.
+    // With Raft, only register: the Raft thread was already woken when the journals were drained.
     if (this.hasDurabilityProvider) return this.control.register(this.thread);
     // Start timing the disk wait, which the group commit that wakes this thread ends. Skip that if journaling is off,
     // because no group commit may ever run.

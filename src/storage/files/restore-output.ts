@@ -37,7 +37,7 @@ export class RestoreOutput implements SnapshotOutput {
     this.out.packs = packs;
   }
 
-  /** Does nothing, because in a server whose keys are split by slot all keys are in database 0. */
+  /** Does nothing, because in cluster mode all keys are in database 0. */
   selectDb(): void {}
 
   beginEntry(): void {

@@ -164,7 +164,7 @@ export class DiskWaits {
    * server's monotonic time, with which the records are stamped.
    */
   syncLagMs(nowMs: number): number {
-    // Only group commits maintain these timestamps, and none run with a durability provider.
+    // Only group commits maintain these timestamps, and none run with Raft.
     if (this.hasDurabilityProvider) return 0;
     const synced = this.shards.filter(({ i32, policy }) => i32[policy] >= POLICY.everysec);
     return Math.max(0, ...synced.map((shard) => shard.unsyncedAgeMs(nowMs)));

@@ -36,7 +36,7 @@ export class JournalControl {
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly words: JournalWords[] = [];
-  /** The doorbell of the journal thread, or of the durability provider's thread. */
+  /** The doorbell of the journal thread, or of the Raft thread. */
   readonly bell: Doorbell;
 
   constructor(memory: JournalMemory) {
@@ -252,10 +252,7 @@ export class JournalControl {
     this.requestSync();
   }
 
-  /**
-   * Wakes the journal thread so that it handles a disk error. With a durability provider, it wakes the provider's
-   * thread instead.
-   */
+  /** Wakes the journal thread so that it handles a disk error. With Raft, it wakes the Raft thread instead. */
   wakeJournalThread(): void {
     this.bell.ring();
   }

@@ -40,7 +40,7 @@ const DATA_OFFSET = 1024;
 export const GLOBAL = {
   /**
    * Counters of the operations that have entered and left an epoch (epochs.ts). `epochLeft` has one word for each
-   * epoch. With a durability provider, only cross-shard transactions enter, and epoch 0 is never closed, so equal
+   * epoch. With Raft, only cross-shard transactions enter, and epoch 0 is never closed, so equal
    * counters mean that no transaction is partly published.
    */
   epochEntered: 0,
@@ -214,8 +214,8 @@ export interface JournalMemory {
   /** The maximum number of sync lanes (sync-lanes.ts). */
   lanes: number;
   /**
-   * True if a feature makes the data durable (DurabilityProvider in src/server/main/feature.ts). The journals then have
-   * no files. The provider's thread uses the journal thread's doorbell, copies the records into log entries, and
+   * True if Raft makes the data durable (DurabilityProvider in src/server/main/feature.ts). The journals then have
+   * no files. The Raft thread uses the journal thread's doorbell, copies the records into log entries, and
    * advances the positions.
    */
   hasDurabilityProvider: boolean;
@@ -247,7 +247,7 @@ export interface JournalMemoryOptions {
 const SEGMENT_BYTES = 2 ** 30;
 
 /**
- * Creates the memory of `shards` journals. They start closed, unless there is a durability provider. The OS commits the
+ * Creates the memory of `shards` journals. They start closed, unless Raft is on. The OS commits the
  * memory on first use.
  */
 export function createJournalMemory(shards: number, options: JournalMemoryOptions = {}): JournalMemory {

@@ -50,7 +50,7 @@ export class Journal extends RecordLog {
   readonly shard: number;
   readonly changes: ChangeTable;
   /**
-   * See JournalMemory.hasDurabilityProvider. The provider's log entries are atomic and may start at any operation.
+   * See JournalMemory.hasDurabilityProvider. Raft's log entries are atomic and may start at any operation.
    * Operations therefore need no MULTI, and must begin and end in database 0.
    */
   readonly hasDurabilityProvider: boolean;
@@ -199,7 +199,7 @@ export class Journal extends RecordLog {
 
   /**
    * Discards the pending records by marking them written and durable, so they reach no log entry and no reply waits for
-   * them. Call it while the durability provider is not creating log entries. The head is advanced so that every key
+   * them. Call it while Raft is not creating log entries. The head is advanced so that every key
    * counts as changed, because applied log entries bypass the change table. Nothing is appended for that, because the
    * pool may have no block to give.
    */
@@ -274,7 +274,7 @@ export class Journal extends RecordLog {
    * reply"). Returns false if another thread is publishing or writing, or a write failed; call it again after
    * `whenDrainFree`. `written()` returns how far it got, and JournalControl.state shows whether the disk has failed.
    *
-   * With a durability provider, it only wakes the provider's thread, which copies the records into a log entry.
+   * With Raft, it only wakes the Raft thread, which copies the records into a log entry.
    */
   drain(position = -1): boolean {
     if (this.hasDurabilityProvider) {

@@ -99,7 +99,7 @@ export class Keyspace extends EntryBlocks {
   readonly accounts: KeyAccounts;
   readonly sizes: KeySizes;
   readonly garbage: GarbageLimit;
-  /** The index of keys by hash slot, or null unless keys are split by slot. */
+  /** The index of keys by hash slot, or null unless cluster mode is on. */
   readonly slots: SlotIndex | null;
   /** The change queue and memory of the secondary index. Null in a private keyspace that is not a shard. */
   index: KeyIndex | null = null;

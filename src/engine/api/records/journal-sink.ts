@@ -43,7 +43,7 @@ export class JournalSink extends RecordSink {
     this.filter = new DurabilityFilter(commands, { start: (ctx, ks, db, argc) => this.append(ctx, ks, db, argc) });
   }
 
-  /** Muting does not apply to the log of a durability provider, because the other members must get the same data. */
+  /** Muting does not apply to the Raft log, because the other members must get the same data. */
   override wants(shard: number): boolean {
     const journal = this.journals[shard];
     return journal.enabled && (!this.isMuted || journal.hasDurabilityProvider);

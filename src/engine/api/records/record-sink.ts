@@ -42,7 +42,7 @@ export abstract class RecordSink {
     return -1;
   }
 
-  /** Starts a record that changes no data, for the durability provider. Only the journals accept such a record. */
+  /** Starts a record that changes no data, for Raft. Only the journals accept such a record. */
   startMetadata(_ctx: Operation, _shard: number, _argc: number): RecordWriter {
     return NO_WRITER;
   }

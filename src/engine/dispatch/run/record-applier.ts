@@ -1,6 +1,6 @@
 /**
  * Applies records: commands that were already executed earlier or on another server, and that the gate must therefore
- * not reject. They come from journals, Redis's files, a master's replication stream, a durability provider's log, or an
+ * not reject. They come from journals, Redis's files, a master's replication stream, a Raft log, or an
  * imported slot.
  *
  * The caller reads the records, interprets error replies, and decides when to retry.
@@ -103,7 +103,7 @@ export class RecordApplier {
 
 // ---- records that fail
 //
-// Formats the error for a record of a journal or a durability provider's log that cannot be applied. Startup, followers
+// Formats the error for a record of a journal or a Raft log that cannot be applied. Startup, followers
 // and `skein check` all use this format.
 
 /** Names and errors can contain client-supplied bytes, so they are truncated to this length and escaped for the log. */
