@@ -152,7 +152,7 @@ export class KeySampler {
       const count =
         hasRules || this.hasSeenProtectedKey ? this.search(ks, db, keys, max, rules) : this.fill(ks, db, keys, max);
       if (count > 0) this.missed = 0;
-      found ||= count > 0 || this.missed <= SAMPLES_PER_KEY * keys;
+      found ||= count > 0 || (keys > MAX_SAMPLES && this.missed <= SAMPLES_PER_KEY * keys);
       this.load(ks, count);
       for (let i = 0; i < count; i++) this.offer(ks, db, this.sampled[i]);
     }
@@ -175,7 +175,7 @@ export class KeySampler {
     return bytes;
   }
 
-  /** Fills `sampled`. Returns the number of entries. */
+  /** Fills `sampled`, with all of the database's `keys` if they are at most `max`. Returns the number of entries. */
   private fill(ks: Keyspace, db: number, keys: number, max: number): number {
     const { sampled, ctx } = this;
     if (!this.policy.onlyVolatile) return ks.sampleEntries(db, ctx.random32(), sampled, max);
@@ -185,15 +185,24 @@ export class KeySampler {
       for (let i = 0; i < count; i++) sampled[i] = ks.expiries.entryAt(db, i);
       return count;
     }
+    if (keys <= max) {
+      // The start is random, because `search` keeps only the first keys.
+      const first = ctx.random32() % keys;
+      for (let i = 0; i < keys; i++) sampled[i] = ks.expiries.entryAt(db, (first + i) % keys);
+      return keys;
+    }
     for (let i = 0; i < max; i++) sampled[i] = ks.expiries.entryAt(db, ctx.random32() % keys);
     return max;
   }
 
-  /** Works like `fill`, but keeps only keys that the rules allow to evict. */
+  /**
+   * Works like `fill`, but keeps only keys that the rules allow to evict. One sample covers a small database, so if
+   * that yields nothing, the database has no such key.
+   */
   private search(ks: Keyspace, db: number, keys: number, max: number, rules: RuleLimits): number {
     const { sampled } = this;
     let kept = 0;
-    for (let i = 0; i < SEARCHES && kept === 0; i++) {
+    for (let left = keys > MAX_SAMPLES ? SEARCHES : 1; left > 0 && kept === 0; left--) {
       const count = this.fill(ks, db, keys, MAX_SAMPLES);
       this.missed += count;
       for (let k = 0; k < count && kept < max; k++)

@@ -227,7 +227,9 @@ export class RuleLimits {
 
   /** Returns the limit of key buf[start, end), or undefined. */
   limitOf(db: number, buf: Buffer, start: number, end: number): RuleLimit | undefined {
-    return this.rules === null ? undefined : this.limits[this.rules.ruleOf(db, buf, start, end)];
+    const rule = this.rules === null ? -1 : this.rules.ruleOf(db, buf, start, end);
+    // V8 would look a negative index up as a property name, which is slow.
+    return rule < 0 ? undefined : this.limits[rule];
   }
 
   private reserveFor({ count }: Args): boolean {

@@ -4,10 +4,11 @@
  */
 
 import * as fc from 'fast-check';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { Latch } from '../../../../../native-free-shm/sync/latch.ts';
 import { systemScheduler } from '../../../../../native-free-shm/sync/scheduler.ts';
 import { SpinLimits } from '../../../../../native-free-shm/sync/spin-limits.ts';
+import { KeySampler } from '../../../../../src/engine/dispatch/maintenance/key-sampler.ts';
 import { countByRules } from '../../../../../src/server/persistence/memory-rule-switch.ts';
 import { ACCEPTOR, SHARD } from '../../../../../src/storage/shard/shared-memory.ts';
 import { InProcess, WITH_DEBUG } from '../../../commands/in-process.ts';
@@ -46,6 +47,21 @@ function fill(server: InProcess, prefix: string, count: number, ...more: (string
 }
 
 describe('at maxmemory', () => {
+  test.each(['allkeys-lru', 'volatile-lru'])('%s examines the keys of a small database once in a pass', (policy) => {
+    const server = limited(policy, { shards: 1 });
+    setRules(server, `kept:* ${MIB} noeviction`);
+    fill(server, 'kept', 20, 'EX', 100_000);
+    // The counts show evictable bytes in the shard, but not their database.
+    server.run('SELECT', 1);
+    fill(server, 'cached', 1, 'EX', 100_000);
+    const isAllowed = vi.spyOn(KeySampler.prototype, 'isAllowed');
+    onTestFinished(() => isAllowed.mockRestore());
+    server.run('CONFIG', 'SET', 'maxmemory', used(server) - 1);
+    server.run('SET', 'kept:new', 'x');
+    expect(exists(server, 'cached', 1)).toBe(0);
+    expect(isAllowed.mock.calls.filter(([, db]) => db === 0).length).toBeLessThanOrEqual(2 * 20);
+  });
+
   test('allkeys-lru keeps the most recently used keys', () => {
     const server = limited('allkeys-lru');
     fill(server, 'old', 1000);
