@@ -171,7 +171,7 @@ export class Twin {
     for (const [id, { before }] of accesses) if (before !== ABSENT) this.restore(id, before, before.expiresAt);
     const session = resp === 3 ? this.resp3 : server.session;
     server.nowMs = serverMs;
-    server.runAs(session, 'SELECT', db);
+    session.db = db;
     // In a transaction, a blocking command replies at once.
     const blocks = unit.commands.length === 1 && commandOf(unit.commands[0])?.spec.flags.includes('blocking') === true;
     const commands = blocks ? [['MULTI'], ...unit.commands, ['EXEC']] : unit.commands.slice(0, unit.resultAt + 1);
@@ -193,7 +193,7 @@ export class Twin {
 
   private restore(id: string, { payload }: Value, expiresAt: number): void {
     const { db, key } = parseKeyId(id);
-    this.server.run('SELECT', db);
+    this.server.session.db = db;
     const reply = this.server.run('RESTORE', key, expiresAt === Infinity ? 0 : expiresAt, payload, 'ABSTTL', 'REPLACE');
     if (reply !== '+OK\r\n') throw new Error(`the DUMP of ${id} cannot be restored: ${reply}${shown(payload, 400)}`);
   }
