@@ -18,6 +18,7 @@ import { WorkerThread } from '../../../src/server/worker/worker-thread.ts';
 import { GLOBAL } from '../../../src/storage/journal/journal-memory.ts';
 import { type JournalThreadData, journalThread } from '../../../src/storage/journal/journal-thread.ts';
 import type { History } from './history.ts';
+import { watchMember } from './oracles/raft-state.ts';
 import type { State } from './oracles/values.ts';
 import type { Settings } from './plan.ts';
 import { isMemoryExit } from './refused-memory.ts';
@@ -45,7 +46,7 @@ const OTHER_THREADS: Omit<Program, 'main'> = {
     journal: runJournalThread,
     raft(host, port, data) {
       const thread = new RaftThread(data, port as never, host);
-      LIVES.get(THREADS.get(port.loop)!.process)!.raft = thread;
+      LIVES.get(THREADS.get(port.loop)!.process)!.server.onRaftThread(thread);
       thread.answerRequests();
     },
     cluster: (host, port, data) => new ClusterThread(data, port as never, host).open(),
@@ -221,6 +222,11 @@ export class Server {
   stop(): void {
     this.life.isStopping = true;
     this.machine.process?.sendStopSignal();
+  }
+
+  onRaftThread(thread: RaftThread): void {
+    this.life.raft = thread;
+    watchMember(thread, this.name, this.history);
   }
 
   /** Works like workers/acceptor.ts. The empty standard input selects the defaults of Redis. */

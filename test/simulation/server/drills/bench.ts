@@ -167,6 +167,14 @@ export class Bench {
     this.clients.delete(server);
   }
 
+  /** Kills a server, starts it with changed settings, and waits until it is ready. */
+  async restart(server: Server, change: Settings = {}): Promise<void> {
+    this.kill(server);
+    server.settings = { ...server.settings, ...change };
+    await this.start(server);
+    await this.shows(server, 'health', { ready: 1 });
+  }
+
   /** Starts a server with other settings, which it must reject with this message. */
   async refusesToStart(server: Server, change: Settings, message: RegExp): Promise<void> {
     const { settings } = server;

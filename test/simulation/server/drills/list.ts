@@ -10,7 +10,12 @@ import { COMMON_SETTINGS, draw } from '../workload/settings.ts';
 import { Bench, type Drill } from './bench.ts';
 import { FEED_DRILLS } from './feed.ts';
 import { MIGRATE_DRILLS } from './migrate.ts';
-import { RAFT_DRILLS } from './raft.ts';
+import { DISK_DRILLS } from './raft/disks.ts';
+import { FORWARDING_DRILLS } from './raft/forwarding.ts';
+import { LEADER_CHANGE_DRILLS } from './raft/leader-changes.ts';
+import { MEMBER_DRILLS } from './raft/members.ts';
+import { OPERATION_DRILLS } from './raft/operations.ts';
+import { REGION_DRILLS } from './raft/regions.ts';
 import { MASTER_DRILLS } from './scripted-master.ts';
 import { REPLICA_DRILLS } from './scripted-replicas.ts';
 import { SLOT_DRILLS } from './slot-migration.ts';
@@ -21,7 +26,12 @@ const DRILLS: Readonly<Record<string, Drill>> = {
   ...MASTER_DRILLS,
   ...REPLICA_DRILLS,
   ...FEED_DRILLS,
-  ...RAFT_DRILLS,
+  ...OPERATION_DRILLS,
+  ...FORWARDING_DRILLS,
+  ...LEADER_CHANGE_DRILLS,
+  ...MEMBER_DRILLS,
+  ...DISK_DRILLS,
+  ...REGION_DRILLS,
 };
 const NAMES = Object.keys(DRILLS);
 

@@ -47,6 +47,10 @@ async function useOptions(bench: Bench, source: Server, target: Server): Promise
       ['EVAL', `return redis.call('MIGRATE', '${target.ip}', ${PORT}, 'b', 0, 5000)`, '1', 'b'],
       /not allowed from script/,
     ],
+    ['CLIENT ONCE session 1', 'OK'],
+    [migrate('b 0 5000'), /not allowed with CLIENT ONCE/],
+    ['FLUSHALL', 'OK'],
+    ['MSET b 2 c 3', 'OK'],
     ['MULTI', 'OK'],
     [migrate('b 0 5000 AUTH2 mover keys'), 'QUEUED'],
     ['PING', 'QUEUED'],
@@ -54,7 +58,7 @@ async function useOptions(bench: Bench, source: Server, target: Server): Promise
     ['EXEC', "[ 'OK', 'PONG', 'OK' ]"],
     ['DBSIZE', 0],
   );
-  await bench.shows(source, 'commandstats', { cmdstat_migrate: /^calls=19,/ });
+  await bench.shows(source, 'commandstats', { cmdstat_migrate: /^calls=20,/ });
   await bench.expect(target, ['MGET a b c', "[ null, '2', '3' ]"], ['SELECT 1', 'OK'], ['GET a', 1]);
 }
 
@@ -77,12 +81,20 @@ async function meetScriptedTarget(bench: Bench, source: Server): Promise<void> {
   await link.gets(/^\[ 'RESTORE', 'k', '(899\d{3}|900000)', '[^']+' ]$/);
   await other.expect(['GET k', 5], ['INCR free', 1]);
   other.send('INCR k');
-  await other.staysSilent(20);
+  const [transaction, script] = [bench.connect(source), bench.connect(source)];
+  await transaction.expect(['MULTI', 'OK'], ['PERSIST k', 'QUEUED']);
+  transaction.send('EXEC');
+  script.send(['EVAL', "redis.call('INCR', 'calls') return redis.call('PERSIST', 'k')", '0']);
+  for (const waiter of [other, transaction, script]) await waiter.staysSilent(20);
+  await bench.expect(source, ['EXISTS calls', 0]);
   let fromMs = bench.nowMs;
   link.write(OK);
   await client.gets('OK');
   await other.gets(1);
   bench.took('the write', fromMs, 0, 40);
+  await transaction.gets('[ 0 ]');
+  await script.gets(0);
+  await bench.expect(source, ['GETDEL calls', 1]);
 
   bench.begin('a client leaves');
   const leaver = bench.connect(source);
@@ -102,6 +114,26 @@ async function meetScriptedTarget(bench: Bench, source: Server): Promise<void> {
   link.write(OK);
   await client.gets('OK');
   await bench.shows(source, 'stats', { dialect_omissions: 1 });
+
+  bench.begin('a key expires before it is sent');
+  await bench.expect(source, ['SET brief 1 PX 100', 'OK']);
+  client.send(`MIGRATE ${OWN_IP} ${TARGET_PORT} brief 0 5000`);
+  await link.gets("[ 'SELECT', '0' ]");
+  await bench.pause(bench.choice.one([110, 300]));
+  link.write(OK);
+  await client.gets('OK');
+  await link.staysSilent(10);
+
+  bench.begin('a cached connection has broken');
+  client.send(`MIGRATE ${OWN_IP} ${TARGET_PORT} k 0 5000 COPY`);
+  await link.gets("[ 'SELECT', '0' ]");
+  link.endpoint.close();
+  link = target = await accept();
+  for (const command of [/'SELECT'/, /'RESTORE'/]) {
+    await link.gets(command);
+    link.write(OK);
+  }
+  await client.gets('OK');
 
   bench.begin('a new master');
   await (await begin('k 0 5000')).gets(/^\[ 'RESTORE'/);

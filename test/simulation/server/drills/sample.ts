@@ -6,7 +6,9 @@ import type { Command } from './wire.ts';
 
 /** Returns a text without a short period, so that a misplaced part shows. */
 export const filler = (bytes: number): string =>
-  Array.from({ length: Math.ceil(bytes / 8) }, (_, i) => String(i * 7919).padStart(8, '.')).join('');
+  Array.from({ length: Math.ceil(bytes / 8) }, (_, i) => String(i * 7919).padStart(8, '.'))
+    .join('')
+    .slice(0, bytes);
 
 /** The values whose names begin with `long` are too long to be copied in one step. */
 function kindsOf(): Record<string, { writes: (key: string) => Command[]; reads: string[] }> {

@@ -265,6 +265,83 @@ const IN_THE_SWITCH: Cases = {
   },
 };
 
+const HELD_UP: Cases = {
+  async 'the target pauses writes'(move, bench) {
+    const held = await move.upTo('DATA');
+    await bench.expect(move.target, ['CLIENT PAUSE 99999 WRITE', 'OK']);
+    held.release();
+    await bench.pause(50);
+    await bench.expect(move.target, [`CLUSTER COUNTKEYSINSLOT ${SLOTS[2]}`, 1], ['CLIENT UNPAUSE', 'OK']);
+    await move.succeeds();
+  },
+  async 'blocked clients and watches'(move, bench) {
+    const [served, moved, watcher] = Array.from({ length: 3 }, () => bench.connect(move.source));
+    await watcher.expect(['WATCH string{a}', 'OK'], ['MULTI', 'OK'], ['DEL string{a}', 'QUEUED']);
+    served.send('BLMOVE in{a} out{a} LEFT LEFT 0');
+    moved.send('BLPOP never{a} 0');
+    await bench.shows(move.source, 'clients', { blocked_clients: 2 });
+    const held = await move.upTo('SYNC');
+    await bench.expect(move.source, ['RPUSH in{a} x', 1]);
+    await served.gets('x');
+    const fromMs = bench.nowMs;
+    held.release();
+    await moved.gets(/^MOVED/);
+    bench.took('the switch', fromMs, 0, NODE_TIMEOUT_MS);
+    await watcher.expect(['EXEC', /MOVED/]);
+    await bench.eventually(move.target, 'LPOP out{a}', 'x');
+    await move.succeeds();
+  },
+  async 'a slow snapshot'(move, bench) {
+    const { source, target } = move;
+    await bench.configure(target, { 'repl-timeout': '1' });
+    await bench.configure(source, { 'rdb-key-save-delay': '400000' });
+    await bench.expect(source, [move.command, 'OK']);
+    await move.reports(source, 'snapshotting');
+    await bench.expect(source, ['SET string{a} text', 'OK'], ['BGSAVE', /^ERR/]);
+    await bench.pause(1300);
+    await bench.configure(source, { 'rdb-key-save-delay': '0' });
+    await move.reports(source, 'success');
+    for (const server of [source, target]) {
+      const [report] = (await bench.at(server).call('CLUSTER GETSLOTMIGRATIONS')) as string[][];
+      const since = (name: string): number =>
+        Number(report[report.indexOf(name) + 1]) - Number(report[report.indexOf('create_time') + 1]);
+      bench.require(since('last_update_time') >= 1 && since('last_ack_time') >= 1, `the times of ${report} are old`);
+    }
+    await bench.configure(target, { 'repl-timeout': '60' });
+    await move.succeeds();
+  },
+  async 'a power loss after the switch'(move, bench) {
+    const { source, target } = move;
+    for (const server of [source, target]) await bench.configure(server, { appendfsync: 'no' });
+    const held = await move.upTo('END');
+    for (const server of [source, target]) {
+      server.machine.losePower();
+      bench.kill(server);
+    }
+    held.reset();
+    await bench.start(source, target);
+    await move.endsAt(target);
+  },
+  async 'the source restarts after TAKE has arrived'(move, bench) {
+    const { source, target } = move;
+    const held = await move.upTo('TAKE');
+    bench.kill(source);
+    held.release(true);
+    await move.reports(target, 'failover-granted');
+    await bench.start(source);
+    await bench.expect(source, ['GET string{a}', /^(MOVED|CLUSTERDOWN)/]);
+    await move.endsAt(target);
+  },
+  async 'a full memory rule at the target'(move, bench) {
+    const { source, target } = move;
+    await bench.configure(target, { 'memory-rule': '*{a} 1kb noeviction' });
+    await move.write(40, 1000);
+    await bench.expect(source, [move.command, 'OK']);
+    await move.fails('OOM', 'OOM');
+    await bench.configure(target, { 'memory-rule': '' });
+  },
+};
+
 const WITH_CRASHES: Cases = {
   async 'the target restarts with a copy'(move, bench) {
     const held = await move.upTo('SYNC');
@@ -357,6 +434,11 @@ const BY_HAND: Cases = {
       () => [[step('DATA', frames('NOTHING copy{a}')), /an unknown command/]],
       () => [[step('DATA', frames('LPUSH copy{a} 1')), /lpush has failed: WRONGTYPE/]],
       () => [[step('DATA', '*1\r\n$x\r\n'), /Protocol error/]],
+      () => [
+        [step('DATA'), 'ERR syntax error'],
+        [step('TAKE', '1'), 'ERR syntax error'],
+        [step('DATA', `*2\r\n$3\r\nGET\r\n$${1.5 * 2 ** 30}\r\n`), /A record is larger than 1 GiB/],
+      ],
       () => [[step('END'), /Unexpected step end/]],
       () => [
         [plan('OUTCOME'), 'KEPT'],
@@ -380,6 +462,10 @@ const BY_HAND: Cases = {
       target,
       [`CLUSTER COUNTKEYSINSLOT ${SLOTS[2]}`, 2],
       [plan('BEGIN', third), /does not agree about current slot ownership/],
+      [step('BEGIN', from, third, '1', '1'), /Another node has the address of the target/],
+      [plan('BEGIN', '0'.repeat(40)), /does not know the source node/],
+      [step('BEGIN', from, to, '2', '1'), /^ERR Start slot number 2 is greater/],
+      [['CLUSTER', 'IMPORTSLOTS', 'OUTCOME', 'b'.repeat(40), third, to, '11298', '11298'], 'TAKEN'],
       [plan('BEGIN', to), /Source node is target node itself/],
       [[...plan('BEGIN'), 'x'], 'ERR syntax error'],
       [['CLUSTER', 'IMPORTSLOTS', 'SYNC', 'x'], 'ERR syntax error'],
@@ -480,5 +566,6 @@ function drillOf(cases: Cases, nodes = 3): Drill {
 export const SLOT_DRILLS = {
   'migrations that stop early': drillOf({ ...BEFORE_THE_SWITCH, ...BY_HAND }),
   'migrations that stop in the switch': drillOf({ ...IN_THE_SWITCH, ...WITH_CRASHES }),
+  'migrations that are held up': drillOf(HELD_UP),
   'migrations with a replica': drillOf(WITH_A_REPLICA, 4),
 };

@@ -104,8 +104,12 @@ export class Wire {
 
   async staysSilent(ms: number): Promise<void> {
     await this.bench.pause(ms);
-    this.bench.check(`the early input from ${this.peer}`, this.receive().toString('latin1'), '');
+    this.hasNoInput();
     this.bench.require(!this.hasEnded, `${this.peer} has closed a connection`);
+  }
+
+  hasNoInput(): void {
+    this.bench.check(`the unexpected input from ${this.peer}`, this.receive().toString('latin1'), '');
   }
 
   /** Waits until the peer has closed the connection. */

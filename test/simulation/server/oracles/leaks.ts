@@ -3,7 +3,8 @@ import { basename, dirname } from 'node:path/posix';
 import { isLatchFree } from '../../../../native-free-shm/sync/latch.ts';
 import { INTEREST, SHARD } from '../../../../src/storage/shard/shared-memory.ts';
 import type { Run } from '../run.ts';
-import type { Server } from '../server.ts';
+import { PORT, type Server } from '../server.ts';
+import { findRaftLeftover } from './raft-state.ts';
 
 /** What the tables of an empty shard may keep. */
 const EMPTY_SHARD_BYTES = 1024;
@@ -37,6 +38,8 @@ export async function findLeak(run: Run, server: Server): Promise<string | null>
     return `a removed file is open, or a file is open twice`;
   const sockets = run.network.endpointsOf(server.ip).filter(({ peer }) => !peer.isForgotten);
   if (sockets.length > MAX_SOCKETS_PER_PEER * (run.servers.length - 1)) return `${sockets.length} sockets are open`;
+  const leftover = findRaftLeftover(run, server, PORT);
+  if (leftover !== null) return leftover;
   const info = await run.info(server, 'clients');
   // The operator has a connection, and the library has a pool of them.
   const own = 1 + (run.plan.features.includes('library') ? LIBRARY_CONNECTIONS : 0);

@@ -4,10 +4,12 @@ import type { Words } from '../../../../e2e/fuzz/sample-keys.ts';
 import { decodeReply, type Reply, ReplyError } from '../../../../support/reply-reader.ts';
 import { shownCommands } from '../../history.ts';
 import { describeDifference } from '../../oracles/copies.ts';
+import { findUsedMemory } from '../../oracles/leaks.ts';
 import type { State } from '../../oracles/values.ts';
 import type { Settings } from '../../plan.ts';
 import type { Run } from '../../run.ts';
 import { Server } from '../../server.ts';
+import { applyThresholds, type Thresholds, thresholdsOf } from '../../thresholds.ts';
 import { ipOf } from '../../topologies/single.ts';
 import { Connection } from '../../workload/connection.ts';
 import { draw } from '../../workload/settings.ts';
@@ -107,6 +109,11 @@ export class Lab {
 
   // ---- the process
 
+  /** Sets thresholds until the drill ends. It must be called before the start. */
+  useThresholds(thresholds: Thresholds): void {
+    applyThresholds({ ...thresholdsOf(this.run.plan), ...thresholds });
+  }
+
   /** Starts a process. The changed settings also apply to later starts. */
   launch(change: Settings = {}): void {
     const { server } = this;
@@ -165,6 +172,7 @@ export class Lab {
   end(): void {
     this.kill();
     this.checkLog();
+    this.useThresholds({});
   }
 
   // ---- data and files
@@ -185,6 +193,11 @@ export class Lab {
   expectData(expected: State): void {
     const difference = describeDifference(this.run, expected, this.readData(), () => true);
     this.require(difference === null, `a key has changed: ${JSON.stringify(difference)}`);
+  }
+
+  async expectEmptyAfterFlush(): Promise<void> {
+    await this.play('FLUSHALL SYNC');
+    await this.until('the release of all memory', () => findUsedMemory(this.server));
   }
 
   /** Returns the paths of the files that match a pattern. */

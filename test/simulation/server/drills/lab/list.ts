@@ -14,6 +14,7 @@ import { SAVE_DRILLS } from './saves.ts';
 import { START_DRILLS } from './starts.ts';
 import { STATISTICS_DRILLS } from './statistics.ts';
 import { VALUE_DRILLS } from './values.ts';
+import { WAIT_DRILLS } from './waits.ts';
 
 const LAB_DRILLS: Readonly<Record<string, Drill>> = {
   ...SAVE_DRILLS,
@@ -23,6 +24,7 @@ const LAB_DRILLS: Readonly<Record<string, Drill>> = {
   ...MEMORY_DRILLS,
   ...STATISTICS_DRILLS,
   ...VALUE_DRILLS,
+  ...WAIT_DRILLS,
 };
 
 const NAMES = Object.keys(LAB_DRILLS);

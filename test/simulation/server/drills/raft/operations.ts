@@ -1,30 +1,12 @@
 /** A Raft group: what a follower forwards, its users, full and old disks, `raft-join` and `raft-rescue`. */
-import type { Settings } from '../plan.ts';
-import { PORT, type Server } from '../server.ts';
-import { ipOf } from '../topologies/single.ts';
-import { callAll } from '../workload/connection.ts';
-import type { Bench, Drill } from './bench.ts';
-import { Sample } from './sample.ts';
-import { Replica, SKEIN } from './scripted-replicas.ts';
-
-const ELECTION_MS = 150;
-const NODE: Settings = {
-  'raft-election-timeout': String(ELECTION_MS),
-  'raft-reserve': '0',
-  'repl-diskless-sync-delay': '0',
-};
-const MEMBER: Settings = { ...NODE, 'raft-regions': '1', 'raft-peers': [0, 1, 2].map(ipOf).join() };
-
-const idOf = async (bench: Bench, server: Server): Promise<string> =>
-  (await bench.at(server).info('raft'))['raft_node_id']!;
-
-/** Makes the first server the leader, and waits until the others know that. */
-async function elect(bench: Bench, leader: Server, ...followers: Server[]): Promise<void> {
-  await bench.expect(leader, ['CLUSTER FAILOVER', 'OK']);
-  const id = await idOf(bench, leader);
-  for (const server of [leader, ...followers])
-    await bench.shows(server, 'raft', { raft_leader_id: id, raft_state: server === leader ? 'leading' : 'following' });
-}
+import type { Settings } from '../../plan.ts';
+import { PORT, type Server } from '../../server.ts';
+import { ipOf } from '../../topologies/single.ts';
+import { callAll } from '../../workload/connection.ts';
+import type { Bench, Drill } from '../bench.ts';
+import { Sample } from '../sample.ts';
+import { Replica, SKEIN } from '../scripted-replicas.ts';
+import { ELECTION_MS, elect, idOf, MEMBER, NODE } from './group.ts';
 
 async function forward(bench: Bench, first: Server, second: Server, follower: Server): Promise<void> {
   await elect(bench, first, second, follower);
@@ -143,12 +125,6 @@ async function forward(bench: Bench, first: Server, second: Server, follower: Se
 
 async function changeUsersAndDisks(bench: Bench, leader: Server, second: Server, third: Server): Promise<void> {
   const members = [leader, second, third];
-  const restart = async (server: Server, change: Settings): Promise<void> => {
-    bench.kill(server);
-    server.settings = { ...server.settings, ...change };
-    await bench.start(server);
-    await bench.shows(server, 'health', { ready: 1 });
-  };
   const allHave = async (user: string, rules: RegExp | null): Promise<void> => {
     for (const server of members) await bench.eventually(server, `ACL GETUSER ${user}`, rules);
   };
@@ -158,18 +134,18 @@ async function changeUsersAndDisks(bench: Bench, leader: Server, second: Server,
   const ann = bench.connect(third);
   await ann.expect(['AUTH ann pw', 'OK'], ['GET a', null], ['GET b', /^NOPERM/]);
   await bench.expect(second, ['MULTI', 'OK'], ['ACL DELUSER ann', /^/], ['EXEC', /ERR|EXECABORT/]);
-  await restart(third, { user: 'bob on >pw ~b* +get' });
+  await bench.restart(third, { user: 'bob on >pw ~b* +get' });
   await allHave('bob', /'~b\*'/);
   await allHave('ann', /'~a\*'/);
   const bob = bench.connect(second);
   await bob.expect(['AUTH bob pw', 'OK']);
   await bench.expect(leader, ['ACL SETUSER bob off', 'OK'], ['ACL DELUSER ann nobody', 1]);
-  await restart(third, { user: 'bob on >pw ~c* +get' });
+  await bench.restart(third, { user: 'bob on >pw ~c* +get' });
   await allHave('bob', /'off'.*'~c\*'/);
   await allHave('ann', null);
   await bench.expect(second, ['ACL DELUSER bob', 1]);
   await bob.ends();
-  await restart(third, { user: 'bob on >pw ~d* +get' });
+  await bench.restart(third, { user: 'bob on >pw ~d* +get' });
   await allHave('bob', null);
 
   bench.begin('full disks');
@@ -296,7 +272,7 @@ async function restoreDisks(bench: Bench, leader: Server, second: Server, third:
   await sample.isAt(second);
 }
 
-export const RAFT_DRILLS = {
+export const OPERATION_DRILLS = {
   'clients of a follower': { topology: 'raft', servers: () => [MEMBER, MEMBER, MEMBER], script: forward },
   'users and disks of a group': {
     topology: 'raft',
