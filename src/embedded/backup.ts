@@ -14,11 +14,11 @@ export async function backUp(server: Pick<SkeinServer, 'connect' | 'db'>, path: 
   if (typeof path !== 'string' || path === '') throw skeinError('SKEIN_INVALID_ARGUMENT', 'path must be a file name');
   const password = Object.values((await server.db.async.call('CONFIG', 'GET', 'requirepass')) as object).at(-1);
   const host = systemTransferHost;
-  const link = new SyncLink(server.connect());
+  // Name the user, because AUTH without one fails if ACL SETUSER has removed the password.
+  const user = password.length > 0 ? 'default' : '';
+  const link = new SyncLink(server.connect(), user, Buffer.from(password).toString('latin1'));
   try {
     await replaceWith(host, resolve(path), async (temporary) => {
-      // Name the user, because AUTH without one fails if ACL SETUSER has removed the password.
-      await link.logIn(password.length > 0 ? 'default' : '', Buffer.from(password).toString('latin1'));
       await link.requestSnapshot();
       await link.receiveSnapshot(host.files, temporary, () => {});
       await runInSlices(host, checkRdbFile(host.files, temporary));

@@ -28,6 +28,7 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
     tips: ['request_policy:all_shards', 'response_policy:all_succeeded'],
     forSubscribers: true,
     reportsDiskErrors: true,
+    isHeartbeat: true,
     session: ping,
   }),
   command('echo', '1.0.0', 2, ['loading', 'stale', 'fast'], [], {
@@ -68,6 +69,7 @@ export const CONNECTION_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     arguments: [integer('index')],
     databases: 'arguments',
+    selectsDatabase: true,
     session: select,
   }),
   command('reset', '6.2.0', 1, ALWAYS, [], {

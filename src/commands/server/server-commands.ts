@@ -168,7 +168,10 @@ export const SERVER_COMMANDS: CommandSpec[] = [
     run: dbsize,
     runInView: dbsizeInView,
   }),
-  flushCommand('flushdb', 'Removes all keys of the database.', 'O(N) for N keys of the database', flushdb),
+  {
+    ...flushCommand('flushdb', 'Removes all keys of the database.', 'O(N) for N keys of the database', flushdb),
+    databases: 'selected',
+  },
   {
     ...flushCommand('flushall', 'Removes all keys of all databases.', 'O(N) for N keys of all databases', flushall),
     databases: 'all',

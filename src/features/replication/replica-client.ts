@@ -1,4 +1,4 @@
-/** The state that a master stores for a replica's connection. */
+/** The state of a replication link's client: on a master for each replica, and on a replica for its master. */
 
 import { ClientState } from '../../engine/api/session/client-state.ts';
 import { REPLY_MODE } from '../../engine/api/session/reply-mode.ts';
@@ -31,6 +31,8 @@ export class ReplicaClient extends ClientState {
   readonly options = defaultReplicaOptions();
   /** Null until the replica has sent PSYNC or SYNC. */
   feed: ReplicaFeedLink | null = null;
+  /** Handles REPLCONF GETACK. Null unless the client is this server's master. */
+  onGetAck: (() => void) | null = null;
 
   override get mayTimeOut(): boolean {
     return this.feed === null;

@@ -74,8 +74,7 @@ export function replconf(session: Session, args: Args, reply: ReplyWriter): void
   if (args.count % 2 === 0) return reply.error(ERR.SYNTAX);
   for (let i = 1; i < args.count; i += 2) {
     if (args.equalsIgnoreCase(i, 'ack')) return acknowledge(session, args, i);
-    // Ignore GETACK, which only a master sends to its replicas.
-    if (args.equalsIgnoreCase(i, 'getack')) return;
+    if (args.equalsIgnoreCase(i, 'getack')) return session.states.replication?.onGetAck?.();
     const error = setOption(replicaClient(session).options, args.text(i), args.text(i + 1));
     if (error !== null) return reply.error(error);
   }

@@ -17,7 +17,6 @@ import { frameOf } from '../../resp/request-frame.ts';
 import { DIALECTS, type Dialect, PEER_DIALECT_NAMES, type PeerDialectName } from '../keyspace/rdb/dialects.ts';
 import { ApplyError } from './apply-error.ts';
 import { LinkState } from './link-state.ts';
-import { PendingMasterCommand } from './pending-master-command.ts';
 import { REPLICA_STATE, type ReplicaKind, type ReplicaRef, ReplicaTable } from './replica-table.ts';
 import { FAILOVER, ID_DIGITS, type ReplicationMemory, StreamWords } from './replication-memory.ts';
 import { type KeptHistory, type StreamMark, StreamMarks } from './stream-marks.ts';
@@ -58,7 +57,6 @@ export class StreamLog extends ChainAppender {
   private era = 0;
   /** The setting repl-lag-limit. With 0, writes never wait. */
   lagLimitBytes = 0;
-  readonly pendingCommand = new PendingMasterCommand();
   readonly link: LinkState;
   readonly applyError: ApplyError;
 
@@ -232,14 +230,6 @@ export class StreamLog extends ChainAppender {
   /** True if this server is a replica that cannot apply its master's data (rule "a replica that differs says so"). */
   get isStopped(): boolean {
     return this.follows && this.applyError.exists;
-  }
-
-  /** Appends the master's pending command (`pendingCommand`) to the stream, unless there is none or it failed. */
-  appendPendingCommand(): void {
-    const { buf, start, end, client } = this.pendingCommand;
-    if (buf === null) return;
-    this.pendingCommand.clear();
-    if (!client.hasFailed) this.appendFromMaster(buf, start, end, client.db);
   }
 
   /** Appends complete commands received from the master. `db` is the database selected after the last of them. */

@@ -14,11 +14,12 @@ import { removeQuietly } from '../../env/files.ts';
 import { repeat, type Timer } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { COMMANDS } from '../../features/list.ts';
+import type { PsyncReply } from '../../features/replication/psync-client.ts';
 import type { Args } from '../../resp/args.ts';
 import { redisVersionOf } from '../../storage/keyspace/rdb/dialects.ts';
 import { counted } from '../migrate/migrate-screen.ts';
 import type { Peer } from '../migrate/peer.ts';
-import { BackupError, type SyncLink, type SyncStart } from '../transfer/sync-link.ts';
+import { BackupError, type SyncLink } from '../transfer/sync-link.ts';
 import { TEMPORARY_PREFIX } from '../transfer/verified-file.ts';
 import { type InfoFields, infoFields } from '../tune/server-questions.ts';
 import { snapshotPath } from './archive-files.ts';
@@ -143,7 +144,7 @@ export class ArchiveSession {
     log(`Continuing timeline ${archive.timeline!.number} from ${this.address}, at offset ${start.offset}.`);
   }
 
-  private async beginTimeline({ id, offset }: SyncStart, redisVersion: number): Promise<void> {
+  private async beginTimeline({ id, offset }: PsyncReply, redisVersion: number): Promise<void> {
     const { host, archive, link, source, askedMs, log, reached } = this.deps;
     const [ms, { end, completeMs, timeline: earlier }, { probe }] = [archive.now(), archive, reached];
     const maxKeys = end && probe && probe.keys + Math.ceil((end.offset - probe.offset) / MIN_BYTES_PER_KEY);

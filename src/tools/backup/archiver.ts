@@ -21,7 +21,7 @@ const MAX_RETRY_MS = 300_000;
 const CONNECT_TIMEOUT_MS = 5000;
 const METRICS_MS = 1000;
 /** Refusals that only the operator can resolve. They end the program unless it has already archived something. */
-const MISCONFIGURED = /WRONGPASS|NOAUTH|NOPERM|refused AUTH|several regions/;
+const MISCONFIGURED = /WRONGPASS|NOAUTH|NOPERM|refused AUTH|Unable to AUTH|several regions/;
 
 /** A DamageError is about a snapshot that has just been received. */
 const isTransient = (error: unknown): error is Error =>

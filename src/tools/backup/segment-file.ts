@@ -11,11 +11,11 @@
 import { crc32 } from 'node:zlib';
 import { newBuffer } from '../../../native-free-shm/available-memory.ts';
 import { type Files, OPEN, readFully, writeAllParts } from '../../env/files.ts';
+import type { StreamPoint } from '../../features/replication/psync-client.ts';
 import { frameText } from '../../resp/request-frame.ts';
 import { ByteWindow } from '../../storage/files/byte-window.ts';
 import { hex32 } from '../../storage/files/checksum-text.ts';
 import { DamageError, UnknownDataError } from '../../storage/files/damage.ts';
-import type { StreamPoint } from '../transfer/sync-link.ts';
 
 const FORMAT = 1;
 const MAX_HEADER_BYTES = 160;

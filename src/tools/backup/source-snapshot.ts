@@ -1,5 +1,6 @@
 /** Gets a snapshot from a server over the network, and verifies it. */
 
+import type { StreamPoint } from '../../features/replication/psync-client.ts';
 import { UnknownDataError } from '../../storage/files/damage.ts';
 import { checkRdbFile } from '../../storage/files/rdb/rdb-check.ts';
 import { type RdbSurveyed, surveyRdb, type ValueValidator } from '../../storage/files/rdb/rdb-survey.ts';
@@ -8,7 +9,7 @@ import { valueValidator } from '../check/file-tasks.ts';
 import { openSocket } from '../cli/server-link.ts';
 import type { Endpoint } from '../migrate/migrate-options.ts';
 import { counted, showBar } from '../migrate/migrate-screen.ts';
-import { BackupError, type StreamPoint, SyncLink } from '../transfer/sync-link.ts';
+import { BackupError, SyncLink } from '../transfer/sync-link.ts';
 import { runInSlices } from '../transfer/verified-file.ts';
 import type { InfoFields } from '../tune/server-questions.ts';
 import type { ToolHost } from './tool-host.ts';
@@ -32,17 +33,13 @@ export function isOlderThan(info: InfoFields, { id, offset }: StreamPoint): bool
 /** Returns the socket or `host:port` of a server. */
 export const addressOf = ({ socket, host, port }: Endpoint): string => socket || `${host}:${port}`;
 
-/** Connects and authenticates. Throws BackupError. */
+/** Connects to the source. Throws BackupError. */
 export async function openSyncLink(host: ToolHost, source: Endpoint): Promise<SyncLink> {
   const socket = await openSocket(source, host.network).catch((error: Error) => {
     throw new BackupError(`The source cannot be reached: ${error.message}`);
   });
-  const link = new SyncLink(socket);
+  const link = new SyncLink(socket, source.user, source.password);
   socket.setTimeout(SILENCE_MS, () => link.close('the source does not answer'));
-  await link.logIn(source.user, source.password).catch((error) => {
-    link.close();
-    throw error;
-  });
   return link;
 }
 

@@ -41,7 +41,6 @@ const STREAM_FAULTS: Record<string, Plant> = {
   'a last stage that does not wait for older batches': {
     file: LAST_STAGE,
     text: `this.queue.awaitLastStage();
-    upstream?.append();
     this.stream?.appendDeferred(this.ctx.db, from, end);`,
     replacement: 'this.stream?.appendDeferred(this.ctx.db, from, end); this.queue.awaitLastStage();',
   },

@@ -9,6 +9,7 @@ import { reused } from '../../../env/module-state.ts';
 import { Args } from '../../../resp/args.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { RequestReader } from '../../../resp/request-reader.ts';
+import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { type Dialect, NEWER_RECORDS } from '../../../storage/keyspace/rdb/dialects.ts';
 import { isLossyIn, payloadOf, rdbTypeIn } from '../../../storage/keyspace/rdb/rdb-payload.ts';
@@ -101,6 +102,16 @@ function putWrapped(staged: StagedRecords, db: number, frame: Buffer, omits: 'ne
   staged.wrapped++;
   staged.omitsWrites ||= omits !== null;
   staged.omitsNewerData ||= omits === 'newer';
+}
+
+/**
+ * Marks a replica's stream as its master did for this unwrapped record, because other servers may follow the replica,
+ * now or after its promotion. RESTORE is wrapped only for newer data.
+ */
+export function markRelayedRecord(log: StreamLog, record: Args): void {
+  const name = record.text(0);
+  log.markWrapped(1, !log.dialect.records.includes(name));
+  if (name === 'RESTORE' || NEWER_RECORDS.includes(name)) log.markNewerData();
 }
 
 function findKey(ks: Keyspace, db: number): Handle {

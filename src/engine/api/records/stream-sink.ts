@@ -1,6 +1,8 @@
 /**
  * Writes the records of each operation to the replication stream, as a transaction if there are several. The records of
  * a sorted batch are *deferred*: they stay staged until its last stage (rule "the stream is the last stage").
+ *
+ * On a replica, the bytes that the master has sent take the place of the records (`MasterInput`).
  */
 
 import { canAllocateBuffers } from '../../../../native-free-shm/available-memory.ts';
@@ -32,11 +34,24 @@ interface DeferredCommand {
   isTransaction: boolean;
 }
 
+/** The part of a master's stream that a thread of its replica is applying. Both offsets are indexes into `bytes`. */
+export interface MasterInput {
+  readonly bytes: Buffer;
+  /** The end of the commands and transactions that have succeeded, including the one whose operation is ending. */
+  readonly appliedEnd: number;
+  /** The end of the bytes that are in the replica's stream. StreamSink advances it to `appliedEnd`. */
+  relayedEnd: number;
+  /** The database that the master has selected at `appliedEnd`. */
+  readonly db: number;
+}
+
 /**
  * Stages the records of an operation in the dialect of the stream, and appends them to the replication stream at
  * `publish`.
  */
 export class StreamSink extends RecordSink implements RecordWriter {
+  /** Null unless the running commands are those of this server's master. */
+  master: MasterInput | null = null;
   private readonly log: StreamLog;
   private readonly staged = new StagedRecords();
   /**
@@ -117,7 +132,7 @@ export class StreamSink extends RecordSink implements RecordWriter {
     if (this.isDeferring) return false;
     const { log, only, staged } = this;
     if (only === null && staged.count === 0) {
-      if (log.follows) log.appendPendingCommand();
+      if (this.master !== null) this.relay(this.master);
       return false;
     }
     log.begin();
@@ -127,6 +142,14 @@ export class StreamSink extends RecordSink implements RecordWriter {
     } else if (log.isRecording) this.putStaged(0, staged.count, this.isTransaction(ctx));
     this.commit();
     return false;
+  }
+
+  /** Appends what the replica has applied since the last call. No other code adds a master's bytes to the stream. */
+  private relay(master: MasterInput): void {
+    const { appliedEnd } = master;
+    if (appliedEnd <= master.relayedEnd) return;
+    this.log.appendFromMaster(master.bytes, master.relayedEnd, appliedEnd, master.db);
+    master.relayedEnd = appliedEnd;
   }
 
   /**

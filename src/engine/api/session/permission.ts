@@ -193,7 +193,7 @@ function isRealKey({ flags }: KeySpec): boolean {
  */
 export function databaseAfter({ server }: Session, command: CommandInfo, args: Args, db: number): number {
   if (command.fullName === 'reset') return 0;
-  if (command.fullName !== 'select' || server.placement?.splitsBySlot) return db;
+  if (command.spec.selectsDatabase !== true || server.placement?.splitsBySlot) return db;
   const chosen = numberAt(args, 1);
   return chosen >= 0 && chosen < server.databases ? chosen : db;
 }

@@ -225,6 +225,10 @@ export interface CommandFacts {
    * name of a function. The dispatcher executes the script as an operation of several commands.
    */
   runsScript?: 'script' | 'sha1' | 'function';
+  /** The command's argument becomes the database of the session (SELECT). */
+  selectsDatabase?: true;
+  /** An idle master sends the command regularly, so it does not wake a replica from idle mode (PING). */
+  isHeartbeat?: true;
   /** The command begins a transaction (MULTI). */
   opensTransaction?: true;
   /** The command runs the commands queued since MULTI (EXEC). */

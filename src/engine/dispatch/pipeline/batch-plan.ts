@@ -27,7 +27,7 @@ import { passesGate } from '../admit/gate.ts';
 import { SEVERAL_SHARDS } from '../admit/shard-router.ts';
 import type { Executor, Publication } from '../run/executor.ts';
 import { isSplittable } from './command-parts.ts';
-import type { LastStage } from './last-stage.ts';
+import type { LastStage, Upstream } from './last-stage.ts';
 import type { PipelineReader } from './pipeline-reader.ts';
 
 /** `borrowed` is the mode of a run from another worker, which holds the ticket (run-server.ts). */
@@ -35,14 +35,6 @@ export type LatchMode = 'shared' | 'queued' | 'exclusive' | 'borrowed';
 
 /** `sorted`, or the reason for program order. With `unsorted`, sorting would gain nothing. */
 export type Order = 'sorted' | 'unsorted' | 'consensus' | 'crossShard' | 'longCommands' | 'waiters';
-
-/** The source of a *chunk*: a batch of commands that another server has already run, and so may not stop early. */
-export interface Upstream {
-  /** Called under the latch if the reply to the command at `index` is an error or large. */
-  checkReply(index: number, replyAt: number): void;
-  /** Called in the last stage, in the order in which the chunks have taken their tickets. */
-  append(): void;
-}
 
 /** Commands whose arguments exceed this size run individually, because they hold the latch longer. */
 const MAX_BYTES = 1024;
@@ -72,7 +64,7 @@ export class BatchPlan {
   /** True if the batch is sorted, and defers its records for the stream and its pushes. */
   hasLastStage = false;
   publication: Publication = 'afterCommand';
-  /** Null unless the batch is a chunk. */
+  /** Null unless the commands are those of a master. */
   upstream: Upstream | null = null;
   /** True if some command uses several shards, and is split into parts if the batch is sorted (command-parts.ts). */
   hasParts = false;

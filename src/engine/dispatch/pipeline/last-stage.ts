@@ -17,6 +17,17 @@ import type { StreamSink } from '../../api/records/stream-sink.ts';
 import type { CommandInfo } from '../../api/spec/command-info.ts';
 import type { ChangePushes } from '../../pubsub/change-pushes.ts';
 
+/** The source of a batch of commands that a master has already run. A sorted one, a *chunk*, may not stop early. */
+export interface Upstream {
+  /** Called under the latch if the reply to the command at `index` is an error or large. */
+  checkReply(index: number, replyAt: number): void;
+  /**
+   * Called when the commands before index `end` have run, just before their bytes enter the stream. Chunks get this
+   * call in the order in which they have taken their tickets.
+   */
+  endBatch(end: number): void;
+}
+
 /** How much longer than its command a record typically is, for example because of an absolute expiry time. */
 const RECORD_GROWTH_BYTES = 64;
 /** SET can cause the most events: expired, new, overwritten, type_changed, set and expire. */
@@ -89,10 +100,16 @@ export class LastStage {
    * Waits for the older batches, and appends the output of the commands [from, end). The stream comes first, so that a
    * subscriber finds the change of an event in the feed.
    */
-  append(from: number, end: number, upstream: { append(): void } | null): void {
+  append(from: number, end: number, upstream: Upstream | null): void {
     this.queue.awaitLastStage();
-    upstream?.append();
     this.stream?.appendDeferred(this.ctx.db, from, end);
+    if (upstream !== null) this.endUpstream(upstream, end);
     if (this.hasPushes) this.changes.appendDeferred(from, end);
+  }
+
+  /** Publishes a master's batch to the stream, once for all its commands. A batch in program order calls it too. */
+  endUpstream(upstream: Upstream, end: number): void {
+    upstream.endBatch(end);
+    this.ctx.records.stream!.publish(this.ctx);
   }
 }

@@ -92,8 +92,6 @@ export class PipelineBatch {
   sender: { runAll(session: Session, pipeline: PipelineReader): void } | null = null;
   /** True if the last batch held shared latches and stopped at a read that needs an exclusive latch. */
   needsExclusive = false;
-  /** The offset of the last command's reply in the reply buffer. */
-  lastReplyAt = 0;
   /** The total duration of the timed calls of the current or last batch. */
   timedMs = 0;
   private readonly executor: Executor;
@@ -109,6 +107,8 @@ export class PipelineBatch {
   /** The time that the batch got with its tickets. */
   private queuedMs = 0;
   private firstReplyAt = 0;
+  /** The offset of the last command's reply in the reply buffer. */
+  private lastReplyAt = 0;
   /** HAS_JOURNAL_SPACE if the journals of the held latches have space for the batch, otherwise 0. */
   private journalBit = 0;
   /** The time that timed commands may take before the batch stops, which is as long as other threads spin, in ms. */
@@ -148,7 +148,7 @@ export class PipelineBatch {
     const { plan, reply } = this;
     if (!this.acquire(session, pipeline, gateBits)) return plan.from;
     const { order, mode } = plan;
-    if (order !== 'unsorted' && (mode === 'exclusive' || plan.shards.count > 1))
+    if (order !== 'unsorted' && plan.upstream === null && (mode === 'exclusive' || plan.shards.count > 1))
       this.ctx.counters[COUNTER_OF_ORDER[order]]++;
     let next: number;
     if (order === 'sorted') next = this.runSorted(session, pipeline);
@@ -203,8 +203,10 @@ export class PipelineBatch {
 
   private acquireAsHolder({ db, noTouch }: Session, args: Args): boolean {
     const { executor, ctx, gateBits } = this;
-    const { shards, writes, mode } = this.plan;
+    const { shards, writes, mode, upstream } = this.plan;
     const isShared = mode === 'shared';
+    // A master's batch enters the stream at its end, and no client may be served before the write that unblocks it.
+    const mayServeWaiters = shards.count === 1 && upstream === null;
     const result = isShared
       ? executor.latching.acquireShared(shards, gateBits, FIRST_ATTEMPT)
       : executor.latching.acquire(shards, writes, gateBits, FIRST_ATTEMPT);
@@ -213,14 +215,16 @@ export class PipelineBatch {
       executor.begin(shards, isShared, writes, args, this.reply, db, noTouch) === DONE &&
       !executor.time.isOperationAhead &&
       !ctx.hasSettlingOrKeyLocks &&
-      (isShared || shards.count === 1 || (ctx.listening & WAITERS) === 0);
+      (isShared || mayServeWaiters || (ctx.listening & WAITERS) === 0);
     if (!mayRun) executor.latched.release();
     return mayRun;
   }
 
   private begin(): void {
-    const { mode, order, hasParts } = this.plan;
+    const { mode, order, hasParts, upstream } = this.plan;
     const { spinLimits } = this.executor.latching;
+    // The stream gets the master's bytes at the end of the batch, so the single commands need not call its sink.
+    if (upstream !== null) this.ctx.records.follow(false);
     this.parts = hasParts && order === 'sorted' ? this.commandParts : null;
     this.maxTimedMs = mode === 'shared' || mode === 'exclusive' ? spinLimits.holderMs : spinLimits.ticketWorkMs;
     this.timedMs = 0;
@@ -263,7 +267,7 @@ export class PipelineBatch {
    * Runs the commands in program order. Stops after a reply that is an error or large, and after MAX_GROWTH_BYTES.
    * Returns the index of the first command that did not run.
    */
-  runInOrder(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
+  private runInOrder(session: Session, { commands, args: all }: PipelineReader, stopAt: number): number {
     const { executor, reply, calls } = this;
     const { from, end, writes } = this.plan;
     const countsGrowth = writes && executor.memory.isLimited;
@@ -281,7 +285,10 @@ export class PipelineBatch {
         return i;
       }
       i++;
-      if (!this.endInOrder(session, command, args, began)) return i;
+      if (!this.endInOrder(session, command, args, began)) {
+        this.plan.upstream?.checkReply(i - 1, start);
+        return i;
+      }
       if (i === end || reply.pos > stopAt || this.mustStop || this.mustYield()) return i;
       if (countsGrowth && (grownBytes += this.liveBytesOf(args)) > MAX_GROWTH_BYTES) return i;
     }
@@ -453,15 +460,18 @@ export class PipelineBatch {
     if (plan.order !== 'sorted') {
       if (plan.publication === 'beforeRelease')
         executor.publishRequest(last, reply, this.lastReplyAt, this.firstReplyAt);
+      if (plan.upstream !== null) this.lastStage.endUpstream(plan.upstream, next);
       executor.leaveEpoch();
       if (plan.mode !== 'shared') this.countHold();
       executor.latched.release();
     }
     if (plan.mode === 'queued') executor.latching.queue.end();
     if (ASSERTS_LATCHES) executor.latched.assertNone('after a pipeline batch');
-    // The replies of a chunk are discarded, but their large values must be unpinned.
-    if (plan.upstream !== null) this.runs.insertLargeValues();
-    else if (plan.order === 'sorted') this.runs.restoreOrder(this.parts?.commands ?? commands, plan.from);
+    if (plan.order === 'sorted') {
+      // The replies of a chunk are discarded, but their large values must be unpinned.
+      if (plan.upstream !== null) this.runs.insertLargeValues();
+      else this.runs.restoreOrder(this.parts?.commands ?? commands, plan.from);
+    }
     this.parts?.dropLongBuffer();
     if (openCallBegan !== NO_OPEN_CALL) {
       // The duration of the last command includes copying its large values.

@@ -14,6 +14,7 @@ import type { PayloadBuild } from '../../../storage/keyspace/rdb/payload-build.t
 import type { Command } from '../../api/command.ts';
 import { NOTHING_PREPARED } from '../../api/command-steps.ts';
 import type { Origin } from '../../api/origin.ts';
+import type { MasterInput } from '../../api/records/stream-sink.ts';
 import type { Session } from '../../api/session/session.ts';
 import type { ExecutionResult } from '../../api/session/verdict.ts';
 import { withoutArguments } from '../../stats/user-data.ts';
@@ -39,9 +40,11 @@ export class RecordApplier {
     if (origin.replaysRecords) executor.ctx.dedicateTo(origin);
   }
 
-  /** `session` represents the server that sends the records, or is null. */
-  beginTurn(session: Session | null): void {
-    this.executor.ctx.enter(session, false, this.origin);
+  /** `session` represents the server that sends the records, or is null. `master` is given on a replica. */
+  beginTurn(session: Session | null, master: MasterInput | null = null): void {
+    const { ctx } = this.executor;
+    ctx.enter(session, false, this.origin);
+    ctx.records.stream!.master = master;
   }
 
   /**
@@ -49,6 +52,7 @@ export class RecordApplier {
    * records.
    */
   endTurn(): void {
+    this.executor.ctx.records.stream!.master = null;
     this.executor.ctx.exit();
     this.executor.dependencies.clear();
   }

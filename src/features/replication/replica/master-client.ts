@@ -10,14 +10,15 @@ import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { hidesUserData, withoutArguments } from '../../../engine/stats/user-data.ts';
 import { addressText } from '../../../env/addresses.ts';
 import { socketFd } from '../../../server/net/node-internals/handles.ts';
-import { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { DurableHead } from '../master/durable-head.ts';
+import { LinkError } from '../psync-client.ts';
+import { replicaClient } from '../replica-client.ts';
 import { SyncedOffset } from '../synced-offset.ts';
 import type { ApplyErrors } from './apply-errors.ts';
 import { MasterCommands, STOP } from './master-commands.ts';
 import type { MasterError } from './master-errors.ts';
-import { LinkError, type MasterSocket } from './master-socket.ts';
+import type { MasterSocket } from './master-socket.ts';
 import type { ParallelApply } from './parallel-apply.ts';
 
 /** The time slice: the master's commands run for this long before other clients are served. */
@@ -64,7 +65,7 @@ export class MasterClient {
     parallel: () => ParallelApply,
     resume: () => void,
   ) {
-    const { executor, dispatcher, scripting, evictor, reply, replication: log, access } = worker;
+    const { executor, replication: log } = worker;
     this.worker = worker;
     this.socket = socket;
     this.applyErrors = applyErrors;
@@ -72,31 +73,13 @@ export class MasterClient {
     this.offset = log.headNow();
     this.synced = new SyncedOffset(-1, (positions) => areSynced(worker.durability.journals, positions));
     this.durableHead = new DurableHead({ log, durability: worker.durability, ctx: executor.ctx });
-    const session = (this.session = openSession(worker, socket));
-    this.commands = new MasterCommands({
-      executor,
-      batch: dispatcher.pipelineBatch,
-      copies: dispatcher.copies,
-      strategies: dispatcher.strategies,
-      calls: dispatcher.calls,
-      transactions: dispatcher.transactions,
-      scripting,
-      evictor,
-      reply,
-      log,
-      session,
-      writer: log.link.writer,
-      stateBits: () => access.stateBits(),
-      ignoresErrors: () => applyErrors.areIgnored,
-      isReadOnly: () => worker.settings.flag('replica-read-only'),
-      parallel,
-      unknownTypes: new UnknownTypes(worker.settings, (text) => worker.control.logAt('warning', text)),
-      failed: (error) => this.reportFailure(error),
-      askedForAck: () => {
-        this.asked = log.headNow();
-        this.isAsked = true;
-      },
-    });
+    this.session = openSession(worker, socket);
+    this.commands = new MasterCommands(worker, this.session, parallel, (error) => this.reportFailure(error));
+    // The bytes of the GETACK itself are not in the stream yet.
+    replicaClient(this.session).onGetAck = () => {
+      this.asked = log.headNow();
+      this.isAsked = true;
+    };
   }
 
   get isKilled(): boolean {
@@ -152,7 +135,7 @@ export class MasterClient {
     const beganMs = clock.uptimeMs();
     const bytes = commands.run(socket.unread(), beganMs + turnMs - this.spentMs);
     socket.consume(bytes);
-    socket.frameBytes = commands.reader.needBytes;
+    socket.frameBytes = commands.neededBytes;
     this.offset += bytes;
     worker.clientRecords.countRead(this.session.record, bytes);
     if (bytes > 0) this.endQuantum();

@@ -1,54 +1,46 @@
 /**
- * Applies the master's commands in order. They bypass admission checks, and no key expires for them, because the master
- * has already made those decisions. There is one instance per connection.
+ * Applies the master's commands in order, on the execution paths of a client's commands: as a pipeline batch
+ * (`runBatch`), or one at a time (`runAlone`). They bypass the gate, and no key expires for them, because the master has
+ * already made those decisions. There is one instance per connection.
  *
- * Each command is appended verbatim to this server's own replication stream before its latches are released. So the
- * stream has the same offsets as the master's, and sub-replicas can follow this replica.
+ * This class only reports how far its input has been applied (`appliedEnd`). StreamSink appends those bytes to this
+ * server's own stream before the latches are released, so both streams have the same offsets.
  *
- * Invariant 1: before EXEC, the commands of a transaction are neither executed nor appended to the stream. If the
- *              connection is lost, the master sends them again.
+ *   input   │ in the stream │ an open transaction │ not parsed
+ *                           relayedEnd            pos
+ *
+ * Invariant 1: before EXEC, the commands of a transaction are neither executed nor consumed. If the connection is lost,
+ *              the master sends them again.
  * Invariant 2: after STOP.failed, the stream ends before the failed command, or before its transaction. So does the
  *              data, unless the command was applied in parallel (parallel-apply.ts).
  */
 
 import type { Command } from '../../../engine/api/command.ts';
 import { ERR } from '../../../engine/api/errors.ts';
-import { FROM_SERVER, type Writer } from '../../../engine/api/origin.ts';
+import { FROM_SERVER } from '../../../engine/api/origin.ts';
+import { markRelayedRecord } from '../../../engine/api/records/dialect-records.ts';
+import type { MasterInput } from '../../../engine/api/records/stream-sink.ts';
 import { replacesPrevious, unwrapRecord } from '../../../engine/api/records/wrapped-records.ts';
 import type { Session } from '../../../engine/api/session/session.ts';
 import { newTransaction } from '../../../engine/api/session/transaction.ts';
 import { BUSY, DONE, type ExecutionResult, GATE } from '../../../engine/api/session/verdict.ts';
 import { arityError } from '../../../engine/api/spec/unknown-commands.ts';
-import type { CallStatistics } from '../../../engine/dispatch/account/call-statistics.ts';
-import { type Attempt, waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
-import type { Transactions } from '../../../engine/dispatch/atomic/transactions.ts';
-import type { Evictor } from '../../../engine/dispatch/maintenance/evictor.ts';
-import type { PipelineBatch } from '../../../engine/dispatch/pipeline/pipeline-batch.ts';
+import { waitingAttempt } from '../../../engine/dispatch/acquire/attempt.ts';
+import type { Upstream } from '../../../engine/dispatch/pipeline/last-stage.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
-import type { Executor } from '../../../engine/dispatch/run/executor.ts';
 import { RecordApplier } from '../../../engine/dispatch/run/record-applier.ts';
 import {
-  type CommandStrategies,
   isStepped,
   PLAIN,
   Progress,
   SESSION,
-  type Strategy,
   TRANSACTION,
 } from '../../../engine/dispatch/waiting/command-strategies.ts';
-import type { SteppedCopies } from '../../../engine/dispatch/waiting/stepped-copy.ts';
-import type { ScriptRuntime } from '../../../engine/scripting/script-runtime.ts';
 import { Args } from '../../../resp/args.ts';
-import { LF } from '../../../resp/ascii.ts';
 import { parseLong } from '../../../resp/numbers.ts';
-import { replyEnd } from '../../../resp/reply-end.ts';
-import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import { NEED_MORE, RequestReader } from '../../../resp/request-reader.ts';
-import type { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
-import type { MasterClientState } from '../../../storage/backlog/pending-master-command.ts';
-import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import { NEWER_RECORDS } from '../../../storage/keyspace/rdb/dialects.ts';
-import { INTEREST } from '../../../storage/shard/shared-memory.ts';
+import { UnknownTypes } from '../../../server/persistence/loading/unknown-types.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { THRESHOLDS } from '../../../thresholds.ts';
 import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
 import { type MasterError, MasterErrors } from './master-errors.ts';
@@ -62,66 +54,49 @@ import { isBatchable, isMultiKeyWithOneKey, mayApply, type ParallelApply } from 
  */
 export const STOP = { input: 0, time: 1, waiting: 2, malformed: 3, failed: 4 } as const;
 
-const QUEUE_BYTES = 64 * 1024;
 /** Represents any argument of SELECT that is not a valid database number. */
 const MAX_DATABASE = 2 ** 31 - 1;
 const WITH_PRIORITY = waitingAttempt(true);
 const WITHOUT_PRIORITY = waitingAttempt(false);
 const EXEC = Args.of('EXEC');
+const NO_BYTES = Buffer.alloc(0);
 
-function writesDatabase(command: Command): boolean {
-  return command.isScript || command.fullName === 'flushdb' || (command.isWrite && command.spec.keys.length > 0);
-}
-
-export interface MasterCommandsDeps {
-  readonly executor: Executor;
-  readonly batch: PipelineBatch;
-  readonly copies: SteppedCopies;
-  readonly strategies: CommandStrategies;
-  readonly calls: CallStatistics;
-  readonly transactions: Transactions;
-  readonly scripting: ScriptRuntime;
-  readonly evictor: Evictor;
-  readonly reply: ReplyWriter;
-  readonly log: StreamLog;
-  readonly session: Session;
-  readonly writer: Writer;
-  stateBits(): number;
-  /** Returns the setting replica-ignore-apply-errors. */
-  ignoresErrors(): boolean;
-  /** Returns the setting replica-read-only. The writes of clients can make the master's commands fail. */
-  isReadOnly(): boolean;
-  parallel(): ParallelApply;
-  readonly unknownTypes: UnknownTypes;
-  /** Runs after a command has failed. No latch is held. */
-  failed(error: MasterError): void;
-  /** Runs on REPLCONF GETACK, whose own bytes are not in the stream yet. */
-  askedForAck(): void;
+/** Returns true if the command may change the selected database. */
+function writesDatabase({ isScript, isWrite, spec }: Command): boolean {
+  return isScript || (isWrite && (spec.keys.length > 0 || spec.databases === 'selected'));
 }
 
 /**
  * Starts in the database that the replication stream selected last. Input that `run` has not consumed must be passed
  * again in the next call.
  */
-export class MasterCommands implements MasterClientState {
+export class MasterCommands implements MasterInput, Upstream {
   readonly reader = new RequestReader();
   stop: number = STOP.input;
-  private readonly deps: MasterCommandsDeps;
+  bytes: Buffer = NO_BYTES;
+  relayedEnd = 0;
+  private readonly worker: WorkerThread;
+  private readonly session: Session;
+  private readonly parallel: () => ParallelApply;
+  private readonly failed: (error: MasterError) => void;
   private readonly applier: RecordApplier;
   private readonly pipeline: PipelineReader;
   private readonly errors: MasterErrors;
   private readonly undo: MasterUndo;
+  private readonly unknownTypes: UnknownTypes;
   private readonly unwrapped = new Args();
-  /** The raw RESP bytes of the open transaction. */
-  private readonly queued = new ReplyWriter(QUEUE_BYTES);
   private attempts = 0;
   /** The number of commands that were batched since the last command that fits no batch. */
   private streak = 0;
   private wasRoundFruitless = false;
   /** The result of `suspendCall` while a command waits for another attempt, else null. */
   private suspendedMs: number | null = null;
-  /** The offset of the next command in the input buffer. */
+  /** The offset of the next command in `bytes`. */
   private pos = 0;
+  /** Equals `pos`, except in an open or failed transaction, where it is the offset of the MULTI. */
+  private completedEnd = 0;
+  /** The parser's offsets count from this one, because they have 32 bits and an open transaction may be longer. */
+  private parsedFrom = 0;
   /**
    * The end of the time slice, as an uptime in ms. Infinity if the link was lost, so that all remaining input is
    * applied now.
@@ -129,10 +104,11 @@ export class MasterCommands implements MasterClientState {
   private endMs = 0;
   private readonly progress = new Progress(false, () => {
     this.attempts = 0;
-    return this.deps.session.server.uptimeMs() <= this.endMs;
+    return this.session.server.uptimeMs() <= this.endMs;
   });
-  /** The command that is executing outside a batch, or null. `replyAt` is the offset of its reply. */
+  /** The command that is executing outside a batch, or null, with the offsets of its end and of its reply. */
   private running: Command | null = null;
+  private runningEnd = 0;
   private replyAt = 0;
   /**
    * The database that the master has selected, if it does not exist on this server; otherwise -1. Writes to that
@@ -140,28 +116,46 @@ export class MasterCommands implements MasterClientState {
    */
   private missingDb = -1;
 
-  constructor(deps: MasterCommandsDeps) {
-    const { commands } = deps.executor;
-    this.deps = deps;
-    this.applier = new RecordApplier(deps.executor, { ...FROM_SERVER, ...deps.writer });
+  /** `failed` runs after a command has failed, with no latch held. */
+  constructor(
+    worker: WorkerThread,
+    session: Session,
+    parallel: () => ParallelApply,
+    failed: (error: MasterError) => void,
+  ) {
+    const { executor, replication, settings, control } = worker;
+    this.worker = worker;
+    this.session = session;
+    this.parallel = parallel;
+    this.failed = failed;
+    this.applier = new RecordApplier(executor, { ...FROM_SERVER, ...replication.link.writer });
     // Look commands up by their original names, because rename-command applies only to clients.
-    this.pipeline = new PipelineReader(
-      deps.executor,
-      { lookup: (args) => commands.lookupForeign(args) },
-      FEATURE_THRESHOLDS.masterBatchCommands,
-    );
-    this.errors = new MasterErrors(deps.reply);
-    this.undo = new MasterUndo(deps, this.errors);
+    const table = { lookup: (args: Args) => executor.commands.lookupForeign(args) };
+    this.pipeline = new PipelineReader(executor, table, FEATURE_THRESHOLDS.masterBatchCommands);
+    this.errors = new MasterErrors(worker.reply);
+    this.undo = new MasterUndo(worker, this.errors);
+    this.unknownTypes = new UnknownTypes(settings, (text) => control.logAt('warning', text));
     // Restore the selected database, because the master sends no SELECT after a partial resynchronization.
-    const db = Math.max(deps.log.database, 0);
-    if (this.hasDatabase(db)) deps.session.db = db;
+    const db = Math.max(replication.database, 0);
+    if (this.hasDatabase(db)) session.db = db;
     else this.missingDb = db;
     // Do not apply proto-max-bulk-len: the master has already accepted the command.
     this.reader.maxBulkBytes = Number.MAX_SAFE_INTEGER;
   }
 
   get db(): number {
-    return this.missingDb < 0 ? this.deps.session.db : this.missingDb;
+    return this.missingDb < 0 ? this.session.db : this.missingDb;
+  }
+
+  get appliedEnd(): number {
+    const { running, errors } = this;
+    const succeeds = running !== null && !errors.hasStopped && !errors.isFatal(running, this.replyAt);
+    return succeeds ? this.runningEnd : this.completedEnd;
+  }
+
+  /** The length that the unconsumed input needs for the next command, as far as it is known. */
+  get neededBytes(): number {
+    return this.pos + this.reader.needBytes;
   }
 
   /** True if more workers would probably apply the stream faster. */
@@ -169,89 +163,85 @@ export class MasterCommands implements MasterClientState {
     return this.mayRunInParallel && !this.wasRoundFruitless;
   }
 
+  /** The clients of a writable replica can make the master's commands fail, which a parallel round cannot undo. */
   private get mayRunInParallel(): boolean {
-    const { deps, errors } = this;
+    const { dispatcher, settings } = this.worker;
     return (
       this.streak >= FEATURE_THRESHOLDS.parallelStreak &&
-      !errors.areIgnored &&
-      deps.calls.allowsBatches &&
-      deps.isReadOnly()
+      !this.errors.areIgnored &&
+      dispatcher.calls.allowsBatches &&
+      settings.flag('replica-read-only')
     );
   }
 
-  get hasFailed(): boolean {
-    return this.errors.hasStopped || (this.running !== null && this.errors.isFatal(this.running, this.replyAt));
-  }
-
-  /**
-   * Applies commands from the start of `input`, at most until the uptime `endMs`. Returns the number of bytes consumed,
-   * and sets `stop`.
-   */
+  /** Applies the commands in `input`, at most until the uptime `endMs`. Returns the bytes consumed, and sets `stop`. */
   run(input: Buffer, endMs: number): number {
-    const { session, log, reply } = this.deps;
+    const { reply, settings } = this.worker;
+    this.bytes = input;
     this.endMs = endMs;
     this.leavePriority();
-    this.errors.areIgnored = this.deps.ignoresErrors();
-    this.pos = this.runInParallel(input);
-    this.applier.beginTurn(session);
+    this.errors.areIgnored = settings.flag('replica-ignore-apply-errors');
+    this.completedEnd = this.relayedEnd = this.runInParallel();
+    this.pos += this.relayedEnd;
+    this.applier.beginTurn(this.session, this);
     const mark = reply.mark();
     try {
-      this.stop = this.errors.hasStopped ? STOP.failed : this.runInput(input);
-    } catch (error) {
-      // The command has not run, so it must not reach the stream.
-      log.pendingCommand.clear();
-      reply.rewind(mark);
-      throw error;
+      this.stop = this.errors.hasStopped ? STOP.failed : this.runInput();
     } finally {
+      reply.rewind(mark);
       this.applier.endTurn();
       this.pipeline.dropLongBuffers();
+      this.bytes = NO_BYTES;
     }
-    this.errors.report(this.deps.failed);
-    return this.pos;
+    this.errors.report(this.failed);
+    this.pos -= this.relayedEnd;
+    return this.relayedEnd;
   }
 
-  /** Applies the beginning of `input` on several workers, if that is possible. Returns the number of bytes applied. */
-  private runInParallel(input: Buffer): number {
-    if (!this.mayRunInParallel || this.attempts > 0) return 0;
-    const parallel = this.deps.parallel();
-    const bytes = parallel.run(input, this.deps.session, this.errors, this.endMs);
+  /** Applies the beginning of the input on several workers, if that is possible. Returns the number of bytes applied. */
+  private runInParallel(): number {
+    if (!this.mayRunInParallel || this.attempts > 0 || this.session.multi !== null) return 0;
+    const parallel = this.parallel();
+    const bytes = parallel.run(this.bytes, this.session, this.errors, this.endMs);
     this.wasRoundFruitless = parallel.wasFruitless;
     if (bytes > 0) this.reader.forget();
     return bytes;
   }
 
-  private runInput(input: Buffer): number {
-    const { evictor, session, log, stateBits, calls } = this.deps;
-    calls.timing.tick(session.server.uptimeMs());
-    while (this.pos < input.length) {
-      const bits = stateBits();
-      if (!mayApply(log, bits)) {
-        this.deps.copies.cancel(session);
+  private runInput(): number {
+    const { session } = this;
+    const { evictor, replication, access, dispatcher } = this.worker;
+    const { timing } = dispatcher.calls;
+    const input = this.bytes.subarray((this.parsedFrom = this.pos));
+    timing.tick(session.server.uptimeMs());
+    while (this.pos < this.bytes.length) {
+      const bits = access.stateBits();
+      if (!mayApply(replication, bits)) {
+        dispatcher.copies.cancel(session);
         return STOP.waiting;
       }
-      const next = this.pipeline.read(this.reader, input, this.pos, input.length, session.db);
+      const next = this.pipeline.read(this.reader, input, this.pos - this.parsedFrom, input.length, session.db);
       if (next < 0) return next === NEED_MORE ? STOP.input : STOP.malformed;
-      const outcome = this.runPipeline(input, bits);
+      const outcome = this.runPipeline(bits);
       if (this.errors.hasStopped) return STOP.failed;
       if (outcome === BUSY) return STOP.waiting;
       evictor.ensureCapacity();
-      if (outcome !== DONE || calls.timing.now() > this.endMs) return STOP.time;
+      if (outcome !== DONE || timing.now() > this.endMs) return STOP.time;
     }
     return STOP.input;
   }
 
   /** Returns DONE, or the result (BUSY or GATE) of the first command that could not run. */
-  private runPipeline(input: Buffer, bits: number): ExecutionResult {
-    const { reply, executor } = this.deps;
-    const { commands, args, ends, count } = this.pipeline;
-    for (let i = 0; i < count;) {
+  private runPipeline(bits: number): ExecutionResult {
+    const { reply, executor } = this.worker;
+    const { commands, args, count } = this.pipeline;
+    for (let i = 0; i < count && !this.errors.hasStopped;) {
       const mark = reply.mark();
-      const next = this.suspendedMs === null && this.missingDb < 0 ? this.runBatch(i, input, bits) : i;
+      const next = this.runBatch(i, bits);
       if (next > i) this.streak += next - i;
       else if (commands[i]?.fitsPipelineBatch !== true && !isMultiKeyWithOneKey(commands[i], args[i])) this.streak = 0;
-      const outcome = next > i ? DONE : this.runAlone(commands[i], args[i], input, ends[i], bits);
+      const outcome = next > i ? DONE : this.runAlone(i, bits);
       reply.rewind(mark);
-      if (this.errors.hasStopped) return DONE;
       if (outcome !== DONE) {
         this.attempts++;
         executor.latching.keepsPriority = this.wantsPriority;
@@ -259,64 +249,62 @@ export class MasterCommands implements MasterClientState {
       }
       this.attempts = 0;
       i = Math.max(next, i + 1);
-      this.pos = ends[i - 1];
     }
     return DONE;
   }
 
-  /**
-   * Runs the commands from index `from` on as a pipeline batch, and appends their bytes to the replication stream
-   * before the release. Returns the index of the next command, or `from` if that command must run alone.
-   */
-  private runBatch(from: number, input: Buffer, bits: number): number {
-    const { executor, batch, calls, log, session } = this.deps;
-    const { pipeline, errors } = this;
-    const { commands, args, ends, count } = pipeline;
-    if (session.multi !== null || !calls.allowsBatches) return from;
+  // ---- a pipeline batch
+
+  /** Runs the commands from index `from` on. Returns the index of the next one, or `from` if that must run alone. */
+  private runBatch(from: number, bits: number): number {
+    const { pipelineBatch: batch, calls } = this.worker.dispatcher;
+    const { pipeline, session } = this;
+    const { commands, args, count } = pipeline;
+    if (session.multi !== null || this.suspendedMs !== null || this.missingDb >= 0 || !calls.allowsBatches) return from;
     let end = from;
     while (end < count && isBatchable(commands[end], args[end])) end++;
     if (end === from) return from;
+    // Exclusive latches keep the program order, so that the batch stops exactly at a failed write.
     batch.plan.selectExclusive(pipeline, from, end);
-    if (!batch.acquire(session, pipeline, bits)) return from;
-    let next = from;
-    // Do not batch if clients are blocked on these shards: a blocked client must not be served before the command that
-    // unblocks it is in the replication stream.
-    if ((executor.ctx.listening & INTEREST.waiters) === 0) {
-      // Do not append effect records to the replication stream; the master's original bytes are appended below.
-      executor.ctx.records.follow(false);
-      next = batch.runInOrder(session, pipeline, Number.POSITIVE_INFINITY);
-      errors.checkReply(commands[next - 1]!, batch.lastReplyAt);
-      const applied = errors.hasStopped ? next - 1 : next;
-      if (applied > from) log.appendFromMaster(input, this.pos, ends[applied - 1], session.db);
-    }
-    batch.finish(session, pipeline, next);
-    return next;
+    batch.plan.upstream = this;
+    return batch.run(session, pipeline, Number.POSITIVE_INFINITY, bits);
   }
 
-  /** Executes one command outside a batch, or queues it in the open transaction. Its RESP bytes are input[pos, end). */
-  private runAlone(named: Command | null, sent: Args, input: Buffer, end: number, bits: number): ExecutionResult {
-    const { executor, transactions, session, log } = this.deps;
-    const args = unwrapRecord(sent, this.unwrapped) ? this.unwrapped : sent;
-    if (args !== sent && this.attempts === 0) {
-      const name = args.text(0);
-      log.markWrapped(1, !log.dialect.records.includes(name));
-      // Other servers may follow this one, now or after its promotion. RESTORE is wrapped only for newer data.
-      if (name === 'RESTORE' || NEWER_RECORDS.includes(name)) log.markNewerData();
-    }
-    const command = this.checked(args === sent ? named : executor.commands.lookupOwn(args), args);
+  checkReply(index: number, replyAt: number): void {
+    this.errors.checkReply(this.pipeline.commands[index]!, replyAt);
+  }
+
+  endBatch(end: number): void {
+    const applied = this.errors.hasStopped ? end - 1 : end;
+    if (applied > 0) this.completedEnd = this.pos = this.parsedFrom + this.pipeline.ends[applied - 1];
+  }
+
+  // ---- a single command
+
+  /** Executes the command at `index` of the pipeline, or queues it in the open transaction. */
+  private runAlone(index: number, bits: number): ExecutionResult {
+    const { executor, dispatcher, replication } = this.worker;
+    const { session, pipeline } = this;
     const { multi } = session;
-    if (multi === null && command?.isScript === true) return this.runScript(command, args, input, end, bits);
-    if (multi !== null && command?.runsTransaction === true) return this.exec(command, args, input, end, bits);
-    if (multi !== null || command?.fullName === 'multi') {
-      this.queued.raw(input, this.pos, end);
-      if (multi === null) return this.call(command!, args, bits);
-      if (command === null) return DONE;
-      if (args !== sent && multi.count > 0 && replacesPrevious(sent)) multi.dropLast();
-      transactions.queue(session, multi, command, args, command.flagBits);
-      return DONE;
+    const sent = pipeline.args[index];
+    const isWrapped = unwrapRecord(sent, this.unwrapped);
+    const args = isWrapped ? this.unwrapped : sent;
+    if (isWrapped && this.attempts === 0) markRelayedRecord(replication, args);
+    const command = this.checked(isWrapped ? executor.commands.lookupOwn(args) : pipeline.commands[index], args);
+    this.runningEnd = this.parsedFrom + pipeline.ends[index];
+    if (command !== null && multi !== null && !command.runsTransaction) {
+      if (isWrapped && multi.count > 0 && replacesPrevious(sent)) multi.dropLast();
+      dispatcher.transactions.queue(session, multi, command, args, command.flagBits);
+    } else if (command !== null) {
+      const outcome = command.isScript ? this.callInTransaction(command, args, bits) : this.call(command, args, bits);
+      if (outcome !== DONE) return outcome;
     }
-    log.pendingCommand.set(input, this.pos, end, this);
-    return this.settle(command === null ? DONE : this.call(command, args, bits));
+    if (this.errors.hasStopped) return DONE;
+    this.pos = this.runningEnd;
+    if (session.multi === null) this.completedEnd = this.pos;
+    // A command that changes no shard, such as PING or SELECT, has published nothing.
+    executor.ctx.records.stream!.publish(executor.ctx);
+    return DONE;
   }
 
   /**
@@ -324,7 +312,7 @@ export class MasterCommands implements MasterClientState {
    * error it records.
    */
   private checked(command: Command | null, args: Args): Command | null {
-    if (args.count === 0 || (command === null && this.deps.unknownTypes.skipsRecord(null, args, this.db))) return null;
+    if (args.count === 0 || (command === null && this.unknownTypes.skipsRecord(null, args, this.db))) return null;
     if (command === null || command.isContainer) {
       this.errors.add(args.text(0).slice(0, 128), 'ERR unknown command');
       return null;
@@ -340,7 +328,7 @@ export class MasterCommands implements MasterClientState {
    * database that does not exist on this server.
    */
   private checkDatabase(command: Command, args: Args): string | null {
-    if (command.fullName === 'select') {
+    if (command.spec.selectsDatabase === true) {
       const db = parseLong(args.buf, args.starts[1], args.ends[1]);
       this.missingDb = this.hasDatabase(db) ? -1 : db >= 0 && db < MAX_DATABASE ? db : MAX_DATABASE;
     } else if (this.missingDb < 0 || !writesDatabase(command)) return null;
@@ -348,59 +336,34 @@ export class MasterCommands implements MasterClientState {
   }
 
   private hasDatabase(db: number): boolean {
-    const { placement, databases } = this.deps.session.server;
+    const { placement, databases } = this.session.server;
     return db >= 0 && db < (placement?.splitsBySlot ? 1 : databases);
   }
 
   /**
-   * Runs a script, which masters before Redis 7 can replicate instead of its effects. The script is wrapped in a
+   * Calls a script, which masters before Redis 7 can replicate instead of its effects, as the only command of a
    * transaction, so that a failure is rolled back completely.
    */
-  private runScript(command: Command, args: Args, input: Buffer, end: number, bits: number): ExecutionResult {
-    const { executor, transactions, session } = this.deps;
+  private callInTransaction(command: Command, args: Args, bits: number): ExecutionResult {
+    const { executor, dispatcher } = this.worker;
+    const { session } = this;
     session.multi = newTransaction();
-    transactions.queue(session, session.multi, command, args, command.flagBits);
-    const outcome = this.exec(executor.commands.lookupOwn(EXEC)!, EXEC, input, end, bits);
+    dispatcher.transactions.queue(session, session.multi, command, args, command.flagBits);
+    const outcome = this.call(executor.commands.lookupOwn(EXEC)!, EXEC, bits);
     session.endMulti();
     return outcome;
   }
 
-  private exec(command: Command, args: Args, input: Buffer, end: number, bits: number): ExecutionResult {
-    const { session, log, reply } = this.deps;
-    const { queued } = this;
-    const commands = session.multi!.commands.slice();
-    const before = queued.pos;
-    const mark = reply.pos;
-    queued.raw(input, this.pos, end);
-    log.pendingCommand.set(queued.buf, 0, queued.pos, this);
-    const outcome = this.settle(this.call(command, args, bits));
-    queued.rewind(outcome === DONE ? 0 : before);
-    if (outcome !== DONE || this.errors.hasStopped) return outcome;
-    let at = reply.buf.indexOf(LF, mark) + 1;
-    for (let i = 0; at > mark && at < reply.pos; at = replyEnd(reply.buf, at))
-      this.errors.checkReply(commands[i++], at);
-    return DONE;
-  }
-
-  /**
-   * Appends a completed command to the replication stream if it is not there yet, which is the case if it took no
-   * latch. Returns `outcome`.
-   */
-  private settle(outcome: ExecutionResult): ExecutionResult {
-    const { log } = this.deps;
-    if (outcome === DONE) log.appendPendingCommand();
-    else log.pendingCommand.clear();
-    return outcome;
-  }
-
-  private get wantsPriority(): boolean {
-    return this.attempts > THRESHOLDS.attemptsBeforePriority;
-  }
-
+  /** Runs one attempt of a command, and accounts for the command once it has finished. */
   private call(command: Command, args: Args, bits: number): ExecutionResult {
-    const { session, reply, calls } = this.deps;
+    const { reply, dispatcher } = this.worker;
+    const { calls } = dispatcher;
+    const { session } = this;
     const mark = (this.replyAt = reply.pos);
-    const began = this.suspendedMs === null ? this.beginCall(command, args) : calls.resumeCall(this.suspendedMs);
+    let began: number;
+    if (this.suspendedMs !== null) began = calls.resumeCall(this.suspendedMs);
+    else if (command.spec.isHeartbeat === true) began = calls.beginBackgroundCall(session, command, args);
+    else began = calls.beginCall(session, command, args);
     this.running = command;
     const outcome = this.execute(command, args, bits);
     this.running = null;
@@ -411,28 +374,22 @@ export class MasterCommands implements MasterClientState {
     return DONE;
   }
 
-  private beginCall(command: Command, args: Args): number {
-    const { session, calls } = this.deps;
-    // The pings of an idle master must not wake its replica from idle mode (src/server/threads/idle-mode.ts).
-    if (command.fullName === 'ping') return calls.beginBackgroundCall(session, command, args);
-    return calls.beginCall(session, command, args);
-  }
-
   private execute(command: Command, args: Args, bits: number): ExecutionResult {
-    const { strategies, copies, session, reply } = this.deps;
-    const { progress } = this;
+    const { reply, dispatcher } = this.worker;
+    const { strategies, copies } = dispatcher;
+    const { session, progress } = this;
     let strategy = strategies.choose(session, command, args);
     if (typeof strategy === 'string') reply.error(strategy);
-    else if (command.fullName === 'replconf') {
-      if (args.count > 1 && args.equalsIgnoreCase(1, 'getack')) this.deps.askedForAck();
-    } else if (strategy === SESSION) command.session!(session, args, reply);
+    else if (strategy === SESSION) command.session!(session, args, reply);
     else {
       // After the link was lost, the remaining input is applied without time slices.
       if (isStepped(strategy) && !Number.isFinite(this.endMs)) {
         copies.cancel(session);
         strategy = PLAIN;
       }
-      const outcome = strategies.run(strategy, session, command, args, bits, this.attemptFor(strategy), progress);
+      let attempt = this.wantsPriority ? WITH_PRIORITY : WITHOUT_PRIORITY;
+      if (strategy === TRANSACTION) attempt = { ...attempt, guard: this.undo };
+      const outcome = strategies.run(strategy, session, command, args, bits, attempt, progress);
       if (outcome === GATE && isStepped(strategy)) this.attempts = 0;
       if (outcome === BUSY || outcome === GATE) return outcome;
       strategies.end(session, progress);
@@ -440,15 +397,14 @@ export class MasterCommands implements MasterClientState {
     return DONE;
   }
 
-  private attemptFor(strategy: Strategy): Attempt {
-    const attempt = this.wantsPriority ? WITH_PRIORITY : WITHOUT_PRIORITY;
-    return strategy === TRANSACTION && !this.errors.areIgnored ? { ...attempt, guard: this.undo } : attempt;
+  private get wantsPriority(): boolean {
+    return this.attempts > THRESHOLDS.attemptsBeforePriority;
   }
 
   /** Cleans up after the connection is lost, and discards an open transaction. */
   close(): void {
-    this.deps.session.leave();
-    this.deps.strategies.end(this.deps.session, this.progress);
+    this.session.leave();
+    this.worker.dispatcher.strategies.end(this.session, this.progress);
     this.leavePriority();
   }
 
@@ -457,6 +413,6 @@ export class MasterCommands implements MasterClientState {
    * then passes the priority on.
    */
   leavePriority(): void {
-    this.deps.executor.latching.keepsPriority = false;
+    this.worker.executor.latching.keepsPriority = false;
   }
 }

@@ -16,14 +16,14 @@ import type { Timer } from '../../../env/host.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { FAILOVER, LINK } from '../../../storage/backlog/replication-memory.ts';
+import { type Dialogue, LinkError, SnapshotReceiver, takeLine } from '../psync-client.ts';
 import type { SyncFailure, SyncSource } from '../sync-messages.ts';
 import { ApplyErrors } from './apply-errors.ts';
 import { MasterClient } from './master-client.ts';
-import { type FailoverTarget, type Handshake, handshake, type SyncStart } from './master-handshake.ts';
-import { LinkError, MasterSocket } from './master-socket.ts';
+import { type FailoverTarget, handshake, type SyncStart } from './master-handshake.ts';
+import { MasterSocket } from './master-socket.ts';
 import type { ParallelApply } from './parallel-apply.ts';
 import { refuseStaleReads } from './role-switch.ts';
-import { SnapshotReceiver } from './snapshot-receiver.ts';
 import { SnapshotTargets } from './snapshot-targets.ts';
 
 const MAY_LACK_DATA =
@@ -38,7 +38,7 @@ const MAX_QUICK_RETRIES = 50;
 
 type Phase =
   | { name: 'down' | 'connecting' | 'loading' }
-  | { name: 'handshake'; steps: Handshake }
+  | { name: 'handshake'; steps: Dialogue<SyncStart> }
   | { name: 'header'; start: SyncStart }
   | { name: 'snapshot'; receiver: SnapshotReceiver }
   | { name: 'online'; client: MasterClient };
@@ -230,7 +230,7 @@ export class MasterLink {
   private readonly useInput = (): void => {
     const socket = this.socket!;
     while (this.phase.name === 'handshake' || this.phase.name === 'header') {
-      const line = socket.line();
+      const line = takeLine(socket);
       if (line === null) return;
       if (this.phase.name === 'handshake') this.continueHandshake(this.phase.steps, line);
       else this.beginSnapshot(this.phase.start, line);
@@ -243,7 +243,7 @@ export class MasterLink {
     socket.applyBackpressure(phase.name === 'online' && phase.client.apply());
   };
 
-  private continueHandshake(steps: Handshake, line: string): void {
+  private continueHandshake(steps: Dialogue<SyncStart>, line: string): void {
     const step = steps.next(line);
     if (step.done) this.beginSync(step.value);
     else for (const command of step.value) this.socket!.send(command);

@@ -3,23 +3,17 @@
 import type net from 'node:net';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
 import { isAllocationFailure } from '../../../env/thrown.ts';
-import { LF } from '../../../resp/ascii.ts';
 import { frameOf } from '../../../resp/request-frame.ts';
 import { dial } from '../../../server/net/outgoing/dial.ts';
 import { UnparsedInput } from '../../../server/net/unparsed-input.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { FEATURE_THRESHOLDS } from '../../thresholds.ts';
+import { LinkError, type LinkInput, type Words } from '../psync-client.ts';
 
 const READ_BYTES = 256 * 1024;
 /** An input buffer that has grown beyond this size for a large command is released once it is empty. */
 const KEPT_BYTES = 4 * FEATURE_THRESHOLDS.waitingMasterBytes;
-const MAX_LINE_BYTES = 64 * 1024;
 const NO_BYTES = Buffer.alloc(0);
-
-/** An error that closes the replication link but does not terminate the server. */
-export class LinkError extends Error {}
-
-export type Words = readonly (string | number)[];
 
 /** The callbacks of a MasterSocket. None is called after `close`. */
 export interface SocketEvents {
@@ -34,9 +28,9 @@ export interface SocketEvents {
  * Buffers input until `consume` is called. `unread` returns a view that is valid until the next `consume` or socket
  * read.
  */
-export class MasterSocket {
+export class MasterSocket implements LinkInput {
   readonly socket: net.Socket;
-  /** Length of the incomplete command at the beginning of the input, as far as it is known. */
+  /** The length that the input must reach to complete the next command, as far as it is known. */
   frameBytes = 0;
   private readonly input: UnparsedInput;
   private isClosed = false;
@@ -82,27 +76,10 @@ export class MasterSocket {
     return buf === null ? NO_BYTES : buf.subarray(start, end);
   }
 
-  /** Removes bytes from the beginning of the input. */
   consume(bytes: number): void {
     const { input } = this;
     input.start += bytes;
     if (input.bytes === 0) input.rewind(KEPT_BYTES);
-  }
-
-  /**
-   * Consumes and returns the next line, or returns null if no complete line has arrived. Skips the empty lines that the
-   * master sends as keepalives. Throws LinkError.
-   */
-  line(): string | null {
-    for (;;) {
-      const input = this.unread();
-      const end = input.indexOf(LF);
-      if (end < 0 && input.length > MAX_LINE_BYTES) throw new LinkError('a reply line from the master is too long');
-      if (end < 0) return null;
-      const line = input.toString('latin1', 0, end).trimEnd();
-      this.consume(end + 1);
-      if (line !== '') return line;
-    }
   }
 
   /**

@@ -8,14 +8,17 @@ import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import type { TransactionGuard } from '../../../engine/dispatch/acquire/attempt.ts';
 import { CompoundUndo } from '../../../engine/dispatch/run/compound-operation.ts';
 import type { SavedLibraries } from '../../../engine/scripting/script-store.ts';
-import type { MasterCommandsDeps } from './master-commands.ts';
+import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import type { MasterErrors } from './master-errors.ts';
 
 const changesLibraries = (command: CommandInfo): boolean => command.isWrite && command.spec.group === 'scripting';
 
-/** Guards one transaction at a time, under the transaction's latches. `undo` also restores the function libraries. */
+/**
+ * Guards one transaction at a time, under the transaction's latches, and records the errors of its commands. `undo`
+ * also restores the function libraries. While errors are ignored, nothing is rolled back, so it keeps no undo log.
+ */
 export class MasterUndo implements TransactionGuard {
-  private readonly deps: MasterCommandsDeps;
+  private readonly worker: WorkerThread;
   private readonly errors: MasterErrors;
   private readonly shards: CompoundUndo;
   /**
@@ -24,30 +27,30 @@ export class MasterUndo implements TransactionGuard {
    */
   private libraries: SavedLibraries | null = null;
 
-  constructor(deps: MasterCommandsDeps, errors: MasterErrors) {
-    this.deps = deps;
+  constructor(worker: WorkerThread, errors: MasterErrors) {
+    this.worker = worker;
     this.errors = errors;
-    this.shards = new CompoundUndo(deps.executor.ctx, deps.executor.latched);
+    this.shards = new CompoundUndo(worker.executor.ctx, worker.executor.latched);
   }
 
   begin({ commands }: Transaction): void {
-    const { scripting } = this.deps;
+    const { scripting } = this.worker;
+    if (this.errors.areIgnored) return;
     this.shards.begin();
     this.libraries = commands.some(changesLibraries) ? scripting.store.saveLibraries() : null;
   }
 
   accepts(command: CommandInfo, replyAt: number): boolean {
-    if (!this.errors.isFatal(command, replyAt)) return true;
     this.errors.checkReply(command, replyAt);
-    return false;
+    return !this.errors.hasStopped;
   }
 
   keep(): void {
-    this.shards.keep();
+    if (!this.errors.areIgnored) this.shards.keep();
   }
 
   undo(): void {
-    const { executor, scripting } = this.deps;
+    const { executor, scripting } = this.worker;
     executor.large.dropReplies();
     this.shards.undo();
     if (this.libraries !== null) scripting.store.restoreLibraries(this.libraries);

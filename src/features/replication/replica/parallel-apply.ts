@@ -1,6 +1,6 @@
 /**
  * Applies a backlog of the master's single-key commands on several workers. Each chunk (chunk-queue.ts) runs as a
- * sorted batch, and appends its bytes to this server's stream in its last stage. The chunks take their tickets in the
+ * sorted batch, whose bytes enter this server's stream in its last stage. The chunks take their tickets in the
  * order of the stream, so readers, the AOF and sub-replicas see a prefix of the master's history.
  *
  * The first command that fits no sorted batch ends the round, and MasterCommands applies that command.
@@ -13,8 +13,10 @@
 import { heldByMe } from '../../../../native-free-shm/sync/latch-watch.ts';
 import type { Command } from '../../../engine/api/command.ts';
 import { FROM_SERVER } from '../../../engine/api/origin.ts';
+import type { MasterInput } from '../../../engine/api/records/stream-sink.ts';
 import { Session } from '../../../engine/api/session/session.ts';
-import { fitsBatch, type Upstream } from '../../../engine/dispatch/pipeline/batch-plan.ts';
+import { fitsBatch } from '../../../engine/dispatch/pipeline/batch-plan.ts';
+import type { Upstream } from '../../../engine/dispatch/pipeline/last-stage.ts';
 import { PipelineReader } from '../../../engine/dispatch/pipeline/pipeline-reader.ts';
 import { RecordApplier } from '../../../engine/dispatch/run/record-applier.ts';
 import { COUNTER } from '../../../engine/stats/server-counters.ts';
@@ -51,7 +53,10 @@ export function mayApply(log: StreamLog, bits: number): boolean {
 }
 
 /** One worker's part in the rounds. Only worker 0 calls `run`. */
-export class ParallelApply implements Upstream {
+export class ParallelApply implements MasterInput, Upstream {
+  readonly bytes: Buffer;
+  appliedEnd = 0;
+  relayedEnd = 0;
   /** True if the last call of `run` that opened a round applied nothing, for example because of blocked clients. */
   wasFruitless = false;
   private readonly worker: WorkerThread;
@@ -67,10 +72,15 @@ export class ParallelApply implements Upstream {
     const { executor, server } = worker;
     this.worker = worker;
     this.queue = queue;
+    this.bytes = queue.input;
     this.session = new Session(server, 0);
     this.session.user = server.users.server;
     const table = { lookup: (args: Args) => executor.commands.lookupForeign(args) };
     this.pipeline = new PipelineReader(executor, table, THRESHOLDS.pipelineCommands, THRESHOLDS.pipelineCommands);
+  }
+
+  get db(): number {
+    return this.queue.db;
   }
 
   /**
@@ -116,7 +126,8 @@ export class ParallelApply implements Upstream {
       const applier = new RecordApplier(executor, { ...FROM_SERVER, ...worker.replication.link.writer });
       const mark = reply.mark();
       session.db = queue.db;
-      applier.beginTurn(session);
+      this.appliedEnd = this.relayedEnd = queue.start;
+      applier.beginTurn(session, this);
       try {
         this.applyChunk(this.parseChunk());
       } catch (error) {
@@ -173,8 +184,6 @@ export class ParallelApply implements Upstream {
     else queue.close();
     this.appliedCount = count;
     this.errorText = '';
-    // The master's original bytes are appended instead of the commands' records.
-    worker.executor.ctx.records.follow(false);
     batch.finish(session, pipeline, isSorted ? batch.runSorted(session, pipeline) : 0);
   }
 
@@ -188,14 +197,13 @@ export class ParallelApply implements Upstream {
     this.queue.close();
   }
 
-  append(): void {
+  endBatch(): void {
     const { queue, appliedCount, errorText } = this;
     const { replication, counters, host } = this.worker;
     if (queue.errorText !== '') return;
-    const end = appliedCount === 0 ? queue.start : this.pipeline.ends[appliedCount - 1];
-    if (end > queue.start) replication.appendFromMaster(queue.input, queue.start, end, queue.db);
+    if (appliedCount > 0) this.appliedEnd = this.pipeline.ends[appliedCount - 1];
     if (errorText !== '') replication.resetReplicationIds(newHistoryId(host.random));
-    queue.recordApplied(end, appliedCount, errorText);
+    queue.recordApplied(this.appliedEnd, appliedCount, errorText);
     counters[COUNTER.parallelMasterCommands] += appliedCount;
   }
 }

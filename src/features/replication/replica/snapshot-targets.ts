@@ -8,8 +8,8 @@ import { mainPort } from '../../../config/listeners.ts';
 import { closeQuietly, OPEN, removeQuietly, writeAllParts } from '../../../env/files.ts';
 import { temporaryName } from '../../../server/persistence/snapshots.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
+import { LinkError, type SnapshotTarget } from '../psync-client.ts';
 import type { SyncSource } from '../sync-messages.ts';
-import { LinkError } from './master-socket.ts';
 
 const PIPE_BYTES = 4 * 2 ** 20;
 /**
@@ -17,13 +17,6 @@ const PIPE_BYTES = 4 * 2 ** 20;
  * loading one chunk.
  */
 const WAKE_EVERY_BYTES = 128 * 1024;
-
-export interface SnapshotTarget {
-  /** Returns the number of bytes accepted. The worker is woken when the target can accept more. Throws LinkError. */
-  write(bytes: Buffer): number;
-  complete(): void;
-  abandon(): void;
-}
 
 type Load = (source: SyncSource) => void;
 

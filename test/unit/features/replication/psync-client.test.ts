@@ -1,6 +1,5 @@
 import { expect, test } from 'vitest';
-import type { MasterSocket } from '../../../../src/features/replication/replica/master-socket.ts';
-import { SnapshotReceiver } from '../../../../src/features/replication/replica/snapshot-receiver.ts';
+import { introduce, SnapshotReceiver } from '../../../../src/features/replication/psync-client.ts';
 
 const MARK = '0123456789'.repeat(4);
 const SNAPSHOT = `first ${MARK.slice(0, -1)} last`;
@@ -15,7 +14,7 @@ function receive(header: string, stream: Buffer, chunkBytes: number, writeBytes:
     return Math.min(bytes.length, writeBytes);
   };
   const receiver = new SnapshotReceiver(header, () => ({ write, complete() {}, abandon() {} }));
-  for (let reads = 0; !receiver.take(socket as unknown as MasterSocket); arrived += chunkBytes)
+  for (let reads = 0; !receiver.take(socket); arrived += chunkBytes)
     if (++reads > 2 * stream.length) throw new Error('the end of the snapshot was not found');
   return [snapshot, String(stream.subarray(used))];
 }
@@ -28,4 +27,19 @@ test.each([
   for (let chunkBytes = 1; chunkBytes <= stream.length; chunkBytes++)
     for (const writeBytes of [1, 7, 1000])
       expect(receive(header, stream, chunkBytes, writeBytes)).toEqual([SNAPSHOT, COMMAND]);
+});
+
+test('the error for a refused AUTH does not repeat the password', () => {
+  const dialogue = introduce('', 'secret', []);
+  expect(dialogue.next().value[0]).toEqual(['AUTH', 'secret']);
+  expect(() => dialogue.next("-ERR unknown command 'AUTH', with args beginning with: 'secret'")).toThrow(
+    /^Unable to AUTH to MASTER: -ERR unknown command 'AUTH'$/,
+  );
+});
+
+test('the introduction returns the refusals of its options, but not that of the version', () => {
+  const dialogue = introduce('', '', [['rdb-only', 1]]);
+  const commands = dialogue.next().value;
+  const results = commands.map((words) => dialogue.next(words[1] === 'capa' ? '+OK' : `-ERR ${words[1]}`));
+  expect(results.at(-1)).toEqual({ done: true, value: ['-ERR rdb-only'] });
 });
