@@ -1,6 +1,6 @@
 /**
- * The version of the Raft protocol, and the format of a member's directory. This release speaks no other version, but
- * opens the directories of all earlier ones, which belong to development builds. docs/internals/formats.md describes
- * how a later version joins a group of this version.
+ * The version of the protocol between members. This release speaks no other version. docs/internals/formats.md
+ * describes how a later version joins a group of this version. The files have a format of their own
+ * (store/node-identity.ts).
  */
 export const PROTOCOL_VERSION = 7;

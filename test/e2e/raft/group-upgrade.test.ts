@@ -22,7 +22,7 @@ test('a later release that still speaks this version joins the group, and leads 
   expect(await ask(first, 'INCR', 'n')).toBe(2);
 });
 
-test('a release that speaks only a later version cannot join, and the directories that it has opened are rejected', async () => {
+test('a release that speaks only a later version cannot join, and does not change the format of the files', async () => {
   const later = planted([{ file: 'src/features/raft/protocol-version.ts', text: '= 7', replacement: '= 8' }]);
   const first = await group.add(PATIENT);
   expect(await ask(first, 'SET', 'a', 1)).toBe('OK');
@@ -42,5 +42,14 @@ test('a release that speaks only a later version cannot join, and the directorie
   const upgraded = await group.restart(first, later);
   expect(await ask(upgraded, 'GET', 'a')).toBe('1');
   await upgraded.kill();
-  await expect(group.restart(upgraded, planted([]))).rejects.toThrow('it has format 8');
+  expect(await ask(await group.restart(upgraded, planted([])), 'GET', 'a')).toBe('1');
+});
+
+test('a release with a later format of the files joins the group, and its directory is then rejected', async () => {
+  const file = 'src/features/raft/store/node-identity.ts';
+  await group.add(PATIENT);
+  const later = await group.add(PATIENT, planted([{ file, text: 'FORMAT = 7', replacement: 'FORMAT = 8' }]));
+  await group.untilVoters(2);
+  await later.kill();
+  await expect(group.restart(later, planted([]))).rejects.toThrow('it has format 8');
 });

@@ -100,12 +100,11 @@ test('a format 1 directory loads; skein check and startup detect damage in it', 
     ['HGET', 'c', 'field'],
   ];
   expect(await (await node.connect()).pipeline(reads)).toEqual(['snapshot, log', ['snapshot', 'log'], 'OK', 'log']);
-  // The group was founded before users were replicated and JSON existed. It gains both, and the current format.
+  // The group was founded before users were replicated and JSON existed. It gains both.
   expect([await ask(node, 'ACL', 'SETUSER', 'ann'), await ask(node, 'JSON.SET', 'a:doc', '$', 1)]).toEqual([
     'OK',
     'OK',
   ]);
-  expect(readFileSync(`${directory}/raft/identity`, 'utf8')).toContain('"format":7');
   node.signal('SIGTERM');
   await node.exit();
   const region = `${directory}/raft/region-0`;

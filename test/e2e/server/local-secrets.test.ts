@@ -144,17 +144,13 @@ test('the snapshot that a replica receives keeps the mode of the one that it rep
   expect(statSync(path).mode & 0o777).toBe(0o640);
 });
 
-test('a Raft member restricts an identity file of an earlier version to mode 600', async () => {
+test('only the owner can read the files of a Raft member', async () => {
   const member = await servers.start({
     command,
     skeinOptions: { workers: 1, shards: 1, raft: 'yes', 'raft-port': await freePort() },
   });
-  const path = join(member.directory, 'raft', 'identity');
   await member.kill();
   expect(modesIn(join(member.directory, 'raft'))).toEqual(['600']);
-  chmodSync(path, 0o644);
-  servers.add(await member.restart());
-  expect(statSync(path).mode & 0o777).toBe(0o600);
 });
 
 test('the log warns that passwords do not protect the cluster bus', async () => {

@@ -1,5 +1,4 @@
 /** Updates the identity file of a running node. */
-import { PROTOCOL_VERSION } from '../protocol-version.ts';
 import { type NodeIdentity, writeIdentity } from '../store/node-identity.ts';
 import { lacksSpace } from '../store/store-disk.ts';
 import type { RaftThread } from './raft-thread.ts';
@@ -19,14 +18,6 @@ export class IdentityFile {
   constructor(thread: RaftThread) {
     this.thread = thread;
     this.stored = thread.data.identity;
-  }
-
-  /**
-   * Marks a directory of an earlier format with the current one, so that the build that wrote it rejects it instead of
-   * failing on a newer log entry. Call it at startup and then periodically, because the disk may be full.
-   */
-  raiseFormat(): void {
-    if ((this.stored.format ?? PROTOCOL_VERSION) < PROTOCOL_VERSION) this.change({ format: PROTOCOL_VERSION });
   }
 
   /**

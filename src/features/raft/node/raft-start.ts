@@ -5,8 +5,6 @@ import { settingsConflict } from '../../../config/settings-config.ts';
 import type { LoadedSettings } from '../../../config/settings-parser.ts';
 import { SettingsStore } from '../../../config/settings-store.ts';
 import { settingByName } from '../../../config/settings-table.ts';
-import type { FileSystem } from '../../../env/file-system.ts';
-import { OWNER_ONLY } from '../../../env/files.ts';
 import type { Host } from '../../../env/host.ts';
 import { Startup } from '../../../server/main/startup.ts';
 import { listenTcp } from '../../../server/net/listener.ts';
@@ -23,7 +21,6 @@ import { prepareNewDirectory } from '../store/file-store.ts';
 import {
   candidateId,
   type GroupConfig,
-  IDENTITY_FILE,
   type NodeIdentity,
   newGroupKeys,
   newNodeId,
@@ -38,8 +35,6 @@ import { listenOptions, ownAddress, raftPort } from './own-address.ts';
 import { searchPeers } from './peer-search.ts';
 import { raftDirectory } from './raft-directory.ts';
 import { RaftNode } from './raft-node.ts';
-
-const READABLE_BY_OTHERS = 0o004;
 
 /**
  * Returns the node, and the settings overridden by the values that the group has fixed. Terminates the server if it
@@ -86,7 +81,6 @@ async function findNode(
   const stored = readIdentity(host.files, directory);
   if (stored !== null) {
     checkCompatibility(given, stored.group);
-    protectIdentity(host.files, `${directory}/${IDENTITY_FILE}`, log);
     return new RaftNode(host, directory, await rescueIfWanted(host, directory, stored, settings, log), null);
   }
   if (settings.text('raft-rescue') !== '') throw new RaftStartError(`raft-rescue finds no member in ${directory}`);
@@ -131,20 +125,6 @@ async function findAmongPeers(
   if (result.firstMembers) await new NodeStores(host, directory, identity, settings).found(result.firstMembers, null);
   else writeIdentity(host.files, directory, identity);
   return new RaftNode(host, directory, identity, null);
-}
-
-/**
- * Restricts the identity file to its owner. The file contains the group secret, and earlier versions created it
- * world-readable.
- */
-function protectIdentity(files: FileSystem, path: string, log: (text: string) => void): void {
-  try {
-    if ((files.status(path).mode & READABLE_BY_OTHERS) !== 0) files.changeMode(path, OWNER_ONLY);
-  } catch (error) {
-    log(
-      `WARNING: ${path} contains the secret of the group, and its mode could not be set to 0600: ${(error as Error).message}`,
-    );
-  }
 }
 
 function conflictOf(settings: SettingsStore): string | null {

@@ -171,7 +171,6 @@ export class RaftThread implements RegionHost {
     if (founding !== null) await this.stores.found(founding.members, founding.data);
     removeCandidate(this.stores.disk.files, this.data.directory);
     this.log(`Raft node ${this.id} of ${founding === null ? 'the' : 'the new'} group ${identity.group.id}`);
-    this.identityFile.raiseFormat();
     this.followTimeout();
     await this.network.listen();
     this.regions.start(this.stores.regionNumbers());
@@ -225,7 +224,6 @@ export class RaftThread implements RegionHost {
     if (this.regions.all.some(({ disks }) => disks.hasFailedAlone))
       this.dataLink.refuseWrites(this.directoryLoss === null ? ERRNO.EIO : ERRNO.ENOENT);
     this.requests.announceAddress();
-    this.identityFile.raiseFormat();
     this.users.runMaintenance();
     this.followTimeout();
     this.publishNode();

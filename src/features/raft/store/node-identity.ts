@@ -5,13 +5,17 @@ import type { Host } from '../../../env/host.ts';
 import type { Random } from '../../../env/random.ts';
 import { UnknownDataError } from '../../../storage/files/damage.ts';
 import type { NodeId } from '../core/raft-types.ts';
-import { PROTOCOL_VERSION } from '../protocol-version.ts';
 import { checkedJson, readCheckedJson } from './checked-json.ts';
 import { damage } from './store-disk.ts';
 
 export const IDENTITY_FILE = 'identity';
 export const RESERVE_FILE = 'reserve';
 const CANDIDATE_FILE = 'candidate';
+/**
+ * The format of all files in the directory, which the identity file records. Each earlier format is a subset of this
+ * one, so the same code reads them all.
+ */
+const DIRECTORY_FORMAT = 7;
 
 /** The group configuration, fixed for all members when the group is created. */
 export interface GroupConfig {
@@ -31,8 +35,6 @@ export interface GroupConfig {
 }
 
 export interface NodeIdentity {
-  /** The format of all files in the directory. It is PROTOCOL_VERSION if absent. */
-  readonly format?: number;
   readonly group: GroupConfig;
   readonly node: NodeId;
   /**
@@ -86,10 +88,10 @@ export function readIdentity(files: Files, directory: string): NodeIdentity | nu
   const path = `${directory}/${IDENTITY_FILE}`;
   const stored = readCheckedJson<NodeIdentity & { format: number }>(files, path);
   if (stored === null) return null;
-  const { format } = stored;
-  if (!(format >= 1 && format <= PROTOCOL_VERSION))
+  const { format, ...identity } = stored;
+  if (!(format >= 1 && format <= DIRECTORY_FORMAT))
     throw new UnknownDataError(path, 0, `it has format ${format}`, 'Use a newer version of Skein.');
-  return stored;
+  return identity;
 }
 
 /**
@@ -97,7 +99,7 @@ export function readIdentity(files: Files, directory: string): NodeIdentity | nu
  * member.
  */
 export function writeIdentity(files: Files, directory: string, identity: NodeIdentity): void {
-  replaceFile(files, directory, IDENTITY_FILE, checkedJson({ format: PROTOCOL_VERSION, ...identity }), OWNER_ONLY);
+  replaceFile(files, directory, IDENTITY_FILE, checkedJson({ format: DIRECTORY_FORMAT, ...identity }), OWNER_ONLY);
 }
 
 /** Returns the path of a region's directory inside the node's `directory`. */
