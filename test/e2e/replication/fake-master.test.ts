@@ -34,6 +34,17 @@ test('the selected database survives a lost link; a truncated command or transac
   expect(await client.call('MGET', 'n', 'torn')).toEqual(['2', null]);
 });
 
+test('a transaction that takes many reads counts in the offset only with its EXEC', async () => {
+  const { link, client } = await group.start();
+  const { offset } = link;
+  link.send([['MULTI'], ...Array<Command>(10_000).fill(['APPEND', 'a', 'x'.repeat(1000)])]);
+  await infoBecomes(client, 'slave_read_repl_offset', link.offset);
+  expect([await client.call('EXISTS', 'a'), await infoField(client, 'slave_repl_offset')]).toEqual([0, String(offset)]);
+  await link.apply(['EXEC'], ['APPEND', 'a', 'x']);
+  expect(await client.call('STRLEN', 'a')).toBe(10_000_001);
+  await infoBecomes(client, 'slave_repl_offset', link.offset);
+});
+
 test('a 100 MB value is accepted despite proto-max-bulk-len', async () => {
   const { link, client } = await group.start({ 'proto-max-bulk-len': '1mb' });
   await link.apply(['SET', 'a', Buffer.alloc(100e6)], ['APPEND', 'a', 'x']);
