@@ -24,7 +24,7 @@ export class LinkError extends Error {}
 
 export type Words = readonly (string | number)[];
 
-/** A generator that yields the next commands to send, and is resumed with one `takeLine` at a time. Throws LinkError. */
+/** A generator that yields the commands to send, and is resumed with one `takeLine` at a time. Throws LinkError. */
 export type Dialogue<Result> = Generator<Words[], Result, string>;
 
 /** The bytes that have arrived from the master. */

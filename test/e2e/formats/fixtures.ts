@@ -39,7 +39,7 @@ const bloom = (commit: string, version: number): Fixture => ({
   mark: ['dump.rdb', Buffer.from(`4a47a29c1968980${version}`, 'hex')],
 });
 
-/** Two more fixtures have tests of their own: ../raft/format-1, and version 2 of skein.manifest in ../migrate/format-2. */
+/** Two more fixtures have their own tests: ../raft/format-1, and skein.manifest 2 in ../migrate/format-2. */
 export const FIXTURES: Readonly<Record<string, Fixture>> = {
   'aof-1': aof('1674f9d9', 1),
   'aof-2': aof('0ef0a068', 2),

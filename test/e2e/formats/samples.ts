@@ -1,4 +1,4 @@
-/** The data of the format fixtures: at least one value of each type, and each kind of record that a format has added. */
+/** The data of the format fixtures: a value of each type, and each kind of record that a format has added. */
 import { joined, sealed } from '../../support/module-payloads.ts';
 import type { Command } from '../../support/resp-client.ts';
 

@@ -1,7 +1,7 @@
 /**
  * Applies the master's commands in order, on the execution paths of a client's commands: as a pipeline batch
- * (`runBatch`), or one at a time (`runAlone`). They bypass the gate, and no key expires for them, because the master has
- * already made those decisions. There is one instance per connection.
+ * (`runBatch`), or one at a time (`runAlone`). They bypass the gate, and no key expires for them, because the master
+ * has already made those decisions. There is one instance per connection.
  *
  * This class only reports how far its input has been applied (`appliedEnd`). StreamSink appends those bytes to this
  * server's own stream before the latches are released, so both streams have the same offsets.
@@ -198,7 +198,7 @@ export class MasterCommands implements MasterInput, Upstream {
     return this.relayedEnd;
   }
 
-  /** Applies the beginning of the input on several workers, if that is possible. Returns the number of bytes applied. */
+  /** Applies the beginning of the input on several workers, if that is possible. Returns the bytes applied. */
   private runInParallel(): number {
     if (!this.mayRunInParallel || this.attempts > 0 || this.session.multi !== null) return 0;
     const parallel = this.parallel();
