@@ -1,7 +1,7 @@
 /**
- * The fast path of JSON validation. It recognizes typical compact documents, as JSON.stringify writes them, in half the
- * time of the full validator (check-text.ts). It is faster because it does not rewrite, yield or report errors: on any
- * other input it bails out, and the full validator decides.
+ * The fast path of JSON validation. It recognizes typical compact documents, as JSON.stringify writes them. It is
+ * faster than the full validator (check-text.ts) because it does not rewrite, yield or report errors: on any other
+ * input it bails out, and the full validator decides. docs/internals/decisions.md records the gain.
  *
  * Invariant 1: every text accepted here is also accepted by the full validator, unchanged and with the same depth.
  * Invariant 2: the last byte of the text is a closing bracket. Scanning a number, or reading the byte after a string,
