@@ -77,6 +77,7 @@ const BENCHMARKS: NamedRuns = {
     'node bench/server/memory/sizing.ts',
   ],
   'beside-bulk': ['the latency of single commands beside a bulk load', 'node bench/server/cores/beside-bulk.ts'],
+  replica: ['how fast a replica applies a backlog, with one worker and with two', 'node bench/server/replica-apply.ts'],
   persistence: ['the cost of durability and snapshots, and the load time', 'node bench/server/persistence.ts'],
   pools: [
     'the speedup from thread pools for an AOF rewrite, skein check and skein migrate',
