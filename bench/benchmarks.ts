@@ -28,6 +28,7 @@ const WRITING: NamedRuns = {
   ],
   counts: ['latch acquisitions, atomic writes and system calls per operation', 'node bench/server/counts/counts.ts'],
   restart: ['AOF size and restart time for a million transactions', 'node bench/server/restart.ts'],
+  'new-files': ['the wait of a GET while all data is written to new files', 'node bench/server/new-files.ts'],
   rename: ['RENAME of a large value across shards, and the wait of other clients', 'node bench/server/large-rename.ts'],
   memory: ['resident memory and bytes per key', `${INSTALL} && node bench/server/memory/memory.ts`],
   compression: [

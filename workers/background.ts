@@ -5,6 +5,7 @@ import { systemScheduler } from '../native-free-shm/sync/scheduler.ts';
 import { systemClock } from '../src/env/clock.ts';
 import { systemFiles } from '../src/env/files.ts';
 import { pause } from '../src/env/pauses.ts';
+import { systemRandom } from '../src/env/random.ts';
 import { FEATURE_TYPES } from '../src/features/type-list.ts';
 import { backgroundTaskRunner } from '../src/server/persistence/background-save.ts';
 import type { TaskRequest } from '../src/server/threads/background-tasks.ts';
@@ -17,7 +18,13 @@ const areTypesListed = (workerData.featureTypes as string[]).every((one) =>
 );
 if (areTypesListed) addDataTypes(FEATURE_TYPES);
 
-const run = backgroundTaskRunner({ ...systemScheduler, pause, files: systemFiles, clock: systemClock });
+const run = backgroundTaskRunner({
+  ...systemScheduler,
+  pause,
+  files: systemFiles,
+  clock: systemClock,
+  random: systemRandom,
+});
 
 /**
  * Runs one task and resolves with its result. First loads the full feature list if FEATURE_TYPES lacks a required data

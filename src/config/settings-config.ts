@@ -9,6 +9,24 @@ import type { SettingsStore } from './settings-store.ts';
 import type { SettingName } from './settings-table.ts';
 import { settingByName, settingNames } from './settings-table.ts';
 
+/** The new values of the settings that decide what the AOF contains. `name` is the setting that an error names. */
+export interface FilesRequest {
+  kind: 'files';
+  name: string;
+  appendonly?: boolean;
+  rules?: string;
+}
+
+/** The last step of a CONFIG SET, which the acceptor performs. */
+export interface AcceptorStep {
+  /** Reopens the listening sockets, resizes the worker pool as well, or changes the data files. */
+  readonly request: { kind: 'listen' } | { kind: 'resize' } | FilesRequest;
+  /** Call it when the request is sent. The acceptor itself then restores the settings of a FilesRequest. */
+  handOver(): void;
+  /** Restores the old values after the request has failed. */
+  undo(): void;
+}
+
 /** What CONFIG SET needs from the server. */
 export interface ConfigSetContext {
   /** True if the client is on this machine. It matters for `enable-protected-configs local`. */
@@ -21,11 +39,7 @@ export interface ConfigSetContext {
    * implementation calls `undo` if it detects a failure later, after returning.
    */
   apply(names: readonly string[], undo: () => void): string | null;
-  /**
-   * Asks the acceptor, as the last step, to reopen the listening sockets or resize the worker pool. If that fails,
-   * `undo` is called to restore all old values.
-   */
-  askAcceptor(kind: 'listen' | 'resize', undo: () => void): void;
+  askAcceptor(step: AcceptorStep): void;
   warn(text: string): void;
 }
 
@@ -220,7 +234,7 @@ function lateFailureError(names: ReadonlyMap<SettingName, string>): string | nul
 
 function applyAll(
   store: SettingsStore,
-  before: ReadonlyMap<SettingName, SettingValue>,
+  before: Map<SettingName, SettingValue>,
   names: ReadonlyMap<SettingName, string>,
   context: ConfigSetContext,
 ): string | null {
@@ -242,9 +256,31 @@ function applyAll(
     undo(setting);
     return configSetError(names.get(setting)!, reason);
   }
-  if (applied.some(resizes)) context.askAcceptor('resize', () => undo());
-  else if (applied.some(opensSockets)) context.askAcceptor('listen', () => undo());
+  const request = requestFor(after, names);
+  const handOver = (): void => {
+    for (const setting of FILE_SETTINGS) before.delete(setting);
+  };
+  if (request !== null) context.askAcceptor({ request, handOver, undo: () => undo() });
   return null;
+}
+
+const FILE_SETTINGS = ['appendonly', 'durability-rule'] as const;
+
+/** Returns what the acceptor must do for the changed `values`. `lateFailureError` ensures that it is one thing. */
+function requestFor(
+  values: ReadonlyMap<SettingName, SettingValue>,
+  names: ReadonlyMap<SettingName, string>,
+): AcceptorStep['request'] | null {
+  if (names.keys().some(resizes)) return { kind: 'resize' };
+  if (names.keys().some(opensSockets)) return { kind: 'listen' };
+  const name = FILE_SETTINGS.find((setting) => names.has(setting));
+  if (name === undefined) return null;
+  return {
+    kind: 'files',
+    name,
+    ...(values.has('appendonly') && { appendonly: values.get('appendonly') !== 0 }),
+    ...(values.has('durability-rule') && { rules: String(values.get('durability-rule')) }),
+  };
 }
 
 function changesData(name: string): boolean {
@@ -255,7 +291,7 @@ function resizes(name: string): boolean {
   return name === 'workers' || name === 'min-workers';
 }
 
-/** Returns true if CONFIG SET of this setting may wait for a response from the acceptor. */
+/** Returns true if CONFIG SET of this setting waits for the acceptor to change its sockets or workers. */
 export function asksAcceptor(name: string): boolean {
   return resizes(name) || opensSockets(name);
 }

@@ -60,7 +60,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
     control.log(`CONFIG SET ${name} is accepted, but has no effect in this version`);
   let isAnsweredLater = false;
   const steps: SettingsChange['steps'][number][] = [];
-  let request: SettingsChange['request'];
+  let lastStep: SettingsChange['lastStep'];
   let undoAll: (() => void) | undefined;
   const error = configSet(settings, pairs, {
     localClient: isLocal(session),
@@ -83,10 +83,12 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
       for (const name of applied) steps.push({ name, undo });
       return null;
     },
-    askAcceptor: (kind, undo) => {
+    askAcceptor: (step) => {
       isAnsweredLater = !session.isExecuting;
-      if (isAnsweredLater) control.ask(session, { kind }, undo);
-      else request = { kind, undo };
+      lastStep = step;
+      if (!isAnsweredLater) return;
+      step.handOver();
+      control.ask(session, step.request, step.undo);
     },
     warn: (text) => control.logAt('warning', text),
   });
@@ -94,7 +96,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
   given.filter(isIgnoredName).forEach(logNoEffect);
   if (session.isExecuting) {
     const names = given.map((name) => settingByName(name)?.name ?? name);
-    session.deferSettings({ names, steps, ...(request && { request }) });
+    session.deferSettings({ names, steps, ...(lastStep && { lastStep }) });
   }
   if (keeper !== undefined) {
     // Pass the password to the feature that manages the users even if the local value is unchanged: another server may

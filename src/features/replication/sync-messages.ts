@@ -5,7 +5,6 @@ import type { ReplicaRef } from '../../storage/backlog/replica-table.ts';
 import type { StreamPosition } from '../../storage/backlog/stream-position.ts';
 import type { SumShare } from '../../storage/files/rdb/rdb-input.ts';
 import type { RdbLoaded } from '../../storage/files/rdb/rdb-load.ts';
-import type { JournalStart } from '../../storage/journal/journal-memory.ts';
 import type { PeerDialectName } from '../../storage/keyspace/rdb/dialects.ts';
 import type { ReplicaOptions } from './replica-options.ts';
 
@@ -51,8 +50,6 @@ export interface DataSwap {
   position: StreamPosition;
   /** The code of each function library, in latin1. */
   libraries: string[];
-  /** The new journal file of each shard. If the list is empty, the journals stay as they are. */
-  journals: JournalStart[];
 }
 
 export type SyncToWorker =

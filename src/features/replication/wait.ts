@@ -68,9 +68,10 @@ export function waitaof(session: Session, args: Args, reply: ReplyWriter): void 
   const { local, replicas, timeoutMs } = options;
   const { journals, replication } = session.server;
   if (replication.follows) return reply.error(WAITAOF_ON_REPLICA);
-  if (local === 1 && !journals.some((journal) => journal.enabled)) return reply.error(NO_JOURNAL);
+  const hasFiles = journals.some((journal) => journal.isRecoverable);
+  if (local === 1 && !hasFiles) return reply.error(NO_JOURNAL);
   // The writes of this connection are before these positions.
-  const positions = endPositions(journals);
+  const positions = hasFiles ? endPositions(journals) : [];
   const offset = replication.changedNow();
   const synced = (): number => replication.replicas.countCopies(offset, true);
   const answer = (to: ReplyWriter): void => {

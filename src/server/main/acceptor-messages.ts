@@ -42,6 +42,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
     shutdown: (message) => shutdown.request(message.request, answer(message)),
     'abort-shutdown': (message) => answer(message)(shutdown.abort() ? '+OK\r\n' : `-${ERR.NO_SHUTDOWN}\r\n`),
     listen: async (message) => answer(message)(await listen(acceptor)),
+    files: async (message) => answer(message)(await acceptor.journalSwitch.request(message)),
     resize: async (message) => {
       const errorText = await acceptor.pool.applySettings();
       answer(message)(errorText === null ? await listen(acceptor) : `-${configSetError('workers', errorText)}\r\n`);
@@ -94,7 +95,7 @@ async function listen({ listeners, featureParts, startup }: Acceptor): Promise<s
 
 /** Runs DEBUG RELOAD or DEBUG LOADAOF: discards the data in memory and loads it again. Returns the RESP reply. */
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
-  const { access, supervisor, snapshots, memory, settings, log } = acceptor;
+  const { access, supervisor, dataFiles, memory, settings, log } = acceptor;
   if (acceptor.durabilityProvider !== undefined) return `-${acceptor.durabilityProvider.reloadError}\r\n`;
   // Do not reload during a shutdown: the final snapshot would contain only the keys loaded so far.
   if (acceptor.shutdown.hasBegun) await acceptor.shutdown.untilCancelled();
@@ -104,7 +105,8 @@ async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
     supervisor,
     access,
     memory: memory.journal,
-    snapshots,
+    dataFiles,
+    isWanted: () => !acceptor.shutdown.hasBegun,
     settings,
     log,
     loadsAof,

@@ -32,13 +32,13 @@ import { openSslError } from '../net/tls/ssl-server.ts';
 import { TlsHandshakes } from '../net/tls/tls-handshakes.ts';
 import { TLS_REFUSED, TlsStore } from '../net/tls/tls-store.ts';
 import { CommitLogManager } from '../persistence/commit-log-manager.ts';
-import { DataDirectory, type DataMode, dataSetLocation } from '../persistence/data-directory.ts';
+import { DataDirectory, type DataMode } from '../persistence/data-directory.ts';
+import { DataFiles } from '../persistence/data-files.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
 import { DirectoryWatch } from '../persistence/directory-watch.ts';
 import { JournalRenewal } from '../persistence/journal-renewal.ts';
-import { recordFileSizes } from '../persistence/journal-rewrite.ts';
+import { JournalSwitch } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
-import { switchRules } from '../persistence/rule-switch.ts';
 import { Saving } from '../persistence/saving.ts';
 import { publishSnapshotClaim, Snapshots } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -103,6 +103,8 @@ export class Acceptor {
   readonly shutdown: Shutdown;
   private readonly manager: ServiceManager;
   readonly snapshots: Snapshots;
+  readonly dataFiles: DataFiles;
+  readonly journalSwitch: JournalSwitch;
   readonly saving: Saving;
   readonly freePages: FreePages;
   readonly journalThreads: JournalThreads;
@@ -217,7 +219,20 @@ export class Acceptor {
       streamPosition: () => this.stream.position(),
     }));
     publishSnapshotClaim(host, saves);
+    const writePause = (this.clientPause = new ClientPause(access, () => access.wakeWorkers(), host));
+    const dataFiles = (this.dataFiles = new DataFiles({
+      host,
+      settings,
+      log,
+      access,
+      memory: journal,
+      snapshots,
+      saves,
+      writePause,
+    }));
+    this.journalSwitch = new JournalSwitch(dataFiles, () => this.journalThreads.start());
     this.saving = new Saving({
+      dataFiles,
       host,
       settings,
       log,
@@ -227,11 +242,10 @@ export class Acceptor {
       snapshots,
       durabilityProvider: () => this.durabilityProvider,
     });
-    this.clientPause = new ClientPause(access, () => access.wakeWorkers(), host);
     this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));
     log.isReplica = () => this.stream.follows;
-    this.commitLog = new CommitLogManager({ host, settings, log, access, memory: journal, snapshots });
-    this.directoryWatch = new DirectoryWatch({ host, settings, log, access, memory: journal, snapshots });
+    this.commitLog = new CommitLogManager({ host, settings, log, dataFiles, memory: journal, snapshots });
+    this.directoryWatch = new DirectoryWatch({ host, settings, log, access, dataFiles, memory: journal, snapshots });
     this.shutdown = new Shutdown({
       host,
       log,
@@ -239,11 +253,12 @@ export class Acceptor {
       access,
       journal,
       supervisor,
+      dataFiles,
       hooks: this.featureParts,
       checkDirectory: () => this.directoryWatch.check(),
       removeCommitLog: () => this.commitLog.remove(),
       isBusy: () => runningScripts.isBusy(settings.number('busy-reply-threshold'), host.clock.uptimeMs()),
-      hasJournalThread: () => this.journalThreads.startIfNeeded(),
+      hasJournalThread: () => this.journalThreads.hasStarted,
       hasIgnoredSnapshot: () =>
         dataDirectory.ignoresNewerSnapshot &&
         settings.flag('appendonly') &&
@@ -254,7 +269,7 @@ export class Acceptor {
       stopListening: () => this.listeners.close(),
       manager: (this.manager = new ServiceManager(settings, log)),
     });
-    const renewal = new JournalRenewal({ host, settings, access, memory: journal, snapshots, saves, log });
+    const renewal = new JournalRenewal(dataFiles);
     this.journalThreads = new JournalThreads({
       host,
       memory,
@@ -389,12 +404,7 @@ export class Acceptor {
     host.atExit(() => access.doorbells[ACCEPTOR].close());
     const timeout = host.after(TIMEOUT_MS, () => this.acceptClients());
     await this.load();
-    const errorText = switchRules(
-      { host: this.host, access, memory: this.memory.journal },
-      settings.text('durability-rule'),
-      true,
-    );
-    if (errorText !== null) startup.fatal(`The durability rules cannot be applied: ${errorText}`);
+    await this.journalSwitch.applyAtStart();
     switchMemoryRules(access, settings.text('memory-rule'));
     startup.hasWriters = true;
     for (const part of featureParts) await part.afterLoad?.();
@@ -437,7 +447,7 @@ export class Acceptor {
 
   /** Runs journal recovery and loads the data, which may come from the files of a Redis server. */
   private async load(): Promise<void> {
-    const { dataDirectory, supervisor, access, snapshots, saves } = this;
+    const { dataDirectory, supervisor, access, dataFiles, saves } = this;
     const { journal } = this.memory;
     try {
       await this.pool.prepareLoad(() => dataDirectory.bytesToLoad());
@@ -445,10 +455,10 @@ export class Acceptor {
       const loaded = await dataDirectory.load(supervisor, access);
       saves[SAVE.loadedKeys] = loaded?.keys ?? 0;
       saves[SAVE.expiredKeys] = loaded?.expired ?? 0;
-      await dataDirectory.takeOver(supervisor, access, journal, snapshots);
+      await dataDirectory.takeOver(supervisor, dataFiles);
       dataDirectory.writeGuard();
       if (dataDirectory.hasDataSet) recordClaim(access.process, dataDirectory.location);
-      if (dataDirectory.hasDataSet) recordFileSizes(saves, dataSetLocation(this.settings, this.host), journal.shards);
+      if (dataDirectory.hasDataSet) dataFiles.recordSizes(dataDirectory.location);
     } catch (error) {
       this.startup.fail(CANNOT_LOAD, error);
     }

@@ -4,12 +4,12 @@ import type { Worker } from 'node:worker_threads';
 import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
 import type { SettingsStore } from '../../config/settings-store.ts';
 import type { Log } from '../../engine/stats/log.ts';
+import { SAVE } from '../../engine/stats/save-state.ts';
 import { errnoText } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
-import { isSystemError } from '../../env/thrown.ts';
 import type { JournalReport } from '../../storage/journal/committer.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { JOURNAL_STATE, POLICY } from '../../storage/journal/journal-memory.ts';
+import { JOURNAL_STATE } from '../../storage/journal/journal-memory.ts';
 import type { JournalMessage } from '../../storage/journal/journal-thread.ts';
 import { takeLaneRequest } from '../../storage/journal/sync-lanes.ts';
 import { PROCESS } from '../../storage/shard/shared-memory.ts';
@@ -37,8 +37,7 @@ export interface JournalThreadsDeps {
 export class JournalThreads {
   private readonly deps: JournalThreadsDeps;
   private readonly control: JournalControl;
-  private hasStarted = false;
-  private hasWarned = false;
+  hasStarted = false;
   /**
    * Resolves when the journal thread has loaded its code, or immediately if no thread was started. It never rejects:
    * the supervisor reports the thread's death.
@@ -51,9 +50,12 @@ export class JournalThreads {
     deps.host.afterThreads(() => this.control.closeFiles(deps.host.files));
   }
 
-  /** Starts the journal thread. Throws a system error (with `syscall`) if there is not enough memory for the thread. */
+  /**
+   * Starts the journal thread, unless it is running. Throws a system error (with `syscall`) if there is not enough
+   * memory for the thread.
+   */
   start(): void {
-    if (this.deps.memory.journal.hasDurabilityProvider) return;
+    if (this.hasStarted || this.deps.memory.journal.hasDurabilityProvider) return;
     const { threads } = this.deps;
     const { journal, shared } = this.deps.memory;
     const doorbells = { memory: shared.process, first: PROCESS.doorbells, stride: DOORBELL_WORDS, threads };
@@ -66,35 +68,9 @@ export class JournalThreads {
     });
   }
 
-  /**
-   * Starts the journal thread if journaling is enabled and the thread is not running. Returns whether it was ever
-   * started.
-   */
-  startIfNeeded(): boolean {
-    if (!this.hasStarted && this.control.policy(0) !== POLICY.none) this.start();
-    return this.hasStarted;
-  }
-
-  /**
-   * Starts the journal thread if needed, and the sync lanes (helper threads) once a group commit has requested
-   * them.
-   */
+  /** Starts the sync lanes (helper threads) once a group commit has requested them. */
   tick(): void {
     const { journal } = this.deps.memory;
-    try {
-      this.startIfNeeded();
-    } catch (error) {
-      // The memory that CONFIG SET checked for is no longer available. Nothing is synced until a later attempt
-      // succeeds.
-      if (!isSystemError(error)) throw error;
-      if (!this.hasWarned)
-        this.deps.log.line(
-          'warning',
-          `The AOF writer thread cannot start yet, so the AOF is not synced: ${error.message}`,
-        );
-      this.hasWarned = true;
-      return;
-    }
     const { threadBudget } = this.deps;
     if (!takeLaneRequest(journal, () => threadBudget.allows('lane', journal.lanes) === journal.lanes)) return;
     threadBudget.add('lane', journal.lanes);
@@ -126,6 +102,8 @@ export class JournalThreads {
     const works = settings.flag('appendonly') ? 'The AOF is writable again' : 'The AOF has been turned off';
     const fails = `The AOF of shard ${shard} cannot be written: ${errnoText(errno)}. Writes are refused.`;
     log.line('warning', state === 0 ? works : fails);
+    // Giving up the new files at once allows writes again.
+    if (state !== 0 && this.control.isProvisional) new Float64Array(this.deps.memory.saves)[SAVE.stop] = 1;
     if ((state & JOURNAL_STATE.syncFailed) !== 0) renewal.begin();
   }
 }

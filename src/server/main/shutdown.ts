@@ -29,7 +29,7 @@ import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
 import { dataSetLocation } from '../persistence/data-directory.ts';
-import { dataSetLockHolder, WORK } from '../persistence/data-set-lock.ts';
+import type { DataFiles } from '../persistence/data-files.ts';
 import { claimsOf, isClaimed } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { temporaryName } from '../persistence/snapshots.ts';
@@ -82,12 +82,13 @@ export interface ShutdownDeps {
   settings: SettingsStore;
   access: ShardAccess;
   journal: JournalMemory;
+  dataFiles: Pick<DataFiles, 'state'>;
   supervisor: Supervisor;
   manager: ServiceManager;
   hooks: readonly ShutdownHooks[];
   /** Returns true if a slow script is running. */
   isBusy: () => boolean;
-  /** Starts the journal thread if journaling has just been enabled. Returns false if journaling was never enabled. */
+  /** Returns false if journaling was never enabled. */
   hasJournalThread: () => boolean;
   /** Marks the journal as failed if its files were removed or replaced. */
   checkDirectory: () => void;
@@ -171,9 +172,9 @@ export class Shutdown {
 
   /** True during a DEBUG RELOAD after which a final snapshot is due, because a restart would not load its files. */
   private get isReloadingUnsaved(): boolean {
-    const { access, settings } = this.deps;
+    const { dataFiles, settings } = this.deps;
     const isJournalled = this.startsFromJournal && settings.flag('appendonly');
-    return dataSetLockHolder(access.process) === WORK.reload && settings.text('save') !== '' && !isJournalled;
+    return ['reloading', 'syncing'].includes(dataFiles.state) && settings.text('save') !== '' && !isJournalled;
   }
 
   private onSignal(name: 'SIGTERM' | 'SIGINT'): void {
@@ -375,7 +376,7 @@ export class Shutdown {
    * exiting. Returns false if another thread may still write to the data set.
    */
   stopAtExit(): boolean {
-    if (this.isLoading || dataSetLockHolder(this.deps.access.process) !== 0) return false;
+    if (this.isLoading || this.deps.dataFiles.state !== 'idle') return false;
     this.deps.stopListening();
     const outcome = this.stopJournal(JOURNAL_STOP_AT_EXIT_MS);
     while (outcome() === 'pending') this.control.nap();

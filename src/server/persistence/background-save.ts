@@ -1,10 +1,18 @@
-/** The tasks that run on the background thread: writing one RDB file of a snapshot, and syncing files. */
+/** The tasks that run on the background thread: writing an RDB file, syncing files, and creating a data set. */
 
 import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
 import { errnoOf, type Files } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
+import { DamageError } from '../../storage/files/damage.ts';
+import {
+  beginCreation,
+  DataSetError,
+  moveCreation,
+  sealCreation,
+  sweepCreation,
+} from '../../storage/files/data-set.ts';
 import { rdbRightsIn } from '../../storage/files/data-set-rights.ts';
 import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
 import { RdbOutput, type RdbSink } from '../../storage/files/rdb/rdb-output.ts';
@@ -21,6 +29,7 @@ import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import { DIALECTS } from '../../storage/keyspace/rdb/dialects.ts';
 import { ShardAccess } from '../../storage/shard/shard-access.ts';
 import {
+  type DataSetSteps,
   emptySaveResult,
   LOSSY,
   type SaveFile,
@@ -28,6 +37,8 @@ import {
   type SaveResult,
   type SaveTask,
   STOPPED,
+  type StepResult,
+  type StepTask,
   type SyncResult,
   type SyncTask,
   type TaskRequest,
@@ -38,14 +49,28 @@ import { PipeSink } from './pipe-sink.ts';
 /** The environment of the background thread or of one of its helpers. */
 export type BackgroundHost = Scheduler & Pick<Host, 'clock' | 'pause'> & { readonly files: Files };
 
+const STEPS: DataSetSteps = { beginCreation, sealCreation, moveCreation, sweepCreation };
+
 /** Returns the function that runs the tasks of one thread. It blocks the thread until the task has finished. */
-export function backgroundTaskRunner(host: BackgroundHost): (request: TaskRequest) => SaveResult | SyncResult {
+export function backgroundTaskRunner(
+  host: BackgroundHost & Pick<Host, 'random'>,
+): (request: TaskRequest) => SaveResult | SyncResult | StepResult {
   // One ShardAccess per writer number, so that it is not rebuilt for each file. A thread only works for one server.
   const accesses: ShardAccess[] = [];
-  return ({ name, task }) =>
-    name === 'runSave'
-      ? runSave(host, task, (accesses[task.writer] ??= accessFor(host, task)))
-      : runSync(host.files, task);
+  return ({ name, task }) => {
+    if (name === 'runSave') return runSave(host, task, (accesses[task.writer] ??= accessFor(host, task)));
+    return name === 'runSync' ? runSync(host.files, task) : runStep(host, task);
+  };
+}
+
+function runStep({ files, random }: { files: Files } & Pick<Host, 'random'>, task: StepTask): StepResult {
+  const location = { ...task.paths, files, random, keepsHistory: () => task.keepsHistory };
+  try {
+    return { value: Reflect.apply(STEPS[task.step], undefined, [location, ...task.args]) };
+  } catch (error) {
+    if (!(error instanceof DamageError || error instanceof DataSetError || isSystemError(error))) throw error;
+    return { errorText: error.message, errno: errnoOf(error) };
+  }
 }
 
 /**

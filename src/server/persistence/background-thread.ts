@@ -15,11 +15,15 @@ import { SAVE } from '../../engine/stats/save-state.ts';
 import { removeQuietly } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import type { ThreadPool } from '../../env/new-thread.ts';
+import { DataSetError, type DataSetLocation } from '../../storage/files/data-set.ts';
 import { featureTypeNames } from '../../storage/keyspace/data-type-table.ts';
 import {
+  type DataSetSteps,
   emptySaveResult,
   type SaveResult,
   type SaveTask,
+  type StepArguments,
+  type StepResult,
   type SyncResult,
   type SyncTask,
   type TaskRequest,
@@ -121,6 +125,21 @@ export class BackgroundThread {
     } finally {
       this.runningSyncs--;
     }
+  }
+
+  /**
+   * Calls a function of data-set.ts on the thread. Use it inside `Snapshots.whileRunning`. Rejects with a DataSetError
+   * that has an `errno`, or with the errors of `start`.
+   */
+  async runStep<Name extends keyof DataSetSteps>(
+    { parent, directory, prefix, keepsHistory }: DataSetLocation,
+    step: Name,
+    args: StepArguments<Name>,
+  ): Promise<ReturnType<DataSetSteps[Name]>> {
+    const task = { step, paths: { parent, directory, prefix }, keepsHistory: keepsHistory?.() === true, args };
+    const result = (await (await this.start()).run({ name: 'runStep', task })) as StepResult;
+    if ('errorText' in result) throw Object.assign(new DataSetError(result.errorText), { errno: result.errno });
+    return result.value as ReturnType<DataSetSteps[Name]>;
   }
 
   /**

@@ -14,9 +14,8 @@ import { DamageError } from '../../storage/files/damage.ts';
 import { type DataSetLocation, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { dataSetLocation } from './data-directory.ts';
-import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import type { DataFiles } from './data-files.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** How long to wait after a failure before the next attempt or warning. */
@@ -31,7 +30,7 @@ export interface CommitLogDeps {
   host: Host;
   settings: SettingsStore;
   log: Log;
-  access: ShardAccess;
+  dataFiles: Pick<DataFiles, 'state'>;
   memory: JournalMemory;
   /** Runs fsync on another thread, so that a slow disk does not stop the acceptor from accepting connections. */
   snapshots: Pick<Snapshots, 'sync'>;
@@ -62,7 +61,7 @@ export class CommitLogManager {
    */
   tick(): void {
     const { control } = this;
-    const { host, access } = this.deps;
+    const { host, dataFiles } = this.deps;
     if (this.file?.state === 'syncing') return;
     if (this.file?.state === 'in use' && !control.hasCommitLog) {
       this.remove();
@@ -71,14 +70,12 @@ export class CommitLogManager {
     if (host.clock.uptimeMs() < this.quietUntilMs) return;
     const errno = control.takeCommitLogErrno();
     if (errno !== 0) return this.warn(errnoText(errno));
-    if (!control.wantsCommitLog || lockDataSet(access.process, WORK.commitLog) !== 0) return;
+    if (!control.wantsCommitLog || dataFiles.state !== 'idle') return;
     try {
       if (this.file?.state === 'ready') this.use(this.file);
       else this.create(dataSetLocation(this.deps.settings, host));
     } catch (error) {
       this.giveUp(error);
-    } finally {
-      unlockDataSet(access.process);
     }
   }
 

@@ -22,6 +22,7 @@ import {
   makingDirectories,
   peekDataSet,
   readDataSet,
+  sweepCreation,
   sweepHistory,
   sweepUnmoved,
 } from '../../storage/files/data-set.ts';
@@ -39,13 +40,13 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, openJournal } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
-import { writeDataSet } from './data-set-writer.ts';
+import type { DataFiles } from './data-files.ts';
 import { claimsOf } from './directory-claim.ts';
-import { wantedPolicies } from './journal-switch.ts';
 import { loadRdbFile, replayShards, scanShards } from './loading/load-requests.ts';
 import { type LoadTotals, loadRedisData } from './loading/redis-takeover.ts';
+import { NewDataSet } from './new-data-set.ts';
 import { takeSavedPosition } from './saved-position.ts';
-import type { Snapshots } from './snapshots.ts';
+import { wantedPolicies } from './sync-policies.ts';
 
 /**
  * An embedded server without a `dir` option gets a placeholder directory whose name starts with this prefix. That
@@ -160,6 +161,7 @@ export class DataDirectory {
     const { hasDurabilityProvider, skipsFiles } = this.mode;
     if (skipsFiles) return requested;
     if (!hasDurabilityProvider && !this.settings.flag('appendonly')) {
+      this.sweepUnusedDirectory();
       this.warnOfIgnoredDataSet();
       return requested;
     }
@@ -211,6 +213,20 @@ export class DataDirectory {
       throw new DataSetError(
         `root does not follow the symbolic link ${link}, because the link's owner does not own its target. Run as that user.`,
       );
+  }
+
+  /** Removes what a crash has left of a DEBUG RELOAD or of a new data set, unless another server uses the AOF. */
+  private sweepUnusedDirectory(): void {
+    const { files, directory, parent } = this.location;
+    const claims = claimsOf(this.host);
+    try {
+      if (!makingDirectories(directory).some((path) => files.exists(path))) return;
+      if (claims.take('journal', parent, this.settings.path('appenddirname')) === null) sweepCreation(this.location);
+    } catch (error) {
+      // A directory that cannot be changed must not prevent a start that does not use it.
+      if (!isSystemError(error)) throw error;
+    }
+    claims.release('journal');
   }
 
   /** After a crash or without save points, the snapshot may be much older than the AOF. */
@@ -356,23 +372,20 @@ export class DataDirectory {
    * If Redis files were loaded, writes the data as a new data set and opens its journals. Throws the same errors as
    * `recover`.
    */
-  async takeOver(
-    supervisor: Supervisor,
-    access: ShardAccess,
-    memory: JournalMemory,
-    snapshots: Snapshots,
-  ): Promise<void> {
+  async takeOver(supervisor: Supervisor, dataFiles: DataFiles): Promise<void> {
+    const { access, memory } = dataFiles.deps;
     if (this.redis === null || memory.hasDurabilityProvider) return;
     this.redis = null;
     const shards = access.spaces.length;
-    const written = await writeDataSet(this.location, memory, snapshots, () => {});
-    if (typeof written === 'string')
-      throw new DataSetError(`The data imported from Redis cannot be written to disk: ${written}`);
-    const { keys, fileBytes, aside } = written;
-    this.dataSet = written.dataSet;
+    const written = new NewDataSet(dataFiles, { staysOff: true, keepsOld: true, isWanted: () => true });
+    const errorText = await dataFiles.run('starting', () => written.replace());
+    if (errorText !== null)
+      throw new DataSetError(`The data imported from Redis cannot be written to disk: ${errorText}`);
+    const { keys, baseBytes, aside } = written;
+    this.dataSet = readDataSet(this.location);
     this.log.line(
       'notice',
-      `Redis data imported: ${keys} keys in ${shards} shards, ${fileBytes} bytes. Redis will no longer start in this directory. To return to Redis, use skein export.`,
+      `Redis data imported: ${keys} keys in ${shards} shards, ${baseBytes} bytes. Redis will no longer start in this directory. To return to Redis, use skein export.`,
     );
     if (aside !== null) this.log.line('warning', `Skein's previous data set was moved to ${aside}`);
     await this.recover(supervisor, access, memory);

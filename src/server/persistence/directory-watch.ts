@@ -11,10 +11,10 @@ import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { makingDirectories, TOP_MANIFEST } from '../../storage/files/data-set.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { JOURNAL_STATE, type JournalMemory, JournalWords, POLICY } from '../../storage/journal/journal-memory.ts';
+import { JOURNAL_STATE, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
-import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import type { DataFiles } from './data-files.ts';
 import { type Claims, claimsOf, isClaimed } from './directory-claim.ts';
 import type { Snapshots } from './snapshots.ts';
 
@@ -40,6 +40,7 @@ export interface WatchDeps {
   access: ShardAccess;
   memory: JournalMemory;
   snapshots: Snapshots;
+  dataFiles: DataFiles;
 }
 
 /**
@@ -62,18 +63,12 @@ export class DirectoryWatch {
   }
 
   check(): void {
-    const { access, memory } = this.deps;
+    const { access, memory, dataFiles } = this.deps;
     if (memory.hasDurabilityProvider || (access.stateBits() & STATE.loading) !== 0) return;
-    const work = lockDataSet(access.process, WORK.watch);
-    // These two operations close and reopen the journal files, so the check is skipped. All other operations run on
-    // this thread, and the files are open whenever they yield.
-    if (work === WORK.journalSwitch || work === WORK.reload) return;
-    try {
-      if (this.control.policy(0) === POLICY.none) this.checkSnapshot();
-      else this.checkJournal();
-    } finally {
-      if (work === 0) unlockDataSet(access.process);
-    }
+    // The other operations may be moving the files, and check the directory themselves.
+    if (dataFiles.state !== 'idle' && dataFiles.state !== 'rewriting') return;
+    if (dataFiles.isOn) this.checkJournal();
+    else this.checkSnapshot();
   }
 
   private checkJournal(): void {

@@ -2,35 +2,28 @@
 
 import type { SettingsStore } from '../../config/settings-store.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import {
-  type DataSetLocation,
-  readDataSet,
-  readShardManifest,
-  removeDataSet,
-  shardFiles,
-} from '../../storage/files/data-set.ts';
+import { type DataSetLocation, readDataSet, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
 import { Journal } from '../../storage/journal/journal.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { type JournalMemory, POLICY, type Policy } from '../../storage/journal/journal-memory.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import { STOPPED } from '../threads/background-tasks.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
 import { dataSetLocation, hasNoDirectory } from './data-directory.ts';
-import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import { CANNOT_WRITE, type DataFiles, POLL_MS } from './data-files.ts';
 import { AOF_DIRECTORY_CHANGED, type Claims, isClaimed } from './directory-claim.ts';
-import { CANNOT_WRITE, turnJournalOffSoon, turnJournalOnSoon } from './journal-switch.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import { type Loaders, replayShards } from './loading/load-requests.ts';
 import { followMemoryRules } from './memory-rule-switch.ts';
-import type { Snapshots } from './snapshots.ts';
-
-const LOCK_POLL_MS = 2;
+import { NewDataSet } from './new-data-set.ts';
 
 export interface ReloadDeps extends Loaders {
   settings: SettingsStore;
   memory: JournalMemory;
-  snapshots: Snapshots;
+  dataFiles: DataFiles;
+  /** Returns false once a shutdown has begun. */
+  isWanted: () => boolean;
   claims: Claims;
   /** The stream of changes, which is open while this server shares its history with other servers. */
   stream: { readonly isOpen: boolean };
@@ -39,33 +32,32 @@ export interface ReloadDeps extends Loaders {
 }
 
 /**
- * Reloads the data. Returns null on success, or an error message. If the journal is disabled, DEBUG RELOAD writes a
- * temporary data set into a separate directory and removes it afterwards, and DEBUG LOADAOF loads the data set that
+ * Reloads the data. Returns null on success, or an error message. If the journal is disabled, DEBUG RELOAD writes
+ * the bases of a new data set and removes them afterwards, and DEBUG LOADAOF loads the data set that
  * BGREWRITEAOF wrote, if there is one.
  */
-export async function reloadJournals(deps: ReloadDeps): Promise<string | null> {
-  const { access, snapshots } = deps;
-  for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await deps.host.pause(LOCK_POLL_MS))
-    if (work === WORK.rewrite) await snapshots.stop();
+export function reloadJournals(deps: ReloadDeps): Promise<string | null> {
+  const { access, dataFiles } = deps;
   const setLoading = (on: boolean): Promise<void> =>
     underAllLatchesSoon(access, () => {
       followMemoryRules(access, on ? '' : deps.settings.text('memory-rule'));
       access.setState(STATE.loading, on);
     });
-  try {
+  return dataFiles.run('reloading', async () => {
+    // Clients are still served while a running snapshot delays the temporary files.
+    while (!dataFiles.isOn && dataFiles.deps.snapshots.running) await deps.host.pause(POLL_MS);
+    if (!deps.isWanted()) return STOPPED;
     await setLoading(true);
-    const errorText = await reloadLocked(deps);
+    const errorText = await reload(deps);
     await setLoading(false);
     return errorText;
-  } finally {
-    unlockDataSet(access.process);
-  }
+  });
 }
 
-async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
-  const { host, settings, access, memory, loadsAof } = deps;
-  const isOn = new JournalControl(memory).policy(0) !== POLICY.none;
-  if (isOn && deps.stream.isOpen && new DurabilityRules(settings.text('durability-rule')).hasNone)
+async function reload(deps: ReloadDeps): Promise<string | null> {
+  const { host, settings, access, memory, loadsAof, dataFiles } = deps;
+  const { isOn } = dataFiles;
+  if (isOn && deps.stream.isOpen && new DurabilityRules(dataFiles.rules).hasNone)
     return 'the AOF lacks the keys with the durability rule none, so a reload would drop keys that other servers keep';
   // The location is computed again, because `dir` may have changed since startup.
   const home = dataSetLocation(settings, host);
@@ -79,34 +71,26 @@ async function reloadLocked(deps: ReloadDeps): Promise<string | null> {
     return `the data set on disk has ${written.shards} shards, but this server has ${memory.shards}`;
   if (written !== null && (written.isStriped === true) !== memory.isStriped)
     return 'the data set on disk assigns slots to shards differently from this server';
-  const location = isOn || written !== null ? home : { ...home, directory: `${home.directory}.reload` };
-  const isTemporary = location !== home;
-  let errorText: string | null = null;
-  if (isTemporary)
-    errorText = await turnJournalOnSoon(
-      host,
-      location,
-      access,
-      memory,
-      new Array<Policy>(memory.shards).fill(POLICY.no),
-    );
-  // Memory is cleared next, so all published records must be in the files first.
-  if (errorText === null && !writeOutJournals(host, memory)) errorText = CANNOT_WRITE;
-  if (errorText === null) {
-    const files = currentFiles(location, memory, written === null);
+  const replay = async (files: readonly ReplayRequest[]): Promise<void> => {
     await empty(access);
     await replayShards(files, deps);
+  };
+  if (!isOn && written === null) {
+    // These files include the keys whose durability rule is `none`.
+    const temporary = new NewDataSet(dataFiles, { staysOff: true, rules: '', isWanted: () => true });
+    return temporary.withBases((paths) =>
+      replay(paths.map((path, shard) => ({ shard, files: [{ path, end: Number.POSITIVE_INFINITY }] }))),
+    );
   }
-  if (isTemporary) {
-    await turnJournalOffSoon(host, access, memory);
-    removeDataSet(location);
-  }
-  return errorText;
+  // Memory is cleared next, so all published records must be in the files first.
+  if (isOn && !(dataFiles.control.hasFiles && writeOutJournals(host, memory))) return CANNOT_WRITE;
+  await replay(currentFiles(home, memory, isOn));
+  return null;
 }
 
 /**
- * Replaces the in-memory data with the contents of the open journals' files. The caller must hold the data set lock and
- * have set STATE.loading.
+ * Replaces the in-memory data with the contents of the open journals' files. The caller must be inside `DataFiles.run`,
+ * and have set STATE.loading.
  */
 export async function replayOpenJournals(
   settings: SettingsStore,

@@ -1,29 +1,6 @@
-/**
- * Rewrites the journal (BGREWRITEAOF): the files of each shard are replaced by one base with the state at the snapshot
- * point (the *cut*), and one increment with all later records.
- *
- *   before   base 1, increment 1                                      manifest: b1 i1
- *   cut      under all latches: i1 is written out, i2 begins          manifest: b1 i1 i2
- *   sync     without latches: i1, i2 and their directories
- *   base     the background thread and its helpers write b2
- *   after    old files and leftovers of failed rewrites are removed   manifest: b2 i2
- *
- * Invariant 1: after a crash at any point, each manifest lists files that contain all data: either the old files and
- *              the new increment, or the new files.
- * Invariant 2: when a manifest lists a base, all shards are on stable storage up to that base's snapshot point
- *              (rule "consistent cut"), because the old increments are synced before writing of the base starts.
- * Invariant 3: no durable position advances from the snapshot point until the old increments, the new increments and
- *              the manifests are on stable storage. So after a power loss at any time, recovery truncates at or after
- *              every durable position.
- * Invariant 4: all syncs run on the background thread, so the acceptor accepts new connections while fsync is slow.
- */
-
-import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { type FileSystem, removeInBackground, retainBlocks } from '../../env/file-system.ts';
 import { closeQuietly, errnoText, OPEN, removeQuietly, writeAllParts } from '../../env/files.ts';
-import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import {
   formatManifest,
@@ -37,35 +14,19 @@ import { DamageError } from '../../storage/files/damage.ts';
 import {
   DataSetError,
   type DataSetLocation,
-  dropUnfinished,
-  finishReplacing,
   obsoleteFiles,
   readShardManifest,
   shardDirectory,
 } from '../../storage/files/data-set.ts';
 import { beginIncrement, prepareIncrement } from '../../storage/files/journal-file.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
-import { Journal } from '../../storage/journal/journal.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
-import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { type SaveFile, STOPPED } from '../threads/background-tasks.ts';
+import type { JournalControl } from '../../storage/journal/journal-control.ts';
+import { type SaveResult, STOPPED } from '../threads/background-tasks.ts';
 import { dataSetLocation, type ServerLocation } from './data-directory.ts';
-import { writeBases } from './data-set-writer.ts';
+import { CANNOT_WRITE, type DataFiles, type DataFilesDeps } from './data-files.ts';
 import { AOF_DIRECTORY_CHANGED, claimsOf, isClaimed } from './directory-claim.ts';
-import { CANNOT_WRITE } from './journal-switch.ts';
-import type { Cut, Snapshots } from './snapshots.ts';
-
-export interface RewriteDeps {
-  host: Host;
-  settings: SettingsStore;
-  access: ShardAccess;
-  memory: JournalMemory;
-  snapshots: Snapshots;
-  /** The shared state of saves and rewrites, indexed by SAVE. */
-  saves: Float64Array;
-  log: Log;
-}
+import { NewDataSet } from './new-data-set.ts';
+import type { Cut } from './snapshots.ts';
 
 const GAP_POLL_MS = 2;
 
@@ -85,13 +46,15 @@ interface ShardPlan {
  * Rewrites the journals of all shards. Calls `started` right after the snapshot point. Returns null on success, or an
  * error message.
  */
-export function rewriteJournals(deps: RewriteDeps, started: () => void): Promise<string | null> {
-  return trackRewrite(deps, async () => new Rewrite(deps).run(started));
+export function rewriteJournals(owner: DataFiles, started: () => void): Promise<string | null> {
+  return trackRewrite(owner.deps, async () =>
+    owner.isOn ? new Rewrite(owner).run(started) : rewriteWhileOff(owner, started),
+  );
 }
 
 /** Runs `rewrite` and records its duration and outcome for INFO. Returns null on success, or an error message. */
 export async function trackRewrite(
-  { host, saves, log }: Pick<RewriteDeps, 'host' | 'saves' | 'log'>,
+  { host, saves, log }: Pick<DataFilesDeps, 'host' | 'saves' | 'log'>,
   rewrite: () => Promise<string | null>,
 ): Promise<string | null> {
   const begunMs = host.clock.monotonicMs();
@@ -117,49 +80,24 @@ export async function trackRewrite(
  * Runs BGREWRITEAOF while the journal is disabled. As in Redis, it writes a data set that a start with `appendonly yes`
  * would load.
  */
-export function rewriteWhileDisabled(deps: RewriteDeps, started: () => void): Promise<string | null> {
-  const { host, settings, memory, snapshots } = deps;
-  return trackRewrite(deps, async () => {
-    const location = dataSetLocation(settings, host);
-    const inUse = claimsOf(host).takePath('journal', location.directory);
-    if (inUse !== null) return inUse;
-    try {
-      const written = await writeBases(location, memory.shards, snapshots, started);
-      if (typeof written === 'string') return written;
-      new DiskWaits(memory, host.realClock).measure('rewrite', () =>
-        finishReplacing(location, memory, written.bases, []),
-      );
-      return null;
-    } finally {
-      dropUnfinished(location);
-    }
-  });
-}
-
-/** Stores the sizes of the data set's files that no longer grow: the bases, and all increments but the last. */
-export function recordFileSizes(saves: Float64Array, location: ServerLocation, shards: number): void {
-  let [baseBytes, incrementBytes] = [0, 0];
-  for (let shard = 0; shard < shards; shard++) {
-    const sizeOf = ({ name }: ManifestFile): number =>
-      location.files.status(`${shardDirectory(location, shard)}/${name}`).size;
-    const { base, increments } = readShardManifest(location, shard);
-    if (base !== null) baseBytes += sizeOf(base);
-    for (const increment of increments.slice(0, -1)) incrementBytes += sizeOf(increment);
-  }
-  saves[SAVE.baseBytes] = baseBytes;
-  saves[SAVE.closedIncrementBytes] = incrementBytes;
+async function rewriteWhileOff(owner: DataFiles, started: () => void): Promise<string | null> {
+  const { host, settings } = owner.deps;
+  const inUse = claimsOf(host).takePath('journal', dataSetLocation(settings, host).directory);
+  return inUse ?? new NewDataSet(owner, { staysOff: true, isWanted: () => true, started }).replace();
 }
 
 class Rewrite {
-  private readonly deps: RewriteDeps;
+  private readonly owner: DataFiles;
+  private readonly deps: DataFilesDeps;
   private readonly files: FileSystem;
   private readonly location: ServerLocation;
   private readonly plans: ShardPlan[];
   private readonly waits: DiskWaits;
 
-  constructor(deps: RewriteDeps) {
-    this.deps = deps;
-    const { host, settings, access, memory } = deps;
+  constructor(owner: DataFiles) {
+    this.owner = owner;
+    this.deps = owner.deps;
+    const { host, settings, access, memory } = owner.deps;
     const location = dataSetLocation(settings, host);
     if (!isClaimed(access.process, location)) throw new DataSetError(AOF_DIRECTORY_CHANGED);
     this.files = host.files;
@@ -191,7 +129,7 @@ class Rewrite {
     const { cut, isWhole } = rotation;
     if (!isWhole) return this.giveUp(cut);
     started();
-    const result = await snapshots.write(cut, this.saveFiles(), false);
+    const result = await this.writeBases(cut);
     if (result.errorText !== '') return result.errorText;
     await snapshots.whileRunning(() => this.finish());
     this.deps.log.line(
@@ -201,13 +139,8 @@ class Rewrite {
     return null;
   }
 
-  private saveFiles(): SaveFile[] {
-    return this.plans.map(({ directory, base }, shard) => ({
-      shards: [shard],
-      directory,
-      workingName: this.deps.snapshots.workingName,
-      finalName: base.name,
-    }));
+  private writeBases(cut: Cut): Promise<SaveResult> {
+    return this.deps.snapshots.writeBases(cut, this.directories, (shard) => this.plans[shard].base.name);
   }
 
   /**
@@ -217,8 +150,7 @@ class Rewrite {
    */
   private async rotate(): Promise<{ cut: Cut; isWhole: boolean } | null> {
     const { memory, snapshots, saves } = this.deps;
-    const control = new JournalControl(memory);
-    const journals = Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, this.files));
+    const { control, journals } = this.owner;
     await snapshots.whileRunning(async () => {
       await this.prepare();
       control.requestGap();
@@ -303,9 +235,8 @@ class Rewrite {
 
   /** Aborts the rewrite: releases the snapshot without writing it, and returns the error message. */
   private async giveUp(cut: Cut): Promise<string> {
-    const { snapshots, saves } = this.deps;
-    saves[SAVE.stop] = 1;
-    await snapshots.write(cut, this.saveFiles(), false);
+    this.deps.saves[SAVE.stop] = 1;
+    await this.writeBases(cut);
     return CANNOT_WRITE;
   }
 
@@ -368,9 +299,12 @@ class Rewrite {
   /** Replaces the manifests with ones that list only the new base and increment, and removes the old files. */
   private async finish(): Promise<void> {
     await this.writeManifests(({ base, increment }) => ({ base, increments: [increment] }));
-    for (const plan of this.plans) this.blocking(() => this.renameManifest(plan));
-    // The new manifests are in use now, even if the sync fails.
-    recordFileSizes(this.deps.saves, this.location, this.plans.length);
+    try {
+      for (const plan of this.plans) this.blocking(() => this.renameManifest(plan));
+    } finally {
+      // The new manifests are in use now, even if a later rename or the sync fails.
+      this.owner.recordSizes(this.location);
+    }
     await this.sync([], this.directories);
     for (let shard = 0; shard < this.plans.length; shard++) await this.removeObsoleteFiles(shard);
   }

@@ -1,185 +1,166 @@
 /**
- * Enables and disables the journal at run time (CONFIG SET appendonly). Enabling it writes the in-memory data as a new
- * data set while holding the latches of all shards. The new data set replaces the old one, which lacks the writes made
- * while the journal was disabled.
+ * Makes the files follow the settings `appendonly` and `durability-rule` (rule "durability by key"). CONFIG SET replies
+ * when that is done, and other clients are served meanwhile.
+ *
+ * Invariant 1: the files contain the value of every journalled key, and no value of any other key.
+ * Invariant 2: after a request, the settings that it names show what is in effect.
  */
 
-import type { SettingsStore } from '../../config/settings-store.ts';
-import { enumWord } from '../../config/settings-table.ts';
+import type { SettingValue } from '../../config/settings-codec.ts';
+import { configSetError, type FilesRequest } from '../../config/settings-config.ts';
+import type { SettingName } from '../../config/settings-table.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import { closeQuietly } from '../../env/files.ts';
-import type { Host } from '../../env/host.ts';
-import { type DataSetLocation, replaceDataSet } from '../../storage/files/data-set.ts';
-import { recoverShards, startOf } from '../../storage/files/recovery.ts';
+import { ERRNO } from '../../env/files.ts';
+import { NO_JOURNAL, THREADS_SHARE_FILES } from '../../env/runtime.ts';
+import { isSystemError } from '../../env/thrown.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
-import { Journal } from '../../storage/journal/journal.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
-import {
-  type JournalMemory,
-  JournalWords,
-  openJournal,
-  POLICY,
-  type Policy,
-  reopenJournals,
-} from '../../storage/journal/journal-memory.ts';
-import { journalPolicies } from '../../storage/journal/journal-policies.ts';
-import { DURABILITY_RULES, rulesText } from '../../storage/shard/rules-text.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import { underAllLatches, underAllLatchesSoon } from '../threads/all-latches.ts';
-import { dumpKeyspace, dumpLibraries } from './keyspace-dump.ts';
+import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import { underAllLatchesSoon } from '../threads/all-latches.ts';
+import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
+import { CANNOT_WRITE, type DataFiles, type DataFilesDeps, POLL_MS } from './data-files.ts';
+import { claimsOf } from './directory-claim.ts';
+import { trackRewrite } from './journal-rewrite.ts';
+import { NewDataSet } from './new-data-set.ts';
 
-export const CANNOT_WRITE = 'the AOF cannot be written';
+/** Applies the requests of CONFIG SET one after another, on the acceptor. */
+export class JournalSwitch {
+  private readonly files: DataFiles;
+  private readonly deps: DataFilesDeps;
+  private readonly startJournalThread: () => void;
+  private queue: Promise<unknown> = Promise.resolve();
 
-/** Returns the policy of each shard according to the settings, as if `appendonly` were yes. */
-export function wantedPolicies(settings: SettingsStore, shards: number): Policy[] {
-  return journalPolicies({
-    appendonly: true,
-    appendfsync: enumWord('appendfsync', settings.number('appendfsync')),
-    shardPolicies: settings.text('shard-appendfsync'),
-    shards,
-  });
-}
+  /** `startJournalThread` throws a system error if there is no memory for the thread. */
+  constructor(files: DataFiles, startJournalThread: () => void) {
+    this.files = files;
+    this.deps = files.deps;
+    this.startJournalThread = startJournalThread;
+  }
 
-/**
- * Applies the configured fsync policies to the shards whose journal is enabled. The caller must hold all latches. Call
- * it also after journals were opened, because a CONFIG SET on another thread may have found them closed.
- */
-export function followPolicies(settings: SettingsStore, memory: JournalMemory): void {
-  const control = new JournalControl(memory);
-  for (const [shard, policy] of wantedPolicies(settings, memory.shards).entries())
-    if (control.policy(shard) !== POLICY.none) control.setPolicy(shard, policy);
-}
+  /** Resolves with the RESP reply of CONFIG SET. */
+  request(request: FilesRequest): Promise<string> {
+    const reply = this.queue.then(() => this.answer(request));
+    this.queue = reply;
+    return reply;
+  }
 
-/**
- * Enables the journal with a new data set in `location`. Blocks the thread, and calls `libraries` under all latches.
- * Returns null on success, or an error message.
- */
-export function turnJournalOn(
-  host: Host,
-  location: DataSetLocation,
-  access: ShardAccess,
-  memory: JournalMemory,
-  policies: Policy[],
-  libraries: () => string[],
-): string | null {
-  try {
-    underAllLatches(access, () => {
-      const rules = new DurabilityRules(rulesText(access.process, DURABILITY_RULES));
-      writeAndOpen(host, location, access, memory, policies, rules, libraries());
+  /**
+   * Activates the configured rules after the load. If the files have keys that these rules do not journal, they are
+   * replaced, because a later start would otherwise restore stale values.
+   */
+  async applyAtStart(): Promise<void> {
+    const { files } = this;
+    const { access, settings, memory, log } = this.deps;
+    const text = settings.text('durability-rule');
+    const rules = new DurabilityRules(text);
+    let isStale = false;
+    await underAllLatchesSoon(access, () => {
+      files.setRules(text);
+      const hasFiles = files.isOn && !memory.hasDurabilityProvider;
+      isStale = hasFiles && rules.hasNone && access.spaces.some((ks) => hasUnjournalledKey(ks, rules));
     });
-    return null;
-  } catch (error) {
-    return undo(access, memory, error);
+    if (!isStale) return;
+    const errorText = await files.run('starting', () => new NewDataSet(files, { isWanted: () => true }).replace());
+    if (errorText === null) return;
+    // A full disk must not prevent the server from serving reads.
+    log.line('warning', `The AOF cannot be adapted to the durability rules: ${errorText}`);
+    files.abandonFiles(ERRNO.EIO);
+  }
+
+  private async answer({ name, appendonly, rules }: FilesRequest): Promise<string> {
+    const { files } = this;
+    const errorText = await this.apply(appendonly ?? files.isOn, rules ?? files.rules);
+    const inEffect = new Map<SettingName, SettingValue>();
+    if (appendonly !== undefined) inEffect.set('appendonly', Number(files.isOn));
+    if (rules !== undefined) inEffect.set('durability-rule', files.rules);
+    this.deps.settings.change(() => inEffect);
+    return errorText === null ? '+OK\r\n' : `-${configSetError(name, errorText).replace(/[\r\n]/g, ' ')}\r\n`;
+  }
+
+  /** Returns null on success, or an error message. */
+  private async apply(appendonly: boolean, rules: string): Promise<string | null> {
+    const { files } = this;
+    const needsNewFiles = appendonly && (!files.isOn || journalledKeys(rules) !== journalledKeys(files.rules));
+    let errorText: string | null = null;
+    if (needsNewFiles) errorText = await files.run('switching', () => this.writeFiles(rules));
+    else if (files.isOn && !appendonly) errorText = await files.run('switching', () => this.turnOff());
+    if (errorText === null) await underAllLatchesSoon(this.deps.access, () => files.setRules(rules));
+    return errorText;
+  }
+
+  private async writeFiles(rules: string): Promise<string | null> {
+    const { files } = this;
+    const { access } = this.deps;
+    const refusal = files.isOn ? (files.control.state === 0 ? null : CANNOT_WRITE) : this.prepareJournals();
+    if (refusal !== null) return refusal;
+    const oldRules = files.rules;
+    const isWanted = (): boolean => (access.stateBits() & STATE.shuttingDown) === 0;
+    const dataSet = new NewDataSet(files, { rules, isWanted });
+    const errorText = await trackRewrite(this.deps, () => dataSet.replace());
+    if (errorText === null) return null;
+    if (dataSet.isInEffect) return `the new rules apply, but ${CANNOT_WRITE}: ${errorText}`;
+    await underAllLatchesSoon(access, () => files.setRules(oldRules));
+    return `${CANNOT_WRITE}: ${errorText}`;
+  }
+
+  /** Claims the directory and starts the journal thread. Returns null on success, or an error message. */
+  private prepareJournals(): string | null {
+    const { host, settings } = this.deps;
+    if (!THREADS_SHARE_FILES) return NO_JOURNAL;
+    if (hasNoDirectory(settings)) return NEEDS_DIRECTORY;
+    try {
+      this.startJournalThread();
+    } catch (error) {
+      if (!isSystemError(error)) throw error;
+      return 'the system has no memory for the AOF writer thread';
+    }
+    return claimsOf(host).attempt('journal', dataSetLocation(settings, host).parent, settings.path('appenddirname'));
+  }
+
+  /**
+   * Disables the journals after writing and syncing all published records. On a disk error the files are closed as they
+   * are, and the missing records exist only in memory; but if any shard or durability rule has the policy `always`, the
+   * journals stay enabled. Returns null, or an error message if they stay enabled.
+   */
+  private async turnOff(): Promise<string | null> {
+    const { host, access, memory } = this.deps;
+    const { control, journals } = this.files;
+    const waits = new DiskWaits(memory, host.realClock);
+    await waits.measureAsync('admin', this.syncJournals());
+    await underAllLatchesSoon(access, () => {
+      const isClosed = waits.measure('admin', () => control.closeJournals(journals, host.files));
+      if (!isClosed && !this.files.syncsAlways) control.discardJournals(host.files);
+    });
+    return this.files.isOn ? CANNOT_WRITE : null;
+  }
+
+  /** Has the journal thread sync the current records, so that little is left to sync under the latches. */
+  private async syncJournals(): Promise<void> {
+    const { control, journals } = this.files;
+    const heads = journals.map((journal) => journal.head());
+    for (const shard of journals.keys()) control.requestSyncOf(shard);
+    control.requestSync();
+    while (control.state === 0 && journals.some((journal, shard) => journal.durable() < heads[shard]))
+      await this.deps.host.pause(POLL_MS);
   }
 }
 
 /**
- * Enables the journal for a reload. The acceptor's event loop keeps running while it waits for the latches. The data
- * set includes keys whose durability rule is `none`, but no function libraries, because a reload keeps those in memory.
+ * Returns the part of a `durability-rule` value that decides which keys are journalled: the patterns up to the last
+ * `none`, without the fsync policies.
  */
-export async function turnJournalOnSoon(
-  host: Host,
-  location: DataSetLocation,
-  access: ShardAccess,
-  memory: JournalMemory,
-  policies: Policy[],
-): Promise<string | null> {
-  try {
-    await underAllLatchesSoon(access, () =>
-      writeAndOpen(host, location, access, memory, policies, new DurabilityRules(''), []),
-    );
-    return null;
-  } catch (error) {
-    return undo(access, memory, error);
-  }
+function journalledKeys(text: string): string {
+  const words = text.split(' ').map((word, i) => (i % 2 === 1 && word !== 'none' ? '' : word));
+  const last = words.findLastIndex((word, i) => i % 2 === 1 && word === 'none');
+  return words.slice(0, last + 1).join(' ');
 }
 
-function undo(access: ShardAccess, memory: JournalMemory, error: unknown): string {
-  setAll(memory, POLICY.none);
-  for (const latch of access.latches) if (latch.held()) latch.release();
-  return (error as Error).message;
-}
-
-function writeAndOpen(
-  host: Host,
-  where: DataSetLocation,
-  access: ShardAccess,
-  memory: JournalMemory,
-  policies: Policy[],
-  rules: DurabilityRules,
-  libraries: readonly string[],
-): void {
-  const location = { ...where, files: new DiskWaits(memory, host.realClock).measuredFiles('admin', host.files) };
-  const journals = allJournals(host, memory);
-  // The new files continue at the current positions instead of 0, because pending replies may be waiting for those
-  // positions.
-  const starts = journals.map((journal) => journal.head());
-  const dataSet = replaceDataSet(
-    location,
-    memory,
-    (shard, writer) => {
-      if (shard === 0) dumpLibraries(libraries, writer);
-      dumpKeyspace(access.spaces[shard], writer, rules);
-    },
-    starts,
-  );
-  const shards = recoverShards(location, dataSet, { loadTruncated: false, warn() {} });
-  for (const shard of shards) openJournal(memory, shard.shard, startOf(shard, policies[shard.shard]));
-}
-
-function allJournals(host: Host, memory: JournalMemory): Journal[] {
-  return Array.from({ length: memory.shards }, (_, shard) => new Journal(memory, shard, host.files));
-}
-
-function setAll(memory: JournalMemory, policy: Policy): void {
-  const control = new JournalControl(memory);
-  for (let shard = 0; shard < memory.shards; shard++) control.setPolicy(shard, policy);
-}
-
-/**
- * Disables the journal after writing and syncing all published records. On a disk error the files are closed as they
- * are, and the missing records exist only in memory; but if any shard or durability rule has the policy `always`, the
- * journal stays enabled. Returns null, or an error message if it stays enabled.
- */
-export function turnJournalOff(host: Host, access: ShardAccess, memory: JournalMemory): string | null {
-  let closed = false;
-  underAllLatches(access, () => {
-    closed = close(host, memory);
-    if (closed || usesAlwaysPolicy(access, memory)) return;
-    closeUnwritten(host, memory);
-    closed = true;
-  });
-  return closed ? null : CANNOT_WRITE;
-}
-
-/** Disables the journal from the acceptor, even on a disk error. Use it only if the files are no longer needed. */
-export async function turnJournalOffSoon(host: Host, access: ShardAccess, memory: JournalMemory): Promise<void> {
-  await underAllLatchesSoon(access, () => {
-    if (!close(host, memory)) closeUnwritten(host, memory);
-  });
-}
-
-function close(host: Host, memory: JournalMemory): boolean {
-  const control = new JournalControl(memory);
-  return new DiskWaits(memory, host.realClock).measure('admin', () =>
-    control.closeJournals(allJournals(host, memory), host.files),
-  );
-}
-
-/** Returns true if any shard or rule has the policy `always`. */
-export function usesAlwaysPolicy(access: ShardAccess, memory: JournalMemory): boolean {
-  const control = new JournalControl(memory);
-  for (let shard = 0; shard < memory.shards; shard++) if (control.policy(shard) === POLICY.always) return true;
-  return new DurabilityRules(rulesText(access.process, DURABILITY_RULES)).hasAlways;
-}
-
-/** Closes the journal files and discards the unwritten records. The caller must hold all latches. */
-export function closeUnwritten(host: Host, memory: JournalMemory): void {
-  const words = Array.from({ length: memory.shards }, (_, shard) => new JournalWords(memory, shard));
-  const fds = words.map(({ i32, fd }) => i32[fd]);
-  const closed = { fd: -1, fileBytes: 0, salt: 0, policy: POLICY.none };
-  const starts = words.map((one) => ({ ...closed, position: one.loadHead() }));
-  reopenJournals(memory, starts);
-  for (const fd of fds) if (fd >= 0) closeQuietly(host.files, fd);
-  new JournalControl(memory).clearErrors();
+function hasUnjournalledKey(ks: Keyspace, rules: DurabilityRules): boolean {
+  let isFound = false;
+  for (let db = 0; db < ks.databases && !isFound; db++)
+    ks.forEach(db, (h) => {
+      ks.key(h);
+      isFound ||= rules.isNone(db, ks.kBuf, ks.kStart, ks.kEnd);
+    });
+  return isFound;
 }

@@ -11,16 +11,15 @@ import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { MAX_FILE_LINE_BYTES } from '../../storage/files/aof-lines.ts';
 import { DamageError } from '../../storage/files/damage.ts';
-import { isHalfMoved, sweepHistory } from '../../storage/files/data-set.ts';
+import { sweepHistory } from '../../storage/files/data-set.ts';
 import { Journal } from '../../storage/journal/journal.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
-import { lockDataSet, unlockDataSet, WORK } from './data-set-lock.ts';
+import type { DataFiles } from './data-files.ts';
 import { isClaimed } from './directory-claim.ts';
-import { recordFileSizes, rewriteJournals, rewriteWhileDisabled, trackRewrite } from './journal-rewrite.ts';
+import { rewriteJournals, trackRewrite } from './journal-rewrite.ts';
 import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
@@ -39,6 +38,7 @@ export interface SavingDeps {
   saves: Float64Array;
   journal: JournalMemory;
   snapshots: Snapshots;
+  dataFiles: DataFiles;
   /**
    * Returns Raft's `DurabilityProvider`, if Raft is on. A rewrite then compacts the Raft log instead of the
    * journals.
@@ -103,11 +103,11 @@ export class Saving {
    * null for an automatic or scheduled rewrite.
    */
   async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
-    const { saves, snapshots, access } = this.deps;
+    const { saves, snapshots, dataFiles } = this.deps;
     const provider = this.deps.durabilityProvider();
     if (saves[SAVE.rewriteBegunMs] !== 0)
       return answer?.('-ERR Background append only file rewriting already in progress\r\n');
-    if (snapshots.running || (provider === undefined && lockDataSet(access.process, WORK.rewrite) !== 0)) {
+    if (snapshots.running || dataFiles.state !== 'idle') {
       saves[SAVE.rewriteScheduled] = 1;
       return answer?.('+Background append only file rewriting scheduled\r\n');
     }
@@ -119,24 +119,16 @@ export class Saving {
       });
       return;
     }
-    try {
-      await this.rewriteLocked(answer);
-    } finally {
-      unlockDataSet(access.process);
-    }
+    await dataFiles.run('rewriting', () => this.rewriteFiles(answer));
   }
 
-  private async rewriteLocked(answer: ((reply: string) => void) | null): Promise<void> {
-    const { host, saves, snapshots, log, journal: memory, settings, access } = this.deps;
-    const location = dataSetLocation(settings, host);
+  private async rewriteFiles(answer: ((reply: string) => void) | null): Promise<void> {
     let begun = false;
-    const write = this.isJournalOn() ? rewriteJournals : rewriteWhileDisabled;
-    const errorText = await write({ host, settings, access, memory, snapshots, saves, log }, () => {
+    const errorText = await rewriteJournals(this.deps.dataFiles, () => {
       begun = true;
       answer?.(REWRITE_STARTED);
     });
     if (errorText !== null && !begun) answer?.(`-ERR Can't rewrite the append only file: ${errorText}\r\n`);
-    if (errorText === null) recordFileSizes(saves, location, memory.shards);
     this.rewriteDelayMs =
       errorText === null
         ? 0
@@ -144,15 +136,11 @@ export class Saving {
     this.noRewriteBeforeMs = this.deps.host.clock.uptimeMs() + this.rewriteDelayMs;
   }
 
-  private isJournalOn(): boolean {
-    return new JournalControl(this.deps.journal).policy(0) !== POLICY.none;
-  }
-
   /** Returns the size of the journal's files, or 0 while automatic rewrites are disabled or suspended. */
   rewritableBytes(): number {
     const { host, settings, saves, journal } = this.deps;
     if (journal.hasDurabilityProvider || settings.number('auto-aof-rewrite-percentage') === 0) return 0;
-    if (!this.isJournalOn() || host.clock.uptimeMs() < this.noRewriteBeforeMs) return 0;
+    if (!this.deps.dataFiles.isOn || host.clock.uptimeMs() < this.noRewriteBeforeMs) return 0;
     let bytes = saves[SAVE.baseBytes] + saves[SAVE.closedIncrementBytes];
     for (let shard = 0; shard < journal.shards; shard++) bytes += new Journal(journal, shard, host.files).fileBytes();
     return bytes;
@@ -193,18 +181,16 @@ export class Saving {
 
   /** Removes the files that aof-disable-auto-gc has kept, once it is turned off. */
   private collectHistory(): void {
-    const { host, settings, access, journal, log } = this.deps;
-    if (!this.hasHistory || settings.flag('aof-disable-auto-gc') || !this.isJournalOn()) return;
-    if (journal.hasDurabilityProvider || lockDataSet(access.process, WORK.rewrite) !== 0) return;
+    const { host, settings, access, journal, log, dataFiles } = this.deps;
+    if (!this.hasHistory || settings.flag('aof-disable-auto-gc') || !dataFiles.isOn) return;
+    if (dataFiles.state !== 'idle' || !dataFiles.control.hasFiles) return;
     this.hasHistory = false;
     try {
       const location = dataSetLocation(settings, host);
-      if (isClaimed(access.process, location) && !isHalfMoved(location)) sweepHistory(location, journal.shards);
+      if (isClaimed(access.process, location)) sweepHistory(location, journal.shards);
     } catch (error) {
       if (!(error instanceof DamageError || isSystemError(error))) throw error;
       log.line('warning', `Failed to remove the obsolete AOF files: ${error.message}`);
-    } finally {
-      unlockDataSet(access.process);
     }
   }
 

@@ -163,11 +163,6 @@ export class Snapshots {
     guardUnlockedSnapshot(deps);
   }
 
-  /** The temporary name of a base file while it is being written. */
-  get workingName(): string {
-    return `temp-${this.deps.host.machine.pid}.rdb`;
-  }
-
   /** True while a snapshot of any kind is in progress. */
   get running(): boolean {
     return this.busy;
@@ -176,6 +171,11 @@ export class Snapshots {
   /** True while `save` would fail, because committed data is missing in memory. */
   get isBehind(): boolean {
     return this.deps.isBehind();
+  }
+
+  /** Returns the number of changes since the start. */
+  changes(): number {
+    return this.deps.changes();
   }
 
   /** Returns the number of changes since the last save. */
@@ -396,6 +396,18 @@ export class Snapshots {
     }
   }
 
+  /** Works like `write` for the bases of an AOF: one file for each shard, in that shard's directory. */
+  writeBases(cut: Cut, directories: readonly string[], nameOf: (shard: number) => string): Promise<SaveResult> {
+    const workingName = `temp-${this.deps.host.machine.pid}.rdb`;
+    const files = directories.map((directory, shard) => ({
+      shards: [shard],
+      directory,
+      workingName,
+      finalName: nameOf(shard),
+    }));
+    return this.write(cut, files, false);
+  }
+
   /**
    * Returns how many helper threads to use for this number of files. Each helper takes the place of a worker that is
    * not in service, so the server uses no more cores or memory than the `workers` setting allows. While clients are
@@ -420,11 +432,11 @@ export class Snapshots {
    * Runs `work` with `running` set, so that no other snapshot can start. Use it for steps directly before a `cut` or
    * after a `write`.
    */
-  async whileRunning(work: () => Promise<void>): Promise<void> {
+  async whileRunning<Result>(work: () => Promise<Result>): Promise<Result> {
     if (this.busy) throw new Error('snapshot: another snapshot is already in progress');
     this.busy = true;
     try {
-      await work();
+      return await work();
     } finally {
       this.busy = false;
     }

@@ -2,6 +2,7 @@
 
 import type { Handle } from '../../../native-free-shm/memory/handle.ts';
 import type { PipeMemory } from '../../../native-free-shm/sync/broadcast-pipe.ts';
+import type * as dataSet from '../../storage/files/data-set.ts';
 import type { SavedUsage } from '../../storage/files/snapshot-writer.ts';
 import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { DialectName } from '../../storage/keyspace/rdb/dialects.ts';
@@ -87,6 +88,23 @@ export interface SyncResult {
   fd: number;
 }
 
+/** The functions that create a data set. They sync and remove files, so they can block for long. */
+export type DataSetSteps = Pick<typeof dataSet, 'beginCreation' | 'sealCreation' | 'moveCreation' | 'sweepCreation'>;
+/** The parameters of such a function after the location. */
+export type StepArguments<Name extends keyof DataSetSteps> =
+  Parameters<DataSetSteps[Name]> extends [unknown, ...infer Rest] ? Rest : never;
+
+/** Calls one of DataSetSteps. */
+export interface StepTask {
+  step: keyof DataSetSteps;
+  paths: Pick<dataSet.DataSetLocation, 'parent' | 'directory' | 'prefix'>;
+  keepsHistory: boolean;
+  args: readonly unknown[];
+}
+
+/** The outcome of a StepTask. */
+export type StepResult = { value: unknown } | { errorText: string; errno: number };
+
 /** The `errorText` of a task that was stopped. */
 export const STOPPED = 'it was stopped';
 /** The `errorText` of a task that has failed because of `refusesLoss`. */
@@ -110,4 +128,5 @@ export function emptySaveResult(): SaveResult {
 }
 
 /** A task for the background thread or a helper. */
-export type TaskRequest = { name: 'runSave'; task: SaveTask } | { name: 'runSync'; task: SyncTask };
+export type TaskRequest =
+  { name: 'runSave'; task: SaveTask } | { name: 'runSync'; task: SyncTask } | { name: 'runStep'; task: StepTask };

@@ -9,31 +9,20 @@ import type { Users } from '../../engine/acl/users.ts';
 import { setHistoryRules } from '../../engine/api/rules/history-rules.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
-import { NO_JOURNAL, THREADS_SHARE_FILES } from '../../env/runtime.ts';
-import { isSystemError } from '../../env/thrown.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
-import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { TLS_MATERIAL } from '../net/tls/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls/tls-store.ts';
-import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from '../persistence/data-directory.ts';
-import { dataSetLockHolder, lockDataSet, unlockDataSet, WORK } from '../persistence/data-set-lock.ts';
-import { recordClaim } from '../persistence/directory-claim.ts';
-import { recordFileSizes } from '../persistence/journal-rewrite.ts';
-import { followPolicies, turnJournalOff, turnJournalOn, wantedPolicies } from '../persistence/journal-switch.ts';
+import { hasNoDirectory } from '../persistence/data-directory.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
-import { switchRules } from '../persistence/rule-switch.ts';
 import { isSnapshotClaimed } from '../persistence/snapshots.ts';
+import { followPolicies } from '../persistence/sync-policies.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
 import { maxClients } from '../threads/open-files.ts';
-import { JOURNAL_THREAD_LIMITS } from '../threads/supervisor.ts';
 import { setDefaultPassword } from '../threads/user-settings.ts';
 import { wantedWorkers } from '../threads/worker-count.ts';
 import type { WorkerPart } from './worker-part.ts';
-
-/** `waitForDataSet` polls for up to 20 s (RETRIES × RETRY_MS) for an AOF rewrite to stop. */
-const RETRY_MS = 2;
-const RETRIES = 10_000;
 
 export interface SettingsTargets {
   host: Host;
@@ -47,17 +36,10 @@ export interface SettingsTargets {
   saves: Float64Array;
   /** Returns the number of open connections. */
   clients: () => number;
-  /** Returns the code of all function libraries (latin1). Called under all latches. */
-  libraries: () => string[];
   tls: TlsStore;
   log: (text: string) => void;
   featureParts: readonly WorkerPart[];
-  /**
-   * Asks the acceptor to claim (lock) the AOF directory `name` in `parent`. Returns null on success, or an error
-   * message.
-   */
-  claimJournal: (parent: string, name: string) => string | null;
-  /** The same for the RDB file. */
+  /** Asks the acceptor to claim (lock) the RDB file `name` in `parent`. Returns null, or an error message. */
   claimSnapshot: (parent: string, name: string) => string | null;
 }
 
@@ -70,8 +52,6 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
   workers: checkWorkers,
   appendfsync: applyPolicies,
   'shard-appendfsync': applyPolicies,
-  'durability-rule': ({ host, settings, access, journalMemory }) =>
-    switchRules({ host, access, memory: journalMemory }, settings.text('durability-rule')),
   'history-rule': ({ settings, access, host }) => {
     underAllLatches(access, () => setHistoryRules(access.process, settings.text('history-rule'), host.clock.wallMs()));
     return null;
@@ -80,7 +60,6 @@ const EFFECTS: Readonly<Record<string, (targets: SettingsTargets) => string | nu
     switchMemoryRules(access, settings.text('memory-rule'));
     return null;
   },
-  appendonly: switchJournal,
   save: lockRdbFile,
   dir: lockRdbFile,
   dbfilename: lockRdbFile,
@@ -152,51 +131,4 @@ function checkWorkers(targets: SettingsTargets): string | null {
 function applyPolicies({ settings, access, journalMemory }: SettingsTargets): null {
   underAllLatches(access, () => followPolicies(settings, journalMemory));
   return null;
-}
-
-function switchJournal(targets: SettingsTargets): string | null {
-  const { settings, access, journal, journalMemory, saves, libraries } = targets;
-  const isDone = (): boolean => settings.flag('appendonly') === (journal.policy(0) !== POLICY.none);
-  if (!THREADS_SHARE_FILES && !isDone()) return NO_JOURNAL;
-  if (hasNoDirectory(settings) && !isDone()) return NEEDS_DIRECTORY;
-  const work = dataSetLockHolder(access.process);
-  if ((work === 0 || work === WORK.rewrite) && isDone()) return null;
-  const busy = waitForDataSet(targets.host, access.process, saves);
-  if (busy !== null) return busy;
-  try {
-    if (isDone()) return null;
-    if (!settings.flag('appendonly')) return turnJournalOff(targets.host, access, journalMemory);
-    if (!targets.host.threads.hasMemoryFor(1, JOURNAL_THREAD_LIMITS))
-      return 'the system has no memory for the AOF writer thread';
-    const location = dataSetLocation(settings, targets.host);
-    const policies = wantedPolicies(settings, journal.shards);
-    const errorText =
-      targets.claimJournal(location.parent, settings.path('appenddirname')) ??
-      turnJournalOn(targets.host, location, access, journalMemory, policies, libraries);
-    if (errorText !== null) return errorText;
-    recordClaim(access.process, location);
-    recordFileSizes(saves, location, journal.shards);
-    return applyPolicies(targets);
-  } catch (error) {
-    if (isSystemError(error)) return error.message;
-    throw error;
-  } finally {
-    unlockDataSet(access.process);
-  }
-}
-
-/**
- * Locks the data set, blocking this thread. Returns null on success, or an error message. Aborts a running AOF rewrite,
- * whose files would belong to the old data set. Fails immediately during a reload, because the reload needs this
- * thread.
- */
-function waitForDataSet(host: Host, process: Int32Array, saves: Float64Array): string | null {
-  for (let i = 0; i < RETRIES; i++) {
-    const work = lockDataSet(process, WORK.journalSwitch);
-    if (work === 0) return null;
-    if (work === WORK.reload) return 'the data set is being loaded';
-    if (work === WORK.rewrite) saves[SAVE.stop] = 1;
-    host.sleep(RETRY_MS);
-  }
-  return 'an AOF rewrite is in progress and did not stop in time';
 }

@@ -183,11 +183,9 @@ export class WorkerControl implements ServerControl {
       journalMemory: start.journal,
       saves: new Float64Array(start.saves),
       clients: () => new ClientRecords(start.clients, -1).count(),
-      libraries: () => new RunningScripts(start.scripts).libraryCodes(),
       featureParts: this.featureParts,
       tls: new TlsStore(start.tls),
       log: (text) => this.logAt('warning', text),
-      claimJournal: (parent, name) => this.claim('journal', parent, name),
       claimSnapshot: (parent, name) => this.claim('snapshot', parent, name),
     });
   }

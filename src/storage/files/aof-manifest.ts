@@ -22,10 +22,8 @@ export interface ManifestFile {
   sequence: number;
 }
 
-/** Returns the file name of a base that contains records, such as `appendonly.aof.1.base.aof`. */
-export function baseFileName(prefix: string, sequence: number): string {
-  return `${prefix}.${sequence}.base.aof`;
-}
+/** The sequence number of the base and of the increment with which a data set is created. */
+export const FIRST_SEQUENCE = 1;
 
 /** Returns the name of a base that is an RDB file. */
 export function rdbBaseFileName(prefix: string, sequence: number): string {

@@ -4,7 +4,7 @@
  *
  *   skein.manifest                      format, number of shards, id; replaced atomically
  *   shard-0/appendonly.aof.manifest     lists the files in order (aof-manifest.ts); replaced atomically
- *   shard-0/appendonly.aof.1.base.aof   the state at some position; optional, never modified
+ *   shard-0/appendonly.aof.1.base.rdb   the state at some position; optional, never modified
  *   shard-0/appendonly.aof.1.incr.aof   all later records; appended to, truncated by recovery
  *   skein.commits                       the commit log (commit-log-file.ts); overwritten in place
  *   skein.taken-over                    describes imported Redis files, if there are any (redis-files.ts)
@@ -14,14 +14,24 @@
  * Invariant 1: a manifest lists a file only after the file's content and directory entry are on stable storage.
  * Invariant 2: a data set appears atomically. It is created in a temporary directory and synced. That directory is then
  *              renamed or, if the target contains other files, its entries are moved one by one, skein.manifest last.
- *              Startup completes an interrupted move. Leftovers of an interrupted creation are removed by the next
- *              creation or startup.
+ *              The next creation or startup completes an interrupted move, and removes the leftovers of an
+ *              interrupted creation.
  */
-import { type Files, GITIGNORE, readWhole, removeQuietly, replaceFile, writeSynced } from '../../env/files.ts';
-import type { Random } from '../../env/random.ts';
-import { THRESHOLDS } from '../../thresholds.ts';
 import {
+  type Files,
+  GITIGNORE,
+  OPEN,
+  readWhole,
+  removeQuietly,
+  replaceFile,
+  withFile,
+  writeSynced,
+} from '../../env/files.ts';
+import type { Random } from '../../env/random.ts';
+import {
+  FIRST_SEQUENCE,
   formatManifest,
+  incrementFileName,
   isJournalFile,
   type ManifestFile,
   manifestFileName,
@@ -31,7 +41,7 @@ import {
 import { withChecksumLine } from './checksum-text.ts';
 import { DamageError } from './damage.ts';
 import { directoryRightsOf, fileRightsIn, TOP_MANIFEST } from './data-set-rights.ts';
-import { BaseWriter, createBaseMemory, createIncrement } from './journal-file.ts';
+import { type BegunIncrement, createIncrement } from './journal-file.ts';
 import { describeRedisFiles, TAKEN_OVER } from './redis-files.ts';
 import { writeRedisGuard } from './redis-guard.ts';
 import type { ShardFile } from './scan.ts';
@@ -124,50 +134,17 @@ export function peekDataSet(location: DataSetLocation): DataSet | null {
   return location.files.exists(path) ? parseTopManifest(path, readWhole(location.files, path)) : null;
 }
 
-/**
- * A callback that writes the state of a shard as records. For each record it calls `writer.journal.command` and the
- * `arg…` methods, then `writer.next()`.
- */
-export type StateSource = (shard: number, writer: BaseWriter) => void;
-
 /** Creates an empty data set. Throws DataSetError if the directory already contains shard directories. */
 export function createDataSet(location: DataSetLocation, shards: number, isStriped = false): DataSet {
   refuseShards(location);
-  return replaceDataSet(location, { shards, isStriped }, null);
-}
-
-/**
- * Creates a data set and replaces any existing one. Its bases contain the state from `source`, or it is empty if
- * `source` is null. A crash leaves either the old or the new data set. Unrelated files in the directory are kept.
- * `starts` gives the position of each shard's first record if the journals were open before; the default is 0.
- */
-export function replaceDataSet(
-  location: DataSetLocation,
-  sharding: Sharding,
-  source: StateSource | null,
-  starts: readonly number[] = [],
-): DataSet {
-  const { shards } = sharding;
   try {
     beginCreation(location, shards);
-    const bases = source === null ? [] : writeBases(location, shards, source);
-    return finishReplacing(location, sharding, bases, starts);
-  } catch (error) {
-    dropUnfinished(location);
-    throw error;
+    sealCreation(location, { shards, isStriped }, null, []);
+    moveCreation(location, false);
+    return peekDataSet(location)!;
+  } finally {
+    sweepCreation(location);
   }
-}
-
-/** Works like finishCreation, but removes the previous data set instead of keeping it. */
-export function finishReplacing(
-  location: DataSetLocation,
-  sharding: Sharding,
-  bases: readonly ManifestFile[],
-  starts: readonly number[],
-): DataSet {
-  const { dataSet } = finishCreation(location, sharding, bases, starts, DISCARDED_PREFIX);
-  sweepReplaced(location);
-  return dataSet;
 }
 
 /** Returns the two places in which a data set can be created before it is moved to `directory`. */
@@ -189,11 +166,8 @@ function makingDirectory({ files, directory }: DataSetLocation): string {
   return files.isLinkOrMount(directory) ? inside : beside;
 }
 
-/**
- * Returns true if a complete data set exists but its move to the final path was interrupted. Only the next startup may
- * complete the move.
- */
-export function isHalfMoved(location: DataSetLocation): boolean {
+/** Returns true if a complete data set exists but its move to the final path was interrupted. */
+function isHalfMoved(location: DataSetLocation): boolean {
   return findUnmoved(location) !== undefined && !location.files.exists(`${location.directory}/${TOP_MANIFEST}`);
 }
 
@@ -205,30 +179,35 @@ function sweepReplaced({ files, directory, keepsHistory }: DataSetLocation): voi
 }
 
 /**
- * Removes a data set whose creation was interrupted before its move began. Call it only when a complete data set is in
- * place. The stale copy would otherwise occupy the disk, and be loaded once the operator removes the data set.
+ * Removes a data set whose creation was interrupted before its move began. No data set may be half moved. The stale
+ * copy would otherwise occupy the disk, and be loaded once the operator removes the data set.
  */
 export function sweepUnmoved({ files, directory }: DataSetLocation): void {
   for (const making of makingDirectories(directory).filter((path) => files.exists(path))) {
-    // An earlier process may have been killed just after a move, which a power loss must no longer undo.
-    files.syncDirectory(directory);
+    // A move may have ended without its last sync, and a power loss must no longer undo it.
+    const wasMoved = files.exists(directory) && !files.exists(`${making}/${shardDirectoryName(0)}`);
+    if (wasMoved) files.syncDirectory(directory);
     removeDirectoryQuietly(files, making);
   }
 }
 
-/** Removes the temporary directory of an incomplete data set, because a full disk may need the space. */
-export function dropUnfinished(location: DataSetLocation): void {
+/**
+ * Ends a creation, successful or not, and never throws. Removes the replaced data set, and the temporary directory of
+ * an incomplete one, because a full disk may need the space.
+ */
+export function sweepCreation(location: DataSetLocation): void {
+  const { files, directory } = location;
   try {
-    // A complete data set is kept: it may have been partly moved, and the next startup finishes the move.
-    if (findUnmoved(location) === undefined) location.files.removeDirectory(makingDirectory(location));
+    // The data set may have been partly moved. The next creation or startup finishes the move.
+    if (isHalfMoved(location)) return;
+    sweepUnmoved(location);
+    if (!files.list(directory).some((name) => name.startsWith(DISCARDED_PREFIX))) return;
+    // The last sync of the move may have failed.
+    files.syncDirectory(directory);
+    if (files.exists(`${directory}/${TOP_MANIFEST}`)) sweepReplaced(location);
   } catch {
-    // The directory may be complete if the lookup has failed. Leftover files are harmless.
+    // Leftover files are harmless.
   }
-}
-
-/** Removes a data set and its temporary directory, even if that contains a complete data set. */
-export function removeDataSet({ files, directory }: DataSetLocation): void {
-  for (const path of [directory, `${directory}.making`]) removeDirectoryQuietly(files, path);
 }
 
 /** Removes an unused directory, and ignores errors. */
@@ -246,75 +225,62 @@ function removeDirectoryQuietly(files: Files, path: string): void {
  */
 export function beginCreation(location: DataSetLocation, shards: number): string[] {
   const { files, directory } = location;
+  completeInterruptedMove(location);
+  sweepUnmoved(location);
   const making = makingDirectory(location);
-  for (const path of makingDirectories(directory)) if (files.exists(path)) files.removeDirectory(path);
+  if (files.exists(making)) files.removeDirectory(making);
   files.makeDirectory(making, directoryRightsOf(directory));
-  writeSynced(files, `${making}/${GITIGNORE.name}`, GITIGNORE.content, fileRightsIn(making));
-  return Array.from({ length: shards }, (_, shard) => {
+  const directories = Array.from({ length: shards }, (_, shard) => {
     const path = `${making}/${shardDirectoryName(shard)}`;
     files.makeDirectory(path, directoryRightsOf(directory));
     return path;
   });
+  writeSynced(files, `${making}/${GITIGNORE.name}`, GITIGNORE.content, fileRightsIn(making));
+  return directories;
 }
 
 /**
- * Completes the data set started by `beginCreation`, and moves it to its final path. `bases` lists the base file of
- * each shard, which must already be in the shard's directory and on stable storage. In the result, `aside` is the
- * directory to which the previous data set was moved, or null.
+ * Completes the data set started by `beginCreation`. Each shard's directory must contain `base`, on stable storage.
+ * `starts` gives the first position of each increment, by default 0. Returns the increments that it has created. If
+ * `starts` is null, the caller has begun them, and may be appending to them.
  */
-export function finishCreation(
+export function sealCreation(
   location: DataSetLocation,
   { shards, isStriped }: Sharding,
-  bases: readonly ManifestFile[],
-  starts: readonly number[] = [],
-  asideName = BACKUP_PREFIX,
-): { dataSet: DataSet; aside: string | null } {
+  base: ManifestFile | null,
+  starts: readonly number[] | null,
+): BegunIncrement[] {
   const { files, random, prefix } = location;
   const making = makingDirectory(location);
+  const sequence = FIRST_SEQUENCE;
+  const increment = { name: incrementFileName(prefix, sequence), sequence };
+  const manifest = formatManifest({ base, increments: [increment] });
+  const created: BegunIncrement[] = [];
   for (let shard = 0; shard < shards; shard++) {
-    const shardPath = `${making}/${shardDirectoryName(shard)}`;
-    const order = {
-      files,
-      random,
-      directory: shardPath,
-      prefix,
-      sequence: 1,
-      shard,
-      shards,
-      start: starts[shard] ?? 0,
-    };
-    const increment = createIncrement(order);
-    files.close(increment.fd);
-    const manifest = formatManifest({ base: bases[shard] ?? null, increments: [increment.file] });
-    replaceFile(files, shardPath, manifestFileName(prefix), manifest, fileRightsIn(making));
+    const directory = `${making}/${shardDirectoryName(shard)}`;
+    const order = { files, random, directory, prefix, sequence, shard, shards, start: starts?.[shard] ?? 0 };
+    if (starts !== null) created.push(createIncrement(order));
+    else withFile(files, `${directory}/${increment.name}`, OPEN.update, (fd) => files.syncData(fd));
+    replaceFile(files, directory, manifestFileName(prefix), manifest, fileRightsIn(making));
   }
   const known = describeRedisFiles(location);
   if (known.length > 0) replaceFile(files, making, TAKEN_OVER, known, fileRightsIn(making));
   const dataSet = { shards, ...(isStriped && { isStriped }), id: random.hex(16) };
+  // The directory must survive a power loss before the old data set is moved away.
+  files.syncDirectory(making);
+  files.syncDirectory(making === makingDirectories(location.directory)[0] ? location.parent : location.directory);
   replaceFile(files, making, TOP_MANIFEST, formatTopManifest(dataSet), fileRightsIn(making));
-  const aside = moveToFinalPath(location, making, asideName);
-  writeRedisGuard(location);
-  return { dataSet, aside };
+  return created;
 }
 
-function writeBases(location: DataSetLocation, shards: number, source: StateSource): ManifestFile[] {
-  const { files, random, prefix } = location;
-  const making = makingDirectory(location);
-  const memory = createBaseMemory();
-  return Array.from({ length: shards }, (_, shard) => {
-    const shardPath = `${making}/${shardDirectoryName(shard)}`;
-    const writer = new BaseWriter(
-      { files, random, directory: shardPath, prefix, sequence: 1, shard, shards, start: THRESHOLDS.firstPosition },
-      memory,
-    );
-    try {
-      source(shard, writer);
-      return writer.finish();
-    } catch (error) {
-      writer.abandon();
-      throw error;
-    }
-  });
+/**
+ * Moves the data set that `sealCreation` has completed to its final path. Returns the directory to which the previous
+ * data set was moved, or null. `sweepCreation` removes that directory unless `keepsOld` is set.
+ */
+export function moveCreation(location: DataSetLocation, keepsOld: boolean): string | null {
+  const aside = moveToFinalPath(location, makingDirectory(location), keepsOld ? BACKUP_PREFIX : DISCARDED_PREFIX);
+  writeRedisGuard(location);
+  return aside;
 }
 
 /**

@@ -1,15 +1,13 @@
 /**
- * Creates journal files: increments, to which records are appended, and bases, which store a shard's state as records.
+ * Creates increments, the journal files to which records are appended.
  *
  * Invariant 1: unless a function's comment says otherwise, the content and directory entry of the file that it returns
  *              are on stable storage, so a manifest may list the file.
  */
 import { closeQuietly, type Files, OPEN, readFully, withFile, writeAllParts } from '../../env/files.ts';
 import type { Random } from '../../env/random.ts';
-import { Journal } from '../journal/journal.ts';
-import { createJournalMemory, type JournalMemory, openJournal, POLICY } from '../journal/journal-memory.ts';
 import { type FileLine, formatFileLine, MAX_FILE_LINE_BYTES, parseFileLine } from './aof-lines.ts';
-import { baseFileName, incrementFileName, type ManifestFile } from './aof-manifest.ts';
+import { incrementFileName } from './aof-manifest.ts';
 import { fileRightsIn } from './data-set-rights.ts';
 
 /** Describes a file to create. `start` is the position of its first record. */
@@ -24,17 +22,24 @@ export interface JournalFileSpec {
   start: number;
 }
 
-/** A new file with its first line, open for appending. */
-export interface NewFile {
-  fd: number;
+/** The first line of an increment: the salt of the file's checksums, and the length of the line. */
+export interface BegunIncrement {
   salt: number;
   fileBytes: number;
-  file: ManifestFile;
 }
 
-/** Creates an increment. An existing file with the same name is replaced; no manifest can be listing it. */
-export function createIncrement(order: JournalFileSpec): NewFile {
-  return createFile(order, incrementFileName(order.prefix, order.sequence));
+/** Creates an increment with its first line. An existing file with the same name is replaced. */
+export function createIncrement(order: JournalFileSpec): BegunIncrement {
+  const { files, directory } = order;
+  const fd = prepareIncrement(order);
+  try {
+    const { salt, fileBytes } = beginIncrement(order, fd, order);
+    files.syncData(fd);
+    files.syncDirectory(directory);
+    return { salt, fileBytes };
+  } finally {
+    closeQuietly(files, fd);
+  }
 }
 
 /**
@@ -57,7 +62,7 @@ export function beginIncrement(
   { files, random }: Pick<JournalFileSpec, 'files' | 'random'>,
   fd: number,
   { shard, shards, start }: Pick<JournalFileSpec, 'shard' | 'shards' | 'start'>,
-): { fd: number; salt: number; fileBytes: number } {
+): BegunIncrement & { fd: number } {
   const salt = random.uint32();
   const line = formatFileLine({ shard, shards, start, salt });
   writeAllParts(files, fd, [line], 0);
@@ -87,76 +92,4 @@ export function readFileLine(files: Files, path: string): FileLine | null {
     const parsed = parseFileLine(head.subarray(0, readFully(files, fd, head, head.length, 0)));
     return 'line' in parsed ? parsed.line : null;
   });
-}
-
-function createFile(order: JournalFileSpec, name: string): NewFile {
-  const { files, random, directory, sequence, shard, shards, start } = order;
-  const salt = random.uint32();
-  const line = formatFileLine({ shard, shards, start, salt });
-  const fileBytes = line.length;
-  files.remove(`${directory}/${name}`);
-  const fd = files.open(`${directory}/${name}`, OPEN.create, fileRightsIn(directory));
-  try {
-    writeAllParts(files, fd, [line], 0);
-    files.syncData(fd);
-    files.syncDirectory(directory);
-  } catch (error) {
-    closeQuietly(files, fd);
-    throw error;
-  }
-  return { fd, salt, fileBytes, file: { name, sequence } };
-}
-
-/** Creates the journal memory for writing bases, one at a time. */
-export function createBaseMemory(): JournalMemory {
-  return createJournalMemory(1, { backlogBytes: 1024 * 1024 });
-}
-
-/**
- * Writes a base file: a shard's state as records. The records pass through a private journal, so their batches get the
- * same headers and checksums as in an increment. An empty batch marks the end of the file; a base without it is
- * corrupt.
- */
-export class BaseWriter {
-  /** The journal to append the records to. Call `next` after each record. */
-  readonly journal: Journal;
-  private readonly files: Files;
-  private readonly made: NewFile;
-
-  /** `order.start` must be 0, because a base has positions of its own. `baseMemory` comes from createBaseMemory. */
-  constructor(order: JournalFileSpec, baseMemory: JournalMemory) {
-    this.files = order.files;
-    this.made = createFile(order, baseFileName(order.prefix, order.sequence));
-    const memory = { ...baseMemory, firstShard: order.shard };
-    const { fd, salt, fileBytes } = this.made;
-    openJournal(memory, 0, { position: order.start, fd, salt, fileBytes, policy: POLICY.no });
-    this.journal = new Journal(memory, 0, order.files);
-    this.journal.begin(0);
-  }
-
-  /** Completes the current record and starts the next. Throws on a disk error. */
-  next(): void {
-    this.journal.publish();
-    if (this.journal.backlogFull()) this.drain();
-    this.journal.begin(0);
-  }
-
-  /** Completes and syncs the file. */
-  finish(): ManifestFile {
-    this.journal.publish();
-    this.drain();
-    if (!this.journal.sealAs(this.journal.head())) throw new Error('the end of a base file could not be written');
-    this.files.syncData(this.made.fd);
-    this.files.close(this.made.fd);
-    return this.made.file;
-  }
-
-  /** Closes the incomplete file. */
-  abandon(): void {
-    closeQuietly(this.files, this.made.fd);
-  }
-
-  private drain(): void {
-    if (!this.journal.drain()) throw new Error(`the base file could not be written: ${this.journal.writeErrorText()}`);
-  }
 }

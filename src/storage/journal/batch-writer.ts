@@ -37,7 +37,7 @@ export class BatchWriter implements BatchLink {
   private readonly bell: Doorbell;
 
   constructor(memory: JournalMemory, words: JournalWords) {
-    this.shard = memory.firstShard + words.shard;
+    this.shard = words.shard;
     this.words = words;
     this.chain = new ChainReader(memory.pools[words.shard], memory, words);
     this.bell = new Doorbell(words.i32, GLOBAL.bell);

@@ -20,6 +20,7 @@ import {
   POLICY,
   type Policy,
   releaseWord,
+  reopenJournals,
   SYNC_STATISTIC,
 } from './journal-memory.ts';
 
@@ -33,6 +34,7 @@ export interface RotatedFile {
 /** One thread's access to the state that all journals share. Any thread can create an instance over the same memory. */
 export class JournalControl {
   readonly shards: number;
+  private readonly memory: JournalMemory;
   private readonly i32: Int32Array;
   private readonly f64: Float64Array;
   private readonly words: JournalWords[] = [];
@@ -41,6 +43,7 @@ export class JournalControl {
 
   constructor(memory: JournalMemory) {
     this.shards = memory.shards;
+    this.memory = memory;
     for (let shard = 0; shard < memory.shards; shard++) this.words.push(new JournalWords(memory, shard));
     this.i32 = new Int32Array(memory.control);
     this.f64 = new Float64Array(memory.control);
@@ -61,6 +64,19 @@ export class JournalControl {
   /** Returns true if the disk error that `state` reports is a lack of free space. */
   isDiskFull(): boolean {
     return isNoSpace(this.i32[GLOBAL.errno]);
+  }
+
+  /** See GLOBAL.provisional. It changes only under all latches. */
+  get isProvisional(): boolean {
+    return Atomics.load(this.i32, GLOBAL.provisional) !== 0;
+  }
+
+  set isProvisional(value: boolean) {
+    Atomics.store(this.i32, GLOBAL.provisional, Number(value));
+  }
+
+  get hasFiles(): boolean {
+    return this.words.some(({ i32, fd }) => i32[fd] >= 0);
   }
 
   policy(shard: number): Policy {
@@ -129,14 +145,34 @@ export class JournalControl {
   }
 
   /**
-   * Closes the files without writing or syncing. Call it only after the server has stopped and no other thread can use
-   * them.
+   * Closes the files without writing or syncing, once no thread is using them. The policies stay, and no position but
+   * the head advances until the journals are opened again.
    */
+  detachFiles(files: Files): void {
+    exclusively(this.i32, () => this.closeFiles(files));
+  }
+
+  /** Works like `detachFiles` without waiting. Call it only after the server's threads have stopped. */
   closeFiles(files: Files): void {
     for (const { i32, fd } of this.words) {
       if (i32[fd] >= 0) closeQuietly(files, i32[fd]);
       i32[fd] = -1;
     }
+  }
+
+  /**
+   * Closes the files, discards the unwritten records and the disk errors, and sets the policies to `none`. The caller
+   * must hold all latches.
+   */
+  discardJournals(files: Files): void {
+    this.detachFiles(files);
+    const closed = { fd: -1, fileBytes: 0, salt: 0, policy: POLICY.none };
+    reopenJournals(
+      this.memory,
+      this.words.map((words) => ({ ...closed, position: words.loadHead() })),
+    );
+    this.isProvisional = false;
+    this.clearErrors();
   }
 
   /**

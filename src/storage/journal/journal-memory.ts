@@ -110,6 +110,8 @@ export const GLOBAL = {
   commitLogErrno: 57,
   /** 1 if a rewrite has asked the journal thread to postpone its next periodic group commit. */
   gapWanted: 58,
+  /** 1 while the journals write to a data set that is not in place yet, so that a restart would not load it. */
+  provisional: 59,
   /** The words of the sync lanes. */
   lanes: 256,
   /** The statistics of disk-waits.ts, after the words of MAX_LANES lanes. */
@@ -209,8 +211,6 @@ export interface JournalMemory {
   blockBytes: number;
   blocks: number;
   backlogBytes: number;
-  /** The shard number of the first journal. It is 0, except for the private journals that write base files. */
-  firstShard: number;
   /** The maximum number of sync lanes (sync-lanes.ts). */
   lanes: number;
   /**
@@ -238,7 +238,6 @@ export interface JournalMemoryOptions {
   chainBytes?: number;
   /** Writes to a shard wait while more than this many published bytes have not been written to its file. */
   backlogBytes?: number;
-  firstShard?: number;
   lanes?: number;
   hasDurabilityProvider?: boolean;
   isStriped?: boolean;
@@ -260,7 +259,7 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     throw new RangeError(
       `the journal chain size must be a multiple of the block size and below 2^32, got ${chainBytes}`,
     );
-  const { firstShard = 0, lanes = 0, hasDurabilityProvider = false } = options;
+  const { lanes = 0, hasDurabilityProvider = false } = options;
   if (lanes > MAX_LANES) throw new RangeError(`at most ${MAX_LANES} sync lanes are supported, got ${lanes}`);
   const blocks = chainBytes / blockBytes;
   const pools = options.pools ?? new Array(shards).fill(createChainPool({ blockBytes, blocks }, shards));
@@ -276,7 +275,6 @@ export function createJournalMemory(shards: number, options: JournalMemoryOption
     blockBytes,
     blocks,
     backlogBytes,
-    firstShard,
     lanes,
     hasDurabilityProvider,
     isStriped: options.isStriped === true,

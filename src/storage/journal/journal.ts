@@ -85,7 +85,7 @@ export class Journal extends RecordLog {
   constructor(memory: JournalMemory, shard: number, files: Files, waits: DiskWaits | null = null) {
     const words = new JournalWords(memory, shard);
     super(memory.pools[shard], memory, words);
-    this.shard = memory.firstShard + shard;
+    this.shard = shard;
     this.changes = new ChangeTable(memory.changes, shard);
     this.hasDurabilityProvider = memory.hasDurabilityProvider;
     this.words = words;
@@ -106,6 +106,11 @@ export class Journal extends RecordLog {
   /** False if the shard's policy is `none`, which includes `appendonly no`. */
   get enabled(): boolean {
     return this.i32[this.words.policy] !== POLICY.none;
+  }
+
+  /** True if a restart would load the durable records: the journal is enabled, and its data set is in place. */
+  get isRecoverable(): boolean {
+    return this.enabled && Atomics.load(this.i32, GLOBAL.provisional) === 0;
   }
 
   get policy(): Policy {
@@ -263,9 +268,11 @@ export class Journal extends RecordLog {
     return this.i32[this.words.headLow] !== this.i32[this.words.writtenLow];
   }
 
-  /** Returns true if a write of published records has failed. */
+  /** Returns true if a write of published records has failed, or their file has been closed. */
   isRefused(): boolean {
-    return this.i32[this.words.writeError] !== 0 && this.enabled && this.undrained();
+    const { i32, words } = this;
+    const isClosed = i32[words.fd] < 0 && !this.hasDurabilityProvider;
+    return (i32[words.writeError] !== 0 || isClosed) && this.enabled && this.undrained();
   }
 
   /**
@@ -309,11 +316,7 @@ export class Journal extends RecordLog {
    * batch from a torn tail.
    */
   seal(): boolean {
-    return this.sealAs(this.words.loadPosition(this.words.synced));
-  }
-
-  /** Works like `seal` with a given durable position, for files that are synced before they are used. */
-  sealAs(durable: number): boolean {
+    const durable = this.words.loadPosition(this.words.synced);
     return this.i32[this.words.fd] >= 0 && this.flush.seal(this.words.shard, this.files, durable);
   }
 

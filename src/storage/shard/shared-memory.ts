@@ -78,11 +78,6 @@ export const PROCESS = {
    * (src/server/persistence/directory-claim.ts), or 0 if there is none.
    */
   claimedDirectory: 7,
-  /**
-   * The data set lock (src/server/persistence/data-set-lock.ts): the WORK value of the operation that holds it, or 0 if
-   * it is free. Acquired by compare-exchange.
-   */
-  dataSetTurn: 8,
   /** 1 if a thread is in idle mode because no commands are arriving (src/server/threads/idle-mode.ts). */
   idle: 10,
   /**

@@ -13,10 +13,11 @@ import {
   beginCreation,
   type DataSet,
   type DataSetLocation,
-  dropUnfinished,
-  finishCreation,
+  moveCreation,
   parseTopManifest,
+  sealCreation,
   shardDirectoryName,
+  sweepCreation,
   TOP_MANIFEST,
 } from '../../storage/files/data-set.ts';
 import { isRdbFile } from '../../storage/files/rdb/rdb-file-reader.ts';
@@ -151,10 +152,10 @@ function replaceFiles(location: DataSetLocation, dataSet: DataSet, data: Offline
     const directories = beginCreation(location, dataSet.shards);
     for (const [shard, directory] of directories.entries())
       data.saveRdb(`${directory}/${base.name}`, { first: shard, end: shard + 1 });
-    const { aside } = finishCreation(location, dataSet, new Array(dataSet.shards).fill(base));
-    return `The old files are in ${aside}.`;
+    sealCreation(location, dataSet, base, []);
+    return `The old files are in ${moveCreation(location, true)}.`;
   } catch (error) {
-    dropUnfinished(location);
+    sweepCreation(location);
     throw error;
   }
 }

@@ -115,8 +115,8 @@ describeSkein('a disk that', () => {
 
   test('fails the final rename of a reload: no files are left behind', async () => {
     const plant = {
-      file: 'src/storage/files/data-set.ts',
-      text: 'files.rename(making, directory);',
+      file: 'src/storage/files/rdb/rdb-file-writer.ts',
+      text: 'this.files.rename(this.path, finalPath);',
       replacement: "throw Object.assign(new Error('planted'), { errno: -28, code: 'ENOSPC', syscall: 'rename' });",
     };
     const server = await servers.start({ ...planted([plant]), options: { 'enable-debug-command': 'yes', save: '' } });
@@ -124,7 +124,7 @@ describeSkein('a disk that', () => {
     await client.must('SET', 'k', '1');
     expect(((await client.call('DEBUG', 'RELOAD')) as ReplyError).message).toContain('planted');
     expect(await client.call('GET', 'k')).toBe('1');
-    recordFaults('data sets that cannot take their place');
+    recordFaults('snapshots that cannot be written');
     expect(readdirSync(server.directory).filter((name) => name.startsWith('appendonlydir'))).toEqual([]);
   });
 

@@ -11,8 +11,12 @@ afterEach(() => servers.removeAll());
 const THROW = "throw Object.assign(new Error('no space'), { syscall: 'open', code: 'ENOSPC', errno: -28 });";
 
 test('a replica with an `always` rule continues although it could not open the files of a full sync', async () => {
-  const text = 'const shards = recoverShards(';
-  const plant = { file: 'src/features/replication/replica/sync-files.ts', text, replacement: `${THROW} ${text}` };
+  const text = 'const name = incrementFileName(';
+  const plant = {
+    file: 'src/server/persistence/new-data-set.ts',
+    text,
+    replacement: `if (this.order.hidden) ${THROW} ${text}`,
+  };
   const master = await servers.start({ command: SKEIN, options: { 'repl-diskless-sync-delay': 0 } });
   const replica = await servers.start({ ...planted([plant]), options: { appendonly: 'yes' } });
   const [writer, reader] = [await master.connect(), await replica.connect()];

@@ -18,7 +18,7 @@ import { recordFaults } from './fault-tally.ts';
 const EVERY_PHASE = process.env['CRASH_PASSAGES'] !== undefined;
 const SHARDS = 3;
 const DATA_SET = 'src/storage/files/data-set.ts';
-const TAKEOVER = 'src/server/persistence/data-set-writer.ts';
+const TAKEOVER = 'src/server/persistence/new-data-set.ts';
 
 /** Returns source code that kills the process when it is executed for the `passage`-th time. */
 const kill = (passage: number): string =>
@@ -30,11 +30,11 @@ function at(file: string, text: string, passage = 1): Plant {
 
 const MOVES = 'for (const name of names) files.rename(';
 const PHASES: [string, Plant][] = [
-  ['everything is loaded, nothing written', at(TAKEOVER, 'const cut = await snapshots.cut(() => true, hidden);')],
+  ['everything is loaded, nothing written', at(TAKEOVER, 'const cut = await snapshots.cut(atCut, hidden);')],
   ['half a base is written', at('src/storage/files/rdb/rdb-output.ts', 'this.out.byte(RDB_OPCODE.eof);', 2)],
-  ['bases are written', at(TAKEOVER, 'const bases = directories.map(() => base);')],
-  ['some increments are made', at(DATA_SET, 'const increment = createIncrement(order);', 2)],
-  ['the data set is complete', at(DATA_SET, 'const aside = moveToFinalPath(location, making, asideName);')],
+  ['bases are written', at(TAKEOVER, 'this.keys = written.keys;')],
+  ['some increments are made', at(DATA_SET, 'if (starts !== null) created.push(', 2)],
+  ['the data set is complete', at(DATA_SET, 'const aside = moveToFinalPath(')],
   ...[1, 2, SHARDS + 1].map((passage): [string, Plant] => [
     `the move into the directory, step ${passage}`,
     { file: DATA_SET, text: MOVES, replacement: `for (const name of names) (() => ${kill(passage)})(), files.rename(` },

@@ -290,12 +290,12 @@ describeSkein(`persistence operations in random order (seed ${SEED})`, () => {
         },
       ],
       [
-        'the data set lock excludes nobody',
+        'the owner of the files excludes nobody',
         RELOADS,
         {
-          file: 'src/server/persistence/data-set-lock.ts',
-          text: 'return Atomics.compareExchange(process, PROCESS.dataSetTurn, 0, work);',
-          replacement: 'return 0;',
+          file: 'src/server/persistence/data-files.ts',
+          text: 'this.current = state;',
+          replacement: '',
         },
       ],
     ])('%s', async (_, upkeep, ...plants) => {

@@ -166,7 +166,7 @@ describeWith(['prlimit'], 'when memory allocations fail', () => {
     await client.must('CONFIG', 'SET', 'durability-rule', 'cache* none');
     await client.must('RPUSH', 'cache', HOSTILE);
     allowMore(server, ROOM_BYTES);
-    expect(await client.call('CONFIG', 'SET', 'durability-rule', '')).toEqual(errorLike(/not enough memory/));
+    expect(await client.call('CONFIG', 'SET', 'durability-rule', '')).toEqual(errorLike(/Out of memory/));
     allowMore(server, Infinity);
     await client.must('CONFIG', 'SET', 'durability-rule', '');
   });

@@ -4,7 +4,6 @@ import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
-import { planted } from '../../support/planted-server.ts';
 import { frame } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -143,20 +142,12 @@ test('a transaction cannot change `dir` while its change of `appendonly` is pend
 });
 
 test('a change of appendfsync that overlaps with the start of the AOF takes effect', async () => {
-  // The plant stores the setting as the CONFIG SET of another worker would, which finds no open journal yet.
-  const text = 'const errorText =\n      targets.claimJournal(';
-  const replacement = `settings.change(() => new Map([['appendfsync', settingByName('appendfsync').codec.parse(['always'], {})]])); ${text}`;
-  const file = 'src/server/worker/settings-effects.ts';
-  const imported = 'import type { Users }';
-  const plants = [
-    { file, text, replacement },
-    {
-      file,
-      text: imported,
-      replacement: `import { settingByName } from '../../config/settings-table.ts'; ${imported}`,
-    },
-  ];
-  const client = await (await servers.start({ ...planted(plants), options: { appendfsync: 'no' } })).connect();
-  await client.must('CONFIG', 'SET', 'appendonly', 'yes');
+  const server = await servers.start({ command: SKEIN, options: { appendfsync: 'no', 'rdb-key-save-delay': 1e8 } });
+  const [client, other] = [await server.connect(), await server.connect()];
+  await client.must('SET', 'key', 'value');
+  const turnedOn = client.must('CONFIG', 'SET', 'appendonly', 'yes');
+  await untilShown(other, /aof_enabled:1/);
+  await other.must('CONFIG', 'SET', 'appendfsync', 'always', 'rdb-key-save-delay', 0);
+  await turnedOn;
   expect(await client.must('KEYSHARD', 'key')).toContain('always');
 });

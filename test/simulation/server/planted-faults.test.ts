@@ -121,8 +121,8 @@ const REPLICA_LAGS_IN_QUEUES: Plant = {
 };
 const WAITAOF_WITHOUT_SYNC: Plant = {
   file: 'src/features/replication/wait.ts',
-  text: 'const positions = endPositions(journals);',
-  replacement: 'const positions = endPositions(journals).map((n, i) => (i % 2 === 0 ? n : 0));',
+  text: 'endPositions(journals) : [];',
+  replacement: 'endPositions(journals).map((n, i) => (i % 2 === 0 ? n : 0)) : [];',
 };
 const REPLICA_ACKS_WITHOUT_SYNC: Plant = {
   file: 'src/features/replication/replica/master-client.ts',

@@ -491,8 +491,8 @@ export class Run {
   }
 
   /**
-   * As the guides say, a failed sync needs a restart under the policy `always` or during a renewal of the AOF, and so
-   * does a replica that had no memory. As in Redis, a server whose last save fails ignores SIGTERM.
+   * As the guides say, a failed sync needs a restart under the policy `always`, and so does a replica that had no
+   * memory. As in Redis, a server whose last save fails ignores SIGTERM.
    */
   private restartAfterSystemErrors(): void {
     const syncsAlways = ({ settings }: SettingsPeriod): boolean =>
@@ -500,7 +500,6 @@ export class Run {
     for (const { life, machine } of this.servers) {
       const { hadFailedSync } = life.process;
       const reasons = {
-        'a failed sync during a renewal of the AOF': hadFailedSync && life.hasGivenUpDisk,
         'a failed sync under the policy always': hadFailedSync && life.periods.some(syncsAlways),
         'a failed save of its shutdown': life.hadSystemError && life.isStopping,
         'a record that it had no memory for': life.hadMemoryError && life.acceptor!.stream.applyError.exists,

@@ -105,8 +105,6 @@ export class Life {
   hadDiskFault = false;
   hadDiskError = false;
   hadMemoryError = false;
-  /** True once the log has said that the disk has failed. */
-  hasGivenUpDisk = false;
   /** True once the process was told to shut down. */
   isStopping = false;
   /** The data that the process has loaded, and when it was read. */
@@ -259,7 +257,6 @@ export class Server {
       this.life.recordReceivedData();
       this.life.loadSeq = line.includes('Finished') ? this.history.nextSeq() : Number.POSITIVE_INFINITY;
     }
-    if (line.includes('The disk has failed')) this.life.hasGivenUpDisk = true;
     // A replica that cannot apply a record says so, and tries again.
     const isExpected = this.life.hadSystemError && /CRITICAL.*(OOM|MISCONF|not enough memory)/.test(line);
     if (isExpected) this.history.reach('a replica cannot apply a record after a disk error or refused memory');

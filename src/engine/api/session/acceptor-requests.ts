@@ -1,5 +1,7 @@
 /** The requests that commands send to the acceptor (the main thread). */
 
+import type { FilesRequest } from '../../../config/settings-config.ts';
+
 /** Each feature adds the union of its requests here, under its own name, by declaration merging. */
 // biome-ignore lint/suspicious/noEmptyInterface: features add the members
 export interface FeatureRequests {}
@@ -29,6 +31,8 @@ export type CoreRequest =
   | { kind: 'listen' }
   /** CONFIG SET has changed the number of workers, and possibly also the settings that `listen` covers. */
   | { kind: 'resize' }
+  /** CONFIG SET has changed appendonly or durability-rule. */
+  | FilesRequest
   /** Runs DEBUG MOVE-SHARD. */
   | { kind: 'move-shard'; shard: number; to: number }
   /** Shuts the server down. A reply is sent only if the shutdown fails. */

@@ -2,7 +2,7 @@
  * Settings that change inside EXEC. Their values are stored at once, but they are applied after EXEC has released its
  * latches, because that may need all latches or the acceptor. EXEC replies only when the outcome is known.
  */
-import { configSetError } from '../../../config/settings-config.ts';
+import { type AcceptorStep, configSetError } from '../../../config/settings-config.ts';
 import type { AcceptorRequest } from './acceptor-requests.ts';
 
 /** The methods of ServerControl that apply settings. */
@@ -19,7 +19,7 @@ export interface SettingsChange {
   /** The settings to apply, in order. Each `undo` restores all old values of the command. */
   readonly steps: readonly { readonly name: string; readonly undo: () => void }[];
   /** What the acceptor must do after the steps, if anything. */
-  readonly request?: { readonly kind: 'listen' | 'resize'; readonly undo: () => void };
+  readonly lastStep?: AcceptorStep;
 }
 
 /** A change and its outcome. */
@@ -58,14 +58,28 @@ export class DeferredSettings {
         if (reason !== null) this.fail(change, `-${configSetError(name, reason)}\r\n`, undo);
       }
     }
-    // The acceptor reads the current settings, so one request serves all changes. `resize` includes `listen`.
-    const asking = this.changes.filter(({ request, error }) => request !== undefined && error === null);
-    if (asking.length === 0) return false;
-    const kind = asking.some(({ request }) => request!.kind === 'resize') ? 'resize' : 'listen';
-    this.control.askAfterExec(sessionId, { kind }, (reply) => {
+    return this.askAcceptor(sessionId, [['listen', 'resize'], ['files']], onAnswer);
+  }
+
+  /**
+   * Sends one request for each group of kinds that the changes need, each after the previous one is answered. Returns
+   * false if it has sent none.
+   */
+  private askAcceptor(sessionId: number, groups: readonly (readonly string[])[], onAnswer: () => void): boolean {
+    if (groups.length === 0) return false;
+    const askNext = (): boolean => this.askAcceptor(sessionId, groups.slice(1), onAnswer);
+    const asking = this.changes.filter(
+      ({ lastStep, error }) => lastStep !== undefined && error === null && groups[0].includes(lastStep.request.kind),
+    );
+    if (asking.length === 0) return askNext();
+    const requests = asking.map(({ lastStep }) => lastStep!.request);
+    for (const { lastStep } of asking) lastStep!.handOver();
+    // `resize` includes `listen`, and only the last value of a setting takes effect.
+    const request = requests.find(({ kind }) => kind === 'resize') ?? Object.assign({}, ...requests);
+    this.control.askAfterExec(sessionId, request, (reply) => {
       for (const change of reply.startsWith('-') ? asking : [])
-        if (change.error === null) this.fail(change, reply, change.request!.undo);
-      onAnswer();
+        if (change.error === null) this.fail(change, reply, change.lastStep!.undo);
+      if (!askNext()) onAnswer();
     });
     return true;
   }
@@ -78,7 +92,7 @@ export class DeferredSettings {
     change.error = error;
     for (const later of this.changes.slice(this.changes.indexOf(change) + 1).reverse())
       if (later.error === null && later.names.some((name) => change.names.includes(name)))
-        this.fail(later, error, later.steps[0]?.undo ?? later.request?.undo);
+        this.fail(later, error, later.steps[0]?.undo ?? later.lastStep?.undo);
     undo?.();
     if (change.position < 0)
       this.control.logAt('warning', `A setting that a script has changed cannot be applied: ${error.trim()}`);

@@ -4,24 +4,20 @@
  */
 
 import type { OperationContext } from '../../../engine/api/operation-context.ts';
-import { followPolicies } from '../../../server/persistence/journal-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
-import { openJournal } from '../../../storage/journal/journal-memory.ts';
 import type { DataSwap } from '../sync-messages.ts';
 import { adoptHistory } from './role-switch.ts';
 
 /**
- * Activates the loaded data with its replication position, function libraries and journals, under all latches. Then
+ * Activates the loaded data with its replication position and function libraries, under all latches. Then
  * sends `data-swapped` to the acceptor.
  */
-export async function swapData(worker: WorkerThread, { position, libraries, journals }: DataSwap): Promise<void> {
-  const { access, replication, scripting, start, executor } = worker;
+export async function swapData(worker: WorkerThread, { position, libraries }: DataSwap): Promise<void> {
+  const { access, replication, scripting, executor } = worker;
   worker.readClock();
   await underAllLatchesSoon(access, () => {
-    for (const [shard, file] of journals.entries()) openJournal(start.journal, shard, file);
-    followPolicies(worker.settings, start.journal);
     adoptHistory(access, replication, position);
     // FAILOVER ABORT may have promoted this server during the load. It then needs a replication ID of its own.
     if (!replication.follows) replication.promote(newHistoryId(worker.host.random));

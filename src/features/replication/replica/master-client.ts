@@ -223,7 +223,7 @@ export class MasterClient {
   /** Returns the FACK offset for an acknowledgement, or -1 if there is none. */
   private syncedUpTo(applied: number): number {
     const { journals } = this.worker.durability;
-    return journals.every((journal) => journal.enabled) ? this.synced.update(applied, journals) : -1;
+    return journals.every((journal) => journal.isRecoverable) ? this.synced.update(applied, journals) : -1;
   }
 
   /**

@@ -3,77 +3,28 @@
  * acceptor.
  */
 
-import { SAVE } from '../../../engine/stats/save-state.ts';
-import { errnoOf, type Files, OPEN, removeQuietly } from '../../../env/files.ts';
-import { isSystemError } from '../../../env/thrown.ts';
+import { type Files, OPEN, removeQuietly } from '../../../env/files.ts';
 import { replaceOpenFile } from '../../../env/windows-files.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
-import { writeBases } from '../../../server/persistence/data-set-writer.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
-import { closeUnwritten, wantedPolicies } from '../../../server/persistence/journal-switch.ts';
-import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
-import { STOPPED } from '../../../server/threads/background-tasks.ts';
-import type { ManifestFile } from '../../../storage/files/aof-manifest.ts';
-import { type DataSetLocation, dropUnfinished, finishReplacing } from '../../../storage/files/data-set.ts';
-import { recoverShards, startOf } from '../../../storage/files/recovery.ts';
-import { JournalControl } from '../../../storage/journal/journal-control.ts';
-import { type JournalStart, JournalWords } from '../../../storage/journal/journal-memory.ts';
+import { NewDataSet, type Replacement } from '../../../server/persistence/new-data-set.ts';
 import type { SyncSource } from '../sync-messages.ts';
 
 /**
- * Writes the hidden databases as a new data set that replaces the old one. No latch is held while files are written.
- * Returns the positions at which the journals continue after the swap, or an error message if the old files were kept.
+ * Writes the hidden databases as a new data set that replaces the old one, and then makes them visible. Returns null,
+ * or an error message if the old files and data were kept.
  */
 export async function replaceJournal(
-  acceptor: Acceptor,
-  libraries: string[],
+  { dataFiles, snapshots, log }: Acceptor,
+  hidden: NonNullable<Replacement['hidden']>,
   isWanted: () => boolean,
-): Promise<JournalStart[] | string> {
-  const { host, settings, access, memory, snapshots, log } = acceptor;
-  const location = dataSetLocation(settings, host);
+): Promise<string | null> {
   while (isWanted() && snapshots.running) await snapshots.stop();
-  if (!isWanted()) return STOPPED;
   log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the AOF');
-  const rules = settings.text('durability-rule');
-  try {
-    const written = await writeBases(location, memory.journal.shards, snapshots, () => {}, { libraries });
-    if (typeof written === 'string') return written;
-    if (!isWanted() || rules !== settings.text('durability-rule')) return STOPPED;
-    // Close the old journals: any change from here on affects only the old data, which is about to be replaced.
-    await underAllLatchesSoon(access, () => closeUnwritten(host, memory.journal));
-    const saves = new Float64Array(memory.saves);
-    saves[SAVE.baseBytes] = written.fileBytes;
-    saves[SAVE.closedIncrementBytes] = 0;
-    return installDataSet(acceptor, location, written.bases);
-  } catch (error) {
-    if (isSystemError(error)) return error.message;
-    throw error;
-  } finally {
-    dropUnfinished(location);
-  }
-}
-
-function installDataSet(
-  { settings, memory: { journal } }: Acceptor,
-  location: DataSetLocation,
-  bases: ManifestFile[],
-): JournalStart[] {
-  const starts = bases.map((_, shard) => new JournalWords(journal, shard).loadHead());
-  const policies = wantedPolicies(settings, journal.shards);
-  try {
-    const dataSet = finishReplacing(location, journal, bases, starts);
-    const shards = recoverShards(location, dataSet, { loadTruncated: false, warn() {} });
-    return shards.map((one) => startOf(one, policies[one.shard]));
-  } catch (error) {
-    if (!isSystemError(error)) throw error;
-    // The old files are already closed, so report a sync failure: writes are blocked until JournalRenewal has written
-    // new files.
-    const control = new JournalControl(journal);
-    control.reportSyncFailure(0, errnoOf(error));
-    control.wakeJournalThread();
-    return [];
-  }
+  const dataSet = new NewDataSet(dataFiles, { hidden, isWanted });
+  const errorText = await dataSet.replace();
+  // After a later failure the data is in memory, and JournalRenewal writes it again.
+  return dataSet.isInEffect ? null : errorText;
 }
 
 /**

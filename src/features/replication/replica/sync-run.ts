@@ -15,20 +15,16 @@ import { statusIfExists } from '../../../env/file-system.ts';
 import type { Timer } from '../../../env/host.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
 import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
-import { lockDataSet, unlockDataSet, WORK } from '../../../server/persistence/data-set-lock.ts';
 import { AOF_DIRECTORY_CHANGED, isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { replayOpenJournals } from '../../../server/persistence/journal-reload.ts';
 import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
-import { JournalControl } from '../../../storage/journal/journal-control.ts';
-import { POLICY } from '../../../storage/journal/journal-memory.ts';
 import { LOADING_BITS, STATE } from '../../../storage/shard/shared-memory.ts';
 import type { DataSwap, FullSyncRequest, SyncFailure } from '../sync-messages.ts';
 import { loadHidden } from './hidden-load.ts';
 import { keepSyncFile, removeSyncFile, replaceJournal } from './sync-files.ts';
 
-const LOCK_POLL_MS = 2;
 /** While a small snapshot is loading, commands wait up to this long before they fail with LOADING. */
 const BRIEF_LOAD_MS = 1000;
 const NOT_WANTED: SyncFailure = { errorText: 'this server is no longer a replica of that master', cause: 'other' };
@@ -36,25 +32,19 @@ const NOT_WANTED: SyncFailure = { errorText: 'this server is no longer a replica
 /** Executes one FullSyncRequest. `run` reports the outcome to worker 0 with `sync-ended`. */
 export class SyncRun {
   private readonly acceptor: Acceptor;
-  private readonly order: FullSyncRequest;
+  private order: FullSyncRequest;
   private timeout: Timer | undefined;
 
   constructor(acceptor: Acceptor, order: FullSyncRequest) {
     this.acceptor = acceptor;
-    // Keep the old data in memory if the journal is unwritable, because it could not be restored from the journal after
-    // a failed load.
-    const isDiskBroken = new JournalControl(acceptor.memory.journal).state !== 0;
-    this.order = { ...order, keepsOld: order.keepsOld || isDiskBroken };
+    this.order = order;
   }
 
   async run(): Promise<void> {
-    const { host, access, snapshots, supervisor } = this.acceptor;
-    for (let work = 0; (work = lockDataSet(access.process, WORK.reload)) !== 0; await host.pause(LOCK_POLL_MS))
-      if (work === WORK.rewrite) await snapshots.stop();
-    const failure = (await this.begin()) ?? (await this.replaceData());
+    const { host, dataFiles, supervisor } = this.acceptor;
+    const failure = await dataFiles.run('syncing', async () => (await this.begin()) ?? this.replaceData());
     this.endBriefLoad();
     removeSyncFile(host.files, this.order.source);
-    unlockDataSet(access.process);
     supervisor.send(0, { kind: 'sync-ended', failure });
   }
 
@@ -65,7 +55,7 @@ export class SyncRun {
   };
 
   private get hasJournal(): boolean {
-    return new JournalControl(this.acceptor.memory.journal).policy(0) !== POLICY.none;
+    return this.acceptor.dataFiles.isOn;
   }
 
   /**
@@ -75,6 +65,9 @@ export class SyncRun {
     const { settings, access, stream, snapshots, host } = this.acceptor;
     if (this.hasJournal && !isClaimed(access.process, dataSetLocation(settings, host)))
       return { errorText: AOF_DIRECTORY_CHANGED, cause: 'other' };
+    // Keep the old data in memory if the journal is unwritable, because it could not be restored from the journal after
+    // a failed load.
+    if (this.acceptor.dataFiles.control.state !== 0) this.order = { ...this.order, keepsOld: true };
     const { keepsOld, id } = this.order;
     const briefBit = this.isSmall ? STATE.briefLoad : 0;
     let begins = false;
@@ -115,7 +108,6 @@ export class SyncRun {
       await this.swap({
         position: { id: newHistoryId(this.acceptor.host.random), offset: 0, db: 0, dialect: this.order.dialect },
         libraries: [],
-        journals: [],
       });
     }
     log.line('notice', 'MASTER <-> REPLICA sync: Loading DB in memory');
@@ -139,9 +131,11 @@ export class SyncRun {
     }
     if (keepsOld && !isWanted()) return NOT_WANTED;
     const { loaded, libraries } = outcome;
-    const journals = this.hasJournal ? await replaceJournal(acceptor, libraries, isWanted) : [];
-    if (typeof journals === 'string') return { errorText: `the AOF cannot be written: ${journals}`, cause: 'other' };
-    await this.swap({ position: { id, offset, db: loaded.streamDb, dialect }, libraries, journals });
+    const swap = () => this.swap({ position: { id, offset, db: loaded.streamDb, dialect }, libraries });
+    if (this.hasJournal) {
+      const errorText = await replaceJournal(acceptor, { libraries, swap }, isWanted);
+      if (errorText !== null) return { errorText: `the AOF cannot be written: ${errorText}`, cause: 'other' };
+    } else await swap();
     const saves = new Float64Array(acceptor.memory.saves);
     saves[SAVE.loadedKeys] = loaded.keys;
     saves[SAVE.expiredKeys] = loaded.expired;

@@ -57,8 +57,7 @@ async function findUncountedBytes(run: Run, server: Server): Promise<string | nu
   if (reported === undefined || server.settings['raft-peers'] !== undefined) return null;
   const files = server.machine.disk.files();
   // The files that were imported from Redis stay beside the directories of the shards.
-  // So does the temporary data set of a DEBUG RELOAD that a crash has interrupted, which is no part of the AOF.
-  const manifests = files.filter(([path]) => /(?<!\.reload)\/shard-\d+\/.*\.manifest$/.test(path));
+  const manifests = files.filter(([path]) => /\/shard-\d+\/.*\.manifest$/.test(path));
   const isListed = (path: string): boolean =>
     manifests.some(
       ([own, { content }]) =>

@@ -1,12 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, test, vi } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
-import {
-  createDataSet,
-  DataSetError,
-  replaceDataSet,
-  type StateSource,
-} from '../../../../src/storage/files/data-set.ts';
+import { createDataSet, DataSetError } from '../../../../src/storage/files/data-set.ts';
 import { greatestCut, LostDurableDataError } from '../../../../src/storage/files/greatest-cut.ts';
 import { TruncatedError } from '../../../../src/storage/files/recovery.ts';
 import type { LinkedRange, ScanResult } from '../../../../src/storage/files/scan.ts';
@@ -14,6 +9,7 @@ import { POLICY, type Policy } from '../../../../src/storage/journal/journal-mem
 import { recordFaults } from '../../../e2e/crash/fault-tally.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { incrementPath, JournalWorld, placeIn } from './journal-world.ts';
+import { replaceDataSet, type StateSource } from './record-bases.ts';
 
 /** Returns a world with a small AOF file of five batches, one of which contains two records. */
 function smallWorld(): JournalWorld {

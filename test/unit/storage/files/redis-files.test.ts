@@ -4,18 +4,14 @@
 import { gzipSync } from 'node:zlib';
 import { describe, expect, test } from 'vitest';
 import { DamageError } from '../../../../src/storage/files/damage.ts';
-import {
-  createDataSet,
-  readDataSet,
-  replaceDataSet,
-  type StateSource,
-} from '../../../../src/storage/files/data-set.ts';
+import { createDataSet, readDataSet } from '../../../../src/storage/files/data-set.ts';
 import { RdbFileReader } from '../../../../src/storage/files/rdb/rdb-file-reader.ts';
 import { surveyRecords } from '../../../../src/storage/files/record-survey.ts';
 import { areRedisFilesUnchanged, findRedisJournal } from '../../../../src/storage/files/redis-files.ts';
 import { withoutGuardLine, writeRedisGuard } from '../../../../src/storage/files/redis-guard.ts';
 import { MemoryFiles } from '../journal/memory-files.ts';
 import { JournalWorld, placeIn } from './journal-world.ts';
+import { replaceDataSet, type StateSource } from './record-bases.ts';
 
 const MANIFEST = '/data/aof/appendonly.aof.manifest';
 const BASE = '/data/aof/appendonly.aof.2.base.aof';

@@ -8,11 +8,12 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from 'vitest';
 import { systemFiles } from '../../../../src/env/files.ts';
 import { systemRandom } from '../../../../src/env/random.ts';
-import { type DataSet, type DataSetLocation, replaceDataSet } from '../../../../src/storage/files/data-set.ts';
+import type { DataSet, DataSetLocation } from '../../../../src/storage/files/data-set.ts';
 import { recoverShards, startOf } from '../../../../src/storage/files/recovery.ts';
 import { Journal, publishTransaction } from '../../../../src/storage/journal/journal.ts';
 import { createJournalMemory, openJournal, POLICY } from '../../../../src/storage/journal/journal-memory.ts';
 import { freePort } from '../../../support/free-port.ts';
+import { replaceDataSet } from './record-bases.ts';
 
 const installed = spawnSync('redis-server', ['--version']).status === 0;
 if (!installed && process.env.CI === 'true') throw new Error('redis-server is not installed');

@@ -1,11 +1,11 @@
 /** Captures the observable state of an in-process server's keys, and saves and restores it in each supported way. */
 
-import { DurabilityRules } from '../../../../src/engine/api/rules/durability-rules.ts';
+import type { RecordWriter } from '../../../../src/engine/api/records/record-writer.ts';
+import { recordValue } from '../../../../src/engine/api/records/value-record.ts';
 import { createSaveState } from '../../../../src/engine/stats/save-state.ts';
 import type { Files } from '../../../../src/env/files.ts';
 import { processHost } from '../../../../src/env/process-host.ts';
 import { runSave } from '../../../../src/server/persistence/background-save.ts';
-import { dumpKeyspace, type RecordSink } from '../../../../src/server/persistence/keyspace-dump.ts';
 import { type RdbLoadDeps, rdbLoadSteps } from '../../../../src/storage/files/rdb/rdb-load.ts';
 import type { SavedUsage } from '../../../../src/storage/files/snapshot-writer.ts';
 import { FIRST_WORKER, SHARD_F64 } from '../../../../src/storage/shard/shared-memory.ts';
@@ -150,18 +150,23 @@ export function loadDeps(server: InProcess): RdbLoadDeps {
   };
 }
 
-/** Returns the records that rebuild the current data, as CONFIG SET appendonly yes writes them. */
+/** Returns the records that rebuild the current data, as a command that copies whole values writes them. */
 export function recordsOf(server: InProcess): JournalRecord[] {
   const records: JournalRecord[] = [];
   server.access.spaces.forEach((space, shard) => {
     const words = (): string[] => records[records.length - 1].words;
     const journal = {
-      command: (db: number) => void records.push({ shard, db, words: [] }),
       argText: (text: string) => void words().push(text),
       arg: (buf: Buffer, start: number, end: number) => void words().push(buf.toString('latin1', start, end)),
       argNumber: (n: number) => void words().push(String(n)),
     };
-    dumpKeyspace(space, { journal, next() {} } as unknown as RecordSink, new DurabilityRules(''));
+    for (let db = 0; db < space.databases; db++) {
+      const start = (): RecordWriter => {
+        records.push({ shard, db, words: [] });
+        return journal as unknown as RecordWriter;
+      };
+      space.forEach(db, (h) => recordValue(start, space, h, true));
+    }
   });
   return records;
 }

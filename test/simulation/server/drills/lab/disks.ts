@@ -115,7 +115,7 @@ export const DISK_DRILLS: Record<string, Drill> = {
     lab.disk.freeBytes = Number.POSITIVE_INFINITY;
     await lab.play(`${setRules('durability', 'l:* none')}; CONFIG SET appendonly yes`);
     lab.disk.freeBytes = choice.between(0, 200);
-    await lab.play(`${setRules('durability', 's:* none')} → -ERR…the AOF cannot be written`);
+    await lab.play(`${setRules('durability', 's:* none')} → -ERR…the AOF cannot be written: ENOSPC…`);
     lab.disk.freeBytes = Number.POSITIVE_INFINITY;
     await lab.play('SET a 2 ⇒ OK');
     const data = new Map([...lab.readData()].filter(([id]) => !id.startsWith('0/l:')));

@@ -10,6 +10,7 @@ import { COMMAND_DRILLS } from './commands.ts';
 import { DISK_DRILLS } from './disks.ts';
 import { type Drill, Lab } from './lab.ts';
 import { MEMORY_DRILLS } from './memory.ts';
+import { REPLACEMENT_DRILLS } from './replacements.ts';
 import { SAVE_DRILLS } from './saves.ts';
 import { START_DRILLS } from './starts.ts';
 import { STATISTICS_DRILLS } from './statistics.ts';
@@ -19,6 +20,7 @@ import { WAIT_DRILLS } from './waits.ts';
 const LAB_DRILLS: Readonly<Record<string, Drill>> = {
   ...SAVE_DRILLS,
   ...DISK_DRILLS,
+  ...REPLACEMENT_DRILLS,
   ...START_DRILLS,
   ...COMMAND_DRILLS,
   ...MEMORY_DRILLS,
