@@ -27,7 +27,7 @@ const piece = fc.oneof(
 );
 
 /** A dictionary and a value that are made of the same pieces, some of them repeated into long runs. */
-const cases = fc.array(piece, { minLength: 1, maxLength: 8 }).chain((pieces) => {
+const runs = fc.array(piece, { minLength: 1, maxLength: 8 }).chain((pieces) => {
   const run = fc.tuple(fc.constantFrom(...pieces), fc.oneof({ arbitrary: fc.constant(1), weight: 8 }, fc.nat(1500)));
   const text = fc
     .array(run, { maxLength: 30, size: 'max' })
@@ -37,6 +37,26 @@ const cases = fc.array(piece, { minLength: 1, maxLength: 8 }).chain((pieces) => 
     value: text.subarray(0, MAX_LZ77_BYTES - 1000),
   }));
 });
+
+/** A dictionary and a value that have the same texts in the same order, and other numbers between them. */
+const records = fc
+  .record({
+    fields: fc.array(
+      fc.record({
+        text: fc.oneof(piece, fc.uint8Array({ minLength: 250, maxLength: 270 })),
+        numbers: fc.array(fc.stringMatching(/^[-.:0-9]{0,20}$/), { minLength: 2, maxLength: 2 }),
+      }),
+      { maxLength: 12 },
+    ),
+    isAtEnd: fc.boolean(),
+  })
+  .map(({ fields, isAtEnd }) => {
+    const recordOf = (i: number): Buffer =>
+      Buffer.concat(fields.flatMap(({ text, numbers }) => [text, Buffer.from(numbers[i])]));
+    return { dictionary: dictionaryOf(recordOf(0), isAtEnd), value: recordOf(1) };
+  });
+
+const cases = fc.oneof(runs, records);
 
 function dictionaryOf(sample: Buffer, isAtEnd: boolean): Lz77Dictionary {
   const dictionary = new Lz77Dictionary(new ArrayBuffer(INDEXED_DICTIONARY_BYTES), 0);
@@ -96,7 +116,17 @@ test('numerals take half a byte each, and a near match two bytes', () => {
   const dictionary = dictionaryOf(Buffer.from('{"time":0,"place":"'), false);
   const bytesOf = (text: string): number => encode(used, Buffer.from(text), dictionary).length;
   const rest = bytesOf('{"time":9,"place":"') - 1;
-  for (const numerals of ['-7', '12:45', '3.14159'])
+  for (const numerals of ['-7', '12:45', '3.14159', '1517815548635', '-46.238098144531'])
     expect(bytesOf(`{"time":${numerals},"place":"`) - rest).toBe(Math.ceil(numerals.length / 2));
+  expect(bytesOf('{"time":1,2,3')).toBe(bytesOf('{"time":abc'));
   expect(bytesOf('Oslo{"time":Oslo') - bytesOf('Oslo{"time":')).toBe(2);
+});
+
+test('a field that follows as in the dictionary takes two bytes beside its number', () => {
+  const dictionary = dictionaryOf(Buffer.from('{"latitude":1.5,"longitude":-22.25,"elevation":3,"unit":"m"}'), false);
+  const value = Buffer.from('{"latitude":48.371,"longitude":6.28,"elevation":4159,"unit":"m"}');
+  const input = encode(used, value, dictionary);
+  expect(input.length).toBe(3 + (2 + 3) + (2 + 2) + (2 + 2));
+  expect(decode(input, dictionary, value.length)).toEqual(value);
+  expect(decode(input.subarray(3), null, value.length - '{"latitude":'.length)).toBeNull();
 });
