@@ -46,12 +46,21 @@ const PATIENCE = { afterSeed: 64, afterSimilar: 512 } as const;
 const MAX_SKIPPED_RUN = 4;
 /** The share of the compressed bytes that a candidate must save. */
 const MIN_SAVING = 1 / 8;
+/**
+ * A trial goes on for up to this many times its length while the candidate saves enough, but less than CLEAR_SAVING.
+ * Trials never cease, so otherwise a useless candidate would pass by chance, and each write would have to choose.
+ */
+const MAX_TRIAL_EXTENSION = 8;
+const CLEAR_SAVING = 1 / 4;
 
 const UNCOVERED = 0;
 const COVERED = 1;
-/** By lane: the mean distance between two samples, how much it grows with each failed candidate, and its maximum. */
+/**
+ * By lane: the mean distance between two samples, how much it grows with each failed candidate, and its maximum. A
+ * candidate costs as much time as compressing 500 records, and one for covered values rarely passes.
+ */
 const FIRST_INTERVAL = [1, 2];
-const INTERVAL_PER_FAILURE = [0.5, 2];
+const INTERVAL_PER_FAILURE = [0.5, 8];
 const MAX_INTERVAL = [64, 256];
 /** With this many failures, both lanes are at their maximum. */
 export const MAX_FAILURES = 128;
@@ -207,9 +216,12 @@ export class DictionaryTrainer {
       store.add(number, SLOT.bytesBefore, encoder.encode(best, 0, MAX_LZ77_BYTES));
       store.add(number, SLOT.bytesAfter, encoder.encode(candidate, 0, MAX_LZ77_BYTES));
     }
-    const isComplete = store.get(number, SLOT.tried) >= THRESHOLDS.dictionaryTrialValues;
+    const trials = store.get(number, SLOT.tried) / THRESHOLDS.dictionaryTrialValues;
+    const saving = 1 - store.get(number, SLOT.bytesAfter) / store.get(number, SLOT.bytesBefore);
+    const isPassing = trials >= 1 && saving >= MIN_SAVING;
+    const isComplete = isPassing ? saving >= CLEAR_SAVING || trials >= MAX_TRIAL_EXTENSION : trials >= 1;
     if (!isComplete && store.add(number, SLOT.skipped, 1) <= MAX_SKIPPED_RUN * THRESHOLDS.dictionaryTrialValues) return;
-    if (isComplete && store.get(number, SLOT.bytesAfter) <= (1 - MIN_SAVING) * store.get(number, SLOT.bytesBefore)) {
+    if (isComplete && isPassing) {
       this.activate(scope, lane, number);
     } else {
       candidate.erase();
