@@ -19,11 +19,12 @@ import {
   writeField,
 } from '../../storage/types/strings/bit-fields.ts';
 import { isStringOrAbsent, reserveFor, resize } from '../strings/string-value.ts';
-import { bitOffsetArgument } from './bit-offset.ts';
+import { bitOffsetArgument, parseBitOffset } from './bit-offset.ts';
 
 const BAD_TYPE = 'ERR Invalid bitfield type. Use something like i16 u8. Note that u64 is not supported but i64 is.';
 const BAD_OVERFLOW = 'ERR Invalid OVERFLOW type specified';
 const ONLY_GET = 'ERR BITFIELD_RO only supports the GET subcommand';
+const MAX_FIELD_BITS = 64;
 const LETTER_I = 0x69;
 const LETTER_U = 0x75;
 const NO_BYTES = Buffer.alloc(0);
@@ -50,7 +51,7 @@ function typeArgument(args: Args, index: number, reply: ReplyWriter): number {
   let end = start;
   while (end < args.ends[index] && args.buf[end] !== 0) end++;
   const bits = parseInteger(args.buf, start + 1, end);
-  if (letter === LETTER_I && bits >= 1 && bits <= 64) return -bits;
+  if (letter === LETTER_I && bits >= 1 && bits <= MAX_FIELD_BITS) return -bits;
   if (letter === LETTER_U && bits >= 1 && bits <= 63) return bits;
   return reply.reject(BAD_TYPE, 0);
 }
@@ -129,6 +130,16 @@ function requiredLength(operations: readonly FieldOperation[]): number {
     if (action !== 'get') bytes = Math.max(bytes, Math.floor((bitOffset + bits - 1) / 8) + 1);
   }
   return bytes;
+}
+
+/** The `paddedBytes` of BITFIELD. It takes each field for one of the greatest width. */
+export function bitfieldPadding(args: Args): number {
+  let bits = 0;
+  for (let i = 2; i < args.count; i++) {
+    const action = actionAt(args, i);
+    if (action === 'set' || action === 'incrby') bits = Math.max(bits, parseBitOffset(args, i + 2, MAX_FIELD_BITS));
+  }
+  return bits / 8;
 }
 
 function replyField(reply: ReplyWriter, buf: Buffer, start: number, end: number, operation: FieldOperation): void {

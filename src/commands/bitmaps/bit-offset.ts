@@ -12,9 +12,17 @@ const BAD_OFFSET = 'ERR bit offset is not an integer or out of range';
 const BAD_BIT = 'ERR bit is not an integer or out of range';
 
 /**
- * Parses argument `index` as a bit offset, which must lie within the maximum string length. Returns NaN after an error
- * reply. If `fieldBits` > 0, the form '#n' is also accepted and means the offset n * `fieldBits`.
+ * Parses argument `index` as a bit offset. Returns NaN if it is no integer. If `fieldBits` > 0, the form '#n' is also
+ * accepted and means the offset n * `fieldBits`.
  */
+export function parseBitOffset(args: Args, index: number, fieldBits: number): number {
+  const start = args.starts[index];
+  const inFields = fieldBits > 0 && args.length(index) > 0 && args.buf[start] === HASH_SIGN;
+  const given = parseInteger(args.buf, inFields ? start + 1 : start, args.ends[index]);
+  return inFields ? given * fieldBits : given;
+}
+
+/** Like `parseBitOffset`, for an offset within the maximum string length. Returns NaN after an error reply. */
 export function bitOffsetArgument(
   ctx: CommandContext,
   args: Args,
@@ -22,12 +30,14 @@ export function bitOffsetArgument(
   fieldBits: number,
   reply: ReplyWriter,
 ): number {
-  const start = args.starts[index];
-  const inFields = fieldBits > 0 && args.length(index) > 0 && args.buf[start] === HASH_SIGN;
-  const given = parseInteger(args.buf, inFields ? start + 1 : start, args.ends[index]);
-  const offset = inFields ? given * fieldBits : given;
+  const offset = parseBitOffset(args, index, fieldBits);
   if (offset >= 0 && Math.floor(offset / 8) < ctx.maxBulkBytes) return offset;
   return reply.reject(BAD_OFFSET, Number.NaN);
+}
+
+/** The `paddedBytes` of SETBIT. */
+export function setbitPadding(args: Args): number {
+  return parseBitOffset(args, 2, 0) / 8;
 }
 
 export function setbit(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -17,8 +17,8 @@ import {
 } from '../../engine/api/spec-parts.ts';
 import type { Args } from '../../resp/args.ts';
 import { bitcount, bitpos } from './bit-count.ts';
-import { bitfield, bitfieldRo } from './bit-field.ts';
-import { getbit, setbit } from './bit-offset.ts';
+import { bitfield, bitfieldPadding, bitfieldRo } from './bit-field.ts';
+import { getbit, setbit, setbitPadding } from './bit-offset.ts';
 import { bitop } from './bit-op.ts';
 
 const command = commandFamily('bitmap', 'bitmap');
@@ -59,6 +59,7 @@ export const BITMAP_COMMANDS: CommandSpec[] = [
     complexity: 'O(1)',
     arguments: [KEY, OFFSET, integer('value')],
     isQuick: true,
+    paddedBytes: setbitPadding,
     run: setbit,
   }),
   command('getbit', '2.2.0', 3, ['readonly', 'fast'], [oneKey(1, 'RO', 'access')], {
@@ -117,6 +118,7 @@ export const BITMAP_COMMANDS: CommandSpec[] = [
       keyUse: (args) => (bitfieldWrites(args) ? ['RW', 'access', 'update'] : ['RO', 'access']),
       arguments: [KEY, optional(several(oneOf('operation', GET_BLOCK, WRITE_BLOCK)))],
       isQuick: true,
+      paddedBytes: bitfieldPadding,
       run: bitfield,
     },
   ),

@@ -24,7 +24,7 @@ import { lcs } from './lcs.ts';
 import { digest } from './string-comparison.ts';
 import { delex, delifeq, msetex } from './string-conditional.ts';
 import { add, addArgument, incrbyfloat } from './string-counter.ts';
-import { append, setrange } from './string-edit.ts';
+import { append, setrange, setrangePadding } from './string-edit.ts';
 import { increx } from './string-increx.ts';
 import { mget, mset, msetnx } from './string-multi.ts';
 import { get, getdel, getex, getrange, strlen } from './string-read.ts';
@@ -254,6 +254,7 @@ const SETTERS: CommandSpec[] = [
     summary: 'Overwrites part of a string at an offset, padding the string with zero bytes if needed.',
     complexity: 'O(M) for M bytes written or added',
     arguments: [KEY, integer('offset'), VALUE],
+    paddedBytes: setrangePadding,
     run: setrange,
   }),
   {

@@ -4,6 +4,7 @@ import type { CommandContext } from '../../engine/api/command-context.ts';
 import { ERR } from '../../engine/api/errors.ts';
 import { longArgument } from '../../engine/api/integer-arguments.ts';
 import type { Args } from '../../resp/args.ts';
+import { parseInteger } from '../../resp/numbers.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import { STRING_EVENT } from '../../storage/keyspace/key-events.ts';
@@ -25,6 +26,11 @@ export function append(ctx: CommandContext, args: Args, reply: ReplyWriter): voi
   args.buf.copy(ks.vBuf, ks.vEnd - added, args.starts[2], args.ends[2]);
   ctx.signalModified(1, STRING_EVENT.append);
   reply.integer(total);
+}
+
+/** The `paddedBytes` of SETRANGE. */
+export function setrangePadding(args: Args): number {
+  return parseInteger(args.buf, args.starts[2], args.ends[2]);
 }
 
 export function setrange(ctx: CommandContext, args: Args, reply: ReplyWriter): void {

@@ -54,6 +54,11 @@ export interface CommandSpec extends CommandFacts {
    */
   copiesValue?: { replaces(args: Args): boolean };
   /**
+   * For a command that pads a string up to an offset: returns about the length to which it may do so. The arguments are
+   * not validated yet, and the result for invalid ones does not matter.
+   */
+  paddedBytes?(args: Args): number;
+  /**
    * Returns true if this call also uses keys that are named by the values of its keys (rule "linked keys"). The command
    * then runs under all latches, as `Command.wide`. The function is called under the latches of the key arguments, and
    * must neither throw nor change anything. Such a command never joins a pipeline batch.

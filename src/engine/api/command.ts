@@ -35,6 +35,7 @@ export class Command extends CommandInfo {
   readonly hasSteps: boolean;
   readonly sharesSteps: boolean;
   readonly copiesValue: boolean;
+  readonly padsValue: boolean;
   /**
    * True if the command only reads its key arguments, so it may run under a shared latch
    * (src/engine/dispatch/run/executor.ts).
@@ -56,6 +57,7 @@ export class Command extends CommandInfo {
     this.hasSteps = spec.steps !== undefined;
     this.sharesSteps = spec.sharesSteps === true;
     this.copiesValue = spec.copiesValue !== undefined;
+    this.padsValue = spec.paddedBytes !== undefined;
     const isRead = (this.flagBits & (FLAG.readonly | FLAG.may_replicate)) === FLAG.readonly;
     const hasKeys = this.reach === REACH.keys && spec.keys.length > 0;
     const { usesLinkedKeys, ...withoutLinks } = spec;

@@ -72,6 +72,8 @@ export class BatchPlan {
   private isCrossShard = false;
   /** True if some command is known to be slow, which may also be a command after an exclusive batch. */
   private isSlow = false;
+  /** True if some command may pad a string to a large size. */
+  private padsToLarge = false;
   private readonly executor: Executor;
   private readonly latches: readonly Latch[];
   private readonly headerWords: readonly Int32Array[];
@@ -255,13 +257,14 @@ export class BatchPlan {
     const { collected, slowCalls } = this;
     let writes = false;
     let slow = 0;
-    this.isCrossShard = this.hasParts = false;
+    this.isCrossShard = this.hasParts = this.padsToLarge = false;
     collected.clear();
     for (let i = from; i < end; i++) {
       const command = commands[i]!;
       const shard = args[i].keyShard;
       writes ||= !command.readsOnlyKeys;
       slow |= slowCalls[command.id];
+      if (command.padsValue) this.padsToLarge ||= command.spec.paddedBytes!(args[i]) > THRESHOLDS.latchedCopyBytes;
       if (shard >= 0) collected.add(shard);
       else {
         if (command.hasDataHandler) this.executor.router.addSaved(args[i], collected);
@@ -326,6 +329,8 @@ export class BatchPlan {
     if (this.hasParts && !(this.maySplit && executor.reservation.admitsParts(shards))) return 'crossShard';
     // Only a batch in program order can stop after any command, which keeps long replies from piling up.
     if (session!.hasLongReplies || pipeline.hasLargeValues) return 'longCommands';
+    // It also stops for evictions once it has allocated much.
+    if (this.padsToLarge && executor.memory.isLimited && this.upstream === null) return 'longCommands';
     return !needsLastStage || this.lastStage.reserve(count, this.bytes) ? 'sorted' : 'longCommands';
   }
 

@@ -34,6 +34,9 @@ const DATA_THEN_FLAG: Command[] = [
   ['SET', LEFT, 'flag'],
 ];
 
+/** The keys of a full batch. The last one is the only one in shard 0, so a sorted batch cannot stop before it. */
+const LAST_RUNS_FIRST = Array.from({ length: 128 }, (_, i) => `{${i < 127 ? RIGHT : LEFT}}${i}`);
+
 /** Runs `work` behind an older ticket of shard 1. Calls `act` when its batch has run shard 0 and sleeps. */
 function betweenRuns<T>({ other }: Pipelines, act: () => void, work: () => T): T {
   other.takeTickets(1);
@@ -360,10 +363,27 @@ describe('a batch is admitted once and finishes', () => {
     const { server } = pipelines;
     // `run` applies the settings.
     server.run('PING');
-    // Each command allocates 1 MB. The last command is the only one in shard 0, so it runs first.
-    const keys = Array.from({ length: 128 }, (_, i) => `{${i < 127 ? RIGHT : LEFT}}${i}`);
-    expect(pipelines.send(keys.map((key) => ['SETBIT', key, '8000000', '1']))).toContain('-OOM');
-    expect(server.parts().executor.memory.usedBytes()).toBeLessThan(16 * 2 ** 20);
+    // Each command allocates 60 KB.
+    expect(pipelines.send(LAST_RUNS_FIRST.map((key) => ['SETBIT', key, '480000', '1']))).toContain('-OOM');
+    expect(pipelines.batchCounts()['sorted']).toBeGreaterThan(0);
+    expect(server.parts().executor.memory.usedBytes()).toBeLessThan(5 * 2 ** 20);
+  });
+
+  test.each([
+    ['SETRANGE', '1000000', 'x'],
+    ['SETBIT', '8000000', '1'],
+    ['BITFIELD', 'GET', 'u8', '0', 'OVERFLOW', 'SAT', 'INCRBY', 'u8', '8000000', '1'],
+    ['BITFIELD', 'SET', 'i64', '#125000', '1'],
+  ])('and keys are evicted between commands that pad a value to a large size: %s %s', (name, ...rest) => {
+    const pipelines = new Pipelines({ shards: 2, settings: { maxmemory: '4mb', 'maxmemory-policy': 'allkeys-lru' } });
+    const { server } = pipelines;
+    server.run('PING');
+    const { memory } = server.parts().executor;
+    let peakBytes = 0;
+    pipelines.onRecord(() => (peakBytes = Math.max(peakBytes, memory.usedBytes())));
+    expect(pipelines.send(LAST_RUNS_FIRST.map((key) => [name, key, ...rest]))).not.toContain('-OOM');
+    expect(peakBytes).toBeGreaterThan(3 * 2 ** 20);
+    expect(peakBytes).toBeLessThan(6 * 2 ** 20);
   });
 });
 
