@@ -246,84 +246,125 @@ const JOINED_CALL_RESENT: Plant = {
 };
 const JOINED_CALL_GIVEN_UP: Plant = { ...JOINED_CALL_RESENT, replacement: "if (probe) throw unknownOutcome('');" };
 
-/** Runs the seeds that have the topology and the health of `first`, until `oracle` rejects one. */
+const SORTED_RUNS_REVERSED: Plant = {
+  file: 'src/engine/dispatch/pipeline/sorted-runs.ts',
+  text: 'for (let i = this.end - 1; i >= from; i--) {',
+  replacement: 'for (let i = from; i < this.end; i++) {',
+};
+const EXEC_STOPS_AT_LIMIT: Plant = {
+  file: 'src/engine/dispatch/memory/write-reservation.ts',
+  text: 'const wasChecked = isAdmitted || this.isInQueuedExec;',
+  replacement:
+    'const wasChecked = true; if (this.isInQueuedExec && ctx.records.stagedShard >= 0) return ERR.OVER_MAXMEMORY;',
+};
+const PUBLISHED_TWICE: Plant = {
+  file: 'src/commands/pubsub/pubsub.ts',
+  text: 'const receivers = registry.publish(',
+  replacement:
+    'registry.publish(isShard, isDeferred ? null : log, buf, starts[1], ends[1], starts[2], ends[2]); const receivers = registry.publish(',
+};
+/** The departure is handled late, but before a blocked command counts as a leak. */
+const POP_FOR_DEPARTED_CLIENT: Plant = {
+  file: 'src/server/net/connection.ts',
+  text: 'this.inputEnded = true;',
+  replacement:
+    'if (this.session.isBlocked && !this.isLate) return void this.thread.host.after(150, () => { this.isLate = true; this.onEnd(); }); this.inputEnded = true;',
+};
+const COMMIT_WITHOUT_MAJORITY: Plant = {
+  file: 'src/features/raft/core/leadership.ts',
+  text: 'const index = this.reachedByMajority(this.log.stored, matchOf);',
+  replacement: 'const index = this.log.stored;',
+};
+const RECEIPT_LINKS_KEPT: Plant = {
+  file: 'src/features/raft/failover/receipt-inbox.ts',
+  text: 'if (this.links.delete(link)) Atomics.sub(this.raft.receiptLinks, 0, 1);',
+  replacement: 'this.links.delete(link);',
+};
+const COMMITTED_WRITE_RESENT: Plant = {
+  file: 'src/features/raft/failover/deposals.ts',
+  text: "position <= range.committedTo ? 'committed' : 'lost'",
+  replacement: "'lost'",
+};
+
+/** Runs the seeds that have all these traits (traits.ts), until `oracle` rejects one. */
 async function firstFailure(
   plant: Plant | Plant[],
-  first: number,
+  traits: string,
   oracle: string,
   shrinkSeconds = 0,
-  step = 8,
 ): Promise<SeedReport> {
   const runner = new SeedRunner([plant].flat());
   onTestFinished(() => runner.stop());
-  for (let seed = first; seed < first + step * MAX_SEEDS; seed += step) {
-    const order = { seed, twice: false, traces: false, shrinkSeconds: 0 };
-    const report = await runner.run(order);
+  const needs = traits === '' ? [] : traits.split(', ');
+  const order = { needs, twice: false, traces: false, shrinkSeconds: 0, onlyDrill: oracle === 'drill' };
+  for (let seed = 0, left = MAX_SEEDS; left > 0; left--) {
+    const report = await runner.run({ ...order, seed });
     if (report.failure?.oracle === oracle)
-      return shrinkSeconds === 0 ? report : runner.run({ ...order, shrinkSeconds });
+      return shrinkSeconds === 0 ? report : runner.run({ ...order, seed, shrinkSeconds });
+    seed = report.seed + 1;
   }
   throw new Error(`no seed has failed with the oracle "${oracle}"`);
 }
 
 test.each([
-  ['recovery', 0, NO_SYNC],
-  ['recovery', 0, REPLY_BEFORE_SYNC],
-  ['recovery', 0, RECOVERY_WITHOUT_CUT],
-  ['copies', 1, NO_STREAM_RECORD],
-  ['copies', 1, NO_COPIED_SYNONYMS],
-  ['key history', 2, NO_STREAM_RECORD],
-  ['key history', 2, NO_RECEIPTS],
-  ['liveness', 0, NO_BLOCKING_TIMEOUT],
-  // Few seeds let a sync of the AOF fail under the policy `everysec`.
-  ['liveness', 608, NO_RENEWAL],
-  ['leaks', 0, KEPT_CLIENT_RECORD],
-  ['refusal', 0, HSET_ALWAYS_REFUSED],
-  ['refusal', 4, WATCH_ALWAYS_BROKEN],
-  ['disconnection', 52, PUSH_DISCONNECTS],
-  ['WATCH', 4, WATCH_NEVER_BROKEN],
-  ['WAIT', 5, WAIT_WITHOUT_ACK],
-  ['snapshot', 4, STRING_NOT_PRESERVED],
-  ['replica', 13, REPLICA_FORGETS],
-  ['isolation', 4, READS_IGNORE_HOLDER],
-  ['WATCH', 4, WATCH_CHECKED_BEFORE_LATCHES],
-  ['allocation', 0, EXIT_INSTEAD_OF_OOM],
-  ['prefix', 93, REPLICA_LAGS_IN_QUEUES],
-  ['WAITAOF', 1, WAITAOF_WITHOUT_SYNC],
-  ['WAITAOF', 1, REPLICA_ACKS_WITHOUT_SYNC],
-  ['promotion', 889, FORCED_PROMOTION_FORGETS],
-  ['time series', 120, DECRBY_ADDS],
-  ['operation', 12, UNCOUNTED_SAVE],
-  ['saved file', 14, SAVE_WITHOUT_KEYS],
-  ['log line', 13, NO_PARTIAL_SYNC],
-  ['expiry', 12, NO_ACTIVE_EXPIRY],
-  ['memory', 0, GARBAGE_IN_REPLAYS],
-  ['memory', 0, GARBAGE_IN_SNAPSHOTS],
-  ['memory', 0, GARBAGE_OF_CLIENTS],
-])('the oracle "%s" finds fault %#', async (oracle, first, plant) => {
-  expect((await firstFailure(plant, first, oracle)).failure?.oracle).toBe(oracle);
+  ['recovery', 'single, faults', NO_SYNC],
+  ['recovery', 'single, faults', REPLY_BEFORE_SYNC],
+  ['recovery', 'single, faults', RECOVERY_WITHOUT_CUT],
+  ['copies', 'replicas, faults', NO_STREAM_RECORD],
+  ['copies', 'replicas, faults', NO_COPIED_SYNONYMS],
+  ['key history', 'raft, faults', NO_STREAM_RECORD],
+  ['key history', 'raft, faults', NO_RECEIPTS],
+  ['liveness', 'single, faults', NO_BLOCKING_TIMEOUT],
+  ['liveness', 'single, failed syncs, appendonly yes, appendfsync everysec', NO_RENEWAL],
+  ['leaks', 'single, faults', KEPT_CLIENT_RECORD],
+  ['refusal', 'single, faults', HSET_ALWAYS_REFUSED],
+  ['refusal', 'single, healthy', WATCH_ALWAYS_BROKEN],
+  ['disconnection', 'single, healthy, queue workers', PUSH_DISCONNECTS],
+  ['WATCH', 'single, healthy', WATCH_NEVER_BROKEN],
+  ['WAIT', 'replicas, healthy', WAIT_WITHOUT_ACK],
+  ['snapshot', 'single, healthy', STRING_NOT_PRESERVED],
+  ['replica', 'replicas, healthy, MSET', REPLICA_FORGETS],
+  ['isolation', 'single, healthy', READS_IGNORE_HOLDER],
+  ['WATCH', 'single, healthy', WATCH_CHECKED_BEFORE_LATCHES],
+  ['allocation', 'single, faults', EXIT_INSTEAD_OF_OOM],
+  ['prefix', 'replicas, healthy, queue workers', REPLICA_LAGS_IN_QUEUES],
+  ['WAITAOF', 'replicas, faults', WAITAOF_WITHOUT_SYNC],
+  ['WAITAOF', 'replicas, faults', REPLICA_ACKS_WITHOUT_SYNC],
+  ['promotion', 'replicas, forced failover', FORCED_PROMOTION_FORGETS],
+  ['time series', 'single, healthy, TS.DECRBY', DECRBY_ADDS],
+  ['operation', 'single, calm, BGSAVE', UNCOUNTED_SAVE],
+  ['saved file', 'calm, BGSAVE', SAVE_WITHOUT_KEYS],
+  ['log line', 'replicas, a partial sync', NO_PARTIAL_SYNC],
+  ['expiry', 'single, healthy, expiry', NO_ACTIVE_EXPIRY],
+  ['memory', 'single, faults', GARBAGE_IN_REPLAYS],
+  ['memory', 'single, faults', GARBAGE_IN_SNAPSHOTS],
+  ['memory', 'single, faults', GARBAGE_OF_CLIENTS],
+  ['ACL', 'single, faults, ACL', RULES_IGNORED_IN_SCRIPTS],
+  ['ACL', 'single, faults, ACL', RULES_IGNORED_IN_EXEC],
+  ['ACL', 'single, faults, ACL', RULES_DENY_TOO_MUCH],
+  ['feed', 'single, faults, change feed', FEED_OMITS_CHANGES],
+  ['backup', 'single, faults, archive', RESTORE_PASSES_ITS_TIME],
+  ['backup', 'single, faults, archive', ARCHIVE_NOT_SYNCED],
+  ['backup', 'single, faults, single backups', BACKUP_NOT_SYNCED],
+  ['key history', 'single, faults, joined process', JOINED_CALL_RESENT],
+  ['joined', 'single, faults, joined process', JOINED_CALL_GIVEN_UP],
+  ['observer', 'single, healthy, observer', MONITOR_MISSES_COMMANDS],
+  ['order', 'single, healthy, long pipelines', SORTED_RUNS_REVERSED],
+  ['atomicity', 'single, healthy, transactions, maxmemory, appendonly yes', EXEC_STOPS_AT_LIMIT],
+  ['pub/sub', 'single, healthy, pub/sub', PUBLISHED_TWICE],
+  ['conservation', 'single, healthy, queue workers, departures', POP_FOR_DEPARTED_CLIENT],
+  ['Raft', 'raft', COMMIT_WITHOUT_MAJORITY],
+  ['leaks', 'raft, healthy, raft-redirect proxy', RECEIPT_LINKS_KEPT],
+  ['drill', '', COMMITTED_WRITE_RESENT],
+])('the oracle "%s" finds fault %# in seeds with: %s', async (oracle, traits, plant) => {
+  expect((await firstFailure(plant, traits, oracle)).failure?.oracle).toBe(oracle);
 });
 
 test.runIf(referenceServer('redis-8.8'))('the replay on Redis finds a handler that agrees with itself', async () => {
-  expect((await firstFailure(PUSH_COUNTS_WRONGLY, 4, 'Redis')).failure?.text).toMatch(/PUSHX? replies/);
-});
-
-// Every 80th seed has the same companion.
-test.each([
-  ['ACL', 0, RULES_IGNORED_IN_SCRIPTS],
-  ['ACL', 0, RULES_IGNORED_IN_EXEC],
-  ['ACL', 0, RULES_DENY_TOO_MUCH],
-  ['feed', 8, FEED_OMITS_CHANGES],
-  ['backup', 16, RESTORE_PASSES_ITS_TIME],
-  ['backup', 16, ARCHIVE_NOT_SYNCED],
-  ['backup', 24, BACKUP_NOT_SYNCED],
-  ['key history', 32, JOINED_CALL_RESENT],
-  ['joined', 32, JOINED_CALL_GIVEN_UP],
-  ['observer', 44, MONITOR_MISSES_COMMANDS],
-])('the oracle "%s" finds fault %# of a companion', async (oracle, first, plant) => {
-  expect((await firstFailure(plant, first, oracle, 0, 80)).failure?.oracle).toBe(oracle);
+  expect((await firstFailure(PUSH_COUNTS_WRONGLY, 'single, healthy', 'Redis')).failure?.text).toMatch(/PUSHX? replies/);
 });
 
 test('the twin finds its fault, which shrinks to one request', async () => {
-  const { history } = await firstFailure(MSET_WITHOUT_WRITING, 0, 'twin', 120);
+  const { history } = await firstFailure(MSET_WITHOUT_WRITING, 'single, faults', 'twin', 120);
   expect(history.match(/client \d +sends/g)).toHaveLength(1);
 });

@@ -6,6 +6,7 @@ import type { Failure } from './history.ts';
 import type { Plan } from './plan.ts';
 import { shrink } from './shrink.ts';
 import type { Result } from './simulator.ts';
+import { findSeed } from './traits.ts';
 import { PROGRESS } from './world/scheduler.ts';
 
 export interface ProcessOptions {
@@ -25,6 +26,8 @@ export interface Catalog {
 
 export interface SeedOrder {
   readonly seed: number;
+  /** Skips the seeds that lack one of these traits (traits.ts). The report names the seed that has run. */
+  readonly needs?: readonly string[];
   /** Runs the seed again, and fails if any byte differs. */
   readonly twice: boolean;
   /** The time for shrinking a failure. With 0, no history is returned. */
@@ -59,7 +62,9 @@ flushCompileCache();
 
 new Worker(new URL('./watchdog.ts', import.meta.url), { workerData: PROGRESS });
 
-async function runSeed({ seed, twice, shrinkSeconds, traces, onlyDrill }: SeedOrder): Promise<SeedReport> {
+async function runSeed(order: SeedOrder): Promise<SeedReport> {
+  const { twice, shrinkSeconds, traces, onlyDrill } = order;
+  const seed = findSeed(order.seed, order.needs ?? [], planOf);
   const usage = process.cpuUsage();
   let plan = (onlyDrill ? drillPlanOf : planOf)(seed);
   const run = (): Promise<Result> => (onlyDrill ? simulateDrill(seed) : simulate(plan));
