@@ -18,6 +18,7 @@ import { isCalm } from './operations/calm-seeds.ts';
 import { OPERATIONS, withOperations } from './operations/list.ts';
 import { successOf } from './operations/operator.ts';
 import { LOG_STATES } from './oracles/log-lines.ts';
+import { ERROR_STATES } from './oracles/refusals.ts';
 import { Twin } from './oracles/twin.ts';
 import { drawPlan, type Plan } from './plan.ts';
 import { checkReferences } from './references/references.ts';
@@ -59,7 +60,7 @@ export const CATALOG: Catalog = {
     topologies,
   })),
   logStates: LOG_STATES,
-  drillStates: [...DRILL_STATES, ...LAB_STATES],
+  drillStates: [...DRILL_STATES, ...LAB_STATES, ...ERROR_STATES],
   commands: COMMANDS.byId.filter(({ hasDataHandler }) => hasDataHandler).map(({ fullName }) => fullName),
 };
 

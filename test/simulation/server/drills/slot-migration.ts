@@ -518,6 +518,7 @@ const BY_HAND: Cases = {
     await move.reports(source, 'failed', 'Slots are being manually imported');
     await setSlot(source, `MIGRATING ${cluster.idOf(target)}`);
     await bench.expect(source, [move.command, 'ERR Slots are being manually migrated']);
+    await bench.expect(source, ['GET missing{a}', `ASK ${SLOTS[2]} ${target.ip}:${PORT}`]);
     const count = `CLUSTER COUNTKEYSINSLOT ${SLOTS[2]}`;
     for (const mishap of ['late', 'broken', 'broken with COPY']) {
       const option = mishap.endsWith('COPY') ? 'COPY ' : '';

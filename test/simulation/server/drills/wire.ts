@@ -3,6 +3,7 @@ import type { Words } from '../../../e2e/fuzz/sample-keys.ts';
 import { decodeReply, type Reply, replyEnd } from '../../../support/reply-reader.ts';
 import { shown, shownCommands } from '../history.ts';
 import { type Info, textOf } from '../operations/operator.ts';
+import { countDrillError } from '../oracles/refusals.ts';
 import type { Endpoint } from '../world/network.ts';
 import type { Bench } from './bench.ts';
 
@@ -73,7 +74,9 @@ export class Wire {
 
   /** Checks the next reply, push or command. */
   async gets(expected: Expected, what = 'the next message'): Promise<Reply> {
-    const reply = decodeReply(Buffer.from(await this.frame(what), 'latin1'));
+    const frame = await this.frame(what);
+    const reply = decodeReply(Buffer.from(frame, 'latin1'));
+    countDrillError(this.bench.run.history, frame);
     this.bench.check(`${what} from ${this.peer}`, textOf(reply), expected);
     return reply;
   }

@@ -66,13 +66,25 @@ const CAUSES_OF_ERRORS: Readonly<Record<string, readonly Cause[]>> = {
   SNAPSHOT: ['a client snapshot'],
 };
 
+const stateOf = (error: string): string => `a drill gets the error ${error}`;
+/** The entries of `History.states` that count these errors in the drills, which must provoke each of them. */
+export const ERROR_STATES = Object.keys(CAUSES_OF_ERRORS).map(stateOf);
+
+const errorIn = (reply: string): string | undefined => REFUSAL.exec(reply)?.[2] ?? UNCERTAIN.exec(reply)?.[1];
+
+/** Counts the error, if any, in a reply that a drill has received. */
+export function countDrillError(history: History, reply: string): void {
+  const error = reply.startsWith('-') ? errorIn(reply) : undefined;
+  if (error !== undefined) history.reach(stateOf(error));
+}
+
 /** Checks the errors and the aborted transactions among the replies to a request. */
 export function checkRefusals(run: Run, request: Request): void {
   const { history } = run;
   // The checker repeats its requests until they succeed.
   if (request.replies === null || request.client === 'checker') return;
   const reply = request.replies[request.unit.resultAt].toString('latin1');
-  const error = REFUSAL.exec(reply)?.[2] ?? UNCERTAIN.exec(reply)?.[1];
+  const error = errorIn(reply);
   if (error === undefined && !hasAbortedExec(request)) return;
   const cause =
     error === undefined

@@ -5,6 +5,7 @@ import { decodeReply, type Reply, ReplyError } from '../../../../support/reply-r
 import { shownCommands } from '../../history.ts';
 import { describeDifference } from '../../oracles/copies.ts';
 import { findUsedMemory } from '../../oracles/leaks.ts';
+import { countDrillError } from '../../oracles/refusals.ts';
 import type { State } from '../../oracles/values.ts';
 import type { Settings } from '../../plan.ts';
 import type { Run } from '../../run.ts';
@@ -314,6 +315,7 @@ export class Lab {
   private connect(name: string): LabClient {
     const replies: Reply[] = [];
     const add = (reply: Reply): void => {
+      if (reply instanceof ReplyError) countDrillError(this.run.history, textOf(reply));
       replies.push(reply);
       this.onChange();
     };

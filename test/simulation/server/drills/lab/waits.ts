@@ -120,6 +120,11 @@ export const WAIT_DRILLS: Record<string, Drill> = {
       b: AUTH u x; MULTI; INCR a; DECR a; GET b
       ACL SETUSER u -decr resetkeys ~a
       b: EXEC → [1 -NOPERM…command… -NOPERM…keys…]
+      b: SORT a BY other* → -ERR BY option of SORT denied due to insufficient ACL…
+      CLIENT ONCE session 1; INCR once; CLIENT ONCE session 1; INCR once → OK; 1; OK; 1
+      CLIENT ONCE session 1; DECR once; CLIENT ONCE other 2; INCR once → OK; -SEQCONFLICT…; OK; -NOSESSION…
+      e: HELLO 3; CLIENT ONCE session 1; INCR once → …; OK; -NOREPLY…
+      CLIENT ONCE session 2; INCR once; CLIENT ONCE session 1; INCR once → OK; 2; OK; -OLDSEQ…
       s: SUBSCRIBE __redis__:invalidate
       c: CLIENT TRACKING ON REDIRECT ${id}; EVAL "return redis.call('GET', 'undeclared')" 1 declared
       c: EVAL "return 1" 1 unread
@@ -134,7 +139,25 @@ export const WAIT_DRILLS: Record<string, Drill> = {
       d: PING → [message c m]
       d: → [pong ]
       WATCH ${Array.from({ length: 40 }, (_, i) => `w${i}`).join(' ')}; MULTI; EXEC
-      INFO ⇒ total_watched_keys:0`);
+      INFO ⇒ total_watched_keys:0
+      CONFIG SET maxclients 6
+      f: PING → -ERR max number of clients…`);
+  },
+
+  async 'writes that meet a full disk'(lab) {
+    await lab.start({ appendonly: 'yes', appendfsync: 'everysec', shards: '1' });
+    await lab.play('SET a 1');
+    lab.disk.freeBytes = 0;
+    await lab.play(`
+      SET b ${filler(300_000)}; GET a → -UNSAVED…; 1
+      INFO → aof_last_write_status:err
+      STRLEN b; SET c 1 → 300000; -MISCONF…
+      MULTI; SET c 1; EXEC → OK; -MISCONF…; -EXECABORT…
+      EVAL "return redis.call('GET', 'a')" 0; EVAL "return redis.call('SET', 'c', 1)" 0 → 1; -MISCONF…`);
+    lab.disk.freeBytes = Infinity;
+    await lab.play('SET c 1 ⇒ OK\nWAITAOF 1 0 0 → [1 0]');
+    lab.takeLog('# …');
+    await lab.expectDurable();
   },
 
   async 'huge values during a snapshot'(lab) {

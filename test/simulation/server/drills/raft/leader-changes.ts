@@ -2,6 +2,7 @@
  * Requests that are unanswered when their leader is lost. Each must run exactly once and get its real reply, or fail as
  * docs/guide/raft.md says under "When the outcome is unknown".
  */
+import { tagOfSession } from '../../../../../src/features/raft/failover/fatal-requests.ts';
 import type { Server } from '../../server.ts';
 import type { Drill } from '../bench.ts';
 import { filler } from '../sample.ts';
@@ -11,6 +12,8 @@ import { type Cases, drillOf, ELECTION_MS, elect, type Group } from './group.ts'
 const INCREMENT = ['EVAL', "return redis.call('INCRBY', KEYS[1], 5)", '1', 'script'];
 /** Longer than any delay of a request on its way to the leader's worker. */
 const ARRIVAL_MS = 40;
+/** A worker counts as stuck after this time at the earliest. */
+const STUCK_MS = 5000;
 
 /** Requests of each form, with the replies that they get whatever happens to their leader. Each has its own client. */
 const EXACT: readonly (readonly Exchange[])[] = [
@@ -260,6 +263,29 @@ const OF_A_FOLLOWER: Cases = {
     bench.took('the replies', fromMs, 4 * ELECTION_MS, 16 * ELECTION_MS);
     await bench.expect(follower, ...EXACT_DATA);
     await group.counts(follower, /^/, /^/, 0);
+  },
+
+  async 'the leader is stuck in a request'(group, bench) {
+    const { leader, follower } = group;
+    await bench.configure(leader, { 'busy-reply-threshold': '1000' });
+    const [culprit, innocent] = [
+      await group.client(follower, ['CLIENT SETNAME culprit', 'OK']),
+      await group.client(follower),
+    ];
+    await culprit.expect(['GET n', null]);
+    const sessions = leader.life.workers.flatMap(({ clients }) => [...clients.sessions()]);
+    const session = sessions.find(({ name }) => name === 'culprit')!;
+    // No handler hangs in a simulation, so the worker stops between two tasks while it shows the connection as running.
+    session.server.features.raft!.runningTag(session.server.thread)[0] = tagOfSession(session);
+    group.stall(leader, 'shard', 10 * STUCK_MS);
+    culprit.send('INCR n');
+    innocent.send('INCR n');
+    await culprit.staysSilent(STUCK_MS - 500);
+    await culprit.gets(/^ERR The leader was stuck or failed in a request of this connection/);
+    await innocent.gets(1);
+    await culprit.expect(['INCR n', 2]);
+    await bench.logs(leader, /This node lets other members lead meanwhile/);
+    bench.kill(leader);
   },
 
   async 'the leader is cut off'(group, bench) {
