@@ -54,6 +54,8 @@ const CASES: Cases = {
     await bench.expect(leader, ['CLIENT LIST', /name=guest .* db=2 .*lib-name=skein-relay lib-ver=192\.0\.2\.100:/]);
     await client.expect(['WATCH k', 'OK'], ['UNWATCH', 'OK'], ['SET k 3', 'OK']);
     await client.expect(['MULTI', 'OK'], ['INCR k', 'QUEUED'], ['EXEC', '[ 4 ]']);
+    await client.expect(['WATCH k', 'OK'], ['INCR k', 5], ['MULTI', 'OK'], ['INCR k', 'QUEUED'], ['EXEC', null]);
+    await client.expect(['XADD s 1 a b', '1-0'], ['XADD t 2 a b', '2-0'], ['XREAD BLOCK 20 STREAMS s t $ $', null]);
     await client.expect(['READONLY', 'OK'], ['RESET', 'RESET'], ['CLIENT CONSISTENCY', /'index'/], ['GET k', null]);
     await client.expect(['SET k 1', 'OK'], ['CLIENT SNAPSHOT ON', 'OK'], ['GET k', 1]);
     await bench.expect(leader, ['INCR k', 2]);
@@ -132,7 +134,7 @@ const CASES: Cases = {
       await greedy.ends();
       await bench.configure(server, { 'client-output-buffer-limit': 'normal 0 0 0' });
     }
-    await group.counts(follower, 0, 0, 0);
+    await bench.shows(follower, 'raft', { raft_resent_requests: 0, raft_unknown_outcomes: 0 });
   },
 
   async subscriptions(group, bench) {

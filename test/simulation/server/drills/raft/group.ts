@@ -116,10 +116,14 @@ export class Group {
     return Number((await this.bench.at(server).info('raft'))[`raft_${field}`]);
   }
 
-  /** Checks the counters of INFO raft that report what has become of unanswered requests. */
-  counts(server: Server, resent: number | RegExp, recovered: number | RegExp, unknown: number): Promise<void> {
-    const fields = { raft_resent_requests: resent, raft_recovered_replies: recovered, raft_unknown_outcomes: unknown };
-    return this.bench.shows(server, 'raft', fields);
+  /**
+   * Checks the counters of INFO raft that report what has become of unanswered requests. A resent request counts again
+   * if the former leader refuses it once more, before the member has learnt of the new leader.
+   */
+  async counts(server: Server, minResent: number, recovered: number | RegExp, unknown: number): Promise<void> {
+    await this.bench.shows(server, 'raft', { raft_recovered_replies: recovered, raft_unknown_outcomes: unknown });
+    const resent = await this.number(server, 'resent_requests');
+    this.bench.require(resent >= minResent, `raft_resent_requests is ${resent} instead of at least ${minResent}`);
   }
 }
 

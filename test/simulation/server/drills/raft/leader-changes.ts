@@ -2,6 +2,7 @@
  * Requests that are unanswered when their leader is lost. Each must run exactly once and get its real reply, or fail as
  * docs/guide/raft.md says under "When the outcome is unknown".
  */
+import { hash } from 'node:crypto';
 import { tagOfSession } from '../../../../../src/features/raft/failover/fatal-requests.ts';
 import type { Server } from '../../server.ts';
 import type { Drill } from '../bench.ts';
@@ -146,18 +147,21 @@ const OF_THE_LEADER: Cases = {
     const { leader, follower, third } = group;
     const consumers = [await group.client(leader), await group.client(third)];
     const play = await prepareExact(group, leader);
+    const caller = await group.client(third, [['EVAL', 'return 7', '0'], 7]);
     const fromMs = bench.nowMs;
-    for (const consumer of consumers) consumer.send('BLPOP empty 0.8');
+    for (const consumer of consumers) consumer.send('BLPOP empty 0.8', 'EXISTS empty');
     await bench.pause(300);
     await Promise.all([elect(bench, follower, leader, third), bench.pause(bench.choice.between(0, 20)).then(play)]);
     for (const consumer of consumers) {
       await consumer.gets(null);
       bench.took('a timeout of 800 ms', fromMs, 790, 1050);
+      await consumer.gets(0);
     }
+    await caller.expect([`EVALSHA ${hash('sha1', 'return 7')} 0`, 7]);
     await bench.expect(third, ...EXACT_DATA);
     bench.require(!bench.hasLogged(leader, /uncommitted writes/), 'the former leader loads its data again');
-    await group.counts(leader, /^/, /^/, 0);
-    await group.counts(third, 1, 0, 0);
+    await group.counts(leader, 0, /^/, 0);
+    await group.counts(third, 2, 0, 0);
   },
 };
 
@@ -191,7 +195,7 @@ const OF_A_FOLLOWER: Cases = {
     await replies;
     for (const message of [/'invalidate', null/, 1, /'invalidate', null/]) await cache.gets(message);
     await bench.expect(follower, ...EXACT_DATA, ['LLEN later', 1], ['MGET r c', "[ '1', '1' ]"]);
-    await group.counts(follower, /^[1-9]/, EXACT[0].length + 9, 2);
+    await group.counts(follower, 1, EXACT[0].length + 9, 2);
     await bench.shows(follower, 'errorstats', { errorstat_TRYAGAIN: 'count=1', errorstat_UNKNOWN: 'count=2' });
   },
 
@@ -222,7 +226,7 @@ const OF_A_FOLLOWER: Cases = {
     await replies;
     await viewer.expect(['GET v', /^SNAPSHOT/], ['CLIENT SNAPSHOT OFF', 'OK'], ['SET v 1', 'OK']);
     await bench.expect(follower, ...EXACT_DATA, ['EXISTS w', 0]);
-    await group.counts(follower, /^[1-9]\d/, 0, 0);
+    await group.counts(follower, 10, 0, 0);
   },
 
   async 'only the links break'(group, bench) {
@@ -262,7 +266,7 @@ const OF_A_FOLLOWER: Cases = {
     await bench.logs(leader, /lost leadership with uncommitted writes/);
     bench.took('the replies', fromMs, 4 * ELECTION_MS, 16 * ELECTION_MS);
     await bench.expect(follower, ...EXACT_DATA);
-    await group.counts(follower, /^/, /^/, 0);
+    await group.counts(follower, 0, /^/, 0);
   },
 
   async 'the leader is stuck in a request'(group, bench) {
