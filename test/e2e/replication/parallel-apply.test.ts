@@ -115,6 +115,22 @@ test('deletions of single keys are applied in parallel too', async () => {
   });
 });
 
+test('a chunk that writes to a large string, and so cannot be sorted, is applied serially', async () => {
+  const { link, client } = await start();
+  await link.apply(['SET', 'long', 'x'.repeat(300_000)]);
+  const commands = [...Array<Command>(5000).fill(['INCR', 'count']), ['APPEND', 'long', 'x'] as Command];
+  let sent = 0;
+  await waitUntil('several workers have applied commands', async () => {
+    await link.apply(...commands, ...commands);
+    sent += 2;
+    expect([await client.must('GET', 'count'), await client.must('STRLEN', 'long')]).toEqual([
+      String(5000 * sent),
+      300_000 + sent,
+    ]);
+    return (await inParallel(client)) > 4 * commands.length;
+  });
+});
+
 test('a subscriber gets the keyspace events in the order of the stream', async () => {
   const { replica, link, client } = await start({ 'notify-keyspace-events': 'E$' });
   const subscriber = await replica.connect();

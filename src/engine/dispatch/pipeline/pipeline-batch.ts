@@ -460,7 +460,8 @@ export class PipelineBatch {
     if (plan.order !== 'sorted') {
       if (plan.publication === 'beforeRelease')
         executor.publishRequest(last, reply, this.lastReplyAt, this.firstReplyAt);
-      if (plan.upstream !== null) this.lastStage.endUpstream(plan.upstream, next);
+      // A chunk that cannot be sorted runs no command, and must not count as applied.
+      if (plan.upstream !== null && next > plan.from) this.lastStage.endUpstream(plan.upstream, next);
       executor.leaveEpoch();
       if (plan.mode !== 'shared') this.countHold();
       executor.latched.release();
