@@ -1,7 +1,7 @@
 /**
  * Measures how long a GET waits while a server writes all its data to new files, for each operation that does so.
  *
- *   npm run bench -- new-files [--keys 5000000] [--rounds 3] [--only <pattern>]
+ *   npm run bench -- new-files [--keys 5000000] [--rounds 3] [--only <operations>] [--servers <servers>]
  *     [--shards 2,16] [--workers <number>] [--peers redis,valkey] [--commit <commit>] [--set name=value]
  */
 import { writeFileSync } from 'node:fs';
@@ -126,6 +126,7 @@ const { values } = parseArgs({
     keys: { type: 'string', default: '5000000' },
     rounds: { type: 'string', default: '3' },
     only: { type: 'string', default: '' },
+    servers: { type: 'string', default: '' },
   },
 });
 const keys = positiveNumber('keys', values.keys);
@@ -140,7 +141,7 @@ page.add(
   '',
   tableHead(['operation', 'server', 'seconds', 'longest wait in ms', 'in the worst round', `goal of ${GOAL_MS} ms`]),
 );
-for (const spec of await chooseServers(values)) {
+for (const spec of (await chooseServers(values)).filter(({ name }) => name.match(values.servers))) {
   const applies = ({ isOnlyInSkein, needsFault }: Operation): boolean =>
     !needsFault && !(isOnlyInSkein && spec.command.kind === 'stock');
   await addRows(
