@@ -4,15 +4,15 @@
  *   npm run bench -- new-files [--keys 5000000] [--rounds 3] [--only <operations>] [--servers <servers>]
  *     [--shards 2,16] [--workers <number>] [--peers redis,valkey] [--commit <commit>] [--set name=value]
  */
-import { writeFileSync } from 'node:fs';
+import { existsSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { median } from '../../src/tools/tune/rounds.ts';
 import { planted } from '../../test/support/planted-server.ts';
 import type { RespClient } from '../../test/support/resp-client.ts';
-import type { ServerProcess } from '../../test/support/server-process.ts';
-import { chooseServers, LINEUP_OPTIONS, SETTINGS_NOTE, type ServerSpec, withServers } from '../support/lineup.ts';
+import { ServerGroup, type ServerProcess, type StartOptions } from '../../test/support/server-process.ts';
+import { chooseServers, defaultStart, LINEUP_OPTIONS, SETTINGS_NOTE, type ServerSpec } from '../support/lineup.ts';
 import { ResultPage } from '../support/result-page.ts';
 import { fixed, positiveNumber, tableHead, tableLine } from '../support/run-options.ts';
 import { KEY_DIGITS, VALUE_BYTES } from './latency/open-loop.ts';
@@ -77,9 +77,10 @@ const OPERATIONS: Record<string, Operation> = {
   'renewal after a failed fsync': {
     needsFault: true,
     async run({ server, client }) {
-      writeFileSync(join(server.directory, FAULT_FILE), '');
+      const path = join(server.directory, FAULT_FILE);
+      writeFileSync(path, '');
       await client.must('INCR', 'counter');
-      await awaitInfo(client, 'aof_last_write_status:err');
+      await pollUntil('the failed fsync', async () => !existsSync(path));
       await awaitInfo(client, 'aof_last_write_status:ok');
     },
   },
@@ -100,13 +101,20 @@ async function measure(reader: RespClient, operation: Promise<unknown>): Promise
   return result;
 }
 
-async function addRows(spec: ServerSpec, operations: readonly [string, Operation][]): Promise<void> {
+async function addRows(
+  spec: ServerSpec,
+  operations: readonly [string, Operation][],
+  change: StartOptions = {},
+): Promise<void> {
   if (operations.length === 0) return;
-  await withServers([spec, spec], { 'repl-diskless-sync-delay': 0 }, async ([{ process: server }, empty]) => {
-    const context = { server, client: await server.connect(), other: await empty.process.connect() };
+  const group = new ServerGroup();
+  const start = { ...defaultStart(spec, { 'repl-diskless-sync-delay': 0 }), ...change };
+  try {
+    const [server, empty] = [await group.start(start), await group.start(start)];
+    const context = { server, client: await server.connect(), other: await empty.connect() };
     await createKeys({ ...context, keys });
     for (const [title, { appendonly = 'yes', readsOther, run }] of operations) {
-      const reader = await (readsOther ? empty.process : server).connect();
+      const reader = await (readsOther ? empty : server).connect();
       const runs = [];
       for (let round = 0; round < rounds; round++) {
         await rewriteBy(context.client, 'CONFIG', 'SET', 'appendonly', appendonly);
@@ -117,7 +125,9 @@ async function addRows(spec: ServerSpec, operations: readonly [string, Operation
       const figures = [median(runs.map(({ seconds }) => seconds)), median(waits), Math.max(...waits)];
       page.add(tableLine([title, spec.name, ...figures.map((one) => fixed(one, 1)), isMissed ? '**missed**' : '']));
     }
-  });
+  } finally {
+    await group.removeAll();
+  }
 }
 
 const { values } = parseArgs({
@@ -148,10 +158,7 @@ for (const spec of (await chooseServers(values)).filter(({ name }) => name.match
     spec,
     chosen.filter(([, operation]) => applies(operation)),
   );
-  if (spec.name.startsWith('Skein'))
-    await addRows(
-      { ...spec, ...planted([FAILING_SYNC]) },
-      chosen.filter(([, { needsFault }]) => needsFault),
-    );
+  const withFault = chosen.filter(([, { needsFault }]) => needsFault && spec.name.startsWith('Skein'));
+  await addRows(spec, withFault, planted([FAILING_SYNC]));
 }
 page.save();
