@@ -104,7 +104,7 @@ async function measure(reader: RespClient, operation: Promise<unknown>): Promise
 async function addRows(
   spec: ServerSpec,
   operations: readonly [string, Operation][],
-  change: StartOptions = {},
+  change: Partial<StartOptions> = {},
 ): Promise<void> {
   if (operations.length === 0) return;
   const group = new ServerGroup();
