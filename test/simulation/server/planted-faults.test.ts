@@ -280,6 +280,11 @@ const RECEIPT_LINKS_KEPT: Plant = {
   text: 'if (this.links.delete(link)) Atomics.sub(this.raft.receiptLinks, 0, 1);',
   replacement: 'this.links.delete(link);',
 };
+const UNSORTED_CHUNK_SKIPPED: Plant = {
+  file: 'src/engine/dispatch/pipeline/pipeline-batch.ts',
+  text: 'plan.upstream !== null && next > plan.from',
+  replacement: 'plan.upstream !== null',
+};
 const COMMITTED_WRITE_RESENT: Plant = {
   file: 'src/features/raft/failover/deposals.ts',
   text: "position <= range.committedTo ? 'committed' : 'lost'",
@@ -356,6 +361,7 @@ test.each([
   ['Raft', 'raft', COMMIT_WITHOUT_MAJORITY],
   ['leaks', 'raft, healthy, raft-redirect proxy', RECEIPT_LINKS_KEPT],
   ['drill', '', COMMITTED_WRITE_RESENT],
+  ['drill', '', UNSORTED_CHUNK_SKIPPED],
 ])('the oracle "%s" finds fault %# in seeds with: %s', async (oracle, traits, plant) => {
   expect((await firstFailure(plant, traits, oracle)).failure?.oracle).toBe(oracle);
 });

@@ -319,6 +319,45 @@ async function meetFailedSyncs(master: Master, bench: Bench, replica: Server): P
   await master.shows({ role: 'master', master_replid2: master.id, second_repl_offset: master.offset + 1 });
 }
 
+/** Commands that end a round of parallel apply, each for another reason, and that add one byte to `long`. */
+const INTERRUPTIONS: readonly (readonly Command[])[] = [
+  ['APPEND long x'],
+  ['PING', 'APPEND long x'],
+  ['MSET left 1 right 1', 'APPEND long x'],
+  ['SELECT 1', 'SET other 1', 'SELECT 0', 'APPEND long x'],
+  ['MULTI', 'APPEND long x', 'EXEC'],
+];
+/** A batch with a key of this size cannot be sorted. */
+const LONG_BYTES = 300_000;
+
+/** Each write of a backlog takes effect once, whichever commands its chunks meet. */
+async function applyBacklog(bench: Bench, replica: Server): Promise<void> {
+  await bench.start(replica);
+  const master = new Master(bench, replica);
+  await master.attach();
+  await master.greet();
+  await master.fullSync();
+  master.stream('SELECT 0', `SETRANGE long ${LONG_BYTES - 1} x`);
+  const counts = new Map<string, number>();
+  for (const [i, interruption] of INTERRUPTIONS.entries()) {
+    bench.begin(`a backlog with ${interruption[0]}`);
+    const keys = Array.from({ length: bench.choice.between(100, 300) }, () => `count:${bench.choice.between(0, 4)}`);
+    for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
+    const increments: Command[] = keys.map((key) => `INCR ${key}`);
+    const backlog = increments.toSpliced(bench.choice.between(50, keys.length - 1), 0, ...interruption);
+    // A round begins only with a read that follows short writes.
+    master.stream(...backlog.slice(0, 5));
+    await bench.pause(10);
+    master.stream(...backlog.slice(5));
+    await master.confirm();
+    await bench.expect(replica, ['STRLEN long', LONG_BYTES + i + 1]);
+    for (const [key, count] of counts) await bench.expect(replica, [`GET ${key}`, String(count)]);
+  }
+  await master.isHealthy();
+  await bench.shows(replica, 'stats', { master_commands_in_parallel: /^[1-9]/ });
+  await bench.expect(replica, ['REPLICAOF NO ONE', 'OK']);
+}
+
 function drillOf(script: (master: Master, bench: Bench, replica: Server) => Promise<void>): Drill {
   return {
     // With several workers, a replica may have applied the writes after one that fails.
@@ -333,4 +372,9 @@ function drillOf(script: (master: Master, bench: Bench, replica: Server) => Prom
 export const MASTER_DRILLS = {
   'writes that a replica cannot apply': drillOf(meetUnappliableWrites),
   'a master that fails': drillOf(meetFailedSyncs),
+  'a backlog on several workers': {
+    servers: (choice) => [{ shards: '4', workers: '2', 'min-workers': '2', appendonly: choice.one(['yes', 'no']) }],
+    thresholds: { parallelStreak: 1, parallelBytesPerWorker: 16 },
+    script: applyBacklog,
+  } satisfies Drill,
 };
