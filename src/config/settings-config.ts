@@ -160,6 +160,7 @@ export function configSet(
   let error: string | null = null;
   const before = new Map<SettingName, SettingValue>();
   const names = new Map<SettingName, string>();
+  const fileValues = new Map<SettingName, SettingValue>();
   const fits = store.tryChange(() => {
     const changes = new Map<SettingName, SettingValue>();
     for (const { setting, name, words } of wanted) {
@@ -175,6 +176,9 @@ export function configSet(
         error = configSetError(name, errorText ?? '');
         return null;
       }
+      // Even an unchanged value goes to the acceptor, which may still be applying it for another client.
+      if (FILE_SETTINGS.includes(setting.name) && fixedReason(store, setting.name) === null)
+        fileValues.set(setting.name, value);
       if (value === previous && !setting.namesFile) continue;
       if (!before.has(setting.name)) before.set(setting.name, previous);
       names.set(setting.name, name);
@@ -185,7 +189,7 @@ export function configSet(
   });
   if (error !== null) return error;
   if (!fits) return configSetError(wanted[0].name, 'the combined values of all settings are too long');
-  return applyAll(store, before, names, context);
+  return applyAll(store, before, names, requestFor(names, fileValues), context);
 }
 
 /**
@@ -194,11 +198,16 @@ export function configSet(
  */
 function refusalOf(store: SettingsStore, setting: KnownSetting, value: SettingValue): string | null {
   const { name } = setting;
-  const reason = firstOfRules(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
+  const reason = fixedReason(store, name);
   if (reason !== null && value !== store.value(name)) return reason;
   if (setting.missingExtra !== undefined && value !== setting.defaultValue && value !== store.value(name))
     return `this version has no ${setting.missingExtra}`;
   return missingFeatureOf(setting, value);
+}
+
+/** Returns why an enabled feature does not allow a change of this setting, or null. */
+function fixedReason(store: SettingsStore, name: SettingName): string | null {
+  return firstOfRules(store, ({ fixedSettings: fixed }) => (fixed?.names.includes(name) ? fixed.reason : null));
 }
 
 /** Finds the settings of all pairs. Returns the first error instead, if there is one. */
@@ -236,6 +245,7 @@ function applyAll(
   store: SettingsStore,
   before: Map<SettingName, SettingValue>,
   names: ReadonlyMap<SettingName, string>,
+  request: AcceptorStep['request'] | null,
   context: ConfigSetContext,
 ): string | null {
   const applied: SettingName[] = [];
@@ -256,7 +266,6 @@ function applyAll(
     undo(setting);
     return configSetError(names.get(setting)!, reason);
   }
-  const request = requestFor(after, names);
   const handOver = (): void => {
     for (const setting of FILE_SETTINGS) before.delete(setting);
   };
@@ -264,16 +273,19 @@ function applyAll(
   return null;
 }
 
-const FILE_SETTINGS = ['appendonly', 'durability-rule'] as const;
+const FILE_SETTINGS: readonly SettingName[] = ['appendonly', 'durability-rule'];
 
-/** Returns what the acceptor must do for the changed `values`. `lateFailureError` ensures that it is one thing. */
+/**
+ * Returns what the acceptor must do for the changed settings `names`, and for the `values` that the command gives to
+ * FILE_SETTINGS. `lateFailureError` ensures that only one kind of setting has changed.
+ */
 function requestFor(
-  values: ReadonlyMap<SettingName, SettingValue>,
   names: ReadonlyMap<SettingName, string>,
+  values: ReadonlyMap<SettingName, SettingValue>,
 ): AcceptorStep['request'] | null {
   if (names.keys().some(resizes)) return { kind: 'resize' };
   if (names.keys().some(opensSockets)) return { kind: 'listen' };
-  const name = FILE_SETTINGS.find((setting) => names.has(setting));
+  const name = FILE_SETTINGS.find((setting) => names.has(setting)) ?? values.keys().next().value;
   if (name === undefined) return null;
   return {
     kind: 'files',

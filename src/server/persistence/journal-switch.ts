@@ -84,7 +84,8 @@ export class JournalSwitch {
     let errorText: string | null = null;
     if (needsNewFiles) errorText = await files.run('switching', () => this.writeFiles(rules));
     else if (files.isOn && !appendonly) errorText = await files.run('switching', () => this.turnOff());
-    if (errorText === null) await underAllLatchesSoon(this.deps.access, () => files.setRules(rules));
+    if (errorText === null && rules !== files.rules)
+      await underAllLatchesSoon(this.deps.access, () => files.setRules(rules));
     return errorText;
   }
 

@@ -31,7 +31,7 @@ export type CoreRequest =
   | { kind: 'listen' }
   /** CONFIG SET has changed the number of workers, and possibly also the settings that `listen` covers. */
   | { kind: 'resize' }
-  /** CONFIG SET has changed appendonly or durability-rule. */
+  /** CONFIG SET has named appendonly or durability-rule. */
   | FilesRequest
   /** Runs DEBUG MOVE-SHARD. */
   | { kind: 'move-shard'; shard: number; to: number }
