@@ -15,7 +15,7 @@ export function keyShard({ server, db }: Session, { buf, starts, ends }: Args, r
   const slot = slotOf(buf, starts[1], ends[1]);
   const shard = server.shardOfSlot[slot];
   const shardPolicy = server.journals[shard].policy;
-  const rules = new DurabilityRules(server.settings.text('durability-rule'));
+  const rules = new DurabilityRules(server.durabilityRules());
   // Durability rules have no effect without a journal.
   const policy = shardPolicy === POLICY.none ? POLICY.none : rules.policyOf(db, buf, starts[1], ends[1], shardPolicy);
   reply.map(4);

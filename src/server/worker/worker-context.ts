@@ -18,6 +18,7 @@ import { SlotLoads } from '../../engine/stats/slot-loads.ts';
 import { SlowLog } from '../../engine/stats/slow-log.ts';
 import { lifetimeOf } from '../../storage/shard/lifetimes.ts';
 import { loadProgress } from '../../storage/shard/load-progress.ts';
+import { DURABILITY_RULES, unlatchedRulesText } from '../../storage/shard/rules-text.ts';
 import { PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
 import { openTopology } from '../../storage/shard/topology.ts';
 import { fallbacksInUse } from '../net/node-internals/fallbacks.ts';
@@ -114,6 +115,7 @@ export function workerContext(
     clockMicros: worker.host.nowMicros,
     nowMs: wallMs,
     monotonicMs,
+    durabilityRules: () => unlatchedRulesText(access.process, DURABILITY_RULES),
     wakeWorker: (other) => access.wakeWorker(other),
     renewGeneration: () => access.renewGeneration(),
   };

@@ -40,6 +40,14 @@ export function rulesTextOf(process: Int32Array, location: RulesLocation, versio
   return isUnchanged(process, location.version, version) ? text : null;
 }
 
+/** Works like `rulesText` without a latch. Repeats the read while another thread is replacing the rules. */
+export function unlatchedRulesText(process: Int32Array, location: RulesLocation): string {
+  for (;;) {
+    const text = rulesTextOf(process, location, Atomics.load(process, location.version));
+    if (text !== null) return text;
+  }
+}
+
 /** Activates rules of at most RULES_TEXT_BYTES characters (latin1). Call under all latches. */
 export function setRulesText(process: Int32Array, location: RulesLocation, text: string): void {
   if (text.length > RULES_TEXT_BYTES)

@@ -408,6 +408,7 @@ export class InProcess {
       clockMicros: () => this.nowMs * 1000,
       monotonicMs: () => this.nowMs,
       nowMs: () => this.nowMs,
+      durabilityRules: () => '',
       wakeWorker() {},
       renewGeneration: () => access.renewGeneration(),
     });

@@ -84,6 +84,8 @@ export interface ServerContext extends InfoSource {
   readonly thread: number;
   /** Returns the time of the monotonic clock, in ms. */
   uptimeMs(): number;
+  /** Returns the value of `durability-rule` that is in effect. The setting is ahead of it while CONFIG SET runs. */
+  durabilityRules(): string;
   /** Wakes a worker, so that it closes the clients that CLIENT KILL has marked. */
   wakeWorker(worker: number): void;
   /** Makes all threads check the commands that have not started yet again (`ShardAccess.renewGeneration`). */

@@ -12,22 +12,19 @@ import { isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { savePosition } from '../../../server/persistence/saved-position.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
-import { JournalControl } from '../../../storage/journal/journal-control.ts';
-import { POLICY } from '../../../storage/journal/journal-memory.ts';
 import type { Keyspace } from '../../../storage/keyspace/keyspace.ts';
 import { LOADING_BITS } from '../../../storage/shard/shared-memory.ts';
 import { applyDialectSetting, configuredDialect } from '../master/stream-dialect.ts';
 import { adoptHistory, switchRole } from './role-switch.ts';
 
 /** Saves the replication position at the end of a clean shutdown, provided that the journals contain all data. */
-export function saveHistory({ host, settings, access, memory, stream, log, durabilityProvider }: Acceptor): void {
+export function saveHistory(acceptor: Acceptor): void {
+  const { host, settings, access, memory, stream, log, dataFiles, durabilityProvider } = acceptor;
   if (durabilityProvider !== undefined) return;
   const position = stream.position();
   const home = dataSetLocation(settings, host);
   const hasAllData =
-    new JournalControl(memory.journal).policy(0) !== POLICY.none &&
-    !new DurabilityRules(settings.text('durability-rule')).hasNone &&
-    (access.stateBits() & LOADING_BITS) === 0;
+    dataFiles.isOn && !new DurabilityRules(dataFiles.rules).hasNone && (access.stateBits() & LOADING_BITS) === 0;
   if (position === null || !hasAllData || !isClaimed(access.process, home)) return;
   try {
     savePosition(home, memory.journal, position);
