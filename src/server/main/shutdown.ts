@@ -43,7 +43,7 @@ const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
 const NO_FAILOVER = '-ERR SHUTDOWN FAILOVER needs other nodes that can take over.\r\n';
 const INCOMPLETE = 'The AOF could not be written completely before exiting';
 const JOURNAL_STOP_MS = 60_000;
-const RELOAD_POLL_MS = 10;
+const FILES_POLL_MS = 10;
 /** An exiting host program waits at most this long for the final fsync of its embedded server. */
 const JOURNAL_STOP_AT_EXIT_MS = 2000;
 /**
@@ -82,7 +82,7 @@ export interface ShutdownDeps {
   settings: SettingsStore;
   access: ShardAccess;
   journal: JournalMemory;
-  dataFiles: Pick<DataFiles, 'state'>;
+  dataFiles: Pick<DataFiles, 'state' | 'isTurningOn'>;
   supervisor: Supervisor;
   manager: ServiceManager;
   hooks: readonly ShutdownHooks[];
@@ -178,11 +178,11 @@ export class Shutdown {
   }
 
   private onSignal(name: 'SIGTERM' | 'SIGINT'): void {
-    const { log, settings, host } = this.deps;
+    const { log, settings, host, dataFiles } = this.deps;
     const isFirst = this.signalledMs === Number.NEGATIVE_INFINITY;
     const nowMs = host.clock.uptimeMs();
     if (MAY_DUPLICATE_SIGNAL && nowMs - this.signalledMs < DUPLICATE_SIGNAL_MS) return;
-    if (!isFirst && (this.begun || this.control.state !== 0)) {
+    if (!isFirst && (this.begun || dataFiles.isTurningOn || this.control.state !== 0)) {
       log.line('warning', `Received ${name} again, exiting now without waiting for anything`);
       this.exitNow(1);
     }
@@ -221,7 +221,8 @@ export class Shutdown {
     const { log, access, supervisor, hooks } = this.deps;
     const refusal = this.refusalOf(request);
     if (refusal !== null) return refuse(refusal);
-    while (request.save !== false && this.isReloadingUnsaved) await this.deps.host.pause(RELOAD_POLL_MS);
+    while (request.save !== false && this.isReloadingUnsaved) await this.deps.host.pause(FILES_POLL_MS);
+    if (!request.force && this.deps.dataFiles.isTurningOn) await this.waitForNewAof();
     if (this.isLoading) return this.exitWhileLoading();
     if (this.deps.isBusy()) {
       // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
@@ -264,6 +265,19 @@ export class Shutdown {
     await supervisor.allStopped();
     for (const hook of hooks) await hook.afterWorkersStop?.();
     await this.finish();
+  }
+
+  /**
+   * Waits until the AOF that is being turned on is in place, because it may be the only copy of acknowledged writes.
+   * A slow script ends the wait, because it may hold its latches for ever.
+   */
+  private async waitForNewAof(): Promise<void> {
+    const { log, host, dataFiles, isBusy } = this.deps;
+    log.line(
+      'warning',
+      'The shutdown waits for the new AOF. To exit without it, use SHUTDOWN FORCE or repeat the signal.',
+    );
+    while (dataFiles.isTurningOn && !isBusy()) await host.pause(FILES_POLL_MS);
   }
 
   /**

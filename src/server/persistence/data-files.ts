@@ -81,6 +81,11 @@ export class DataFiles {
     return this.control.policy(0) !== POLICY.none;
   }
 
+  /** True while CONFIG SET writes the first files of the AOF, so that a restart would not find the data. */
+  get isTurningOn(): boolean {
+    return this.current === 'switching' && !this.journals[0].isRecoverable;
+  }
+
   /** The value of `durability-rule` that is in effect. Only the acceptor changes it, so it needs no latch here. */
   get rules(): string {
     return rulesText(this.deps.access.process, DURABILITY_RULES);

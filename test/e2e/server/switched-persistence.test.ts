@@ -151,3 +151,61 @@ test('a change of appendfsync that overlaps with the start of the AOF takes effe
   await turnedOn;
   expect(await client.must('KEYSHARD', 'key')).toContain('always');
 });
+
+/** Starts a server without save points. Its `CONFIG SET appendonly yes` ends only when `finish` is called. */
+async function startTurningOn() {
+  const options = { appendonly: 'no', appendfsync: 'always', save: '', 'rdb-key-save-delay': 1e8 };
+  const server = await servers.start({ command: SKEIN, directory: newDirectory(), options });
+  const [first, client] = [await server.connect(), await server.connect()];
+  await client.must('SET', 'before', 'value');
+  first.send(frame(['CONFIG', 'SET', 'appendonly', 'yes']));
+  await untilShown(client, /aof_enabled:1/);
+  await client.must('SET', 'meanwhile', 'value');
+  return {
+    server,
+    client,
+    finish: () => client.must('CONFIG', 'SET', 'rdb-key-save-delay', 0),
+    async countKeysAfterRestart() {
+      const again = servers.add(await server.restart({ options: { appendonly: 'yes' } }));
+      return (await again.connect()).must('DBSIZE');
+    },
+  };
+}
+
+test('a repeated CONFIG SET appendonly yes also replies only when the files are in place', async () => {
+  const { server, client, finish, countKeysAfterRestart } = await startTurningOn();
+  const retrying = await server.connect();
+  const replies = retrying.pipeline([
+    ['CONFIG', 'SET', 'appendonly', 'yes', 'maxmemory-samples', 7],
+    ['WAITAOF', 1, 0, 0],
+  ]);
+  await waitUntil('the command has begun', async () =>
+    String(await client.must('CONFIG', 'GET', 'maxmemory-samples')).endsWith('7'),
+  );
+  await finish();
+  expect(await replies).toEqual(['OK', [1, 0]]);
+  await server.kill();
+  expect(await countKeysAfterRestart()).toBe(2);
+});
+
+test('a shutdown waits for the AOF that is being turned on', async () => {
+  const { server, finish, countKeysAfterRestart } = await startTurningOn();
+  const stopped = server.stop();
+  await waitUntil('the shutdown waits', () => server.log().includes('waits for the new AOF'));
+  await finish();
+  await stopped;
+  expect(await countKeysAfterRestart()).toBe(2);
+});
+
+test('KEYSHARD shows the old durability rules until the files match the new ones', async () => {
+  const options = { appendonly: 'yes', 'rdb-key-save-delay': 1e8 };
+  const server = await servers.start({ command: SKEIN, options });
+  const [client, other] = [await server.connect(), await server.connect()];
+  await client.must('SET', 'key', 'value');
+  const changed = client.must('CONFIG', 'SET', 'durability-rule', 'key always cache:* none');
+  await untilShown(other, /aof_rewrite_in_progress:1/);
+  expect(await other.must('KEYSHARD', 'key')).not.toContain('always');
+  await other.must('CONFIG', 'SET', 'rdb-key-save-delay', 0);
+  await changed;
+  expect(await other.must('KEYSHARD', 'key')).toContain('always');
+});

@@ -213,7 +213,7 @@ export const REPLACEMENT_DRILLS: Record<string, Drill> = {
     await lab.play(`
       CONFIG SET appendonly no; ${SLOW}
       b: CONFIG SET appendonly yes → later`);
-    await lab.shutDown();
+    await lab.shutDown('SHUTDOWN FORCE');
     await lab.play('LOG → # Background AOF rewrite failed: it was stopped');
     lab.require(lab.paths(/\.making/).length === 0, 'the shutdown has left temporary files');
   },
