@@ -6,12 +6,14 @@
  *
  *   CRASH_ROUNDS=50 npx vitest run test/e2e/crash/upkeep-storm      longer
  */
+
 import { readdirSync, readlinkSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from 'vitest';
 import { COMMIT_LOG } from '../../../src/storage/files/data-set.ts';
 import { type Plant, planted, WITH_HUNTS } from '../../support/planted-server.ts';
 import { seedOf } from '../../support/property-seed.ts';
+import { ReplyError } from '../../support/reply-reader.ts';
 import { ConnectionLost, type RespClient } from '../../support/resp-client.ts';
 import { ServerGroup, type ServerProcess, type StartOptions } from '../../support/server-process.ts';
 import { waitUntil, within } from '../../support/wait-until.ts';
@@ -120,6 +122,12 @@ async function settle(server: ServerProcess): Promise<void> {
     async () => /bgsave_in_progress:0[\s\S]*rewrite_in_progress:0\r\naof_rewrite_scheduled:0/.test(await info(client)),
     settleMs,
   );
+  // INFO does not show a scheduled save, which could otherwise begin while `expectTidy` lists the open files.
+  await waitUntil(
+    'no save is scheduled',
+    async () => (await client.call('BGSAVE', 'CANCEL')) instanceof ReplyError,
+    settleMs,
+  );
   await waitUntil('a rewrite begins', async () => (await answers('BGREWRITEAOF')) !== null, settleMs);
   await waitUntil(
     'it succeeds',
@@ -140,8 +148,6 @@ async function expectTidy(server: ServerProcess): Promise<void> {
   const others = new RegExp(`^(?:dump|temp-(?!${server.pid}\\.)\\d+)\\.rdb$`);
   const isLock = (name: string): boolean => name.endsWith('.claim');
   const names = (): string[] => readdirSync(server.directory).filter((name) => !others.test(name) && !isLock(name));
-  // Waits, because a scheduled snapshot may still be in progress.
-  await waitUntil('nothing else is left', () => names().length === 1, settleMs).catch(() => {});
   expect(names()).toEqual(['appendonlydir']);
   expect(readdirSync(server.directory).filter(isLock)).toHaveLength(2);
   const always = readdirSync(home).filter((name) => name !== COMMIT_LOG);
