@@ -10,7 +10,7 @@ import { WATCH_EVERY_MS } from '../../../server/persistence/directory-watch.ts';
 import { awaitedElsewhere } from '../../../server/threads/message-handlers.ts';
 import { refuseStripedData } from '../../nodes/striped-data.ts';
 import { beginProof } from '../data/data-proof.ts';
-import { createGatedRaftMemory, MODE, SharedRaftState } from '../raft-memory.ts';
+import { createGatedRaftMemory, MODE, SharedRaftState, STATUS } from '../raft-memory.ts';
 import { UserChanges } from '../users/user-changes.ts';
 import type { RaftNode } from './raft-node.ts';
 import { prepareRaft } from './raft-start.ts';
@@ -76,8 +76,9 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
     // Do not stop workers while a region is incomplete, because a worker may be loading its shards.
     mayEndWorkers: () => !words.isIncomplete,
     async handOver({ save }) {
+      const led = words.regions.filter(({ mode }) => mode >= MODE.paused);
       await node.shutdownStep('retire');
-      if (save === true) await untilComplete(words, acceptor.host);
+      if (save === true) await untilComplete(words, led, acceptor.host);
     },
     cancelStop: () => void node.shutdownStep('resume'),
     beforeStop: () => node.shutdownStep('stop'),
@@ -86,11 +87,15 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
 
 /**
  * Waits until a snapshot can be saved, or for CATCH_UP_MS. After a transfer of leadership the data is incomplete for a
- * moment, or is loaded again, so a save would fail.
+ * moment, or is loaded again, so a save would fail. The regions that this member has `led` must also hear from their
+ * new leaders, because until then a compaction of their logs makes them count as behind again.
  */
-async function untilComplete(words: SharedRaftState, host: Host): Promise<void> {
+async function untilComplete(words: SharedRaftState, led: SharedRaftState['regions'], host: Host): Promise<void> {
   const isSteppingDown = (): boolean =>
     words.regions.some(({ mode, description }) => mode >= MODE.paused && description.read()?.role !== 'leader');
+  const awaitsSuccessor = (): boolean =>
+    led.some(({ mode, status }) => mode === MODE.following && status[STATUS.freshAtMs] === Number.NEGATIVE_INFINITY);
   const endMs = host.clock.uptimeMs() + CATCH_UP_MS;
-  while ((isSteppingDown() || words.isBehind) && host.clock.uptimeMs() < endMs) await host.pause(POLL_MS);
+  while ((isSteppingDown() || awaitsSuccessor() || words.isBehind) && host.clock.uptimeMs() < endMs)
+    await host.pause(POLL_MS);
 }
