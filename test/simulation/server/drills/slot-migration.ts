@@ -247,9 +247,9 @@ const IN_THE_SWITCH: Cases = {
     await bench.configure(move.source, { 'rdb-key-save-delay': '60000' });
     await bench.expect(move.source, ['BGSAVE', /^Background/]);
     await bench.shows(move.source, 'persistence', { rdb_bgsave_in_progress: 1 });
-    await bench.configure(move.source, { 'rdb-key-save-delay': '0' });
     await bench.expect(move.source, [move.command, 'OK']);
     await move.reports(move.source, 'waiting-to-snapshot');
+    await bench.configure(move.source, { 'rdb-key-save-delay': '0' });
     await move.succeeds();
   },
   async 'the source restarts before TAKE arrives'(move, bench) {
