@@ -63,8 +63,9 @@ export function backgroundTaskRunner(
   };
 }
 
-function runStep({ files, random }: { files: Files } & Pick<Host, 'random'>, task: StepTask): StepResult {
-  const location = { ...task.paths, files, random, keepsHistory: () => task.keepsHistory };
+function runStep(host: BackgroundHost & Pick<Host, 'random'>, task: StepTask): StepResult {
+  const files = new DiskWaits(task.waitsMemory, host.clock).measuredFiles('admin', host.files);
+  const location = { ...task.paths, files, random: host.random, keepsHistory: () => task.keepsHistory };
   try {
     return { value: Reflect.apply(STEPS[task.step], undefined, [location, ...task.args]) };
   } catch (error) {

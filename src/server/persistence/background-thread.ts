@@ -16,6 +16,7 @@ import { removeQuietly } from '../../env/files.ts';
 import type { Host } from '../../env/host.ts';
 import type { ThreadPool } from '../../env/new-thread.ts';
 import { DataSetError, type DataSetLocation } from '../../storage/files/data-set.ts';
+import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
 import { featureTypeNames } from '../../storage/keyspace/data-type-table.ts';
 import {
   type DataSetSteps,
@@ -135,8 +136,10 @@ export class BackgroundThread {
     { parent, directory, prefix, keepsHistory }: DataSetLocation,
     step: Name,
     args: StepArguments<Name>,
+    waitsMemory: JournalMemory,
   ): Promise<ReturnType<DataSetSteps[Name]>> {
-    const task = { step, paths: { parent, directory, prefix }, keepsHistory: keepsHistory?.() === true, args };
+    const paths = { parent, directory, prefix };
+    const task = { step, paths, keepsHistory: keepsHistory?.() === true, args, waitsMemory };
     const result = (await (await this.start()).run({ name: 'runStep', task })) as StepResult;
     if ('errorText' in result) throw Object.assign(new DataSetError(result.errorText), { errno: result.errno });
     return result.value as ReturnType<DataSetSteps[Name]>;

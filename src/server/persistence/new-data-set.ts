@@ -24,7 +24,6 @@ import { IS_WINDOWS } from '../../env/windows-files.ts';
 import { FIRST_SEQUENCE, incrementFileName, rdbBaseFileName } from '../../storage/files/aof-manifest.ts';
 import { DataSetError, shardDirectory } from '../../storage/files/data-set.ts';
 import { type BegunIncrement, beginIncrement, prepareIncrement } from '../../storage/files/journal-file.ts';
-import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import type { RotatedFile } from '../../storage/journal/journal-control.ts';
 import { reopenJournals } from '../../storage/journal/journal-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -301,8 +300,6 @@ export class NewDataSet {
     name: Name,
     ...args: StepArguments<Name>
   ): Promise<ReturnType<DataSetSteps[Name]>> {
-    const { host, memory, snapshots } = this.deps;
-    const done = snapshots.background.runStep(this.location, name, args);
-    return new DiskWaits(memory, host.realClock).measureAsync('admin', done);
+    return this.deps.snapshots.background.runStep(this.location, name, args, this.deps.memory);
   }
 }

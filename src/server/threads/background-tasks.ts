@@ -100,6 +100,8 @@ export interface StepTask {
   paths: Pick<dataSet.DataSetLocation, 'parent' | 'directory' | 'prefix'>;
   keepsHistory: boolean;
   args: readonly unknown[];
+  /** Clients wait for the step, so each of its syncs is recorded here as a disk wait. */
+  waitsMemory: JournalMemory;
 }
 
 /** The outcome of a StepTask. */

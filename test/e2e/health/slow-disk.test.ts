@@ -6,6 +6,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { planted } from '../../support/planted-server.ts';
 import type { RespClient } from '../../support/resp-client.ts';
 import { freePort, type Options, ServerGroup, type ServerProcess } from '../../support/server-process.ts';
 import { TIMEOUT_MS, waitUntil } from '../../support/wait-until.ts';
@@ -83,6 +84,17 @@ test.each<[string[], Options]>([
   await client.must('SET', 'k', '1');
   disk.hang('sync');
   await expectReportedWait(server, disk, 'admin', 'admin-fsync', command);
+});
+
+test('the many fsyncs of a new data set are separate waits', async () => {
+  const text = 'fs.fdatasyncSync(fd);';
+  const replacement = `Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 10); ${text}`;
+  const start = planted([{ file: 'src/env/files.ts', text, replacement }]);
+  const client = await (await servers.start({ ...start, skeinOptions: { workers: 1, shards: 64 } })).connect();
+  await client.must('CONFIG', 'SET', 'appendonly', 'yes');
+  const info = String(await client.must('INFO', 'persistence'));
+  const [, totalMs, maxMs] = /disk_wait_admin:total_ms=(\d+),.*max_ms=(\d+)/.exec(info)!.map(Number);
+  expect(maxMs).toBeLessThan(totalMs / 2);
 });
 
 test('a stalled fsync during ACL SAVE is reported', async () => {
