@@ -5,6 +5,7 @@ import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { forgetServers } from '../../../src/env/module-state.ts';
 import { COMMANDS } from '../../../src/features/list.ts';
+import { fallbacksInUse } from '../../../src/server/net/node-internals/fallbacks.ts';
 import { collectPayloads } from '../../e2e/fuzz/sample-keys.ts';
 import { decodeReply } from '../../support/reply-reader.ts';
 import { InProcess } from '../../unit/commands/in-process.ts';
@@ -169,6 +170,8 @@ function simulateNow(plan: Plan, script?: Script): Run {
     restoreMemory();
     loseLatchesIf(() => false);
     forgetServers();
+    // INFO shows this set, which all simulated threads share.
+    fallbacksInUse.clear();
   }
   if (run.overlaps.stuckAfter !== null) return simulateNow({ ...plan, maxOverlaps: run.overlaps.stuckAfter }, script);
   if (run.overlaps.isStuckByPriority && plan.thresholds.attemptsBeforePriority !== Infinity)
