@@ -90,7 +90,11 @@ function raftMainPart(acceptor: Acceptor, node: RaftNode): MainPart {
  * moment, or is loaded again, so a save would fail. The regions that this member has `led` must also hear from their
  * new leaders, because until then a compaction of their logs makes them count as behind again.
  */
-async function untilComplete(words: SharedRaftState, led: SharedRaftState['regions'], host: Host): Promise<void> {
+export async function untilComplete(
+  words: SharedRaftState,
+  led: SharedRaftState['regions'],
+  host: Host,
+): Promise<void> {
   const isSteppingDown = (): boolean =>
     words.regions.some(({ mode, description }) => mode >= MODE.paused && description.read()?.role !== 'leader');
   const awaitsSuccessor = (): boolean =>
