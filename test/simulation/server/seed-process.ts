@@ -36,6 +36,8 @@ export interface SeedOrder {
   readonly traces: boolean;
   /** Omits the seed's load, and runs only its drill. */
   readonly onlyDrill?: boolean;
+  /** Runs only the seed's load, which does not depend on its drills. */
+  readonly omitsDrills?: boolean;
 }
 
 export interface SeedReport extends Omit<Result, 'trace'> {
@@ -55,7 +57,7 @@ const options = JSON.parse(process.argv[2]) as ProcessOptions;
 const takeCoverage = options.measuresLines ? await startCoverage() : null;
 // The cache saves most of the start. It would make the coverage imprecise.
 if (!options.measuresLines) enableCompileCache();
-const { CATALOG, planOf, simulate, simulateDrill } = await import('./simulator.ts');
+const { CATALOG, planOf, simulate, simulateDrill, simulateLoad } = await import('./simulator.ts');
 const { drillPlanOf } = await import('./drills/list.ts');
 // The process is ended with SIGKILL, so it would never write the cache by itself.
 flushCompileCache();
@@ -63,11 +65,12 @@ flushCompileCache();
 new Worker(new URL('./watchdog.ts', import.meta.url), { workerData: PROGRESS });
 
 async function runSeed(order: SeedOrder): Promise<SeedReport> {
-  const { twice, shrinkSeconds, traces, onlyDrill } = order;
+  const { twice, shrinkSeconds, traces, onlyDrill, omitsDrills } = order;
   const seed = findSeed(order.seed, order.needs ?? [], planOf);
   const usage = process.cpuUsage();
   let plan = (onlyDrill ? drillPlanOf : planOf)(seed);
-  const run = (): Promise<Result> => (onlyDrill ? simulateDrill(seed) : simulate(plan));
+  const simulatePlan = omitsDrills ? simulateLoad : simulate;
+  const run = (): Promise<Result> => (onlyDrill ? simulateDrill(seed) : simulatePlan(plan));
   let result = await run();
   let { failure } = result;
   const { hash, events } = result;
@@ -76,9 +79,9 @@ async function runSeed(order: SeedOrder): Promise<SeedReport> {
   if (result.failure !== null && shrinkSeconds > 0 && !onlyDrill) {
     const { oracle } = result.failure;
     const endMs = performance.now() + 1000 * shrinkSeconds;
-    const stillFails = async (one: Plan): Promise<boolean> => (await simulate(one)).failure?.oracle === oracle;
+    const stillFails = async (one: Plan): Promise<boolean> => (await simulatePlan(one)).failure?.oracle === oracle;
     plan = await shrink(plan, stillFails, () => performance.now() > endMs);
-    result = await simulate(plan);
+    result = await simulatePlan(plan);
     failure = result.failure ?? failure;
   }
   const history = traces || (failure !== null && shrinkSeconds > 0) ? describe(plan, result, failure, traces) : '';

@@ -34,6 +34,12 @@ const SEEDS_PER_MUTANT = 1000;
 /** The list has spare mutants, which replace the harmless ones. */
 const LISTED_MUTANTS = 2 * MUTANTS;
 
+/**
+ * A drill varies far less than the load, so its repetitions find little. Of each period of seeds, only the first ones
+ * perform their drills, and these include every drill (`drillsOf`).
+ */
+const DRILLS = { periodSeeds: 128, firstSeeds: 16 };
+
 const text = { type: 'string' } as const;
 const flag = { type: 'boolean', default: false } as const;
 const { values: options } = parseArgs({
@@ -94,6 +100,7 @@ async function runSeeds(plants: readonly Plant[], maxCpuSeconds = Infinity, firs
     (plants.length > 0 && reports.some(({ failure }) => failure));
   const work = async (runner: SeedRunner): Promise<void> => {
     while (!isDone()) {
+      const omitsDrills = started % DRILLS.periodSeeds >= DRILLS.firstSeeds;
       const seed = first + Number(options.step ?? 1) * started++;
       const report = await runner.run({
         seed,
@@ -101,6 +108,7 @@ async function runSeeds(plants: readonly Plant[], maxCpuSeconds = Infinity, firs
         traces: options.trace,
         shrinkSeconds,
         onlyDrill: options.drills,
+        omitsDrills,
       });
       const { history, failure, topology } = report;
       if (plants.length > 0 && failure !== null && !(await passes(seed))) {

@@ -28,8 +28,9 @@ test('the fixed seeds pass, replay byte for byte, and reach every topology, feat
   let missing: string[] | undefined;
   for (const seed of new Set([...CHOSEN_SEEDS, ...OTHER_SEEDS])) {
     if (missing?.length === 0) break;
-    // The first seed of each topology runs twice.
-    const report = await runner.run({ ...ONCE, seed, twice: !replayed.has(seed % 4) });
+    // The first seed of each topology runs twice. The next test performs all drills.
+    const twice = !replayed.has(seed % 4);
+    const report = await runner.run({ ...ONCE, seed, twice, omitsDrills: !twice });
     replayed.add(seed % 4);
     expect(report.failure?.text, `npm run simulate -- --seed ${seed}`).toBeUndefined();
     const reached = reachedStates(report);

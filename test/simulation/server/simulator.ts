@@ -80,9 +80,13 @@ export function planOf(seed: number): Plan {
 
 /** Runs a plan, and then the drills of its seed. */
 export async function simulate(plan: Plan): Promise<Result> {
+  return followedBy(await simulateLoad(plan), () => simulateDrill(plan.seed));
+}
+
+export async function simulateLoad(plan: Plan): Promise<Result> {
   const run = await simulateSoon(plan);
   await checkReferences(run);
-  return followedBy(resultOf(run), () => simulateDrill(plan.seed));
+  return resultOf(run);
 }
 
 export async function simulateDrill(seed: number): Promise<Result> {
