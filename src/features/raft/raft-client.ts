@@ -4,7 +4,7 @@ import type { User } from '../../engine/acl/user.ts';
 import { ClientState } from '../../engine/api/session/client-state.ts';
 import type { Session } from '../../engine/api/session/session.ts';
 import { ReceiptWriter } from './failover/receipt-writer.ts';
-import { READ_MODE } from './raft-memory.ts';
+import { READ_MODE, type SharedRegionState, STATUS } from './raft-memory.ts';
 import { LINK_STATE, outputLimitError, type Relayed } from './relayed.ts';
 
 declare module '../../engine/api/session/client-state.ts' {
@@ -28,10 +28,13 @@ export class RaftClient extends ClientState {
   hasUsedOtherNode = false;
   /**
    * The shard and journal position of the connection's last write on this node. That write is committed once the shard
-   * is durable up to the position. The shard is -1 before the first write.
+   * is durable up to the position. The shard is -1 before the first write, and after a write that was forwarded.
    */
   lastWriteShard = -1;
   lastWritePosition = 0;
+  /** The region of the last write, also of a forwarded one, or -1; and the term of that region at the time. */
+  lastWriteRegion = -1;
+  lastWriteTerm = 0;
   /** By shard: the journal position of the last write whose reply CLIENT REPLY has suppressed. */
   silentWrites: number[] | null = null;
   /** The position of the running request in the worker's RequestRing, or -1. */
@@ -57,6 +60,13 @@ export class RaftClient extends ClientState {
   restore(fields: unknown): void {
     Object.assign(this, fields, { requestAt: -1 });
     if (this.packedReceipts !== '') this.receipts = new ReceiptWriter(JSON.parse(this.packedReceipts));
+  }
+
+  recordWrite({ number, status }: SharedRegionState, shard = -1, position = 0): void {
+    this.lastWriteShard = shard;
+    this.lastWritePosition = position;
+    this.lastWriteRegion = number;
+    this.lastWriteTerm = status[STATUS.term];
   }
 
   override get isProxied(): boolean {

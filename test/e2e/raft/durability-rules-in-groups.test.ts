@@ -36,6 +36,25 @@ test("the first member's rules apply to all: `everysec` needs no majority, `none
   expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));
 });
 
+test('WAIT confirms no write that a rule has acknowledged under an earlier leader', async () => {
+  const calm = { 'raft-election-timeout': 15_000 };
+  const first = await group.add({ ...calm, 'durability-rule': ['fast:*', 'everysec'] });
+  const second = await group.add(calm);
+  await group.untilVoters(2);
+  const clients = [await first.connect(), await second.connect()];
+  const writeAndWait = [
+    ['SET', 'fast:a', 1],
+    ['WAIT', 1, 0],
+  ];
+  for (const client of clients) expect(await client.pipeline(writeAndWait)).toEqual(['OK', 1]);
+  expect(await ask(second, 'CLUSTER', 'FAILOVER')).toBe('OK');
+  for (const client of clients) {
+    expect(await client.call('GET', 'fast:a')).toBe('1');
+    expect(await client.call('WAIT', 1, 0)).toEqual(new ReplyError(expect.stringMatching(/^UNBLOCKED/)));
+    expect(await client.pipeline(writeAndWait)).toEqual(['OK', 1]);
+  }
+});
+
 test('a leader that saves at its shutdown first reloads the data that its transfer of leadership discards', async () => {
   const leader = await group.add({ 'durability-rule': ['cache:*', 'none'], 'shutdown-on-sigterm': 'save' });
   await group.add();

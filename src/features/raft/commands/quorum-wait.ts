@@ -23,8 +23,8 @@ const NEVER_DURABLE = [0, Number.POSITIVE_INFINITY];
  * Returns true if a WAIT may run again at the next leader, where it covers that leader's whole log. That log can lack
  * the connection's last write if there are several regions, or if a durability rule acknowledges uncommitted writes.
  */
-export function mayRepeatWait({ server }: Session): boolean {
-  return server.features.raft!.count === 1 && server.settings.text('durability-rule') === '';
+export function mayRepeatWait(session: Session): boolean {
+  return session.server.features.raft!.count === 1 && !hasRules(session);
 }
 
 /** Returns true if a blocked command is a WAIT or WAITAOF that continues at the next leader. */
@@ -32,18 +32,29 @@ export function waitsAcrossLeaders({ awaited, session }: BlockedCommand): boolea
   return awaited?.positions === NEVER_DURABLE && mayRepeatWait(session);
 }
 
-/** Counts the nodes that have persisted a connection's last write. */
-class WriteAcks {
-  private readonly session: Session;
+/** Returns true if a durability rule may have acknowledged the last write, and its leader has lost it afterwards. */
+export function mayHaveLostLastWrite(session: Session): boolean {
+  const { lastWriteRegion, lastWriteTerm } = raftClient(session);
+  if (lastWriteRegion < 0 || !hasRules(session)) return false;
+  return session.server.features.raft!.regions[lastWriteRegion].status[STATUS.term] !== lastWriteTerm;
+}
+
+function hasRules({ server }: Session): boolean {
+  return server.settings.text('durability-rule') !== '';
+}
+
+/** Counts the nodes that have persisted some writes of one region. */
+class RegionAcks {
   private readonly region: SharedRegionState;
   private readonly term: number;
-  /** The index of a log entry at or after the write, or Infinity until the write is committed. */
+  private readonly areCommitted: () => boolean;
+  /** The index of a log entry at or after the writes, or Infinity until they are committed. */
   private index = Number.POSITIVE_INFINITY;
 
-  constructor(session: Session) {
-    this.session = session;
-    this.region = session.server.features.raft!.regionOf(Math.max(raftClient(session).lastWriteShard, 0));
-    this.term = this.region.status[STATUS.term];
+  constructor(region: SharedRegionState, areCommitted: () => boolean) {
+    this.region = region;
+    this.term = region.status[STATUS.term];
+    this.areCommitted = areCommitted;
   }
 
   get isDeposed(): boolean {
@@ -59,12 +70,29 @@ class WriteAcks {
   }
 
   private findIndex(): number {
-    const { server } = this.session;
-    const { lastWriteShard, lastWritePosition } = raftClient(this.session);
-    if (lastWriteShard < 0 || server.journals[lastWriteShard].durable() >= lastWritePosition)
-      this.index = Math.min(this.index, this.region.status[STATUS.committed]);
+    if (this.areCommitted()) this.index = Math.min(this.index, this.region.status[STATUS.committed]);
     return this.index;
   }
+}
+
+/**
+ * Returns the counters that cover a connection's last write. If that write has not run in this session, they cover all
+ * acknowledged writes of the regions that this node leads. Only a durability rule lets those be uncommitted.
+ */
+function acksOf(session: Session): RegionAcks[] {
+  const { journals, features } = session.server;
+  const raft = features.raft!;
+  const { lastWriteShard, lastWritePosition } = raftClient(session);
+  if (lastWriteShard >= 0)
+    return [
+      new RegionAcks(raft.regionOf(lastWriteShard), () => journals[lastWriteShard].durable() >= lastWritePosition),
+    ];
+  const led = raft.regions.filter(({ mode }) => mode >= MODE.paused);
+  return (led.length > 0 ? led : [raft.regions[0]]).map((region) => {
+    const uncommitted = hasRules(session) ? journals.filter(({ shard }) => raft.regionOf(shard) === region) : [];
+    const heads = uncommitted.map((journal) => journal.head());
+    return new RegionAcks(region, () => uncommitted.every((journal, i) => journal.durable() >= heads[i]));
+  });
 }
 
 /** Returns the handler of WAIT or WAITAOF, whose arguments `readOptions` reads. */
@@ -81,23 +109,26 @@ function waitForCopies(
   { local, replicas, timeoutMs }: WaitOptions,
   reply: ReplyWriter,
 ): void {
-  const copies = new WriteAcks(session);
+  if (mayHaveLostLastWrite(session)) return reply.error(NOT_LEADER);
+  const acks = acksOf(session);
+  const least = (kind: 'local' | 'followers'): number => Math.min(...acks.map((region) => region[kind]));
+  const isDeposed = (): boolean => acks.some((region) => region.isDeposed);
   const stream = session.server.replication;
   // All writes of this connection precede this replication offset, or are in the snapshot of a replica that connects
   // later.
   const offset = stream.changedNow();
   const count = (): number =>
-    copies.followers + (stream.isOpen ? stream.replicas.countCopies(offset, local !== null) : 0);
+    least('followers') + (stream.isOpen ? stream.replicas.countCopies(offset, local !== null) : 0);
   const answer = (to: ReplyWriter): void => {
-    if (copies.isDeposed) return to.error(NOT_LEADER);
+    if (isDeposed()) return to.error(NOT_LEADER);
     if (local !== null) {
       to.array(2);
-      to.integer(copies.local);
+      to.integer(least('local'));
     }
     to.integer(count());
   };
   const areDurable = (): boolean =>
-    copies.isDeposed ? !mayRepeatWait(session) : count() >= replicas && copies.local >= (local ?? 0);
+    isDeposed() ? !mayRepeatWait(session) : count() >= replicas && least('local') >= (local ?? 0);
   if (areDurable() || session.isExecuting) return answer(reply);
   if (stream.isOpen && stream.replicas.candidates().length > 0) stream.requestAck(offset);
   session.server.blocked.blockUntil(session, args, timeoutMs, answer, { positions: NEVER_DURABLE, areDurable }, reply);

@@ -212,9 +212,7 @@ export class DataReplies implements ReplyLedger {
       marks[at + 2] = position;
     }
     if (shard === WIDE_WRITE) return;
-    const client = raftClient(session);
-    client.lastWriteShard = shard;
-    client.lastWritePosition = position;
+    raftClient(session).recordWrite(this.raft.regionOf(shard), shard, position);
     // The commit of this write proves that the node was still leader after the quantum arrived. This does not apply
     // with durability rules, under which the reply might not wait for the commit.
     if (this.ctx.rules === null) this.provedIn[this.raft.regionOfShard[shard]] = this.quantum;

@@ -7,10 +7,12 @@ import type { Args } from '../../../resp/args.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { slotOf } from '../../../storage/keyspace/slot.ts';
 import { BUSY_BITS } from '../../../storage/shard/shared-memory.ts';
+import { mayHaveLostLastWrite } from '../commands/quorum-wait.ts';
 import { HERE, type RegionGate } from '../data/region-gate.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState } from '../raft-memory.ts';
 import { redirectsByMoved } from '../raft-settings.ts';
+import { LINK_STATE } from '../relayed.ts';
 import { ROUTE } from './command-routes.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import type { Call } from './request-writer.ts';
@@ -46,7 +48,9 @@ export class CommandRegions {
   ): number {
     if (route < ROUTE.data || route === ROUTE.subscribe) return HERE;
     // While a script is busy on this node, run the command here, because SCRIPT KILL is meant for that script.
-    if (route >= ROUTE.leader) return (bits & BUSY_BITS) !== 0 ? HERE : this.withoutKeys(route);
+    if (route >= ROUTE.leader && (bits & BUSY_BITS) !== 0) return HERE;
+    if (route === ROUTE.lastWrite && !this.redirects) return this.ofLastWrite(session);
+    if (route >= ROUTE.leader) return this.withoutKeys(route);
     const isBound = requests !== undefined && (requests.watch === 'open' || requests.snapshot === 'open');
     const { readMode } = raftClient(session);
     // Disable follower reads during WATCH or a snapshot: a stale read after WATCH could miss a change that EXEC does
@@ -62,6 +66,17 @@ export class CommandRegions {
 
   private leads(region: number): boolean {
     return this.raft.regions[region].mode === MODE.leading;
+  }
+
+  private ofLastWrite(session: Session): number {
+    // The command then fails, for which it needs no leader.
+    if (mayHaveLostLastWrite(session)) return HERE;
+    const { lastWriteRegion, linkState } = raftClient(session);
+    // On a new relay link, the client's own node has chosen this one for a write that it has sent on an earlier link.
+    const isChosen = lastWriteRegion < 0 && linkState !== LINK_STATE.none;
+    if (isChosen && this.raft.regionOfShard.some((region) => this.leads(region))) return HERE;
+    const region = Math.max(lastWriteRegion, 0);
+    return this.leads(region) ? HERE : region;
   }
 
   private withoutKeys(route: number): number {

@@ -368,6 +368,7 @@ export class CommandRelay implements Relay {
     counters[COUNTER.relayedCommands]++;
     session.lastCommand = command.id;
     raftClient(session).hasUsedOtherNode ||= route === ROUTE.data || command.isWrite;
+    if (route === ROUTE.data && mayChange(session, command)) raftClient(session).recordWrite(this.raft.regions[region]);
     try {
       client.writer.send(command, route, args, region);
       return ANSWERED;
@@ -384,7 +385,7 @@ export class CommandRelay implements Relay {
   private catchesUp(session: Session, client: RelayedClient, command: CommandInfo, region: number): boolean {
     if (raftClient(session).readMode !== READ_MODE.after || this.routes[command.id] !== ROUTE.data || !client.isNeutral)
       return false;
-    if (((session.multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0) return false;
+    if (mayChange(session, command)) return false;
     const ageMs = dataAgeMs(this.raft.regions[region], session.server.uptimeMs());
     const maxAgeMs = this.worker.settings.number('raft-max-staleness');
     return ageMs >= 0 && ageMs <= maxAgeMs && this.mayWait(session, maxAgeMs);
@@ -438,4 +439,9 @@ export class CommandRelay implements Relay {
     this.worker.reply.error(notLeaderError(raftClient(session).linkNonce));
     return ANSWERED;
   }
+}
+
+/** Returns true if a command, or the transaction that it ends, may change data. */
+function mayChange({ multi }: Session, command: CommandInfo): boolean {
+  return ((multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0;
 }

@@ -20,10 +20,12 @@ export const ROUTE = {
   watch: 3,
   snapshot: 4,
   leader: 5,
+  /** The command runs on the leader of the region of the connection's last write. */
+  lastWrite: 6,
   /** The command runs on the leader and also locally, so that read-only scripts can run on this node. */
-  both: 6,
-  subscribe: 7,
-  token: 8,
+  both: 7,
+  subscribe: 8,
+  token: 9,
 } as const;
 
 const NAMED: readonly [route: number, names: RegExp][] = [
@@ -31,11 +33,12 @@ const NAMED: readonly [route: number, names: RegExp][] = [
   [ROUTE.discovery, /^sentinel\|(get-master-addr-by-name|masters?)$|^cluster\|(slots|shards)$|^p?sync$/],
   [ROUTE.watch, /^watch$/],
   [ROUTE.snapshot, /^client\|snapshot$/],
+  [ROUTE.lastWrite, /^wait(aof)?$/],
   [ROUTE.both, /^script\|(load|flush)$/],
   [ROUTE.subscribe, /^[ps]?subscribe$/],
   [ROUTE.token, /^client\|token$/],
 ];
-const AT_LEADER = /^(s?publish|wait|waitaof)$|^(pubsub|script|function)\|/;
+const AT_LEADER = /^s?publish$|^(pubsub|script|function)\|/;
 /** Local commands that have the same effect on the leader, so a transaction that contains them may be forwarded. */
 const ANYWHERE = /^(ping|echo|time|select|unwatch|client\|once)$/;
 
