@@ -186,7 +186,9 @@ export class ShardMaintenance {
 
   /** Tells the readers of the journal to discard the parts of a value that will get no end record. */
   private abortParts(shard: number, now: number): void {
-    const { ctx } = this.executor;
+    const { ctx, dependencies } = this.executor;
+    // A replacement of the AOF pauses writes, and fails if a journal grows. Raft's snapshots wait for this record.
+    if ((this.deps.process[PROCESS.state] & STATE.pausedWrites) !== 0 && dependencies.ledger === null) return;
     ctx.beginBackground(0, now, false);
     writeAbort((argc) => ctx.records.journals.start(ctx, ctx.spaces[shard], 0, argc));
     this.executor.publish();

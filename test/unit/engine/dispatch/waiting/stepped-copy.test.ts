@@ -317,6 +317,26 @@ test('the command finishes even if a pause cancels each of its copies', () => {
   expect(pair.finish(client)).toBe(OK);
 });
 
+test('the AOF does not grow during a pause, even if a copy has left parts without an end', () => {
+  const rig = new WorkerRig({ workers: 1, shards: 2 });
+  const { access, executor } = rig.workers[0];
+  const maintenance = new ShardMaintenance({
+    ...access,
+    executor,
+    owns: () => true,
+    isAbandoned: () => false,
+    uptimeMs: () => 0,
+  });
+  access.headers[1].i32[SHARD.openParts] = OPEN_PARTS.unowned;
+  access.setState(STATE.pausedWrites, true);
+  maintenance.tick(rig.nowMs);
+  expect(rig.journals[1].records).toBe(0);
+  access.setState(STATE.pausedWrites, false);
+  maintenance.tick(rig.nowMs);
+  expect(rig.journals[1].records).toBe(1);
+  expect(access.headers[1].i32[SHARD.openParts]).toBe(OPEN_PARTS.none);
+});
+
 test('a queued copy does not measure its value again while it waits', () => {
   const pair = new Pair();
   const clients = times(3, (n) => pair.begin('COPY', 'b', `{a}${n}`));
