@@ -13,7 +13,8 @@ const KINDS = {
   'a broken link':
     /^. (Connection with (master|replica \S+) lost|Sync with master failed|Replica \S+ is disconnected: the replication ID|No connection to node|Cluster link .* is closed)/,
   'a full sync': /^\* Full resync from master/,
-  'an election': /^\* (Raft region \d+: (no leader is known|.* leads in term)|Starting a failover election)/,
+  'an election':
+    /^(\* (Raft region \d+: (no leader is known|.* leads in term)|Starting a failover election)|# Background AOF rewrite failed: the leader has changed)/,
   'a failed node': /^. (Marking node \w+ as failing|Cluster state changed: fail)/,
   'a stopped rewrite': /^# Background AOF rewrite failed: it was stopped/,
   'a stopped migration': /^# Slot migration \w+ has stopped/,
