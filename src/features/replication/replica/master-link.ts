@@ -81,7 +81,7 @@ export class MasterLink {
   constructor(worker: WorkerThread, parallel: () => ParallelApply) {
     this.worker = worker;
     this.parallel = parallel;
-    this.targets = new SnapshotTargets(worker);
+    this.targets = new SnapshotTargets(worker, () => this.continue());
     this.applyErrors = new ApplyErrors(worker);
     worker.host.atExit(() => this.socket?.close());
   }

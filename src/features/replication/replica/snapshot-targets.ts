@@ -5,13 +5,16 @@
 
 import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../native-free-shm/sync/broadcast-pipe.ts';
 import { mainPort } from '../../../config/listeners.ts';
-import { closeQuietly, OPEN, removeQuietly, writeAllParts } from '../../../env/files.ts';
+import { writeAllInPool } from '../../../env/file-system.ts';
+import { closeQuietly, OPEN, removeQuietly } from '../../../env/files.ts';
+import type { Host } from '../../../env/host.ts';
 import { temporaryName } from '../../../server/persistence/snapshots.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { LinkError, type SnapshotTarget } from '../psync-client.ts';
 import type { SyncSource } from '../sync-messages.ts';
 
 const PIPE_BYTES = 4 * 2 ** 20;
+const WRITE_BYTES = 2 ** 20;
 /**
  * The workers are woken only after this many bytes: masters send small chunks, and waking all workers costs more than
  * loading one chunk.
@@ -30,9 +33,12 @@ export class SnapshotTargets {
   private readonly worker: WorkerThread;
   /** The pipe is reused, because shared memory is freed only after every thread has collected its garbage. */
   private pipe: PipeMemory | null = null;
+  private readonly resume: () => void;
 
-  constructor(worker: WorkerThread) {
+  /** `resume` must offer the buffered input to the open target again. */
+  constructor(worker: WorkerThread, resume: () => void) {
     this.worker = worker;
+    this.resume = resume;
   }
 
   /** Calls `load` as soon as the workers can begin. No earlier load may be running. Throws LinkError. */
@@ -86,30 +92,73 @@ export class SnapshotTargets {
     // The file name stays the same across restarts, so that files left by crashes do not fill the disk.
     const path = `${settings.path('dir')}/${temporaryName(settings, `master-${mainPort(settings) || machine.pid}`)}`;
     removeQuietly(files, path);
-    const fd = onDisk(() => files.open(path, OPEN.create));
-    let size = 0;
-    return {
-      write: (bytes) => {
-        if (bytes.length > 0) onDisk(() => writeAllParts(files, fd, [bytes], size));
-        size += bytes.length;
-        return bytes.length;
-      },
-      complete: () => {
-        closeQuietly(files, fd);
-        load(path);
-      },
-      abandon: () => {
-        closeQuietly(files, fd);
-        removeQuietly(files, path);
-      },
-    };
+    return new SnapshotFile(host, path, load, this.resume);
   }
 }
 
-function onDisk<T>(call: () => T): T {
-  try {
-    return call();
-  } catch (error) {
-    throw new LinkError(`the snapshot cannot be stored: ${(error as Error).message}`);
+/**
+ * Writes a snapshot to a file in the thread pool, because the kernel makes a fast writer wait for the disk, and this
+ * thread serves clients. Bytes are accepted only once they are written, so no write is running at `complete`.
+ */
+class SnapshotFile implements SnapshotTarget {
+  private readonly host: Host;
+  private readonly path: string;
+  private readonly load: Load;
+  private readonly resume: () => void;
+  private readonly fd: number;
+  private readonly buffer = Buffer.allocUnsafeSlow(WRITE_BYTES);
+  private writing: Promise<void> | null = null;
+  private failure: unknown = null;
+  private writtenBytes = 0;
+  private acceptedBytes = 0;
+
+  constructor(host: Host, path: string, load: Load, resume: () => void) {
+    this.host = host;
+    this.path = path;
+    this.load = load;
+    this.resume = resume;
+    try {
+      this.fd = host.files.open(path, OPEN.create);
+    } catch (error) {
+      throw notStored(error);
+    }
   }
+
+  write(bytes: Buffer): number {
+    if (this.failure !== null) throw notStored(this.failure);
+    if (this.writing !== null) return 0;
+    const accepted = this.writtenBytes - this.acceptedBytes;
+    this.acceptedBytes = this.writtenBytes;
+    if (bytes.length > accepted) this.writing = this.append(bytes.copy(this.buffer, 0, accepted));
+    return accepted;
+  }
+
+  private async append(length: number): Promise<void> {
+    try {
+      await writeAllInPool(this.host.files, this.fd, this.buffer.subarray(0, length), this.writtenBytes);
+      this.writtenBytes += length;
+    } catch (error) {
+      this.failure = error;
+    }
+    this.writing = null;
+    this.host.soon(this.resume);
+  }
+
+  complete(): void {
+    closeQuietly(this.host.files, this.fd);
+    this.load(this.path);
+  }
+
+  abandon(): void {
+    const { files } = this.host;
+    removeQuietly(files, this.path);
+    // Closing frees the blocks, which can take long. The descriptor is released even if close fails.
+    Promise.resolve(this.writing)
+      .then(() => files.inPool.close(this.fd))
+      .catch(() => {});
+  }
+}
+
+function notStored(error: unknown): LinkError {
+  return new LinkError(`the snapshot cannot be stored: ${(error as Error).message}`);
 }
