@@ -40,6 +40,8 @@ export interface ConfigSetContext {
    */
   apply(names: readonly string[], undo: () => void): string | null;
   askAcceptor(step: AcceptorStep): void;
+  /** Returns true if the stored value of `appendonly` or `durability-rule` is not in effect yet. */
+  areFilesChanging(): boolean;
   warn(text: string): void;
 }
 
@@ -184,7 +186,8 @@ export function configSet(
       names.set(setting.name, name);
       changes.set(setting.name, value);
     }
-    error = lateFailureError(names);
+    const pending = fileValues.keys().filter(() => context.areFilesChanging());
+    error = lateFailureError(names, pending);
     return error === null ? changes : null;
   });
   if (error !== null) return error;
@@ -233,11 +236,14 @@ function findSettings(
   return wanted;
 }
 
-/** Refuses to change data in a CONFIG SET that can still fail afterwards, when the acceptor responds. */
-function lateFailureError(names: ReadonlyMap<SettingName, string>): string | null {
-  const setting = names.keys().find(changesData);
+/**
+ * Refuses to change data in a CONFIG SET that can still fail afterwards, when the acceptor responds. The settings in
+ * `pending` count as changed, because their stored values are not in effect yet.
+ */
+function lateFailureError(names: ReadonlyMap<SettingName, string>, pending: Iterable<SettingName>): string | null {
+  const setting = [...names.keys(), ...pending].find(changesData);
   return setting !== undefined && names.keys().some(asksAcceptor)
-    ? configSetError(names.get(setting)!, SET_SEPARATELY)
+    ? configSetError(names.get(setting) ?? setting, SET_SEPARATELY)
     : null;
 }
 

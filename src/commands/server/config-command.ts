@@ -90,6 +90,7 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
       step.handOver();
       control.ask(session, step.request, step.undo);
     },
+    areFilesChanging: () => areFilesChanging(session.server),
     warn: (text) => control.logAt('warning', text),
   });
   if (error !== null) return reply.error(error);
@@ -104,6 +105,11 @@ export function setSettings(session: Session, pairs: readonly [string, string][]
     const rules = passwordRules(pairs[given.indexOf('requirepass')][1]);
     keeper.change(session, { kind: 'set', name: DEFAULT_USER, rules }, undoAll);
   } else if (!isAnsweredLater) reply.ok();
+}
+
+function areFilesChanging({ settings, journals, durabilityRules }: ServerContext): boolean {
+  const isOn = journals.some((journal) => journal.isRecoverable);
+  return settings.flag('appendonly') !== isOn || settings.text('durability-rule') !== durabilityRules();
 }
 
 /** Returns an error message if the current settings conflict with each other or with the data set, otherwise null. */

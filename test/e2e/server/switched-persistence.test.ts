@@ -188,6 +188,15 @@ test('a repeated CONFIG SET appendonly yes also replies only when the files are 
   expect(await countKeysAfterRestart()).toBe(2);
 });
 
+test('a repeated appendonly yes counts as a change beside the workers, until the files are in place', async () => {
+  const { client, finish } = await startTurningOn();
+  const command = ['CONFIG', 'SET', 'appendonly', 'yes', 'min-workers', 2];
+  expect(await client.call(...command)).toEqual(errorLike(/'appendonly'.* separate CONFIG SET/));
+  await finish();
+  await client.must('CONFIG', 'SET', 'appendonly', 'yes');
+  expect(await client.call(...command)).toBe('OK');
+});
+
 test('a shutdown waits for the AOF that is being turned on', async () => {
   const { server, finish, countKeysAfterRestart } = await startTurningOn();
   const stopped = server.stop();

@@ -30,6 +30,7 @@ function changed(text: string, pairs: [string, string][]): SettingValues {
     directory: (_base: string, path: string) => path,
     apply: () => null,
     askAcceptor() {},
+    areFilesChanging: () => false,
     warn() {},
   };
   expect(configSet(store, pairs, context)).toBe(null);

@@ -191,6 +191,7 @@ describeWith([STOCK.program], 'settings compared with Redis', () => {
       directory: (_base, path) => path,
       apply: () => null,
       askAcceptor() {},
+      areFilesChanging: () => false,
       warn() {},
     });
   const stockSet = async (pairs: [string, string][]): Promise<string | null> => {

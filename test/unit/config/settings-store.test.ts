@@ -17,6 +17,7 @@ function context(parts: Partial<ConfigSetContext> = {}): ConfigSetContext {
     directory: (_base, path) => path,
     apply: () => null,
     askAcceptor() {},
+    areFilesChanging: () => false,
     warn() {},
     ...parts,
   };
