@@ -42,6 +42,8 @@ import type { ServiceManager } from './service-manager.ts';
 const REFUSED = '-ERR Errors trying to SHUTDOWN. Check logs.\r\n';
 const NO_FAILOVER = '-ERR SHUTDOWN FAILOVER needs other nodes that can take over.\r\n';
 const INCOMPLETE = 'The AOF could not be written completely before exiting';
+const WAITS_FOR_AOF =
+  'The shutdown waits for the new AOF. To exit without it, use SHUTDOWN FORCE or repeat the signal.';
 const JOURNAL_STOP_MS = 60_000;
 const FILES_POLL_MS = 10;
 /** An exiting host program waits at most this long for the final fsync of its embedded server. */
@@ -221,8 +223,8 @@ export class Shutdown {
     const { log, access, supervisor, hooks } = this.deps;
     const refusal = this.refusalOf(request);
     if (refusal !== null) return refuse(refusal);
-    while (request.save !== false && this.isReloadingUnsaved) await this.deps.host.pause(FILES_POLL_MS);
-    if (!request.force && this.deps.dataFiles.isTurningOn) await this.waitForNewAof();
+    if (!request.force && this.deps.dataFiles.isTurningOn) log.line('warning', WAITS_FOR_AOF);
+    while (this.waitsForFiles(request)) await this.deps.host.pause(FILES_POLL_MS);
     if (this.isLoading) return this.exitWhileLoading();
     if (this.deps.isBusy()) {
       // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
@@ -268,16 +270,12 @@ export class Shutdown {
   }
 
   /**
-   * Waits until the AOF that is being turned on is in place, because it may be the only copy of acknowledged writes.
-   * A slow script ends the wait, because it may hold its latches for ever.
+   * True while an operation on the files must end first. An AOF that is being turned on may be the only copy of
+   * acknowledged writes. A slow script ends the wait for it, because the script may hold its latches for ever.
    */
-  private async waitForNewAof(): Promise<void> {
-    const { log, host, dataFiles, isBusy } = this.deps;
-    log.line(
-      'warning',
-      'The shutdown waits for the new AOF. To exit without it, use SHUTDOWN FORCE or repeat the signal.',
-    );
-    while (dataFiles.isTurningOn && !isBusy()) await host.pause(FILES_POLL_MS);
+  private waitsForFiles({ save, force }: ShutdownRequest): boolean {
+    const { dataFiles, isBusy } = this.deps;
+    return (save !== false && this.isReloadingUnsaved) || (!force && dataFiles.isTurningOn && !isBusy());
   }
 
   /**
