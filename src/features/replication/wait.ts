@@ -75,8 +75,12 @@ export function waitaof(session: Session, args: Args, reply: ReplyWriter): void 
   const offset = replication.changedNow();
   const synced = (): number => replication.replicas.countCopies(offset, true);
   const answer = (to: ReplyWriter): void => {
+    const isSynced = positions.length > 0 && areSynced(journals, positions);
+    // `appendonly no` discards a broken journal, and its positions then count as synced. So they are read first.
+    const isLost = !journals[0].isDataSetInPlace;
+    if (isLost && local === 1) return to.error(NO_JOURNAL);
     to.array(2);
-    to.integer(positions.length > 0 && areSynced(journals, positions) ? 1 : 0);
+    to.integer(isSynced && !isLost ? 1 : 0);
     to.integer(synced());
   };
   const areDurable = (): boolean => (local === 0 || areSynced(journals, positions)) && synced() >= replicas;

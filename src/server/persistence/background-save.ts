@@ -138,7 +138,7 @@ class SaveRun {
       else if (error instanceof SnapshotLossy) this.result.errorText = LOSSY;
       else if (isAllocationFailure(error))
         this.result.errorText = 'Out of memory while allocating a buffer for a value';
-      else if (isSystemError(error)) this.result.errorText = error.message;
+      else if (isSystemError(error)) Object.assign(this.result, { errorText: error.message, errno: errnoOf(error) });
       else if (error instanceof EntryTooLarge || error instanceof SnapshotOutOfMemory)
         this.result.errorText = error.message;
       else throw error;

@@ -203,6 +203,7 @@ export class BackgroundThread {
  */
 function addResult(total: SaveResult, result: SaveResult): void {
   total.errorText ||= result.errorText;
+  total.errno ||= result.errno;
   total.keys += result.keys;
   total.lossyKeys += result.lossyKeys;
   total.fileBytes += result.fileBytes;

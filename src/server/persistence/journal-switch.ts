@@ -10,7 +10,6 @@ import type { SettingValue } from '../../config/settings-codec.ts';
 import { configSetError, type FilesRequest } from '../../config/settings-config.ts';
 import type { SettingName } from '../../config/settings-table.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import { ERRNO } from '../../env/files.ts';
 import { NO_JOURNAL, THREADS_SHARE_FILES } from '../../env/runtime.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
@@ -60,11 +59,12 @@ export class JournalSwitch {
       isStale = hasFiles && rules.hasNone && access.spaces.some((ks) => hasUnjournalledKey(ks, rules));
     });
     if (!isStale) return;
-    const errorText = await files.run('starting', () => new NewDataSet(files, { isWanted: () => true }).replace());
+    const dataSet = new NewDataSet(files, { isWanted: () => true });
+    const errorText = await files.run('starting', () => dataSet.replace());
     if (errorText === null) return;
     // A full disk must not prevent the server from serving reads.
     log.line('warning', `The AOF cannot be adapted to the durability rules: ${errorText}`);
-    files.abandonFiles(ERRNO.EIO);
+    files.abandonFiles(dataSet.errno);
   }
 
   private async answer({ name, appendonly, rules }: FilesRequest): Promise<string> {

@@ -61,6 +61,8 @@ export class NewDataSet {
   aside: string | null = null;
   /** True once there is no way back: the new rules and data are in effect, even if `replace` fails. */
   isInEffect = false;
+  /** The system's error number after a failure, as `errnoOf` returns it. */
+  errno = 0;
   private readonly owner: DataFiles;
   private readonly deps: DataFilesDeps;
   private readonly order: Replacement;
@@ -106,6 +108,7 @@ export class NewDataSet {
       return null;
     } catch (error) {
       if (!(error instanceof DataSetError) && !isSystemError(error)) throw error;
+      this.errno = errnoOf(error);
       return this.hasDiskError ? this.owner.control.diskErrorText() : error.message;
     } finally {
       await snapshots.whileRunning(() => this.cleanUp());
@@ -130,7 +133,7 @@ export class NewDataSet {
     if (cut === null) throw failure;
     this.order.started?.();
     const written = await snapshots.writeBases({ ...cut, rules }, directories, () => this.baseName);
-    if (written.errorText !== '') throw new DataSetError(written.errorText);
+    if (written.errorText !== '') throw Object.assign(new DataSetError(written.errorText), { errno: written.errno });
     this.keys = written.keys;
     this.baseBytes = written.fileBytes;
     return directories.map((directory) => `${directory}/${this.baseName}`);

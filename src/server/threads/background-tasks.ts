@@ -115,6 +115,8 @@ export const LOSSY = 'the dialect cannot represent a value';
 /** The outcome of a SaveTask, or of all tasks of a snapshot. `errorText` is '' on success. */
 export interface SaveResult {
   errorText: string;
+  /** The system's error number if a system call has failed, otherwise 0. */
+  errno: number;
   keys: number;
   /** The number of keys that were written without some attribute, because the dialect does not support it. */
   lossyKeys: number;
@@ -126,7 +128,7 @@ export interface SaveResult {
 
 /** Returns the result of a save that has done nothing yet. */
 export function emptySaveResult(): SaveResult {
-  return { errorText: '', keys: 0, lossyKeys: 0, fileBytes: 0, longestSliceMs: 0, keptBytes: 0 };
+  return { errorText: '', errno: 0, keys: 0, lossyKeys: 0, fileBytes: 0, longestSliceMs: 0, keptBytes: 0 };
 }
 
 /** A task for the background thread or a helper. */

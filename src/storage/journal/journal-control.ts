@@ -12,6 +12,7 @@ import { isUnchanged } from '../../../native-free-shm/sync/memory-order.ts';
 import { closeQuietly, errnoOf, errnoText, type Files, isNoSpace } from '../../env/files.ts';
 import type { Journal } from './journal.ts';
 import {
+  DATA_SET,
   exclusively,
   GLOBAL,
   JOURNAL_STATE,
@@ -66,13 +67,13 @@ export class JournalControl {
     return isNoSpace(this.i32[GLOBAL.errno]);
   }
 
-  /** See GLOBAL.provisional. It changes only under all latches. */
+  /** See DATA_SET.provisional. It changes only under all latches. */
   get isProvisional(): boolean {
-    return Atomics.load(this.i32, GLOBAL.provisional) !== 0;
+    return Atomics.load(this.i32, GLOBAL.dataSet) === DATA_SET.provisional;
   }
 
   set isProvisional(value: boolean) {
-    Atomics.store(this.i32, GLOBAL.provisional, Number(value));
+    Atomics.store(this.i32, GLOBAL.dataSet, value ? DATA_SET.provisional : DATA_SET.inPlace);
   }
 
   get hasFiles(): boolean {
@@ -166,12 +167,13 @@ export class JournalControl {
    */
   discardJournals(files: Files): void {
     this.detachFiles(files);
+    // This comes first, because reopening advances the durable positions.
+    Atomics.store(this.i32, GLOBAL.dataSet, DATA_SET.discarded);
     const closed = { fd: -1, fileBytes: 0, salt: 0, policy: POLICY.none };
     reopenJournals(
       this.memory,
       this.words.map((words) => ({ ...closed, position: words.loadHead() })),
     );
-    this.isProvisional = false;
     this.clearErrors();
   }
 

@@ -110,8 +110,8 @@ export const GLOBAL = {
   commitLogErrno: 57,
   /** 1 if a rewrite has asked the journal thread to postpone its next periodic group commit. */
   gapWanted: 58,
-  /** 1 while the journals write to a data set that is not in place yet, so that a restart would not load it. */
-  provisional: 59,
+  /** Whether a restart would load the records that count as durable, as a value of DATA_SET. */
+  dataSet: 59,
   /** The words of the sync lanes. */
   lanes: 256,
   /** The statistics of disk-waits.ts, after the words of MAX_LANES lanes. */
@@ -132,6 +132,15 @@ export const SYNC_STATISTIC = {
   longestSyncMs: 3,
   commits: 4,
   syncMs: 5,
+} as const;
+
+/** Values of GLOBAL.dataSet. */
+export const DATA_SET = {
+  inPlace: 0,
+  /** The journals write to a data set that is not in place yet. */
+  provisional: 1,
+  /** The journals were closed without writing or syncing their last records. */
+  discarded: 2,
 } as const;
 
 /** Bits of GLOBAL.state. */

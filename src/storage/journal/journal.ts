@@ -29,7 +29,15 @@ import { ChangeTable } from './change-table.ts';
 import type { DiskWaits } from './disk-waits.ts';
 import { enterEpoch, leaveEpoch, NO_EPOCH, openEpoch } from './epochs.ts';
 import { type FlushResult, JointFlush } from './joint-flush.ts';
-import { GLOBAL, type JournalMemory, JournalWords, NO_RECORDS, POLICY, type Policy } from './journal-memory.ts';
+import {
+  DATA_SET,
+  GLOBAL,
+  type JournalMemory,
+  JournalWords,
+  NO_RECORDS,
+  POLICY,
+  type Policy,
+} from './journal-memory.ts';
 import { RecordLog } from './record-log.ts';
 
 /**
@@ -110,7 +118,12 @@ export class Journal extends RecordLog {
 
   /** True if a restart would load the durable records: the journal is enabled, and its data set is in place. */
   get isRecoverable(): boolean {
-    return this.enabled && Atomics.load(this.i32, GLOBAL.provisional) === 0;
+    return this.enabled && this.isDataSetInPlace;
+  }
+
+  /** False if the data set is provisional or was discarded. It stays true if the journals are synced and closed. */
+  get isDataSetInPlace(): boolean {
+    return Atomics.load(this.i32, GLOBAL.dataSet) === DATA_SET.inPlace;
   }
 
   get policy(): Policy {

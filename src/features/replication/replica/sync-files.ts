@@ -6,6 +6,7 @@
 import { type Files, OPEN, removeQuietly } from '../../../env/files.ts';
 import { replaceOpenFile } from '../../../env/windows-files.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
+import { CANNOT_WRITE } from '../../../server/persistence/data-files.ts';
 import { claimsOf } from '../../../server/persistence/directory-claim.ts';
 import { NewDataSet, type Replacement } from '../../../server/persistence/new-data-set.ts';
 import type { SyncSource } from '../sync-messages.ts';
@@ -23,8 +24,10 @@ export async function replaceJournal(
   log.line('notice', 'MASTER <-> REPLICA sync: Writing the new data to the AOF');
   const dataSet = new NewDataSet(dataFiles, { hidden, isWanted });
   const errorText = await dataSet.replace();
-  // After a later failure the data is in memory, and JournalRenewal writes it again.
-  return dataSet.isInEffect ? null : errorText;
+  if (errorText === null || !dataSet.isInEffect) return errorText;
+  // The data is in memory, and JournalRenewal writes it again.
+  log.line('warning', `MASTER <-> REPLICA sync: The new data is in use, but ${CANNOT_WRITE}: ${errorText}`);
+  return null;
 }
 
 /**

@@ -154,6 +154,29 @@ export const DISK_DRILLS: Record<string, Drill> = {
       LOG → # …`);
   },
 
+  async 'a broken AOF is turned off, and a start has no space for new files'(lab) {
+    await lab.start({ appendonly: 'yes', appendfsync: 'no' });
+    await lab.play('SET a 1');
+    lab.machine.syncFailureChance = 1;
+    await lab.play(`
+      b: WAITAOF 1 0 0 → later
+      INFO ⇒ aof_last_write_status:err
+      CONFIG SET appendonly no
+      b: → -ERR …appendonly is disabled.`);
+    lab.machine.syncFailureChance = 0;
+    await lab.play(`SET b ${'0123456789'.repeat(90)}; CONFIG SET appendonly yes; WAITAOF 1 0 0 → OK; OK; [1 0]`);
+    lab.takeLog('# …');
+    await lab.shutDown();
+    lab.disk.freeBytes = 100;
+    await lab.start({ 'durability-rule': 'a none' });
+    await lab.play(`
+      LOG → # The AOF cannot be adapted to the durability rules: ENOSPC…
+      SET c 1 → -MISCONF…no space left…`);
+    lab.disk.freeBytes = Number.POSITIVE_INFINITY;
+    await lab.play('SET c 1 ⇒ OK');
+    lab.takeLog('# …');
+  },
+
   async 'the files are removed'(lab, choice) {
     await lab.start({ appendonly: 'yes' });
     await lab.fill('a');
