@@ -1,15 +1,53 @@
 /** A replica whose master is a script: it fails in the handshake, falls silent, or sends what cannot be applied. */
+import { LF } from '../../../../src/resp/ascii.ts';
+import { decodeReply, replyEnd } from '../../../support/reply-reader.ts';
 import type { Server } from '../server.ts';
+import type { Endpoint, Network } from '../world/network.ts';
 import { type Bench, type Drill, OWN_IP } from './bench.ts';
 import { type Command, frames, type Wire } from './wire.ts';
 
-const MASTER_PORT = 7000;
+export const MASTER_PORT = 7000;
 const MARK = 'm'.repeat(40);
 const ERROR_FILE = '/data/dump.rdb.apply-error';
 
 /** Returns an RDB file without a checksum. Its one key is `loaded`, whose value has the given type code. */
 const rdbOf = (value: string, type = '\x00'): string =>
   `REDIS0009\xfe\x00${type}\x06loaded${String.fromCharCode(value.length)}${value}\xff${'\0'.repeat(8)}`;
+
+/**
+ * Plays a master for a drill without a Bench. It sends a snapshot with these keys to the first replica, and accepts no
+ * other. The sync has ended once the replica has acknowledged it or closed the connection.
+ */
+export function offerSnapshot(network: Network, keys: string[]): { hasEnded(): boolean; close(): void } {
+  const entries = keys.map((key) => `\x00${String.fromCharCode(key.length)}${key}\x011`);
+  const rdb = `REDIS0009\xfe\x00${entries.join('')}\xff${'\0'.repeat(8)}`;
+  let link: Endpoint | undefined;
+  let input: Buffer = Buffer.alloc(0);
+  let isAcknowledged = false;
+  const answer = (endpoint: Endpoint): void => {
+    if (endpoint.hasInput) input = Buffer.concat([input, endpoint.read(Infinity)]);
+    for (let end: number; (end = replyEnd((input = withoutKeepalives(input)), 0)) > 0; input = input.subarray(end)) {
+      const [name, option] = decodeReply(input.subarray(0, end)) as string[];
+      const reply = name === 'PSYNC' ? `+FULLRESYNC ${'f'.repeat(40)} 0\r\n$${rdb.length}\r\n${rdb}` : '+OK\r\n';
+      if (option === 'ACK') isAcknowledged = true;
+      else endpoint.write(Buffer.from(reply, 'latin1'));
+    }
+  };
+  const stopListening = network.listen(OWN_IP, MASTER_PORT, (endpoint) => {
+    stopListening();
+    link = endpoint;
+    endpoint.onChange = () => answer(endpoint);
+  });
+  return {
+    hasEnded: () => isAcknowledged || (link !== undefined && (link.hasInputEnded || link.error !== null)),
+    close() {
+      stopListening();
+      link?.close();
+    },
+  };
+}
+
+const withoutKeepalives = (input: Buffer): Buffer => (input[0] === LF ? withoutKeepalives(input.subarray(1)) : input);
 
 class Master {
   readonly bench: Bench;
