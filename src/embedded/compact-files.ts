@@ -15,7 +15,6 @@ import { DamageError } from '../storage/files/damage.ts';
 import { readShardManifest, shardFiles } from '../storage/files/data-set.ts';
 import { recordedFlushes } from '../storage/files/recorded-flushes.ts';
 import { Journal } from '../storage/journal/journal.ts';
-import { JournalControl } from '../storage/journal/journal-control.ts';
 import { LOADING_BITS } from '../storage/shard/shared-memory.ts';
 import type { ClockEffects } from './clock-effects.ts';
 import type { EmbeddedHost } from './embedded-host.ts';
@@ -43,14 +42,14 @@ export async function compactFiles(
 }
 
 async function compact(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEffects, moment: Moment): Promise<void> {
-  const { settings, saving, saves, access, shutdown, memory } = acceptor;
+  const { settings, saving, saves, access, shutdown, dataFiles } = acceptor;
   const minSize = settings.number(MIN_SIZE);
   const minBytes = minSize === settingByName(MIN_SIZE)!.defaultValue ? MIN_BYTES : minSize;
   const mayRewrite = (): boolean =>
     !host.hasEnded &&
     !shutdown.hasBegun &&
     (access.stateBits() & LOADING_BITS) === 0 &&
-    new JournalControl(memory.journal).state === 0 &&
+    dataFiles.control.state === 0 &&
     saving.rewritableBytes() > minBytes;
   // Expired keys would otherwise count as data, and be copied to the new base.
   if (mayRewrite()) await effects.removeExpired();

@@ -95,23 +95,12 @@ async function listen({ listeners, featureParts, startup }: Acceptor): Promise<s
 
 /** Runs DEBUG RELOAD or DEBUG LOADAOF: discards the data in memory and loads it again. Returns the RESP reply. */
 async function reload(acceptor: Acceptor, loadsAof: boolean): Promise<string> {
-  const { access, supervisor, dataFiles, memory, settings, log } = acceptor;
+  const { host, access, supervisor, dataFiles, stream, log } = acceptor;
   if (acceptor.durabilityProvider !== undefined) return `-${acceptor.durabilityProvider.reloadError}\r\n`;
   // Do not reload during a shutdown: the final snapshot would contain only the keys loaded so far.
   if (acceptor.shutdown.hasBegun) await acceptor.shutdown.untilCancelled();
   if ((access.stateBits() & LOADING_BITS) !== 0) return '-LOADING the data set is already being loaded\r\n';
-  const errorText = await reloadJournals({
-    host: acceptor.host,
-    supervisor,
-    access,
-    memory: memory.journal,
-    dataFiles,
-    isWanted: () => !acceptor.shutdown.hasBegun,
-    settings,
-    log,
-    loadsAof,
-    stream: acceptor.stream,
-    claims: claimsOf(acceptor.host),
-  });
+  const isWanted = (): boolean => !acceptor.shutdown.hasBegun;
+  const errorText = await reloadJournals({ host, supervisor, access, log, dataFiles, stream, isWanted, loadsAof });
   return errorText === null ? '+OK\r\n' : `-ERR ${errorText}\r\n`;
 }

@@ -36,7 +36,6 @@ import { DataDirectory, type DataMode } from '../persistence/data-directory.ts';
 import { DataFiles } from '../persistence/data-files.ts';
 import { recordClaim } from '../persistence/directory-claim.ts';
 import { DirectoryWatch } from '../persistence/directory-watch.ts';
-import { JournalRenewal } from '../persistence/journal-renewal.ts';
 import { JournalSwitch } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { Saving } from '../persistence/saving.ts';
@@ -214,7 +213,6 @@ export class Acceptor {
       changes: () => counters.sum('changes'),
       isBehind: () => this.durabilityProvider?.isBehind() === true,
       isDiskFull: () => this.durabilityProvider?.isDiskFull() === true,
-      hasDurabilityProvider: () => this.durabilityProvider !== undefined,
       libraries: () => runningScripts.libraryCodes(),
       streamPosition: () => this.stream.position(),
     }));
@@ -231,27 +229,13 @@ export class Acceptor {
       writePause,
     }));
     this.journalSwitch = new JournalSwitch(dataFiles, () => this.journalThreads.start());
-    this.saving = new Saving({
-      dataFiles,
-      host,
-      settings,
-      log,
-      access,
-      saves,
-      journal,
-      snapshots,
-      durabilityProvider: () => this.durabilityProvider,
-    });
+    this.saving = new Saving(dataFiles, () => this.durabilityProvider);
     this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));
     log.isReplica = () => this.stream.follows;
-    this.commitLog = new CommitLogManager({ host, settings, log, dataFiles, memory: journal, snapshots });
-    this.directoryWatch = new DirectoryWatch({ host, settings, log, access, dataFiles, memory: journal, snapshots });
+    this.commitLog = new CommitLogManager(dataFiles);
+    this.directoryWatch = new DirectoryWatch(dataFiles);
     this.shutdown = new Shutdown({
-      host,
-      log,
-      settings,
-      access,
-      journal,
+      ...dataFiles.deps,
       supervisor,
       dataFiles,
       hooks: this.featureParts,
@@ -264,19 +248,13 @@ export class Acceptor {
         settings.flag('appendonly') &&
         snapshots.unsavedChanges() === 0 &&
         masterAddress(settings) === null,
-      save: () => snapshots.save(() => {}, false),
-      stopSaving: () => snapshots.stop(),
       stopListening: () => this.listeners.close(),
       manager: (this.manager = new ServiceManager(settings, log)),
     });
-    const renewal = new JournalRenewal(dataFiles);
     this.journalThreads = new JournalThreads({
-      host,
-      memory,
+      dataFiles,
+      shared,
       supervisor,
-      settings,
-      log,
-      renewal,
       threadBudget,
       threads: this.threads + 1,
     });

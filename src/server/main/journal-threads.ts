@@ -2,29 +2,22 @@
 
 import type { Worker } from 'node:worker_threads';
 import { DOORBELL_WORDS } from '../../../native-free-shm/sync/doorbell.ts';
-import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import { errnoText } from '../../env/files.ts';
-import type { Host } from '../../env/host.ts';
 import type { JournalReport } from '../../storage/journal/committer.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { JOURNAL_STATE } from '../../storage/journal/journal-memory.ts';
 import type { JournalMessage } from '../../storage/journal/journal-thread.ts';
 import { takeLaneRequest } from '../../storage/journal/sync-lanes.ts';
-import { PROCESS } from '../../storage/shard/shared-memory.ts';
-import type { JournalRenewal } from '../persistence/journal-renewal.ts';
+import { PROCESS, type SharedMemory } from '../../storage/shard/shared-memory.ts';
+import type { DataFiles, DataFilesDeps } from '../persistence/data-files.ts';
+import { JournalRenewal } from '../persistence/journal-renewal.ts';
 import { JOURNAL_THREAD_LIMITS, type Supervisor } from '../threads/supervisor.ts';
 import type { ThreadBudget } from '../threads/thread-budget.ts';
-import type { ProcessMemory } from './process-memory.ts';
 
 export interface JournalThreadsDeps {
-  host: Host;
-  memory: ProcessMemory;
+  dataFiles: DataFiles;
+  shared: SharedMemory;
   supervisor: Supervisor;
-  settings: SettingsStore;
-  log: Log;
-  renewal: JournalRenewal;
   threadBudget: ThreadBudget;
   /** The number of threads that the journal thread may wake. */
   threads: number;
@@ -35,8 +28,8 @@ export interface JournalThreadsDeps {
  * consumes the journals.
  */
 export class JournalThreads {
-  private readonly deps: JournalThreadsDeps;
-  private readonly control: JournalControl;
+  private readonly deps: JournalThreadsDeps & DataFilesDeps;
+  private readonly renewal: JournalRenewal;
   hasStarted = false;
   /**
    * Resolves when the journal thread has loaded its code, or immediately if no thread was started. It never rejects:
@@ -45,9 +38,10 @@ export class JournalThreads {
   running: Promise<void> = Promise.resolve();
 
   constructor(deps: JournalThreadsDeps) {
-    this.deps = deps;
-    this.control = new JournalControl(deps.memory.journal);
-    deps.host.afterThreads(() => this.control.closeFiles(deps.host.files));
+    this.deps = { ...deps.dataFiles.deps, ...deps };
+    this.renewal = new JournalRenewal(deps.dataFiles);
+    const { host, dataFiles } = this.deps;
+    host.afterThreads(() => dataFiles.control.closeFiles(host.files));
   }
 
   /**
@@ -55,13 +49,11 @@ export class JournalThreads {
    * memory for the thread.
    */
   start(): void {
-    if (this.hasStarted || this.deps.memory.journal.hasDurabilityProvider) return;
-    const { threads } = this.deps;
-    const { journal, shared } = this.deps.memory;
+    const { host, memory: journal, shared, threads } = this.deps;
+    if (this.hasStarted || journal.hasDurabilityProvider) return;
     const doorbells = { memory: shared.process, first: PROCESS.doorbells, stride: DOORBELL_WORDS, threads };
     const thread = this.startThread('journal', { journal, doorbells }, 'skein-journal', 'the journal thread');
     this.hasStarted = true;
-    const { host } = this.deps;
     this.running = new Promise((resolve) => {
       const onMessage = (message: JournalMessage) => (message === 'running' ? resolve() : this.onReport(message));
       thread.on('message', host.guard(onMessage, undefined));
@@ -70,8 +62,7 @@ export class JournalThreads {
 
   /** Starts the sync lanes (helper threads) once a group commit has requested them. */
   tick(): void {
-    const { journal } = this.deps.memory;
-    const { threadBudget } = this.deps;
+    const { memory: journal, threadBudget } = this.deps;
     if (!takeLaneRequest(journal, () => threadBudget.allows('lane', journal.lanes) === journal.lanes)) return;
     threadBudget.add('lane', journal.lanes);
     for (let lane = 0; lane < journal.lanes; lane++)
@@ -98,12 +89,12 @@ export class JournalThreads {
   }
 
   private onReport({ state, shard, errno }: JournalReport): void {
-    const { settings, log, renewal } = this.deps;
+    const { settings, log, saves, dataFiles } = this.deps;
     const works = settings.flag('appendonly') ? 'The AOF is writable again' : 'The AOF has been turned off';
     const fails = `The AOF of shard ${shard} cannot be written: ${errnoText(errno)}. Writes are refused.`;
     log.line('warning', state === 0 ? works : fails);
     // Giving up the new files at once allows writes again.
-    if (state !== 0 && this.control.isProvisional) new Float64Array(this.deps.memory.saves)[SAVE.stop] = 1;
-    if ((state & JOURNAL_STATE.syncFailed) !== 0) renewal.begin();
+    if (state !== 0 && dataFiles.control.isProvisional) saves[SAVE.stop] = 1;
+    if ((state & JOURNAL_STATE.syncFailed) !== 0) this.renewal.begin();
   }
 }

@@ -18,19 +18,13 @@
 import { writeSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { SHUTDOWN_WORDS } from '../../config/settings-process.ts';
-import type { SettingsStore } from '../../config/settings-store.ts';
 import type { ShutdownRequest } from '../../engine/api/session/acceptor-requests.ts';
-import type { Log } from '../../engine/stats/log.ts';
-import type { Host } from '../../env/host.ts';
 import { isSystemError, OUT_OF_MEMORY, outOfMemoryLine, stackOf } from '../../env/thrown.ts';
 import { recordFinalSnapshot } from '../../storage/files/final-snapshot.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import type { JournalControl } from '../../storage/journal/journal-control.ts';
 import { PROCESS, SHARD, STATE } from '../../storage/shard/shared-memory.ts';
-import { dataSetLocation } from '../persistence/data-directory.ts';
-import type { DataFiles } from '../persistence/data-files.ts';
-import { claimsOf, isClaimed } from '../persistence/directory-claim.ts';
+import type { DataFiles, DataFilesDeps } from '../persistence/data-files.ts';
+import { claimsOf } from '../persistence/directory-claim.ts';
 import { writeOutJournals } from '../persistence/journal-write-out.ts';
 import { temporaryName } from '../persistence/snapshots.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -78,13 +72,8 @@ export interface ShutdownHooks {
   afterStop?(): void;
 }
 
-export interface ShutdownDeps {
-  host: Host;
-  log: Log;
-  settings: SettingsStore;
-  access: ShardAccess;
-  journal: JournalMemory;
-  dataFiles: Pick<DataFiles, 'state' | 'isTurningOn'>;
+export interface ShutdownDeps extends DataFilesDeps {
+  dataFiles: DataFiles;
   supervisor: Supervisor;
   manager: ServiceManager;
   hooks: readonly ShutdownHooks[];
@@ -98,9 +87,6 @@ export interface ShutdownDeps {
   removeCommitLog: () => void;
   /** Returns true if startup has ignored a newer RDB file, and no data has changed since. */
   hasIgnoredSnapshot: () => boolean;
-  /** Saves a snapshot. Resolves with null on success, or with an error message. */
-  save: () => Promise<string | null>;
-  stopSaving: () => Promise<void>;
   stopListening: () => void;
 }
 
@@ -132,8 +118,8 @@ export class Shutdown {
 
   constructor(deps: ShutdownDeps) {
     this.deps = deps;
-    this.control = new JournalControl(deps.journal);
-    this.startsFromJournal = deps.settings.flag('appendonly') || deps.journal.hasDurabilityProvider;
+    this.control = deps.dataFiles.control;
+    this.startsFromJournal = deps.settings.flag('appendonly') || deps.memory.hasDurabilityProvider;
   }
 
   /** Installs the handlers for signals and uncaught errors. */
@@ -258,7 +244,7 @@ export class Shutdown {
     this.isHandingOver = false;
     this.deps.manager.send('STOPPING=1\n');
     await underAllLatchesSoon(access, () => access.setState(STATE.shuttingDown, true));
-    await this.deps.stopSaving();
+    await this.deps.snapshots.stop();
     if (!(await this.saveFinalSnapshot(request))) return this.resumeServing();
     this.deps.stopListening();
     for (const hook of hooks) await hook.beforeStop?.();
@@ -318,12 +304,12 @@ export class Shutdown {
    * Returns false if the save failed and the shutdown must be cancelled.
    */
   private async saveFinalSnapshot(request: ShutdownRequest): Promise<boolean> {
-    const { settings, access, journal, log, save, hasIgnoredSnapshot } = this.deps;
-    const isDue = settings.text('save') !== '' && !journal.hasDurabilityProvider && !hasIgnoredSnapshot();
+    const { settings, access, memory, log, snapshots, hasIgnoredSnapshot } = this.deps;
+    const isDue = settings.text('save') !== '' && !memory.hasDurabilityProvider && !hasIgnoredSnapshot();
     if (!(request.save ?? isDue)) return true;
     log.line('notice', 'Saving the final RDB snapshot before exiting.');
     this.deps.manager.send('STATUS=Saving the final RDB snapshot\n');
-    const errorText = await save();
+    const errorText = await snapshots.save(() => {}, false);
     this.hasFinalSnapshot = errorText === null;
     if (errorText === null || this.forced) return true;
     // Accept writes again before logging that the shutdown has failed.
@@ -354,11 +340,11 @@ export class Shutdown {
 
   /** Records that the final snapshot has the data of the AOF, so that a start or a tool may take either. */
   private recordSameData(): void {
-    const { settings, host, access, journal, log } = this.deps;
-    if (journal.hasDurabilityProvider || this.control.policy(0) === POLICY.none) return;
-    const location = dataSetLocation(settings, host);
+    const { settings, host, memory, log, dataFiles } = this.deps;
+    if (memory.hasDurabilityProvider || !dataFiles.isOn) return;
+    const { location } = dataFiles;
     try {
-      if (isClaimed(access.process, location))
+      if (dataFiles.isClaimed)
         recordFinalSnapshot(host.files, location.directory, resolve(location.parent, settings.path('dbfilename')));
     } catch (error) {
       if (!isSystemError(error)) throw error;
@@ -424,7 +410,7 @@ export class Shutdown {
   private exitNow(code: number): never {
     // Stop listening first, so that clients whose connections close cannot reconnect.
     this.deps.stopListening();
-    writeOutJournals(this.deps.host, this.deps.journal);
+    writeOutJournals(this.deps.host, this.deps.memory);
     this.removeFiles();
     this.deps.host.exit(code, code === 0 ? '' : 'The server was terminated by a second signal');
   }
@@ -459,7 +445,7 @@ export class Shutdown {
    */
   die(text: string): never {
     const shown = text.startsWith(OUT_OF_MEMORY) ? this.reportOutOfMemory(text) : this.reportBug(text);
-    writeOutJournals(this.deps.host, this.deps.journal);
+    writeOutJournals(this.deps.host, this.deps.memory);
     this.deps.host.exit(1, shown);
   }
 
@@ -493,6 +479,6 @@ export class Shutdown {
    */
   private onAbort(): void {
     this.report(stackOf(new Error('Skein crashed by signal: SIGABRT')));
-    writeOutJournals(this.deps.host, this.deps.journal);
+    writeOutJournals(this.deps.host, this.deps.memory);
   }
 }

@@ -3,20 +3,14 @@
  * one. Runs on the acceptor.
  */
 
-import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Log } from '../../engine/stats/log.ts';
 import { type FileSystem, statusIfExists } from '../../env/file-system.ts';
 import { closeQuietly, errnoText, removeQuietly } from '../../env/files.ts';
-import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { commitLogPath, createCommitLog } from '../../storage/files/commit-log-file.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { type DataSetLocation, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
-import { dataSetLocation } from './data-directory.ts';
-import type { DataFiles } from './data-files.ts';
-import type { Snapshots } from './snapshots.ts';
+import { JournalWords } from '../../storage/journal/journal-memory.ts';
+import type { DataFiles, DataFilesDeps } from './data-files.ts';
 
 /** How long to wait after a failure before the next attempt or warning. */
 const RETRY_MS = 60_000;
@@ -26,16 +20,6 @@ const RETRY_MS = 60_000;
  */
 const MIN_FREE_BYTES = 16 * 2 ** 20;
 
-export interface CommitLogDeps {
-  host: Host;
-  settings: SettingsStore;
-  log: Log;
-  dataFiles: Pick<DataFiles, 'state'>;
-  memory: JournalMemory;
-  /** Runs fsync on another thread, so that a slow disk does not stop the acceptor from accepting connections. */
-  snapshots: Pick<Snapshots, 'sync'>;
-}
-
 interface LogFile {
   readonly fd: number;
   readonly location: DataSetLocation;
@@ -44,15 +28,15 @@ interface LogFile {
 
 /** Creates, closes and removes the file of the commit log. */
 export class CommitLogManager {
-  private readonly deps: CommitLogDeps;
-  private readonly control: JournalControl;
+  private readonly dataFiles: DataFiles;
+  private readonly deps: DataFilesDeps;
   private file: LogFile | null = null;
   private quietUntilMs = 0;
 
-  constructor(deps: CommitLogDeps) {
-    this.deps = deps;
-    this.control = new JournalControl(deps.memory);
-    deps.host.afterThreads(() => this.close());
+  constructor(dataFiles: DataFiles) {
+    this.dataFiles = dataFiles;
+    this.deps = dataFiles.deps;
+    this.deps.host.afterThreads(() => this.close());
   }
 
   /**
@@ -60,20 +44,19 @@ export class CommitLogManager {
    * periodically.
    */
   tick(): void {
-    const { control } = this;
-    const { host, dataFiles } = this.deps;
+    const { control, state } = this.dataFiles;
     if (this.file?.state === 'syncing') return;
     if (this.file?.state === 'in use' && !control.hasCommitLog) {
       this.remove();
       this.close();
     }
-    if (host.clock.uptimeMs() < this.quietUntilMs) return;
+    if (this.deps.host.clock.uptimeMs() < this.quietUntilMs) return;
     const errno = control.takeCommitLogErrno();
     if (errno !== 0) return this.warn(errnoText(errno));
-    if (!control.wantsCommitLog || dataFiles.state !== 'idle') return;
+    if (!control.wantsCommitLog || state !== 'idle') return;
     try {
       if (this.file?.state === 'ready') this.use(this.file);
-      else this.create(dataSetLocation(this.deps.settings, host));
+      else this.create(this.dataFiles.location);
     } catch (error) {
       this.giveUp(error);
     }
@@ -84,7 +67,8 @@ export class CommitLogManager {
    * without a sync, because recovery may need it.
    */
   remove(): void {
-    const { control, file } = this;
+    const { file } = this;
+    const { control } = this.dataFiles;
     if (file === null || (file.state === 'in use' && !control.hasCommitLog && !control.isCommitLogObsolete)) return;
     removeQuietly(this.deps.host.files, commitLogPath(file.location));
   }
@@ -122,7 +106,7 @@ export class CommitLogManager {
     )
       return this.close();
     file.state = 'in use';
-    this.control.useCommitLog(fd);
+    this.dataFiles.control.useCommitLog(fd);
   }
 
   private get journalFd(): number {

@@ -38,6 +38,7 @@ import {
 import { hasRedisGuard, writeRedisGuard } from '../../storage/files/redis-guard.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, openJournal } from '../../storage/journal/journal-memory.ts';
+import { wantedPolicies } from '../../storage/journal/journal-policies.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import type { Supervisor } from '../threads/supervisor.ts';
 import type { DataFiles } from './data-files.ts';
@@ -46,7 +47,6 @@ import { loadRdbFile, replayShards, scanShards } from './loading/load-requests.t
 import { type LoadTotals, loadRedisData } from './loading/redis-takeover.ts';
 import { NewDataSet } from './new-data-set.ts';
 import { takeSavedPosition } from './saved-position.ts';
-import { wantedPolicies } from './sync-policies.ts';
 
 /**
  * An embedded server without a `dir` option gets a placeholder directory whose name starts with this prefix. That

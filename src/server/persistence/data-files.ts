@@ -18,7 +18,9 @@ import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import { DURABILITY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
-import type { ServerLocation } from './data-directory.ts';
+import { STATE } from '../../storage/shard/shared-memory.ts';
+import { dataSetLocation, type ServerLocation } from './data-directory.ts';
+import { isClaimed } from './directory-claim.ts';
 import type { Snapshots } from './snapshots.ts';
 
 export const CANNOT_WRITE = 'the AOF cannot be written';
@@ -74,6 +76,20 @@ export class DataFiles {
     } finally {
       this.current = 'idle';
     }
+  }
+
+  /** Where the settings put the data set now. CONFIG SET can change `dir` while the journals stay open. */
+  get location(): ServerLocation {
+    return dataSetLocation(this.deps.settings, this.deps.host);
+  }
+
+  /** True if the journals were opened at `location`, and this server still has the lock. Throws system errors. */
+  get isClaimed(): boolean {
+    return isClaimed(this.deps.access.process, this.location);
+  }
+
+  get isShuttingDown(): boolean {
+    return (this.deps.access.stateBits() & STATE.shuttingDown) !== 0;
   }
 
   /** True if changes are journalled. The setting `appendonly` can be ahead of this while CONFIG SET runs. */

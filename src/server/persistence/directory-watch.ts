@@ -4,19 +4,13 @@
  */
 
 import { join } from 'node:path';
-import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Log } from '../../engine/stats/log.ts';
 import { ERRNO } from '../../env/files.ts';
-import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { makingDirectories, TOP_MANIFEST } from '../../storage/files/data-set.ts';
-import { JournalControl } from '../../storage/journal/journal-control.ts';
-import { JOURNAL_STATE, type JournalMemory, JournalWords } from '../../storage/journal/journal-memory.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
+import { JOURNAL_STATE, JournalWords } from '../../storage/journal/journal-memory.ts';
 import { PROCESS, STATE } from '../../storage/shard/shared-memory.ts';
-import type { DataFiles } from './data-files.ts';
+import type { DataFiles, DataFilesDeps } from './data-files.ts';
 import { type Claims, claimsOf, isClaimed } from './directory-claim.ts';
-import type { Snapshots } from './snapshots.ts';
 
 export const WATCH_EVERY_MS = 500;
 
@@ -33,37 +27,29 @@ export function describeDataLoss(path: string, isGone: () => boolean): string | 
   }
 }
 
-export interface WatchDeps {
-  host: Host;
-  settings: SettingsStore;
-  log: Log;
-  access: ShardAccess;
-  memory: JournalMemory;
-  snapshots: Snapshots;
-  dataFiles: DataFiles;
-}
-
 /**
  * Reports the loss of the journal files as a failed fsync, and the loss of the RDB file's directory as a failed save.
  * Runs on the acceptor.
  */
 export class DirectoryWatch {
-  private readonly deps: WatchDeps;
+  private readonly dataFiles: DataFiles;
+  private readonly deps: DataFilesDeps;
   private readonly claims: Claims;
-  private readonly control: JournalControl;
   private readonly journals: JournalWords[];
   /** The RDB path that the settings specified at the previous check. */
   private wantedSnapshot = '';
 
-  constructor(deps: WatchDeps) {
+  constructor(dataFiles: DataFiles) {
+    const { deps } = dataFiles;
+    this.dataFiles = dataFiles;
     this.deps = deps;
     this.claims = claimsOf(deps.host);
-    this.control = new JournalControl(deps.memory);
     this.journals = Array.from({ length: deps.memory.shards }, (_, shard) => new JournalWords(deps.memory, shard));
   }
 
   check(): void {
-    const { access, memory, dataFiles } = this.deps;
+    const { dataFiles } = this;
+    const { access, memory } = this.deps;
     if (memory.hasDurabilityProvider || (access.stateBits() & STATE.loading) !== 0) return;
     // The other operations may be moving the files, and check the directory themselves.
     if (dataFiles.state !== 'idle' && dataFiles.state !== 'rewriting') return;
@@ -72,7 +58,8 @@ export class DirectoryWatch {
   }
 
   private checkJournal(): void {
-    const { claims, control } = this;
+    const { claims } = this;
+    const { control } = this.dataFiles;
     const { host, access, log } = this.deps;
     const { files } = host;
     if (access.process[PROCESS.claimedDirectory] === 0 && (control.state & JOURNAL_STATE.syncFailed) !== 0) return;

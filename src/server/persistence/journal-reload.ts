@@ -1,30 +1,24 @@
 /** Implements DEBUG RELOAD and DEBUG LOADAOF: removes all keys from memory and replays the journal files. */
 
-import type { SettingsStore } from '../../config/settings-store.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import { type DataSetLocation, readDataSet, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
-import { Journal } from '../../storage/journal/journal.ts';
-import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
+import { readDataSet, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { STOPPED } from '../threads/background-tasks.ts';
 import type { ReplayRequest } from '../threads/thread-messages.ts';
-import { dataSetLocation, hasNoDirectory } from './data-directory.ts';
+import { hasNoDirectory } from './data-directory.ts';
 import { CANNOT_WRITE, type DataFiles, POLL_MS } from './data-files.ts';
-import { AOF_DIRECTORY_CHANGED, type Claims, isClaimed } from './directory-claim.ts';
+import { AOF_DIRECTORY_CHANGED, claimsOf } from './directory-claim.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import { type Loaders, replayShards } from './loading/load-requests.ts';
 import { followMemoryRules } from './memory-rule-switch.ts';
 import { NewDataSet } from './new-data-set.ts';
 
 export interface ReloadDeps extends Loaders {
-  settings: SettingsStore;
-  memory: JournalMemory;
   dataFiles: DataFiles;
   /** Returns false once a shutdown has begun. */
   isWanted: () => boolean;
-  claims: Claims;
   /** The stream of changes, which is open while this server shares its history with other servers. */
   stream: { readonly isOpen: boolean };
   /** True for DEBUG LOADAOF. */
@@ -40,7 +34,7 @@ export function reloadJournals(deps: ReloadDeps): Promise<string | null> {
   const { access, dataFiles } = deps;
   const setLoading = (on: boolean): Promise<void> =>
     underAllLatchesSoon(access, () => {
-      followMemoryRules(access, on ? '' : deps.settings.text('memory-rule'));
+      followMemoryRules(access, on ? '' : dataFiles.deps.settings.text('memory-rule'));
       access.setState(STATE.loading, on);
     });
   return dataFiles.run('reloading', async () => {
@@ -55,18 +49,17 @@ export function reloadJournals(deps: ReloadDeps): Promise<string | null> {
 }
 
 async function reload(deps: ReloadDeps): Promise<string | null> {
-  const { host, settings, access, memory, loadsAof, dataFiles } = deps;
-  const { isOn } = dataFiles;
+  const { host, access, loadsAof, dataFiles } = deps;
+  const { settings, memory } = dataFiles.deps;
+  const { isOn, location: home } = dataFiles;
   if (isOn && deps.stream.isOpen && new DurabilityRules(dataFiles.rules).hasNone)
     return 'the AOF lacks the keys with the durability rule none, so a reload would drop keys that other servers keep';
-  // The location is computed again, because `dir` may have changed since startup.
-  const home = dataSetLocation(settings, host);
   if (!isOn && !hasNoDirectory(settings)) {
-    const inUse = deps.claims.attempt('journal', home.parent, settings.path('appenddirname'));
+    const inUse = claimsOf(host).attempt('journal', home.parent, settings.path('appenddirname'));
     if (inUse !== null) return inUse;
   }
   const written = !isOn && loadsAof ? readDataSet(home) : null;
-  if (isOn && !isClaimed(access.process, home)) return AOF_DIRECTORY_CHANGED;
+  if (isOn && !dataFiles.isClaimed) return AOF_DIRECTORY_CHANGED;
   if (written !== null && written.shards !== memory.shards)
     return `the data set on disk has ${written.shards} shards, but this server has ${memory.shards}`;
   if (written !== null && (written.isStriped === true) !== memory.isStriped)
@@ -84,7 +77,7 @@ async function reload(deps: ReloadDeps): Promise<string | null> {
   }
   // Memory is cleared next, so all published records must be in the files first.
   if (isOn && !(dataFiles.control.hasFiles && writeOutJournals(host, memory))) return CANNOT_WRITE;
-  await replay(currentFiles(home, memory, isOn));
+  await replay(currentFiles(dataFiles));
   return null;
 }
 
@@ -92,14 +85,10 @@ async function reload(deps: ReloadDeps): Promise<string | null> {
  * Replaces the in-memory data with the contents of the open journals' files. The caller must be inside `DataFiles.run`,
  * and have set STATE.loading.
  */
-export async function replayOpenJournals(
-  settings: SettingsStore,
-  memory: JournalMemory,
-  loaders: Loaders,
-): Promise<void> {
-  if (!writeOutJournals(loaders.host, memory))
+export async function replayOpenJournals(dataFiles: DataFiles, loaders: Loaders): Promise<void> {
+  if (!writeOutJournals(loaders.host, dataFiles.deps.memory))
     loaders.log.line('warning', 'The AOF cannot be written, so the latest changes are missing from the reloaded data');
-  const files = currentFiles(dataSetLocation(settings, loaders.host), memory, true);
+  const files = currentFiles(dataFiles);
   await empty(loaders.access);
   await replayShards(files, loaders);
 }
@@ -116,16 +105,16 @@ async function empty(access: ShardAccess): Promise<void> {
 }
 
 /**
- * Returns the files listed in each shard's manifest. With `areOpen`, each shard's last file is limited to the size that
- * its journal has written so far.
+ * Returns the files listed in each shard's manifest. While the AOF is on, each shard's last file is limited to the size
+ * that its journal has written so far.
  */
-function currentFiles(location: DataSetLocation, memory: JournalMemory, areOpen: boolean): ReplayRequest[] {
-  return Array.from({ length: memory.shards }, (_, shard) => {
+function currentFiles({ location, journals, isOn }: DataFiles): ReplayRequest[] {
+  return journals.map((journal, shard) => {
     const files = shardFiles(location, shard, readShardManifest(location, shard)).map(({ path }) => ({
       path,
       end: Number.POSITIVE_INFINITY,
     }));
-    if (areOpen) files[files.length - 1].end = new Journal(memory, shard, location.files).fileBytes();
+    if (isOn) files[files.length - 1].end = journal.fileBytes();
     return { shard, files };
   });
 }

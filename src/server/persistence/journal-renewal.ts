@@ -10,10 +10,7 @@
 
 import { isSystemError } from '../../env/thrown.ts';
 import { JOURNAL_STATE } from '../../storage/journal/journal-memory.ts';
-import { STATE } from '../../storage/shard/shared-memory.ts';
-import { dataSetLocation } from './data-directory.ts';
 import type { DataFiles, DataFilesDeps } from './data-files.ts';
-import { isClaimed } from './directory-claim.ts';
 import { NewDataSet } from './new-data-set.ts';
 
 const RETRY_MS = 1000;
@@ -46,7 +43,7 @@ export class JournalRenewal {
       if (files.state === 'idle' && !this.deps.snapshots.running) {
         this.running = this.isPossible();
         if (!this.running) return;
-        const dataSet = new NewDataSet(files, { isWanted: () => !this.isShuttingDown });
+        const dataSet = new NewDataSet(files, { isWanted: () => !files.isShuttingDown });
         this.reportOnce(await files.run('renewing', () => dataSet.replace()));
       }
     } catch (error) {
@@ -67,14 +64,9 @@ export class JournalRenewal {
     );
   }
 
-  private get isShuttingDown(): boolean {
-    return (this.deps.access.stateBits() & STATE.shuttingDown) !== 0;
-  }
-
   private isPossible(): boolean {
-    const { host, access, settings } = this.deps;
-    const { control, syncsAlways } = this.files;
-    if ((control.state & JOURNAL_STATE.syncFailed) === 0 || this.isShuttingDown) return false;
-    return (!control.hasFiles || !syncsAlways) && isClaimed(access.process, dataSetLocation(settings, host));
+    const { control, syncsAlways, isShuttingDown } = this.files;
+    if ((control.state & JOURNAL_STATE.syncFailed) === 0 || isShuttingDown) return false;
+    return (!control.hasFiles || !syncsAlways) && this.files.isClaimed;
   }
 }

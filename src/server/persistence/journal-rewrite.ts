@@ -22,9 +22,9 @@ import { beginIncrement, prepareIncrement } from '../../storage/files/journal-fi
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type SaveResult, STOPPED } from '../threads/background-tasks.ts';
-import { dataSetLocation, type ServerLocation } from './data-directory.ts';
+import type { ServerLocation } from './data-directory.ts';
 import { CANNOT_WRITE, type DataFiles, type DataFilesDeps } from './data-files.ts';
-import { AOF_DIRECTORY_CHANGED, claimsOf, isClaimed } from './directory-claim.ts';
+import { AOF_DIRECTORY_CHANGED, claimsOf } from './directory-claim.ts';
 import { NewDataSet } from './new-data-set.ts';
 import type { Cut } from './snapshots.ts';
 
@@ -81,8 +81,7 @@ export async function trackRewrite(
  * would load.
  */
 async function rewriteWhileOff(owner: DataFiles, started: () => void): Promise<string | null> {
-  const { host, settings } = owner.deps;
-  const inUse = claimsOf(host).takePath('journal', dataSetLocation(settings, host).directory);
+  const inUse = claimsOf(owner.deps.host).takePath('journal', owner.location.directory);
   return inUse ?? new NewDataSet(owner, { staysOff: true, isWanted: () => true, started }).replace();
 }
 
@@ -97,13 +96,12 @@ class Rewrite {
   constructor(owner: DataFiles) {
     this.owner = owner;
     this.deps = owner.deps;
-    const { host, settings, access, memory } = owner.deps;
-    const location = dataSetLocation(settings, host);
-    if (!isClaimed(access.process, location)) throw new DataSetError(AOF_DIRECTORY_CHANGED);
+    const { host, memory } = owner.deps;
+    if (!owner.isClaimed) throw new DataSetError(AOF_DIRECTORY_CHANGED);
     this.files = host.files;
-    this.location = location;
+    this.location = owner.location;
     this.waits = new DiskWaits(memory, host.realClock);
-    this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(location, shard));
+    this.plans = Array.from({ length: memory.shards }, (_, shard) => this.plan(this.location, shard));
   }
 
   private plan(location: DataSetLocation, shard: number): ShardPlan {

@@ -14,9 +14,8 @@ import { NO_JOURNAL, THREADS_SHARE_FILES } from '../../env/runtime.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { DiskWaits } from '../../storage/journal/disk-waits.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
-import { STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
-import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
+import { hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
 import { CANNOT_WRITE, type DataFiles, type DataFilesDeps, POLL_MS } from './data-files.ts';
 import { claimsOf } from './directory-claim.ts';
 import { trackRewrite } from './journal-rewrite.ts';
@@ -95,8 +94,7 @@ export class JournalSwitch {
     const refusal = files.isOn ? (files.control.state === 0 ? null : CANNOT_WRITE) : this.prepareJournals();
     if (refusal !== null) return refusal;
     const oldRules = files.rules;
-    const isWanted = (): boolean => (access.stateBits() & STATE.shuttingDown) === 0;
-    const dataSet = new NewDataSet(files, { rules, isWanted });
+    const dataSet = new NewDataSet(files, { rules, isWanted: () => !files.isShuttingDown });
     const errorText = await trackRewrite(this.deps, () => dataSet.replace());
     if (errorText === null) return null;
     if (dataSet.isInEffect) return `the new rules apply, but ${CANNOT_WRITE}: ${errorText}`;
@@ -115,7 +113,7 @@ export class JournalSwitch {
       if (!isSystemError(error)) throw error;
       return 'the system has no memory for the AOF writer thread';
     }
-    return claimsOf(host).attempt('journal', dataSetLocation(settings, host).parent, settings.path('appenddirname'));
+    return claimsOf(host).attempt('journal', this.files.location.parent, settings.path('appenddirname'));
   }
 
   /**

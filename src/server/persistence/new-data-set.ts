@@ -26,14 +26,14 @@ import { DataSetError, shardDirectory } from '../../storage/files/data-set.ts';
 import { type BegunIncrement, beginIncrement, prepareIncrement } from '../../storage/files/journal-file.ts';
 import type { RotatedFile } from '../../storage/journal/journal-control.ts';
 import { reopenJournals } from '../../storage/journal/journal-memory.ts';
+import { wantedPolicies } from '../../storage/journal/journal-policies.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { type DataSetSteps, STOPPED, type StepArguments } from '../threads/background-tasks.ts';
-import { dataSetLocation, type ServerLocation } from './data-directory.ts';
+import type { ServerLocation } from './data-directory.ts';
 import { type DataFiles, type DataFilesDeps, POLL_MS } from './data-files.ts';
 import { AOF_DIRECTORY_CHANGED, claimsOf, isClaimed, recordClaim } from './directory-claim.ts';
 import { writeOutJournals } from './journal-write-out.ts';
 import type { HiddenData } from './snapshots.ts';
-import { wantedPolicies } from './sync-policies.ts';
 
 const DATA_CHANGED = 'the data has changed while the new files were written';
 
@@ -83,7 +83,7 @@ export class NewDataSet {
     this.owner = owner;
     this.deps = owner.deps;
     this.order = order;
-    this.location = dataSetLocation(this.deps.settings, this.deps.host);
+    this.location = owner.location;
     this.wasOn = owner.isOn;
     if (order.staysOff) this.changes = 'ignored';
     else this.changes = this.wasOn || IS_WINDOWS ? 'paused' : 'provisional';

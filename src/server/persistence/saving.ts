@@ -3,24 +3,16 @@
  * enough.
  */
 
-import type { SettingsStore } from '../../config/settings-store.ts';
 import type { SaveMode } from '../../engine/api/session/acceptor-requests.ts';
-import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import type { Host } from '../../env/host.ts';
 import { isSystemError } from '../../env/thrown.ts';
 import { MAX_FILE_LINE_BYTES } from '../../storage/files/aof-lines.ts';
 import { DamageError } from '../../storage/files/damage.ts';
 import { sweepHistory } from '../../storage/files/data-set.ts';
-import { Journal } from '../../storage/journal/journal.ts';
-import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
-import { dataSetLocation, hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
-import type { DataFiles } from './data-files.ts';
-import { isClaimed } from './directory-claim.ts';
+import { hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
+import type { DataFiles, DataFilesDeps } from './data-files.ts';
 import { rewriteJournals, trackRewrite } from './journal-rewrite.ts';
-import type { Snapshots } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
 const SAVE_RETRY_MS = 5000;
@@ -29,26 +21,14 @@ const FIRST_REWRITE_DELAY_MS = 60_000;
 const MAX_REWRITE_DELAY_MS = 3_600_000;
 const REWRITE_STARTED = '+Background append only file rewriting started\r\n';
 
-export interface SavingDeps {
-  host: Host;
-  settings: SettingsStore;
-  log: Log;
-  access: ShardAccess;
-  /** The shared state of saves and rewrites, indexed by SAVE. */
-  saves: Float64Array;
-  journal: JournalMemory;
-  snapshots: Snapshots;
-  dataFiles: DataFiles;
-  /**
-   * Returns Raft's `DurabilityProvider`, if Raft is on. A rewrite then compacts the Raft log instead of the
-   * journals.
-   */
-  durabilityProvider: () => { compact(): Promise<string | null> } | undefined;
-}
+/** Returns Raft's `DurabilityProvider`, if Raft is on. A rewrite then compacts the Raft log instead of the journals. */
+type FindProvider = () => { compact(): Promise<string | null> } | undefined;
 
 /** Starts snapshots and journal rewrites on the acceptor, one at a time, for commands and from its periodic `tick`. */
 export class Saving {
-  private readonly deps: SavingDeps;
+  private readonly dataFiles: DataFiles;
+  private readonly deps: DataFilesDeps;
+  private readonly durabilityProvider: FindProvider;
   /** True if BGSAVE SCHEDULE has requested a snapshot to start after the running one. */
   private scheduled = false;
   /** True if aof-disable-auto-gc has been on since the obsolete files were last removed. */
@@ -56,9 +36,11 @@ export class Saving {
   private rewriteDelayMs = 0;
   private noRewriteBeforeMs = 0;
 
-  constructor(deps: SavingDeps) {
-    this.deps = deps;
-    this.hasHistory = deps.settings.flag('aof-disable-auto-gc');
+  constructor(dataFiles: DataFiles, durabilityProvider: FindProvider) {
+    this.dataFiles = dataFiles;
+    this.deps = dataFiles.deps;
+    this.durabilityProvider = durabilityProvider;
+    this.hasHistory = this.deps.settings.flag('aof-disable-auto-gc');
   }
 
   /**
@@ -103,11 +85,11 @@ export class Saving {
    * null for an automatic or scheduled rewrite.
    */
   async rewrite(answer: ((reply: string) => void) | null): Promise<void> {
-    const { saves, snapshots, dataFiles } = this.deps;
-    const provider = this.deps.durabilityProvider();
+    const { saves, snapshots } = this.deps;
+    const provider = this.durabilityProvider();
     if (saves[SAVE.rewriteBegunMs] !== 0)
       return answer?.('-ERR Background append only file rewriting already in progress\r\n');
-    if (snapshots.running || dataFiles.state !== 'idle') {
+    if (snapshots.running || this.dataFiles.state !== 'idle') {
       saves[SAVE.rewriteScheduled] = 1;
       return answer?.('+Background append only file rewriting scheduled\r\n');
     }
@@ -119,12 +101,12 @@ export class Saving {
       });
       return;
     }
-    await dataFiles.run('rewriting', () => this.rewriteFiles(answer));
+    await this.dataFiles.run('rewriting', () => this.rewriteFiles(answer));
   }
 
   private async rewriteFiles(answer: ((reply: string) => void) | null): Promise<void> {
     let begun = false;
-    const errorText = await rewriteJournals(this.deps.dataFiles, () => {
+    const errorText = await rewriteJournals(this.dataFiles, () => {
       begun = true;
       answer?.(REWRITE_STARTED);
     });
@@ -138,19 +120,19 @@ export class Saving {
 
   /** Returns the size of the journal's files, or 0 while automatic rewrites are disabled or suspended. */
   rewritableBytes(): number {
-    const { host, settings, saves, journal } = this.deps;
-    if (journal.hasDurabilityProvider || settings.number('auto-aof-rewrite-percentage') === 0) return 0;
-    if (!this.deps.dataFiles.isOn || host.clock.uptimeMs() < this.noRewriteBeforeMs) return 0;
+    const { host, settings, saves, memory } = this.deps;
+    if (memory.hasDurabilityProvider || settings.number('auto-aof-rewrite-percentage') === 0) return 0;
+    if (!this.dataFiles.isOn || host.clock.uptimeMs() < this.noRewriteBeforeMs) return 0;
     let bytes = saves[SAVE.baseBytes] + saves[SAVE.closedIncrementBytes];
-    for (let shard = 0; shard < journal.shards; shard++) bytes += new Journal(journal, shard, host.files).fileBytes();
+    for (const journal of this.dataFiles.journals) bytes += journal.fileBytes();
     return bytes;
   }
 
   /** Returns true if the journal has reached auto-aof-rewrite-percentage and auto-aof-rewrite-min-size. */
   isRewriteDue(): boolean {
-    const { settings, saves, journal } = this.deps;
+    const { settings, saves, memory } = this.deps;
     // The first line of an empty increment is no growth. Otherwise a small data set would be rewritten without end.
-    const base = saves[SAVE.baseBytes] + journal.shards * MAX_FILE_LINE_BYTES;
+    const base = saves[SAVE.baseBytes] + memory.shards * MAX_FILE_LINE_BYTES;
     const bytes = this.rewritableBytes();
     if (bytes === 0 || bytes < settings.number('auto-aof-rewrite-min-size')) return false;
     return ((bytes - base) * 100) / base >= settings.number('auto-aof-rewrite-percentage');
@@ -181,13 +163,13 @@ export class Saving {
 
   /** Removes the files that aof-disable-auto-gc has kept, once it is turned off. */
   private collectHistory(): void {
-    const { host, settings, access, journal, log, dataFiles } = this.deps;
+    const { dataFiles } = this;
+    const { settings, memory, log } = this.deps;
     if (!this.hasHistory || settings.flag('aof-disable-auto-gc') || !dataFiles.isOn) return;
     if (dataFiles.state !== 'idle' || !dataFiles.control.hasFiles) return;
     this.hasHistory = false;
     try {
-      const location = dataSetLocation(settings, host);
-      if (isClaimed(access.process, location)) sweepHistory(location, journal.shards);
+      if (dataFiles.isClaimed) sweepHistory(dataFiles.location, memory.shards);
     } catch (error) {
       if (!(error instanceof DamageError || isSystemError(error))) throw error;
       log.line('warning', `Failed to remove the obsolete AOF files: ${error.message}`);

@@ -107,8 +107,6 @@ export interface SnapshotDeps {
   isBehind: () => boolean;
   /** Returns true while Raft needs the remaining disk space. A save fails then. */
   isDiskFull: () => boolean;
-  /** Returns true if Raft is on. The RDB file is then only a copy, so a failed save does not block writes. */
-  hasDurabilityProvider: () => boolean;
   /** Returns the code of all function libraries. Called under all latches. */
   libraries: () => string[];
   /**
@@ -269,7 +267,8 @@ export class Snapshots {
   private async recordOutcome(failed: boolean): Promise<void> {
     const { saves, access } = this.deps;
     saves[SAVE.failed] = failed ? 1 : 0;
-    if (this.deps.hasDurabilityProvider()) return;
+    // With Raft the RDB file is only a copy, so a failed save does not block writes.
+    if (this.deps.journal.hasDurabilityProvider) return;
     if (((access.stateBits() & STATE.saveFailed) !== 0) === failed) return;
     await underAllLatchesSoon(access, () => access.setState(STATE.saveFailed, failed));
   }

@@ -10,14 +10,13 @@ import { setHistoryRules } from '../../engine/api/rules/history-rules.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
 import type { Host } from '../../env/host.ts';
 import type { JournalControl } from '../../storage/journal/journal-control.ts';
-import type { JournalMemory } from '../../storage/journal/journal-memory.ts';
+import { followPolicies } from '../../storage/journal/journal-policies.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { TLS_MATERIAL } from '../net/tls/tls-material.ts';
 import { TLS_REFUSED, type TlsStore, updateTls } from '../net/tls/tls-store.ts';
 import { hasNoDirectory } from '../persistence/data-directory.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { isSnapshotClaimed } from '../persistence/snapshots.ts';
-import { followPolicies } from '../persistence/sync-policies.ts';
 import { underAllLatches } from '../threads/all-latches.ts';
 import { maxClients } from '../threads/open-files.ts';
 import { setDefaultPassword } from '../threads/user-settings.ts';
@@ -31,7 +30,6 @@ export interface SettingsTargets {
   access: ShardAccess;
   maxWorkers: number;
   journal: JournalControl;
-  journalMemory: JournalMemory;
   /** The snapshot state in shared memory, indexed by the SAVE constants. */
   saves: Float64Array;
   /** Returns the number of open connections. */
@@ -128,7 +126,7 @@ function checkWorkers(targets: SettingsTargets): string | null {
   return `more threads need more open files than the system allows, try with maxclients ${Math.max(max, 1)}`;
 }
 
-function applyPolicies({ settings, access, journalMemory }: SettingsTargets): null {
-  underAllLatches(access, () => followPolicies(settings, journalMemory));
+function applyPolicies({ settings, access, journal }: SettingsTargets): null {
+  underAllLatches(access, () => followPolicies(settings, journal));
   return null;
 }

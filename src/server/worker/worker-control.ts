@@ -180,7 +180,6 @@ export class WorkerControl implements ServerControl {
       access,
       journal: new JournalControl(start.journal),
       maxWorkers: start.shared.maxWorkers,
-      journalMemory: start.journal,
       saves: new Float64Array(start.saves),
       clients: () => new ClientRecords(start.clients, -1).count(),
       featureParts: this.featureParts,

@@ -1,25 +1,22 @@
 /** Computes the policy of each shard from the settings. */
 import { shardPolicies } from '../../config/settings-codec-lists.ts';
+import type { SettingsStore } from '../../config/settings-store.ts';
+import { enumWord } from '../../config/settings-table.ts';
+import type { JournalControl } from './journal-control.ts';
 import { POLICY, type Policy } from './journal-memory.ts';
 
-export interface PolicySettings {
-  appendonly: boolean;
-  /** no, everysec or always. */
-  appendfsync: string;
-  /** The shard-appendfsync setting: pairs of shard number and policy, all separated by spaces. */
-  shardPolicies: string;
-  shards: number;
+/** Returns the policy of each shard according to the settings, as if `appendonly` were yes. */
+export function wantedPolicies(settings: SettingsStore, shards: number): Policy[] {
+  const policyOf = (name: string): Policy => POLICY[name as keyof typeof POLICY];
+  const usual = enumWord('appendfsync', settings.number('appendfsync'));
+  const exceptions = shardPolicies(settings.text('shard-appendfsync'));
+  return Array.from({ length: shards }, (_, shard) => policyOf(exceptions.get(shard) ?? usual));
 }
 
-/** Returns the policy of each shard. */
-export function journalPolicies(settings: PolicySettings): Policy[] {
-  if (!settings.appendonly) return new Array<Policy>(settings.shards).fill(POLICY.none);
-  const policies = new Array<Policy>(settings.shards).fill(POLICY[settings.appendfsync as keyof typeof POLICY]);
-  for (const [shard, name] of shardPolicies(settings.shardPolicies)) {
-    // Another thread's CONFIG SET stores its value before validating it, so a shard can briefly be out of range.
-    if (shard < settings.shards) policies[shard] = POLICY[name as keyof typeof POLICY];
-  }
-  return policies;
+/** Applies the configured fsync policies to the shards whose journal is enabled. The caller must hold all latches. */
+export function followPolicies(settings: SettingsStore, control: JournalControl): void {
+  for (const [shard, policy] of wantedPolicies(settings, control.shards).entries())
+    if (control.policy(shard) !== POLICY.none) control.setPolicy(shard, policy);
 }
 
 /** Returns an error message if `value`, a value of shard-appendfsync, names a shard that does not exist; else null. */

@@ -23,7 +23,7 @@
 import { Doorbell } from '../../../native-free-shm/sync/doorbell.ts';
 import { fenceAfterWrite } from '../../../native-free-shm/sync/memory-order.ts';
 import type { Scheduler } from '../../../native-free-shm/sync/scheduler.ts';
-import { errnoText, type Files } from '../../env/files.ts';
+import type { Files } from '../../env/files.ts';
 import { ASSERTS_LATCHES } from '../../env/runtime.ts';
 import { ChangeTable } from './change-table.ts';
 import type { DiskWaits } from './disk-waits.ts';
@@ -331,12 +331,6 @@ export class Journal extends RecordLog {
   seal(): boolean {
     const durable = this.words.loadPosition(this.words.synced);
     return this.i32[this.words.fd] >= 0 && this.flush.seal(this.words.shard, this.files, durable);
-  }
-
-  /** Returns the system's error message for the last write, or '' if it succeeded. */
-  writeErrorText(): string {
-    const errno = this.i32[this.words.writeError];
-    return errno === 0 ? '' : errnoText(errno);
   }
 
   head(): number {

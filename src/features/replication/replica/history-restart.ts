@@ -7,8 +7,6 @@ import { DurabilityRules } from '../../../engine/api/rules/durability-rules.ts';
 import { SAVE } from '../../../engine/stats/save-state.ts';
 import { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
-import { isClaimed } from '../../../server/persistence/directory-claim.ts';
 import { savePosition } from '../../../server/persistence/saved-position.ts';
 import { newHistoryId } from '../../../storage/backlog/history-id.ts';
 import type { StreamLog } from '../../../storage/backlog/stream-log.ts';
@@ -19,15 +17,14 @@ import { adoptHistory, switchRole } from './role-switch.ts';
 
 /** Saves the replication position at the end of a clean shutdown, provided that the journals contain all data. */
 export function saveHistory(acceptor: Acceptor): void {
-  const { host, settings, access, memory, stream, log, dataFiles, durabilityProvider } = acceptor;
+  const { access, memory, stream, log, dataFiles, durabilityProvider } = acceptor;
   if (durabilityProvider !== undefined) return;
   const position = stream.position();
-  const home = dataSetLocation(settings, host);
   const hasAllData =
     dataFiles.isOn && !new DurabilityRules(dataFiles.rules).hasNone && (access.stateBits() & LOADING_BITS) === 0;
-  if (position === null || !hasAllData || !isClaimed(access.process, home)) return;
+  if (position === null || !hasAllData || !dataFiles.isClaimed) return;
   try {
-    savePosition(home, memory.journal, position);
+    savePosition(dataFiles.location, memory.journal, position);
   } catch (error) {
     log.line('warning', `The replication offset cannot be saved: ${(error as Error).message}`);
   }

@@ -7,7 +7,6 @@ import { BroadcastPipe, createPipeMemory, type PipeMemory } from '../../../../na
 import { mainPort } from '../../../config/listeners.ts';
 import { writeAllInPool } from '../../../env/file-system.ts';
 import { closeQuietly, OPEN, removeQuietly } from '../../../env/files.ts';
-import type { Host } from '../../../env/host.ts';
 import { temporaryName } from '../../../server/persistence/snapshots.ts';
 import type { WorkerThread } from '../../../server/worker/worker-thread.ts';
 import { LinkError, type SnapshotTarget } from '../psync-client.ts';
@@ -86,76 +85,59 @@ export class SnapshotTargets {
     };
   }
 
+  /**
+   * Writes the file in the thread pool, because the kernel makes a fast writer wait for the disk, and this thread
+   * serves clients. Bytes are accepted only once they are written, so no write is running at `complete`.
+   */
   private openFile(load: Load): SnapshotTarget {
     const { host, settings } = this.worker;
     const { files, machine } = host;
     // The file name stays the same across restarts, so that files left by crashes do not fill the disk.
     const path = `${settings.path('dir')}/${temporaryName(settings, `master-${mainPort(settings) || machine.pid}`)}`;
     removeQuietly(files, path);
-    return new SnapshotFile(host, path, load, this.resume);
+    const buffer = Buffer.allocUnsafeSlow(WRITE_BYTES);
+    const fd = onDisk(() => files.open(path, OPEN.create));
+    let [writtenBytes, acceptedBytes] = [0, 0];
+    let writing: Promise<void> | null = null;
+    let failure: unknown = null;
+    const append = async (length: number): Promise<void> => {
+      try {
+        await writeAllInPool(files, fd, buffer.subarray(0, length), writtenBytes);
+        writtenBytes += length;
+      } catch (error) {
+        failure = error;
+      }
+      writing = null;
+      host.soon(this.resume);
+    };
+    return {
+      write: (bytes) => {
+        if (failure !== null) throw notStored(failure);
+        const accepted = writtenBytes - acceptedBytes;
+        acceptedBytes = writtenBytes;
+        if (bytes.length > accepted) writing ??= append(bytes.copy(buffer, 0, accepted));
+        return accepted;
+      },
+      complete: () => {
+        closeQuietly(files, fd);
+        load(path);
+      },
+      abandon: () => {
+        removeQuietly(files, path);
+        // Closing frees the blocks, which can take long. The descriptor is released even if close fails.
+        Promise.resolve(writing)
+          .then(() => files.inPool.close(fd))
+          .catch(() => {});
+      },
+    };
   }
 }
 
-/**
- * Writes a snapshot to a file in the thread pool, because the kernel makes a fast writer wait for the disk, and this
- * thread serves clients. Bytes are accepted only once they are written, so no write is running at `complete`.
- */
-class SnapshotFile implements SnapshotTarget {
-  private readonly host: Host;
-  private readonly path: string;
-  private readonly load: Load;
-  private readonly resume: () => void;
-  private readonly fd: number;
-  private readonly buffer = Buffer.allocUnsafeSlow(WRITE_BYTES);
-  private writing: Promise<void> | null = null;
-  private failure: unknown = null;
-  private writtenBytes = 0;
-  private acceptedBytes = 0;
-
-  constructor(host: Host, path: string, load: Load, resume: () => void) {
-    this.host = host;
-    this.path = path;
-    this.load = load;
-    this.resume = resume;
-    try {
-      this.fd = host.files.open(path, OPEN.create);
-    } catch (error) {
-      throw notStored(error);
-    }
-  }
-
-  write(bytes: Buffer): number {
-    if (this.failure !== null) throw notStored(this.failure);
-    if (this.writing !== null) return 0;
-    const accepted = this.writtenBytes - this.acceptedBytes;
-    this.acceptedBytes = this.writtenBytes;
-    if (bytes.length > accepted) this.writing = this.append(bytes.copy(this.buffer, 0, accepted));
-    return accepted;
-  }
-
-  private async append(length: number): Promise<void> {
-    try {
-      await writeAllInPool(this.host.files, this.fd, this.buffer.subarray(0, length), this.writtenBytes);
-      this.writtenBytes += length;
-    } catch (error) {
-      this.failure = error;
-    }
-    this.writing = null;
-    this.host.soon(this.resume);
-  }
-
-  complete(): void {
-    closeQuietly(this.host.files, this.fd);
-    this.load(this.path);
-  }
-
-  abandon(): void {
-    const { files } = this.host;
-    removeQuietly(files, this.path);
-    // Closing frees the blocks, which can take long. The descriptor is released even if close fails.
-    Promise.resolve(this.writing)
-      .then(() => files.inPool.close(this.fd))
-      .catch(() => {});
+function onDisk<T>(call: () => T): T {
+  try {
+    return call();
+  } catch (error) {
+    throw notStored(error);
   }
 }
 

@@ -14,8 +14,7 @@ import { SAVE } from '../../../engine/stats/save-state.ts';
 import { statusIfExists } from '../../../env/file-system.ts';
 import type { Timer } from '../../../env/host.ts';
 import type { Acceptor } from '../../../server/main/acceptor.ts';
-import { dataSetLocation } from '../../../server/persistence/data-directory.ts';
-import { AOF_DIRECTORY_CHANGED, isClaimed } from '../../../server/persistence/directory-claim.ts';
+import { AOF_DIRECTORY_CHANGED } from '../../../server/persistence/directory-claim.ts';
 import { replayOpenJournals } from '../../../server/persistence/journal-reload.ts';
 import { recountByRules } from '../../../server/persistence/memory-rule-switch.ts';
 import { underAllLatchesSoon } from '../../../server/threads/all-latches.ts';
@@ -49,25 +48,19 @@ export class SyncRun {
   }
 
   private readonly isWanted = (): boolean => {
-    const { settings, access, shutdown } = this.acceptor;
-    const isEnding = shutdown.hasBegun || (access.stateBits() & STATE.shuttingDown) !== 0;
-    return settings.text('replicaof') === this.order.master && !isEnding;
+    const { settings, dataFiles, shutdown } = this.acceptor;
+    return settings.text('replicaof') === this.order.master && !shutdown.hasBegun && !dataFiles.isShuttingDown;
   };
-
-  private get hasJournal(): boolean {
-    return this.acceptor.dataFiles.isOn;
-  }
 
   /**
    * Enters the loading state, in which REPLICAOF fails or waits. Returns the reason why the load cannot begin, or null.
    */
   private async begin(): Promise<SyncFailure | null> {
-    const { settings, access, stream, snapshots, host } = this.acceptor;
-    if (this.hasJournal && !isClaimed(access.process, dataSetLocation(settings, host)))
-      return { errorText: AOF_DIRECTORY_CHANGED, cause: 'other' };
+    const { dataFiles, access, stream, snapshots, host } = this.acceptor;
+    if (dataFiles.isOn && !dataFiles.isClaimed) return { errorText: AOF_DIRECTORY_CHANGED, cause: 'other' };
     // Keep the old data in memory if the journal is unwritable, because it could not be restored from the journal after
     // a failed load.
-    if (this.acceptor.dataFiles.control.state !== 0) this.order = { ...this.order, keepsOld: true };
+    if (dataFiles.control.state !== 0) this.order = { ...this.order, keepsOld: true };
     const { keepsOld, id } = this.order;
     const briefBit = this.isSmall ? STATE.briefLoad : 0;
     let begins = false;
@@ -132,7 +125,7 @@ export class SyncRun {
     if (keepsOld && !isWanted()) return NOT_WANTED;
     const { loaded, libraries } = outcome;
     const swap = () => this.swap({ position: { id, offset, db: loaded.streamDb, dialect }, libraries });
-    if (this.hasJournal) {
+    if (acceptor.dataFiles.isOn) {
       const errorText = await replaceJournal(acceptor, { libraries, swap }, isWanted);
       if (errorText !== null) return { errorText: `the AOF cannot be written: ${errorText}`, cause: 'other' };
     } else await swap();
@@ -151,12 +144,12 @@ export class SyncRun {
   }
 
   private async undo(): Promise<void> {
-    const { access, settings, memory, log, shutdown } = this.acceptor;
+    const { access, dataFiles, log, shutdown } = this.acceptor;
     await underAllLatchesSoon(access, () => {
       for (const ks of access.spaces) for (let db = ks.databases; db < ks.rootCount; db++) ks.flush(db);
     });
-    if (this.order.keepsOld || !this.hasJournal || shutdown.hasBegun) return;
+    if (this.order.keepsOld || !dataFiles.isOn || shutdown.hasBegun) return;
     log.line('notice', 'MASTER <-> REPLICA sync: Loading the old data from the AOF');
-    await replayOpenJournals(settings, memory.journal, this.acceptor);
+    await replayOpenJournals(dataFiles, this.acceptor);
   }
 }
