@@ -193,8 +193,8 @@ export class Bench {
     return this.clients.get(server)!;
   }
 
-  connect({ ip }: Server): Wire {
-    const wire = new Wire(this, this.run.network.connect(OWN_IP, { ip, port: PORT }));
+  connect({ ip }: Server, port = PORT): Wire {
+    const wire = new Wire(this, this.run.network.connect(OWN_IP, { ip, port }));
     this.wires.push(wire);
     return wire;
   }

@@ -167,6 +167,31 @@ async function useBacklog(bench: Bench, master: Server): Promise<void> {
     /Partial resynchronization request from .* accepted/,
   );
 
+  bench.begin('the limits of options, and commands from a replica');
+  await bench
+    .connect(master)
+    .expect(
+      ['REPLCONF listening-port 65535', 'OK'],
+      ['REPLCONF listening-port 65536', /^ERR value is not an integer/],
+      [`REPLCONF ip-address ${'a'.repeat(255)}`, 'OK'],
+      [`REPLCONF ip-address ${'a'.repeat(256)}`, /too long: 256 bytes$/],
+      ['REPLCONF ip-address a,b', /is not an address$/],
+      ...[-1, 65_536].map((port) => [`REPLICAOF ${OWN_IP} ${port}`, 'ERR Invalid master port'] as const),
+    );
+  master.provoked = /This master is sending an error to its replica/;
+  for (const [command, error] of [
+    ['GET k', "can't interact with the keyspace"],
+    ['CLIENT ID', 'can only send REPLCONF'],
+  ]) {
+    const talker = new Replica(bench, master, SKEIN, `PSYNC ${first.id} ${first.offset + 1}`);
+    await talker.answer();
+    talker.link.send(command);
+    await talker.link.ends();
+    talker.link.hasNoInput();
+    await bench.logs(master, RegExp(`sending an error to its replica: 'ERR Replica ${error}'`), /generated a reply/);
+  }
+  master.provoked = null;
+
   bench.begin('SYNC and backups');
   await bench.expect(
     master,
@@ -186,6 +211,22 @@ async function useBacklog(bench: Bench, master: Server): Promise<void> {
     bench.check('the keys and libraries', `${backup.rdb.includes('aKey')} ${backup.rdb.includes('name=lib')}`, content);
     await backup.link.ends();
   }
+
+  bench.begin('a replica joins a snapshot that is being saved');
+  await bench.configure(master, { 'repl-diskless-sync': 'no', 'rdb-key-save-delay': '60000000' });
+  const loads: Promise<Replica>[] = [];
+  for (const key of ['earlier', 'later']) {
+    const replica = new Replica(bench, master, SKEIN);
+    loads.push(replica.load());
+    await bench.until('FULLRESYNC', () => (replica.id === '' ? 'none' : null));
+    await bench.expect(master, [`SET ${key} 1`, 'OK']);
+  }
+  await bench.configure(master, { 'rdb-key-save-delay': '0' });
+  for (const replica of await Promise.all(loads)) {
+    await replica.readUpTo(/^SET earlier/i);
+    replica.close();
+  }
+  await bench.shows(master, 'replication', { connected_slaves: 0 });
 
   bench.begin('replicas that share a snapshot');
   await bench.configure(master, {
@@ -300,6 +341,24 @@ async function speakDialects(bench: Bench, master: Server): Promise<void> {
   await unnamed.link.ends();
   await shows({ repl_dialect_needed: 1 });
   await bench.logs(master, /is disconnected: a replica does not announce its version/);
+
+  bench.begin('keys expire while their master is down');
+  await bench.expect(master, ['FLUSHALL', 'OK']);
+  const patient = await new Replica(bench, master, SKEIN).load();
+  await bench.expect(master, ['SET kept 1 EX 999', 'OK'], ['SELECT 15', 'OK'], ['SET brief 1 EX 99', 'OK']);
+  await patient.readUpTo(/^SET brief/i);
+  await leave(patient);
+  master.downMs = Number.MAX_SAFE_INTEGER;
+  master.life.isStopping = true;
+  bench.at(master).send('SHUTDOWN SAVE');
+  await bench.until('the exit', () => (master.life.ending === null ? 'it runs' : null));
+  master.machine.clockOffsetMs += 100_000;
+  await bench.restart(master);
+  await bench.shows(master, 'persistence', { rdb_last_load_keys_expired: 1, rdb_last_load_keys_loaded: 1 });
+  await bench.shows(master, 'keyspace', { db0: /^keys=1,/, db15: null });
+  const returned = new Replica(bench, master, SKEIN, `PSYNC ${patient.id} ${patient.offset + 1}`);
+  bench.check('the reply', await returned.answer(), /^\+CONTINUE/);
+  for (const command of [/^SELECT 15$/i, /^DEL brief$/i]) await returned.readUpTo(command);
 }
 
 async function refuseFailovers(bench: Bench, master: Server): Promise<void> {
@@ -333,6 +392,16 @@ async function refuseFailovers(bench: Bench, master: Server): Promise<void> {
     await bench.at(master).call('CLIENT KILL TYPE replica');
     await bench.shows(master, 'replication', { connected_slaves: 0 });
   };
+  bench.begin('a failover is aborted while it waits');
+  await new Replica(bench, master, SKEIN).load();
+  await bench.shows(master, 'replication', { slave0: /online/ });
+  await bench.expect(master, ['SET k 1', 'OK'], ['FAILOVER', 'OK']);
+  await state('waiting-for-sync', 'master');
+  await bench.expect(master, ['FAILOVER ABORT', 'OK']);
+  await state('no-failover', 'master');
+  await writer.expect(['INCR k', 2]);
+  await endReplicas();
+
   bench.begin('the target refuses');
   (await force()).write('-NOPERM no\r\n');
   await writer.gets(2);

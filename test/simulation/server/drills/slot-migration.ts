@@ -310,6 +310,26 @@ const HELD_UP: Cases = {
     await bench.configure(target, { 'repl-timeout': '60' });
     await move.succeeds();
   },
+  async 'a cancellation stops a slow snapshot'(move, bench) {
+    const { source } = move;
+    await bench.configure(source, { 'rdb-key-save-delay': '60000000' });
+    await bench.expect(source, [move.command, 'OK']);
+    await move.reports(source, 'snapshotting');
+    await bench.expect(source, ['CLUSTER CANCELSLOTMIGRATIONS', 'OK']);
+    await bench.until('the end of the snapshot', () => (source.life.acceptor!.snapshots.running ? 'it runs' : null));
+    await bench.configure(source, { 'rdb-key-save-delay': '0' });
+    await move.endsAt(source);
+  },
+  async 'the snapshot gets no thread'(move, bench) {
+    const { background } = move.source.life.acceptor!.snapshots as unknown as { background: { start(): unknown } };
+    const { start } = background;
+    background.start = () => Promise.reject(Object.assign(new Error('no thread'), { syscall: 'thread' }));
+    await bench.expect(move.source, [move.command, 'OK']);
+    await move.fails('The snapshot cannot begin: no thread');
+    await bench.expect(move.source, ['SAVE', /^ERR/]);
+    background.start = start;
+    await bench.expect(move.source, ['SAVE', 'OK']);
+  },
   async 'a power loss after the switch'(move, bench) {
     const { source, target } = move;
     for (const server of [source, target]) await bench.configure(server, { appendfsync: 'no' });
@@ -446,7 +466,7 @@ const BY_HAND: Cases = {
       ],
       () => [
         [step('TAKE', '-1', '5'), /not an integer/],
-        [step('TAKE', '0', '0'), /^ERR/],
+        [step('TAKE', '0', '0'), /^ERR (?!value is not)/],
       ],
     ];
     await bench.configure(target, { 'cluster-slot-migration-log-max-len': '2', 'repl-timeout': '1' });

@@ -1,5 +1,5 @@
 /** Drills of the admission of commands, and of scripts, transactions and blocked clients. */
-import type { Drill } from './lab.ts';
+import { commandsOf, type Drill, textOf } from './lab.ts';
 
 /** Returns the command that runs a script with these flags. */
 const withFlags = (flags: string, body: string, name = 'EVAL'): string => `${name} "#!lua flags=${flags}¶${body}" 0`;
@@ -26,6 +26,12 @@ export const COMMAND_DRILLS: Record<string, Drill> = {
       d: EVAL "return redis.call('GET', 'b')" 0 → -ERR ACL failure in script…
       ACL LOG 1 → [[count 1 reason key context lua object b username u …
       INFO → acl_access_denied_cmd:1 acl_access_denied_key:2 acl_access_denied_channel:1
+      d: INCR a; PUBLISH e m; ACL LOG 2 → …; [[… reason channel … object e …] [… reason command … object incr …]]
+      ACL SETUSER u ~q
+      d: BLPOP q 0 → later
+      ACL SETUSER u resetkeys ~a; RPUSH q 1
+      d: → -NOPERM…
+      LPOP q; ACL LOG 1 → 1; [[count 1 reason key … object q …
       CONFIG SET min-replicas-to-write 1
       SET a 1 ⇒ -NOREPLICAS…
       ${withFlags('', GETS)}; ${withFlags('no-writes', GETS)}; EVAL "${SETS}" 0 → -NOREPLICAS…; 1; -NOREPLICAS…
@@ -35,6 +41,12 @@ export const COMMAND_DRILLS: Record<string, Drill> = {
       CONFIG SET replica-serve-stale-data no; GET a; EVAL "return 1" 0 → OK; -MASTERDOWN…; -MASTERDOWN…
       ${withFlags('no-writes', 'return 1')}; ${withFlags('no-writes,allow-stale', 'return 1')} → -MASTERDOWN…; 1
       ${withFlags('no-writes,allow-stale', GETS)} → -ERR Can not execute the command on a stale replica…`);
+    // A skipped reply may be a refusal, and the confirmation of a subscription is never skipped.
+    const skipped = commandsOf(
+      'CLIENT REPLY SKIP; GET a; CLIENT REPLY SKIP; NOVEL; CLIENT REPLY OFF; SUBSCRIBE c; RESET',
+    );
+    const replies = textOf(await lab.send(skipped, 'f', 2));
+    lab.require(replies === '[[subscribe c 1] RESET]', `CLIENT REPLY leaves ${replies}`);
     lab.takeLog('# …master…');
   },
 
@@ -46,6 +58,7 @@ export const COMMAND_DRILLS: Record<string, Drill> = {
       EVAL "local a = 1¶return redis.call('NOVEL')" 0 → -ERR Unknown Redis command…, on @user_script:2.
       EVAL "¶¶redis.call('GET')¶return 1" 0 → -ERR Wrong number of args…, on @user_script:3.
       EVAL "return redis.call()" 0; EVAL "return redis.call('MULTI')" 0 → -ERR Please specify…; -ERR …not allowed…
+      EVAL "return redis.call('NOVEL')" 0; EVAL "¶return redis.call()" 0 → -ERR …user_script:1.; -ERR …user_script:2.
       EVAL_RO "${SETS}" 0; ${withFlags('no-writes', SETS)} → -ERR Write commands are not…; -ERR Write commands are not…
       ${withFlags('', GETS, 'EVAL_RO')} → -ERR Can not execute a script with write flag…
       FUNCTION LOAD "#!lua name=l¶redis.register_function('f', function()¶return redis.call('NOVEL') end)"
@@ -53,6 +66,13 @@ export const COMMAND_DRILLS: Record<string, Drill> = {
       EVAL "redis.call('SELECT', 2) ${SETS}" 0; EXISTS a; SELECT 2; EXISTS a; SELECT 0 → OK; 0; OK; 1; OK
       EVAL "redis.log(redis.LOG_VERBOSE, 'hidden') redis.log(redis.LOG_NOTICE, 'shown')" 0
       LOG → * shown
+      f: SUBSCRIBE __keyevent@0__:keymiss
+      CONFIG SET notify-keyspace-events Em; EVAL "redis.call('GET', 'x') redis.call('MGET', 'x{a}', 'x{b}')" 0
+      CONFIG SET notify-keyspace-events ""
+      f: → [message … x]
+      f: → [message … x{a}]
+      f: → [message … x{b}]
+      f: PING → [pong ]
       b: SUBSCRIBE c
       EVAL "redis.call('INCR', 'n') redis.call('PUBLISH', 'c', 'm') return redis.call('MGET', 'n', 'b', 'c')" 0
         → [1 nil nil]
@@ -90,13 +110,16 @@ export const COMMAND_DRILLS: Record<string, Drill> = {
       WATCH a; UNWATCH; INCR a; MULTI; EXEC → OK; OK; 4; OK; []
       WATCH a; SWAPDB 0 1; MULTI; EXEC → OK; OK; OK; nil
       WATCH a; SWAPDB 0 1; MULTI; EXEC → OK; OK; OK; nil
+      SET a 1; WATCH a; SWAPDB 1 0; MULTI; EXEC → OK; OK; OK; OK; nil
       WATCH missing; FLUSHALL; MULTI; EXEC → OK; OK; OK; []
       SET a 1; WATCH a; FLUSHALL; MULTI; EXEC → OK; OK; OK; OK; nil
       DEBUG SET-ACTIVE-EXPIRE 0; MULTI; SET a 1 PX 300; EXEC; WATCH a
       WAIT 350
       MULTI; EXEC → OK; nil
       SET a 1 PXAT 1; WATCH a; GET a; MULTI; EXEC → OK; OK; nil; OK; []
-      MULTI; BLPOP q 0; SELECT 4; SET a 1; EXEC; GET a → OK; QUEUED; QUEUED; QUEUED; [nil OK OK]; 1`);
+      MULTI; BLPOP q 0; SELECT 4; SET a 1; EXEC; GET a → OK; QUEUED; QUEUED; QUEUED; [nil OK OK]; 1
+      COPY a b DB 0; COPY a b DB 15; COPY a b DB 16; MOVE a -1; MOVE a 0 → 1; 1; -ERR…; -ERR…; 1
+      MULTI; SELECT 16; SELECT 15; GET b; SELECT 0; GET b; EXEC → OK; … [-ERR… OK 1 OK 1]`);
   },
 
   async 'blocked clients'(lab) {
@@ -115,6 +138,9 @@ export const COMMAND_DRILLS: Record<string, Drill> = {
       SELECT 1; RPUSH q 3; SWAPDB 0 1; SELECT 0
       d: → [q 3]
       INFO → blocked_clients:0 total_blocking_keys:0 cmdstat_blpop:calls=2,… cmdstat_blmove:calls=1,…
+      b: BRPOP q 0 → later
+      SELECT 1; RPUSH q 4; SWAPDB 1 0; SELECT 0
+      b: → [q 4]
       b: BZPOPMIN z 0 → later
       CLIENT UNBLOCK ${id}; CLIENT UNBLOCK 9999 → 1; 0
       b: → nil
@@ -174,6 +200,8 @@ export const COMMAND_DRILLS: Record<string, Drill> = {
       b: GET other; KEYS *; SET h:s 1 → -NOHISTORY…; -NOHISTORY…; -…
       b: CLIENT SNAPSHOT AT ${second}; MGET h:s h:late h:brief; LLEN h:l → OK; [new 1 nil]; 1
       b: CLIENT SNAPSHOT AT ${first - 7_200_000}; GET h:s → …-NOHISTORY…
+      SELECT 1; SET h:moved 1; MOVE h:moved 0; SELECT 0
+      b: CLIENT SNAPSHOT AT ${second}; EXISTS h:moved → OK; 0
       DEL {h:s}:history
       b: CLIENT SNAPSHOT AT ${first}; GET h:s; LLEN h:l → OK; -NOHISTORY…; 2
       FLUSHALL

@@ -62,7 +62,7 @@ export function setRules(kind: 'durability' | 'memory', rules: string): string {
 }
 
 /** In `pattern`, each `…` stands for any text. */
-function matches(text: string, pattern: string): boolean {
+export function matches(text: string, pattern: string): boolean {
   const [first, ...parts] = pattern.split('…');
   const last = parts.pop();
   if (last === undefined || !text.startsWith(first)) return text === pattern;

@@ -8,6 +8,7 @@ import type { Run } from '../../run.ts';
 import { drillPlanOf, drillsOf } from '../list.ts';
 import { COMMAND_DRILLS } from './commands.ts';
 import { DISK_DRILLS } from './disks.ts';
+import { EDGE_DRILLS } from './edges.ts';
 import { type Drill, Lab } from './lab.ts';
 import { MEMORY_DRILLS } from './memory.ts';
 import { REPLACEMENT_DRILLS } from './replacements.ts';
@@ -27,6 +28,7 @@ const LAB_DRILLS: Readonly<Record<string, Drill>> = {
   ...STATISTICS_DRILLS,
   ...VALUE_DRILLS,
   ...WAIT_DRILLS,
+  ...EDGE_DRILLS,
 };
 
 const NAMES = Object.keys(LAB_DRILLS);

@@ -1,5 +1,6 @@
 /** Drills of eviction, memory limits, expiry and large values. */
 import { MIN_REFUSED_VALUE_BYTES } from '../../../../../src/engine/api/budget.ts';
+import { checkStructures } from '../../oracles/structures.ts';
 import { type Drill, type Lab, setRules, textOf } from './lab.ts';
 import { FAST, SLOW } from './saves.ts';
 
@@ -19,12 +20,30 @@ const usedByRule = async (lab: Lab, rule: number): Promise<number> =>
 const POLICIES: Record<string, { cold: string; hot: string; use?: string }> = {
   'allkeys-lru': { cold: '', hot: '', use: 'GET' },
   'allkeys-lfu': { cold: '', hot: '', use: 'GET' },
+  'volatile-lfu': { cold: 'EX 9000', hot: 'EX 1000', use: 'GET' },
   'volatile-ttl': { cold: 'EX 1000', hot: 'EX 9000' },
   'volatile-random': { cold: 'EX 1000', hot: '' },
 };
 
+/** A pipeline may pass the limit by what one batch is admitted for, also if short commands make long values. */
+async function limitPipelines(lab: Lab): Promise<void> {
+  for (const [command, count] of [
+    [`SET % ${VALUE}`, 700],
+    ['SETRANGE % 9999 x', 200],
+    ['SETBIT % 999999 1', 40],
+  ] as const) {
+    await lab.play('CONFIG SET maxmemory 0 maxmemory-policy noeviction; FLUSHALL SYNC');
+    const limit = Number((await lab.info())['used_memory']) + 100_000;
+    const writes = Array.from({ length: count }, (_, i) => command.replace('%', String(i)));
+    await lab.play(`CONFIG SET maxmemory ${limit}\n${writes.join(';')} → …-OOM…`);
+    const excess = Number((await lab.info())['used_memory_dataset']) - limit;
+    lab.require(excess < 500_000, `${command.slice(0, 20)} passes maxmemory by ${excess} bytes`);
+  }
+}
+
 export const MEMORY_DRILLS: Record<string, Drill> = {
   async eviction(lab) {
+    lab.useThresholds({ admittedBatchBytes: 65_536 });
     await lab.start({ 'maxmemory-samples': '16', 'lfu-log-factor': '0', 'latency-monitor-threshold': '1' });
     for (const [policy, { cold, hot, use }] of Object.entries(POLICIES)) {
       await lab.play(`
@@ -44,7 +63,10 @@ export const MEMORY_DRILLS: Record<string, Drill> = {
       SET huge ${HUGE}; EXISTS a → -OOM…; 1
       CONFIG SET maxmemory-policy volatile-lru maxmemory 1
       SET b 1 ⇒ -OOM…
-      GET a; DEL a → 1; 1`);
+      GET a; DEL a → 1; 1
+      CONFIG SET maxmemory 0 maxmemory-policy allkeys-random; SET ${'k'.repeat(65)} 1; CONFIG SET maxmemory 1
+      SET b 1; DBSIZE ⇒ -OOM…; 0`);
+    await limitPipelines(lab);
   },
 
   async 'memory rules'(lab) {
@@ -76,7 +98,15 @@ export const MEMORY_DRILLS: Record<string, Drill> = {
     await lab.until('the memory of the index', async () => ((await usedByRule(lab, 2)) < documents ? null : 'none'));
     await lab.play(`
       RENAME queue:0 moved; DEL ${[...namesOf('queue'), ...namesOf('doc')].join(' ')}
-      INFO ⇒ memory_rule_1:used=0,… memory_rule_2:used=0,…`);
+      INFO ⇒ memory_rule_1:used=0,… memory_rule_2:used=0,…
+      FLUSHALL SYNC; RPUSH list 1; SET full:a ${VALUE}; SET kept ${VALUE}; SET brief ${VALUE} EX 999
+      SELECT 1; SET other ${VALUE}; SELECT 0; ${setRules('memory', 'full:* 1 noeviction db:0 1 volatile-ttl')}
+      SET free 1; EXISTS brief ⇒ -OOM…memory-rule db:0…; 0
+      ${setRules('memory', 'full:* 1 noeviction')}; EXISTS kept list full:a → OK; 3
+      SORT list STORE full:b; SORT full:a STORE b; COPY full:a b; COPY b full:b → -OOM…; -WRONGTYPE…; 1; -OOM…
+      ${setRules('memory', 'kept 0 noeviction b 0 volatile-random full:* 0 allkeys-random')}
+      CONFIG SET maxmemory 1 maxmemory-policy allkeys-random
+      SET c 1; DBSIZE; EXISTS kept b; SELECT 1; DBSIZE; SELECT 0 ⇒ -OOM…; 2; 2; OK; 0; OK`);
   },
 
   async expiry(lab) {
@@ -147,12 +177,21 @@ export const MEMORY_DRILLS: Record<string, Drill> = {
     lab.require(countThreads() < threads, 'the idle thread of the save still runs');
     const holes = Array.from({ length: 1000 }, (_, i) => `key:${i}`).filter((_, i) => i % 10 !== 0);
     await lab.play(`SAVE; CONFIG SET hz 10 activedefrag no; DEBUG POPULATE 1000 key 1000; DEL ${holes.join(' ')}`);
+    // The blocks of the structures that remain lie between those of deleted ones.
+    const structures = (key: string): string => `
+      HSET h${key} a ${VALUE.repeat(5)} b ${VALUE}; HEXPIRE h${key} 9999 FIELDS 2 a b; ZADD z${key} 1 ${VALUE}
+      XADD x${key} IDMP p a * f v; XADD x${key} IDMP p b * f v; XADD x${key} IDMP q a * f v; XGROUP CREATE x${key} g 0
+      XREADGROUP GROUP g c STREAMS x${key} >; XREADGROUP GROUP g c CLAIM 999999 STREAMS x${key} >`;
+    const gone = namesOf('').filter((_, i) => i % 10 !== 9);
+    await lab.play(forAll('', (key) => structures(key).replaceAll('\n', ';')));
+    await lab.play(`DEL ${gone.map((key) => `h${key} z${key} x${key}`).join(' ')}`);
     const [data, before] = [lab.readData(), Number((await lab.info())['allocator_active'])];
     await lab.play('CONFIG SET activedefrag yes');
     await lab.until('the defragmentation', async () => {
       const { allocator_active: active, active_defrag_hits: hits, active_defrag_running: effort } = await lab.info();
       return Number(active) < before / 2 && Number(hits) > 0 && effort === '0' ? null : `${active} of ${before} bytes`;
     });
+    checkStructures(lab.server.life);
     lab.expectData(data);
   },
 };

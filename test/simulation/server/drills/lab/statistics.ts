@@ -73,6 +73,45 @@ async function runCounters(lab: Lab, choice: SeededChoice, model: Model, forms: 
   }
 }
 
+/** The calls of a key count for its slot and for its shard. The empty key has slot 0. */
+async function checkShardLoads(lab: Lab): Promise<void> {
+  await lab.play(`
+    CONFIG SET cluster-slot-stats-enabled yes; FLUSHALL; CONFIG RESETSTAT
+    WAIT 20
+    SET "" 12345
+    MGET "" a
+    CLUSTER SLOT-STATS SLOTSRANGE 0 1
+      → [[0 [key-count 1 … network-bytes-in 44 network-bytes-out 15]] [1 [key-count 0 cpu-usec 0 …in 0 …out 0]]]`);
+  const readTimes = async (): Promise<string[]> =>
+    textOf(await lab.call('INFO shards')).match(/(busy|latch_held)_usec=\d+/g)!;
+  for (const [commands, expected] of [
+    ['APPEND "" x; '.repeat(12), /^0(,1)?$/],
+    ['STRLEN ""\n'.repeat(4), /^0$/],
+    ['SET "" 1\n'.repeat(4), /^0,1$/],
+  ] as const) {
+    const before = await readTimes();
+    await lab.play(commands);
+    const changed = (await readTimes()).flatMap((time, i) => (time === before[i] ? [] : i));
+    lab.require(expected.test(changed.join()), `${commands} changes the times [${changed}] of INFO shards`);
+  }
+}
+
+/** While reading the clock takes 2 ms, each call is slow. It must be reported once, whether it is timed or not. */
+async function checkQuickCommands(lab: Lab): Promise<void> {
+  const { scheduler, plan } = lab.run;
+  await lab.play(`
+    CONFIG SET slowlog-log-slower-than 1000 latency-monitor-threshold 1; SLOWLOG RESET; LATENCY RESET
+    b: BLPOP q 0 → later`);
+  Object.assign(scheduler, { pace: { ...plan.pace, clockReadMs: 2 } });
+  await lab.play(`${'STRLEN quick\n'.repeat(24)}RPUSH q 1\nb: → [q 1]`);
+  Object.assign(scheduler, { pace: plan.pace });
+  const entries = textOf(await lab.call('SLOWLOG GET -1')).split('[STRLEN quick]').length - 1;
+  // A call that has to wait for its latch is also reported for its first attempt.
+  const maxEntries = plan.features.includes('contention') ? 48 : 24;
+  lab.require(entries >= 24 && entries <= maxEntries, `SLOWLOG has ${entries} of the 24 calls`);
+  await lab.play('LATENCY HISTORY fast-command; LATENCY HISTORY command-unblocking → [[…]]; [[…]]');
+}
+
 /** Called while a worker waits for the runs that it has sent. */
 let whileSenderWaits = (): void => {};
 const awaitResults = RunSender.prototype['awaitResults'];
@@ -97,6 +136,11 @@ export const STATISTICS_DRILLS: Record<string, Drill> = {
       INFO → cmdstat_eval:calls=2,…failed_calls=2… errorstat_ERR:count=4
       b: GET a; GET b; GET c; STRLEN d
       CLIENT LIST → …cmd=strlen…`);
+    await lab.play(`
+      c: ${'GET a; '.repeat(5)}EVAL "redis.call('GET', 'a')" 0; MULTI; GET a; EXEC
+      c: CLIENT INFO → … tot-cmds=10…`);
+    await checkShardLoads(lab);
+    await checkQuickCommands(lab);
   },
 
   /** The sender of a run spins, so the owner of its shard gets its turn from there. */
@@ -153,8 +197,13 @@ export const STATISTICS_DRILLS: Record<string, Drill> = {
       CONFIG SET commandlog-request-larger-than 19000 commandlog-reply-larger-than 19000
       SET long ${long}; STRLEN long; GET long; EVAL "redis.call('GET', 'long')" 0; MULTI; GET long; EXEC
       COMMANDLOG LEN large-request; COMMANDLOG GET 9 large-reply → 1; [[… [EXEC] …] [… 20010 [GET long] …]]
-      CONFIG SET commandlog-reply-larger-than 6; COMMANDLOG RESET large-reply; GET n; STRLEN n
+      CONFIG SET commandlog-reply-larger-than 7; COMMANDLOG RESET large-reply; GET n; STRLEN n
       COMMANDLOG GET 9 large-reply → [[… 7 [GET n] …]]
+      CONFIG SET commandlog-reply-larger-than 8; COMMANDLOG RESET large-reply; GET n
+      COMMANDLOG LEN large-reply → 0
+      CONFIG SET slowlog-log-slower-than 0; ${'GET n; '.repeat(20)}SLOWLOG RESET; ${'GET n; '.repeat(20)}SLOWLOG LEN → …; 21
+      CONFIG SET slowlog-log-slower-than -1 latency-monitor-threshold 0; SLOWLOG RESET; LATENCY RESET; DEBUG SLEEP 0.01
+      SLOWLOG LEN; LATENCY LATEST → 0; []
       HOTKEYS START METRICS 2 CPU NET COUNT 1; GET n; GET long; GET n; HOTKEYS STOP
       HOTKEYS GET → …by-net-bytes [long 200…]…
       c: MONITOR

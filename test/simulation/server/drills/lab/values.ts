@@ -2,37 +2,10 @@
 import { RDB_TYPE } from '../../../../../src/storage/keyspace/rdb/rdb-types.ts';
 import { listpackOf, ziplistOf, zipmapOf } from '../../../../compat/old-forms.ts';
 import type { SeededChoice } from '../../../../e2e/differential/seeded-choice.ts';
-import type { Words } from '../../../../e2e/fuzz/sample-keys.ts';
 import type { Reply } from '../../../../support/reply-reader.ts';
 import { DIGESTS, input } from '../../../../unit/storage/types/strings/xxh3-vectors.ts';
-import { shownCommands } from '../../history.ts';
-import { type Drill, type Lab, textOf } from './lab.ts';
-
-type Word = string | number | bigint;
-
-/** Collects commands with the replies that a model expects, and sends them as one pipeline. */
-class Checks {
-  private readonly checks: { words: Words; expected?: string; isSorted: boolean }[] = [];
-
-  /** A set stands for an array in any order. Without `expected`, any reply but an error is right. */
-  add(words: readonly Word[], expected?: Reply | Set<Word>): void {
-    const isSorted = expected instanceof Set;
-    const reply = isSorted ? [...expected].map(String).sort() : expected;
-    this.checks.push({ words: words.map(String), expected: reply === undefined ? reply : textOf(reply), isSorted });
-  }
-
-  async run(lab: Lab): Promise<void> {
-    const replies = await lab.send(this.checks.map(({ words }) => words));
-    for (const [i, { words, expected, isSorted }] of this.checks.splice(0).entries()) {
-      const text = textOf(isSorted && Array.isArray(replies[i]) ? replies[i].toSorted() : replies[i]);
-      if (expected === undefined ? text.startsWith('-') : text !== expected)
-        lab.require(
-          false,
-          `${shownCommands([words])} gets\n  ${text.slice(0, 300)}\nnot\n  ${expected?.slice(0, 300)}`,
-        );
-    }
-  }
-}
+import { Checks, type Word } from './checks.ts';
+import type { Drill, Lab } from './lab.ts';
 
 const times = <T>(length: number, make: (i: number) => T): T[] => Array.from({ length }, (_, i) => make(i));
 
@@ -114,6 +87,17 @@ function checkSortedSets(checks: Checks, choice: SeededChoice): void {
       checks.add(['ZRANGE', 'z', 0, -1], members);
     }
   }
+  // If few members remain, they are copied. Here none remains before or behind the range, or one.
+  for (const [from, to] of [
+    [0, -2],
+    [1, -1],
+    [1, -2],
+  ]) {
+    const members = times(200, (i) => 1000 + i);
+    checks.add(['ZADD', 'few', ...members.flatMap((one) => [one, one])]);
+    checks.add(['ZREMRANGEBYRANK', 'few', from, to]);
+    checks.add(['ZRANGE', 'few', 0, -1], members.toSpliced(from, members.length + to + 1 - from));
+  }
 }
 
 function checkStrings(checks: Checks, choice: SeededChoice): void {
@@ -159,7 +143,7 @@ function checkForeignPayloads(checks: Checks, choice: SeededChoice): void {
     12,
     13,
     -1,
-    ...[7, 15, 23, 31, 40].map((bits) => choice.one([-1, 1]) * 2 ** bits - choice.between(0, 1)),
+    ...[7, 15, 23, 31, 40].flatMap((bits) => [2 ** bits, -(2 ** bits)]).flatMap((edge) => [edge, edge - 1]),
   ];
   const elements = [...texts, ...numbers];
   const pairs = elements.flatMap((value, i) => [`f${i}`, value]);
@@ -176,6 +160,19 @@ function checkForeignPayloads(checks: Checks, choice: SeededChoice): void {
     ],
     [RDB_TYPE.hashZiplist, stringOf(ziplistOf(pairs)), values, elements],
     [RDB_TYPE.hashZipmap, stringOf(zipmapOf(pairs.map(String), choice.between(0, 2))), values, elements],
+    [RDB_TYPE.hashTemplateArray, [1, 2, ...['a', 'b', 'c', 'd'].flatMap(stringOf)], ['HMGET', 'a', 'b'], ['c', 'd']],
+    [
+      RDB_TYPE.hashTemplateListpack,
+      [0, ...stringOf(listpackOf(['a', 'b'])), ...stringOf(listpackOf([0, 'c', 7]))],
+      ['HMGET', 'a', 'b'],
+      ['c', 7],
+    ],
+    [
+      RDB_TYPE.hashListpackWithExpiries,
+      [...Buffer.alloc(8), ...stringOf(listpackOf(['a', 1, 4 * 10 ** 12, 'b', 2, 0]))],
+      ['HPEXPIRETIME', 'FIELDS', 2, 'a', 'b'],
+      [4 * 10 ** 12, -1],
+    ],
     [RDB_TYPE.setListpack, stringOf(listpackOf(['a', 7, -300])), ['SMISMEMBER', 'a', 7, -300, 'b'], [1, 1, 1, 0]],
     [RDB_TYPE.sortedSetZiplist, stringOf(ziplistOf(['a', -7, 'b', '1.5', 'c', 300])), scores, [-7, 1.5, 300]],
     [
@@ -190,7 +187,9 @@ function checkForeignPayloads(checks: Checks, choice: SeededChoice): void {
       'RESTORE',
       'old',
       0,
-      Buffer.from([type, ...body, 9, ...Buffer.alloc(9)]).toString('latin1'),
+      Buffer.from([type, ...body, type < RDB_TYPE.hashListpackWithExpiries ? 9 : 14, ...Buffer.alloc(9)]).toString(
+        'latin1',
+      ),
       'REPLACE',
     ]);
     checks.add([name, 'old', ...rest], expected);
@@ -224,6 +223,7 @@ export const VALUE_DRILLS: Record<string, Drill> = {
   },
 
   async 'sets, streams and estimates'(lab, choice) {
+    lab.useThresholds({ minRemovedForCopy: 150 });
     await lab.start({ shards: '1', workers: '1' });
     const checks = new Checks();
     for (const check of [checkIntegerSets, checkSortedSets, checkStreamIds]) check(checks, choice);

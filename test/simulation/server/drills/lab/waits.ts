@@ -108,7 +108,9 @@ export const WAIT_DRILLS: Record<string, Drill> = {
     await lab.play(`
       CONFIG SET maxmemory ${used + 15_000} maxmemory-policy allkeys-random
       RENAME one{a} new{b}; DBSIZE → OK; 2
-      INFO → evicted_keys:0`);
+      INFO → evicted_keys:0
+      CONFIG SET maxmemory 0; MOVE new{b} 1; SELECT 1; COPY new{b} copy{a} DB 0; MOVE new{b} 0 → OK; 1; OK; 1; 1
+      DBSIZE; SELECT 0; LLEN copy{a}; LLEN new{b}; COPY new{b} c DB 16 → 0; OK; 150; 150; -ERR…`);
     await lab.expectEmptyAfterFlush();
   },
 
@@ -125,12 +127,24 @@ export const WAIT_DRILLS: Record<string, Drill> = {
       CLIENT ONCE session 1; DECR once; CLIENT ONCE other 2; INCR once → OK; -SEQCONFLICT…; OK; -NOSESSION…
       e: HELLO 3; CLIENT ONCE session 1; INCR once → …; OK; -NOREPLY…
       CLIENT ONCE session 2; INCR once; CLIENT ONCE session 1; INCR once → OK; 2; OK; -OLDSEQ…
+      CLIENT ONCE session; INCR once; INCR once → -ERR wrong number…; -ERR…; 3
       s: SUBSCRIBE __redis__:invalidate
       c: CLIENT TRACKING ON REDIRECT ${id}; EVAL "return redis.call('GET', 'undeclared')" 1 declared
       c: EVAL "return 1" 1 unread
       SET unread 1; SET declared 1; SET undeclared 1
       s: → [message … [declared]]
       s: → [message … [undeclared]]
+      c: XREAD BLOCK 0 STREAMS stream 0 → later
+      XADD stream 1 f v
+      c: → [[stream …]]
+      DEL stream
+      s: → [message … [stream]]
+      c: GET declared
+      FLUSHDB; SET declared 1
+      s: → [message … nil]
+      c: MGET x{a} y{a}
+      CONFIG SET tracking-table-max-keys 1
+      s: → [message … […{a}]]
       MULTI; EVALSHA ${'a'.repeat(40)} 0; EXEC → OK; QUEUED; [-NOSCRIPT…]
       EVAL "return redis.call('EVAL', 'return 1', 0)" 0; EVAL "return redis.call('CLIENT', 'NOVEL')" 0
         → -ERR …not allowed from script…; -ERR Unknown Redis command…

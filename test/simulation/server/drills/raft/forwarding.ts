@@ -4,6 +4,7 @@ import type { Bench, Drill } from '../bench.ts';
 import { filler } from '../sample.ts';
 import { type Command, type Exchange, frames, type Wire } from '../wire.ts';
 import { type Cases, drillOf, elect, idOf } from './group.ts';
+import { expectReports } from './reports.ts';
 
 const SETS_SECRET = ['EVAL', "return redis.call('SET', 'secret', 1)", '0'];
 /** With this election timeout, a member ticks every 25 ms, so work that waits for a tick or a heartbeat shows. */
@@ -61,6 +62,19 @@ const CASES: Cases = {
     await bench.expect(leader, ['INCR k', 2]);
     await client.expect(['GET k', 1], ['MULTI', 'OK'], ['INCR k', 'QUEUED'], ['EXEC', null], ['GET k', 2]);
     for (let i = 0; i < 2; i++) await client.expect(['CLIENT ONCE session 1', 'OK'], ['INCR k', 3]);
+    await client.expect(
+      ['SELECT 2', 'OK'],
+      ['MULTI', 'OK'],
+      ['SELECT 0', 'QUEUED'],
+      ['EXEC', "[ 'OK' ]"],
+      ['GET k', 3],
+    );
+    for (const [command, reply] of [
+      ['SCRIPT LOAD return', /^\[ '[0-9a-f]{40}' ]$/],
+      ['PUBLISH c m', '[ 0 ]'],
+      ['DBSIZE', /^\[ [1-9] ]$/],
+    ] as const)
+      await client.expect(['MULTI', 'OK'], [command, 'QUEUED'], ['EXEC', reply]);
     await client.expect(['HELLO 3', /^Map/], ['CLIENT TRACKING ON OPTIN', 'OK'], ['GET a', null]);
     await client.expect(['CLIENT CACHING yes', 'OK'], ['GET b', null], ['GET c', null]);
     await bench.expect(leader, ['MSET a 1 c 1', 'OK'], ['SET b 1', 'OK']);
@@ -68,6 +82,38 @@ const CASES: Cases = {
     await client.expect(['CLIENT TRACKING OFF', 'OK'], ['CLIENT TRACKING ON BCAST PREFIX p', 'OK'], ['GET p', null]);
     await bench.expect(leader, ['SET p 1', 'OK']);
     await client.gets(/'invalidate', \[ 'p' ] ]/);
+  },
+
+  async 'what members report'(group, bench) {
+    const { leader, follower, third } = group;
+    await expectReports(group, [leader]);
+    const [own, leaderId] = [await idOf(bench, follower), await idOf(bench, leader)];
+    const applied = await group.number(leader, 'last_index');
+    await bench.shows(follower, 'raft', { raft_applied_index: applied });
+    const reader = await group.client(follower);
+    // The group has no region 1, so a follower may lack all of its writes.
+    for (const [token, node] of [
+      [`0:${applied}`, own],
+      [`0:${applied + 1},0:0`, leaderId],
+      ['1:0', own],
+      ['0:0,1:1', leaderId],
+      [`${'0:0000000000000,'.repeat(511)}0:00000000000000`, own],
+    ])
+      await reader.expect(
+        [`CLIENT CONSISTENCY AFTER ${token}`, 'OK'],
+        ['CLIENT CONSISTENCY', RegExp(`'node', ${node},`)],
+      );
+    await reader.expect(
+      ['CLIENT CONSISTENCY STALE 0', 'OK'],
+      ['CLUSTER FAILOVER FORCE', /^ERR CLUSTER FAILOVER has no options/],
+      ['CLUSTER FORGET 1', 'ERR Unknown node 1'],
+      ['CLUSTER RAFT-JOIN x', 'ERR syntax error'],
+      ['CLUSTER RAFT-JOIN PEER x', 'ERR syntax error'],
+      ['CLUSTER RAFT-JOIN PEER', /"kind":"member"/],
+    );
+    await bench.expect(follower, ['FEED READ $', /^FEEDOFF the change feed is off at the leader/]);
+    bench.kill(third);
+    await expectReports(group, [leader], third);
   },
 
   async 'rights and wrong commands'(group, bench) {

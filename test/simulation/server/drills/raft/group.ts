@@ -8,6 +8,7 @@ import type { Bench, Drill } from '../bench.ts';
 import type { Exchange, Wire } from '../wire.ts';
 
 export const ELECTION_MS = 150;
+export const RAFT_PORT = PORT + 10_000;
 export const NODE: Settings = {
   'raft-election-timeout': String(ELECTION_MS),
   'raft-reserve': '0',

@@ -1,10 +1,11 @@
 /** The founding of a group, members that leave or move, shutdowns, and the users of a group. */
 import type { Settings } from '../../plan.ts';
-import { PORT, type Server } from '../../server.ts';
+import type { Server } from '../../server.ts';
 import { ipOf } from '../../topologies/single.ts';
 import type { Bench, Drill } from '../bench.ts';
 import { Sample } from '../sample.ts';
 import { type Cases, drillOf, ELECTION_MS, elect, idOf, MEMBER } from './group.ts';
+import { PEER_CASES } from './peers.ts';
 
 const WITHOUT_RAFT: Settings = { 'raft-peers': '' };
 
@@ -20,7 +21,8 @@ async function foundAndReplace(bench: Bench, first: Server, second: Server, thir
     server.settings = settings;
   }
   await bench.refusesToStart(first, { 'cluster-enabled': 'yes' }, /raft and cluster-enabled exclude each other/);
-  await bench.refusesToStart(first, { 'raft-join': `${second.ip}:${PORT}` }, /raft-peers and raft-join exclude/);
+  for (const port of [1, 65_535])
+    await bench.refusesToStart(first, { 'raft-join': `${second.ip}:${port}` }, /raft-peers and raft-join exclude/);
   third.settings = { ...third.settings, 'raft-peers': [0, 2, 1].map(ipOf).join() };
   for (const server of [first, second, third]) server.start();
   await bench.logs(first, /has a different raft-peers setting/);
@@ -151,5 +153,5 @@ export const MEMBER_DRILLS = {
     servers: () => [MEMBER, MEMBER, MEMBER, { ...MEMBER, 'raft-peers': [0, 1, 3].map(ipOf).join() }],
     script: foundAndReplace,
   },
-  'members and users of a group': drillOf(CASES),
+  'members and users of a group': drillOf({ ...PEER_CASES, ...CASES }),
 } satisfies Record<string, Drill>;

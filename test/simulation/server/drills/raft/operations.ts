@@ -57,6 +57,12 @@ async function forward(bench: Bench, first: Server, second: Server, follower: Se
     slave2: RegExp(`^ip=own,port=7000,state=online,offset=${replica.offset},`),
   });
   await watcher.expect(['WAIT 3 0', 3]);
+  await bench.expect(first, ['SET c 2', 'OK']);
+  bench.at(first).send('WAIT 3 0');
+  for (const command of [/^SET c 2/i, /^REPLCONF GETACK/]) await replica.readUpTo(command);
+  replica.acknowledge();
+  await bench.at(first).gets(3);
+  await bench.expect(first, ['ROLE', RegExp(`'-1' ], \\[ 'own', '7000', '${replica.offset}' ] ] ]$`)]);
   replica.close();
   await bench.shows(first, 'replication', { connected_slaves: 2 });
   const resumed = new Replica(bench, follower, SKEIN, `PSYNC ${replica.id} ${replica.offset + 1}`);
@@ -119,6 +125,11 @@ async function forward(bench: Bench, first: Server, second: Server, follower: Se
     ['CLUSTER RAFT-JOIN', /^CLUSTERDOWN/],
     ['PSYNC ? -1', /^(NOMASTERLINK|CLUSTERDOWN)/],
   );
+  await bench.configure(follower, { 'raft-wait': '0' });
+  const againMs = bench.nowMs;
+  await bench.expect(follower, ['GET b', /^CLUSTERDOWN/], ['SENTINEL MASTER mymaster', /^CLUSTERDOWN/]);
+  bench.took('raft-wait 0', againMs, 0, 250);
+  await bench.expect(follower, ['CLUSTER INFO', /^cluster_state:fail/], ['CLUSTER NODES', /^(?!.*(slave|0-16383))/s]);
   await bench.shows(follower, 'raft', { raft_leader_id: 0, [`raft_member${leaderId}`]: /voter=1,reachable=0$/ });
   await bench.shows(follower, 'replication', { master_link_status: 'down', master_host: '?' });
 }
@@ -217,6 +228,12 @@ async function joinAndRescue(bench: Bench, founder: Server, joiner: Server): Pro
   await bench.shows(joiner, 'raft', { raft_voters: 1, raft_group_id: rescued! });
   bench.require(!bench.hasLogged(joiner, /has left the group/), 'the member was rescued again');
   await bench.shows(founder, 'health', { not_ready_reasons: 'raft-no-majority' });
+
+  bench.begin('a wrong password');
+  bench.kill(founder);
+  founder.loseDisk();
+  const login = { 'raft-join': `${joiner.ip}:${PORT}`, masteruser: 'ann', masterauth: 'wrong' };
+  await bench.refusesToStart(founder, login, /WRONGPASS.*Check masteruser and masterauth/);
 }
 
 async function restoreDisks(bench: Bench, leader: Server, second: Server, third: Server): Promise<void> {
@@ -225,11 +242,31 @@ async function restoreDisks(bench: Bench, leader: Server, second: Server, third:
     for (const server of members) await bench.shows(server, 'raft', { raft_voters: 3, raft_data_age_ms: /^\d/ });
   };
   bench.begin('a server without a group');
+  const { settings } = second;
+  second.settings = { ...settings, masterauth: 'secret' };
   second.start();
   await bench.until('the port', async () =>
     (await callAll(bench.run, second.ip, [['PING']], 50)) === null ? 'it is closed' : null,
   );
   await bench.connect(second).expect(['GET a', /^LOADING raft-no-group/], ['INFO health', /ready:0.*raft-no-group/s]);
+  const [founder, talker, stranger] = Array.from({ length: 3 }, () => bench.connect(second));
+  founder.write('*0\r\n');
+  await founder.expect(
+    ['AUTH', /^LOADING/],
+    ['AUTH wrong', /^LOADING/],
+    ['ECHO secret', /^LOADING/],
+    ['CLUSTER RAFT-JOIN FOUND', /^NOAUTH/],
+    ['CLUSTER RAFT-JOIN PEER', /"kind":"waiting"/],
+    ['AUTH secret', /^LOADING/],
+    ['CLUSTER RAFT-JOIN FOUND', /"kind":"waiting"/],
+  );
+  // With its framing, this request has all 32 KiB that a connection may send.
+  await talker.expect([['x'.repeat(32 * 1024 - 14)], /^LOADING/]);
+  talker.write('*');
+  stranger.write('*1\r\n$x\r\n');
+  for (const client of [talker, stranger]) await client.ends();
+  bench.kill(second);
+  second.settings = settings;
   await bench.start(...members);
   await allAreReady();
   await elect(bench, leader, second, third);

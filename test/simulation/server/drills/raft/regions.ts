@@ -2,6 +2,7 @@
 import { PORT } from '../../server.ts';
 import type { Drill } from '../bench.ts';
 import { type Cases, drillOf, idOf } from './group.ts';
+import { expectReports } from './reports.ts';
 
 /** Of four shards, these keys are in the first and in the last. */
 const [LOW, HIGH] = ['{b}', '{a}'];
@@ -14,6 +15,7 @@ const CASES: Cases = {
       leader,
       [`TS.CREATERULE s${LOW} s${HIGH} AGGREGATION sum 10`, 'OK'],
       ['CONFIG SET raft-regions 2', /a split would separate the keys of/],
+      ['CONFIG SET raft-regions 4', /a split would separate the keys of/],
       ['CONFIG SET raft-regions 5', /there cannot be more regions than the 4 shards/],
       ['FLUSHALL', 'OK'],
       [`MSET ${LOW} 1 ${HIGH} 2`, 'OK'],
@@ -37,10 +39,31 @@ const CASES: Cases = {
     await reader.expect([`GET ${LOW}`, 2], [`GET ${HIGH}`, 3], ['DBSIZE', 2]);
   },
 
-  async 'commands that span regions'({ leader, follower, third }, bench) {
+  async 'commands that span regions'(group, bench) {
+    const { leader, follower, third } = group;
+    await expectReports(group, [leader, leader]);
     for (const server of [leader, follower])
       await bench.expect(
         server,
+        ['FLUSHALL', 'OK'],
+        ['RANDOMKEY', null],
+        [`RPUSH list${HIGH} 2 1`, 2],
+        ['RANDOMKEY', `list${HIGH}`],
+        ['KEYS *', `[ 'list${HIGH}' ]`],
+        [`SORT list${HIGH}`, "[ '1', '2' ]"],
+        [`SORT list${HIGH} BY weight*`, /^CROSSSLOT/],
+        [`SORT list${HIGH} STORE ${LOW}`, /^CROSSSLOT/],
+        ['FLUSHDB', 'OK'],
+        ['SCAN 0', /, \[] ]$/],
+        ['MULTI', 'OK'],
+        ['PING', 'QUEUED'],
+        ['EXEC', "[ 'PONG' ]"],
+        ['FUNCTION FLUSH', 'OK'],
+        ['PUBLISH c m', 0],
+        ['FEED READ $', /regions/],
+        [`INCR ${LOW}`, 1],
+        ['WAIT 2 0', 2],
+        ['WAITAOF 1 2 0', '[ 1, 2 ]'],
         [`SET ${LOW} 1`, 'OK'],
         [`SET ${HIGH} 2`, 'OK'],
         ['DBSIZE', 2],
@@ -83,6 +106,10 @@ const CASES: Cases = {
     await group.configure({ 'raft-redirect': 'moved' });
     const second = RegExp(`leader_id=${await idOf(bench, follower)},`);
     for (const server of group.members) await bench.shows(server, 'raft', { raft_region1: second });
+    await expectReports(group, [leader, follower]);
+    // The empty key is in slot 0.
+    await bench.expect(follower, ['GET ""', `MOVED 0 ${leader.ip}:${PORT}`], ['PUBLISH c m', 0]);
+    await bench.expect(leader, ['GET ""', null]);
     await bench.expect(leader, [`GET ${HIGH}`, RegExp(`^MOVED \\d+ ${follower.ip}:${PORT}$`)], ['DBSIZE', 1]);
     await bench.expect(follower, [`GET ${HIGH}`, 2], ['KEYS *', `[ '${HIGH}' ]`], ['CLIENT TOKEN', /^0:\d+,1:\d+$/]);
     await bench.expect(third, ['MULTI', 'OK'], [`GET ${LOW}`, /^(QUEUED|MOVED)/], ['EXEC', /^(MOVED|EXECABORT)/]);
