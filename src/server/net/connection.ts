@@ -237,7 +237,8 @@ export class Connection implements Peer, OutputOwner {
     const next = this.runCommands(buf, pos, end, pipeline);
     thread.reply.max = Number.POSITIVE_INFINITY;
     pipeline.release();
-    thread.loadMeter.recordQuantum(this, this.timer.end(next === end));
+    // A parked command is timed when it runs, and must not enter SLOWLOG twice.
+    thread.loadMeter.recordQuantum(this, this.timer.end(next === end && !session.parked));
     thread.clientRecords.touch(session.record, session.nowMs, session.lastCommand, session.db);
     if (next < end) this.keep(buf, next, end, true);
     else if (buf === this.input.buf) this.input.drop();

@@ -106,9 +106,7 @@ async function checkQuickCommands(lab: Lab): Promise<void> {
   await lab.play(`${'STRLEN quick\n'.repeat(24)}RPUSH q 1\nb: → [q 1]`);
   Object.assign(scheduler, { pace: plan.pace });
   const entries = textOf(await lab.call('SLOWLOG GET -1')).split('[STRLEN quick]').length - 1;
-  // A call that has to wait for its latch is also reported for its first attempt.
-  const maxEntries = plan.features.includes('contention') ? 48 : 24;
-  lab.require(entries >= 24 && entries <= maxEntries, `SLOWLOG has ${entries} of the 24 calls`);
+  lab.require(entries === 24, `SLOWLOG has ${entries} of the 24 calls`);
   await lab.play('LATENCY HISTORY fast-command; LATENCY HISTORY command-unblocking → [[…]]; [[…]]');
 }
 
