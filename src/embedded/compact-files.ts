@@ -10,11 +10,8 @@ import { SAVE } from '../engine/stats/save-state.ts';
 import { pause } from '../env/pauses.ts';
 import { isSystemError } from '../env/thrown.ts';
 import type { Acceptor } from '../server/main/acceptor.ts';
-import { dataSetLocation } from '../server/persistence/data-directory.ts';
 import { DamageError } from '../storage/files/damage.ts';
-import { readShardManifest, shardFiles } from '../storage/files/data-set.ts';
 import { recordedFlushes } from '../storage/files/recorded-flushes.ts';
-import { Journal } from '../storage/journal/journal.ts';
 import { LOADING_BITS } from '../storage/shard/shared-memory.ts';
 import type { ClockEffects } from './clock-effects.ts';
 import type { EmbeddedHost } from './embedded-host.ts';
@@ -60,16 +57,11 @@ async function compact(host: EmbeddedHost, acceptor: Acceptor, effects: ClockEff
   if ((isDue && moment === 'open') || !mayHaveFlush(host, acceptor)) await saving.rewrite(null);
 }
 
-/** Reads the increments of one shard, because a flush is recorded in all. */
-function mayHaveFlush(host: EmbeddedHost, { settings, memory, log }: Acceptor): boolean {
-  const location = dataSetLocation(settings, host);
-  const journal = new Journal(memory.journal, 0, host.files);
+/** Reads the files of one shard, because a flush is recorded in all. */
+function mayHaveFlush(host: EmbeddedHost, { dataFiles, log }: Acceptor): boolean {
   try {
-    journal.drain();
-    const increments = shardFiles(location, 0, readShardManifest(location, 0)).filter(({ isBase }) => !isBase);
-    const ranges = increments.map(({ path }) => ({ path, end: Number.POSITIVE_INFINITY }));
-    ranges.at(-1)!.end = journal.fileBytes();
-    return recordedFlushes(host.files, ranges).length > 0;
+    dataFiles.journals[0].drain();
+    return recordedFlushes(host.files, dataFiles.filesOf(0)).length > 0;
   } catch (error) {
     if (!(error instanceof DamageError) && !isSystemError(error)) throw error;
     log.line('warning', `The AOF is not rewritten, because it cannot be read: ${error.message}`);

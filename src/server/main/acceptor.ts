@@ -40,6 +40,7 @@ import { JournalSwitch } from '../persistence/journal-switch.ts';
 import { switchMemoryRules } from '../persistence/memory-rule-switch.ts';
 import { Saving } from '../persistence/saving.ts';
 import { publishSnapshotClaim, Snapshots } from '../persistence/snapshots.ts';
+import { guardUnlockedSnapshot } from '../persistence/unlocked-snapshot.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
 import { commandsNamedBy } from '../threads/command-names.ts';
 import { FreePages } from '../threads/free-pages.ts';
@@ -199,12 +200,9 @@ export class Acceptor {
       onMessage: (message) => handleMessage(handlers, message, host),
       onDeath: host.guard((text) => this.shutdown.die(text), undefined),
     }));
+    const persistence = { host, settings, log, access, saves };
     const snapshots = (this.snapshots = new Snapshots({
-      host,
-      settings,
-      log,
-      access,
-      saves,
+      ...persistence,
       shared,
       journal: this.memory.journal,
       thread: this.threads + 1,
@@ -216,18 +214,10 @@ export class Acceptor {
       libraries: () => runningScripts.libraryCodes(),
       streamPosition: () => this.stream.position(),
     }));
+    guardUnlockedSnapshot(persistence);
     publishSnapshotClaim(host, saves);
     const writePause = (this.clientPause = new ClientPause(access, () => access.wakeWorkers(), host));
-    const dataFiles = (this.dataFiles = new DataFiles({
-      host,
-      settings,
-      log,
-      access,
-      memory: journal,
-      snapshots,
-      saves,
-      writePause,
-    }));
+    const dataFiles = (this.dataFiles = new DataFiles({ ...persistence, memory: journal, snapshots, writePause }));
     this.journalSwitch = new JournalSwitch(dataFiles, () => this.journalThreads.start());
     this.saving = new Saving(dataFiles, () => this.durabilityProvider);
     this.stream = new StreamLog(memory.replication, (worker) => access.wakeWorker(worker));

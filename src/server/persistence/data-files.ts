@@ -6,22 +6,19 @@
  *              also create or remove unlisted files while the state is `idle`.
  */
 
-import type { SettingsStore } from '../../config/settings-store.ts';
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import type { Log } from '../../engine/stats/log.ts';
 import { SAVE } from '../../engine/stats/save-state.ts';
-import type { Host } from '../../env/host.ts';
 import type { ManifestFile } from '../../storage/files/aof-manifest.ts';
-import { readShardManifest, shardDirectory } from '../../storage/files/data-set.ts';
+import { readShardManifest, shardDirectory, shardFiles } from '../../storage/files/data-set.ts';
+import type { FileRange } from '../../storage/files/replay.ts';
 import { Journal } from '../../storage/journal/journal.ts';
 import { JournalControl } from '../../storage/journal/journal-control.ts';
 import { type JournalMemory, POLICY } from '../../storage/journal/journal-memory.ts';
 import { DURABILITY_RULES, rulesText, setRulesText } from '../../storage/shard/rules-text.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import { dataSetLocation, type ServerLocation } from './data-directory.ts';
 import { isClaimed } from './directory-claim.ts';
-import type { Snapshots } from './snapshots.ts';
+import type { PersistenceDeps, Snapshots } from './snapshots.ts';
 
 export const CANNOT_WRITE = 'the AOF cannot be written';
 export const POLL_MS = 2;
@@ -29,15 +26,9 @@ export const POLL_MS = 2;
 /** What the owner is doing with the files. README.md describes each state. */
 export type FilesState = 'idle' | 'starting' | 'rewriting' | 'switching' | 'renewing' | 'reloading' | 'syncing';
 
-export interface DataFilesDeps {
-  host: Host;
-  settings: SettingsStore;
-  log: Log;
-  access: ShardAccess;
+export interface DataFilesDeps extends PersistenceDeps {
   memory: JournalMemory;
   snapshots: Snapshots;
-  /** The shared state of saves and rewrites, indexed by SAVE. */
-  saves: Float64Array;
   /** Pauses writes and expiry, as CLIENT PAUSE WRITE does. */
   writePause: { hold(holder: object): Promise<void>; release(holder: object): void };
 }
@@ -117,6 +108,15 @@ export class DataFiles {
   /** True if any shard or durability rule has the policy `always`. */
   get syncsAlways(): boolean {
     return this.journals.some(({ policy }) => policy === POLICY.always) || new DurabilityRules(this.rules).hasAlways;
+  }
+
+  /** Returns the files in a shard's manifest. While the AOF is on, the last one ends with what has been written. */
+  filesOf(shard: number): FileRange[] {
+    const { location } = this;
+    const listed = shardFiles(location, shard, readShardManifest(location, shard));
+    const ranges = listed.map(({ path }) => ({ path, end: Number.POSITIVE_INFINITY }));
+    if (this.isOn) ranges.at(-1)!.end = this.journals[shard].fileBytes();
+    return ranges;
   }
 
   /** Gives up files that no longer match the data. Writes are rejected until JournalRenewal has written new ones. */

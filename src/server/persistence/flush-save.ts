@@ -6,11 +6,9 @@
  */
 import { join } from 'node:path';
 import { LiveView } from '../../../native-free-shm/snapshots/block-view.ts';
-import type { SettingsStore } from '../../config/settings-store.ts';
 import { SAVE, SAVER } from '../../engine/stats/save-state.ts';
 import { retainBlocks } from '../../env/file-system.ts';
 import { type Files, removeQuietly } from '../../env/files.ts';
-import type { Host } from '../../env/host.ts';
 import { isAllocationFailure, isSystemError } from '../../env/thrown.ts';
 import { RdbFileWriter } from '../../storage/files/rdb/rdb-file-writer.ts';
 import { RdbOutput } from '../../storage/files/rdb/rdb-output.ts';
@@ -18,24 +16,15 @@ import { NO_EXPIRY } from '../../storage/keyspace/entry.ts';
 import type { Keyspace } from '../../storage/keyspace/keyspace.ts';
 import { RDB_OPCODE } from '../../storage/keyspace/rdb/rdb-types.ts';
 import { RdbValueWriter } from '../../storage/keyspace/rdb/rdb-value-writer.ts';
-import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { STATE } from '../../storage/shard/shared-memory.ts';
 import { hasNoDirectory } from './data-directory.ts';
-import { auxFields, isSnapshotClaimed, temporaryName } from './snapshots.ts';
+import { auxFields, isSnapshotClaimed, type PersistenceDeps, type SnapshotDeps, temporaryName } from './snapshots.ts';
 
 const ELEMENTS_PER_STEP = 1024;
 
-export interface FlushSaveDeps {
-  host: Host;
+export interface FlushSaveDeps extends Omit<PersistenceDeps, 'log'>, Pick<SnapshotDeps, 'changes' | 'libraries'> {
   /** The files of `host`, with each sync measured as a disk wait. */
   files: Files;
-  settings: SettingsStore;
-  access: ShardAccess;
-  /** The shared state of saves and rewrites, indexed by SAVE. */
-  saves: Float64Array;
-  /** Returns the total number of data changes made by all workers. */
-  changes: () => number;
-  libraries: () => string[];
 }
 
 /**

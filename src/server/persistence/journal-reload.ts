@@ -1,7 +1,7 @@
 /** Implements DEBUG RELOAD and DEBUG LOADAOF: removes all keys from memory and replays the journal files. */
 
 import { DurabilityRules } from '../../engine/api/rules/durability-rules.ts';
-import { readDataSet, readShardManifest, shardFiles } from '../../storage/files/data-set.ts';
+import { readDataSet } from '../../storage/files/data-set.ts';
 import type { ShardAccess } from '../../storage/shard/shard-access.ts';
 import { SHARD_F64, STATE } from '../../storage/shard/shared-memory.ts';
 import { underAllLatchesSoon } from '../threads/all-latches.ts';
@@ -104,17 +104,6 @@ async function empty(access: ShardAccess): Promise<void> {
   });
 }
 
-/**
- * Returns the files listed in each shard's manifest. While the AOF is on, each shard's last file is limited to the size
- * that its journal has written so far.
- */
-function currentFiles({ location, journals, isOn }: DataFiles): ReplayRequest[] {
-  return journals.map((journal, shard) => {
-    const files = shardFiles(location, shard, readShardManifest(location, shard)).map(({ path }) => ({
-      path,
-      end: Number.POSITIVE_INFINITY,
-    }));
-    if (isOn) files[files.length - 1].end = journal.fileBytes();
-    return { shard, files };
-  });
+function currentFiles(dataFiles: DataFiles): ReplayRequest[] {
+  return dataFiles.journals.map((_, shard) => ({ shard, files: dataFiles.filesOf(shard) }));
 }

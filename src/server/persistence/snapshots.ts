@@ -41,7 +41,6 @@ import type { ThreadBudget } from '../threads/thread-budget.ts';
 import { workerRange } from '../threads/worker-count.ts';
 import { BackgroundThread } from './background-thread.ts';
 import { claimsOf } from './directory-claim.ts';
-import { guardUnlockedSnapshot } from './unlocked-snapshot.ts';
 
 /** How much copy-on-write memory is prefaulted in each page pool before the snapshot point. */
 const PREFAULTED_BYTES = 4 * 1024 * 1024;
@@ -81,13 +80,17 @@ export function auxFields({ clock }: Host, access: ShardAccess): [string, string
   ];
 }
 
-export interface SnapshotDeps {
+/** What all code that writes a server's data needs. */
+export interface PersistenceDeps {
   host: Host;
   settings: SettingsStore;
   log: Log;
   access: ShardAccess;
   /** The shared state of saves and rewrites, indexed by SAVE. */
   saves: Float64Array;
+}
+
+export interface SnapshotDeps extends PersistenceDeps {
   shared: SharedMemory;
   journal: JournalMemory;
   /**
@@ -158,7 +161,6 @@ export class Snapshots {
     this.background = new BackgroundThread(deps.host, deps.log, deps.threadBudget);
     this.nowMs = deps.host.clock.monotonicMs;
     this.lastSaveMs = this.nowMs();
-    guardUnlockedSnapshot(deps);
   }
 
   /** True while a snapshot of any kind is in progress. */

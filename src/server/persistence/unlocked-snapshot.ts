@@ -3,22 +3,12 @@
  * `skein restore` in another container, can put a file there whose data the server does not have.
  */
 import { join } from 'node:path';
-import type { SettingsStore } from '../../config/settings-store.ts';
-import type { Log } from '../../engine/stats/log.ts';
-import type { Host } from '../../env/host.ts';
 import { hasNoDirectory } from './data-directory.ts';
 import { claimsOf } from './directory-claim.ts';
+import type { PersistenceDeps } from './snapshots.ts';
 
 /** Makes the server rename such a file instead of overwriting it. Call it on the acceptor, before loading. */
-export function guardUnlockedSnapshot({
-  host,
-  settings,
-  log,
-}: {
-  host: Host;
-  settings: SettingsStore;
-  log: Log;
-}): void {
+export function guardUnlockedSnapshot({ host, settings, log }: PersistenceDeps): void {
   const [claims, { files }, name] = [claimsOf(host), host, settings.path('dbfilename')];
   if (claims.pathOf('snapshot') !== '' || name === '' || hasNoDirectory(settings)) return;
   const path = join(settings.path('dir'), name);
