@@ -285,6 +285,17 @@ const UNSORTED_CHUNK_SKIPPED: Plant = {
   text: 'plan.upstream !== null && next > plan.from',
   replacement: 'plan.upstream !== null',
 };
+const DISCARDED_AOF_CONFIRMED: Plant = {
+  file: 'src/features/replication/wait.ts',
+  text: 'const isLost = !journals[0].isDataSetInPlace;',
+  replacement: 'const isLost = false;',
+};
+const FAILED_FULL_SYNC_ACCEPTED: Plant = {
+  file: 'src/features/replication/replica/sync-files.ts',
+  text: 'if (errorText === null || !dataSet.isInEffect) return errorText;',
+  replacement:
+    'if (!dataSet.isInEffect) await hidden.swap(); if (errorText === null || !dataSet.isInEffect) return null;',
+};
 const COMMITTED_WRITE_RESENT: Plant = {
   file: 'src/features/raft/failover/deposals.ts',
   text: "position <= range.committedTo ? 'committed' : 'lost'",
@@ -362,6 +373,8 @@ test.each([
   ['leaks', 'raft, healthy, raft-redirect proxy', RECEIPT_LINKS_KEPT],
   ['drill', '', COMMITTED_WRITE_RESENT],
   ['drill', '', UNSORTED_CHUNK_SKIPPED],
+  ['drill', '', DISCARDED_AOF_CONFIRMED],
+  ['drill', '', FAILED_FULL_SYNC_ACCEPTED],
 ])('the oracle "%s" finds fault %# in seeds with: %s', async (oracle, traits, plant) => {
   expect((await firstFailure(plant, traits, oracle)).failure?.oracle).toBe(oracle);
 });
