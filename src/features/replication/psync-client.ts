@@ -146,7 +146,7 @@ export class SnapshotReceiver {
   take(from: LinkInput): boolean {
     const input = from.unread();
     const markBytes = this.mark === null ? 0 : MARK_BYTES;
-    const end = this.mark === null ? this.total - this.received : input.indexOf(this.mark);
+    const end = this.endIn(input);
     // If the EOF mark was not found, leave the last bytes in the input, because they may be the beginning of the mark.
     const bytes = this.target.write(input.subarray(0, end >= 0 ? end : Math.max(input.length - markBytes, 0)));
     const isComplete = bytes === end;
@@ -154,6 +154,18 @@ export class SnapshotReceiver {
     from.consume(isComplete ? bytes + markBytes : bytes);
     if (isComplete) this.target.complete();
     return isComplete;
+  }
+
+  /** Returns true if the input contains all the rest of the snapshot, so that the connection is no longer needed. */
+  hasArrived(from: LinkInput): boolean {
+    const input = from.unread();
+    const end = this.endIn(input);
+    return end >= 0 && end <= input.length;
+  }
+
+  /** Returns the offset at which the snapshot ends, which can be beyond the input, or -1 if it is not known yet. */
+  private endIn(input: Buffer): number {
+    return this.mark === null ? this.total - this.received : input.indexOf(this.mark);
   }
 
   /** Discards the partial snapshot, because the transfer was interrupted. */

@@ -96,6 +96,15 @@ test('swapdb serves the old data until the swap, which invalidates watches and c
   expect(results.map(([, result]) => result)).toEqual([null, null, []]);
 });
 
+test.each(['length', 'mark'])('a snapshot with a %s is loaded if the master closes right after it', async (end) => {
+  const { client, link: first } = await group.start({}, OLD);
+  const link = await reconnected(first);
+  link.announce(HISTORY, end === 'length' ? NEW.length : undefined);
+  link.socket.end(end === 'length' ? NEW : Buffer.concat([NEW, Buffer.from(MARK)]));
+  expect((await group.master.next()).request).toEqual([HISTORY, String(link.offset + 1)]);
+  expect(await stateOf(client)).toEqual(STATES.new);
+});
+
 test('swapdb hides data from another replication id, and restores it with its offset if the link breaks', async () => {
   const { client, link: first } = await group.start(SWAPDB, OLD);
   const link = await halfSent(first, 'b'.repeat(40));

@@ -40,7 +40,7 @@ type Phase =
   | { name: 'down' | 'connecting' | 'loading' }
   | { name: 'handshake'; steps: Dialogue<SyncStart> }
   | { name: 'header'; start: SyncStart }
-  | { name: 'snapshot'; receiver: SnapshotReceiver }
+  | { name: 'snapshot'; receiver: SnapshotReceiver; lossReason?: string }
   | { name: 'online'; client: MasterClient };
 
 /** The LINK state that INFO and ROLE show for each phase. */
@@ -157,6 +157,11 @@ export class MasterLink {
 
   private lost(reason: string): void {
     const { phase } = this;
+    // A snapshot that has arrived completely is still stored and loaded, because the master may never return.
+    if (phase.name === 'snapshot' && phase.receiver.hasArrived(this.socket!)) {
+      phase.lossReason ??= reason;
+      return;
+    }
     // Apply all buffered input first: it may contain the last commands of a master that has died.
     if (phase.name === 'online') this.attempt(() => phase.client.apply(Number.POSITIVE_INFINITY));
     if (this.phase === phase) this.fail(reason, phase.name === 'online' || phase.name === 'snapshot');
@@ -239,6 +244,7 @@ export class MasterLink {
     if (phase.name === 'snapshot') {
       if (phase.receiver.take(socket)) this.enter({ name: 'loading' });
       this.worker.replication.link.recordSync(phase.receiver.received, phase.receiver.total);
+      if (this.phase !== phase && phase.lossReason !== undefined) return this.lost(phase.lossReason);
     }
     socket.applyBackpressure(phase.name === 'online' && phase.client.apply());
   };
