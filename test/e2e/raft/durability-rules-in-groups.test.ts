@@ -4,6 +4,7 @@ import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
 import { ask, RaftGroup } from './raft-group.ts';
 
+const UNBLOCKED = new ReplyError(expect.stringMatching(/^UNBLOCKED/));
 const group = new RaftGroup();
 afterEach(() => group.removeAll());
 
@@ -50,8 +51,47 @@ test('WAIT confirms no write that a rule has acknowledged under an earlier leade
   expect(await ask(second, 'CLUSTER', 'FAILOVER')).toBe('OK');
   for (const client of clients) {
     expect(await client.call('GET', 'fast:a')).toBe('1');
-    expect(await client.call('WAIT', 1, 0)).toEqual(new ReplyError(expect.stringMatching(/^UNBLOCKED/)));
+    expect(await client.call('WAIT', 1, 0)).toEqual(UNBLOCKED);
     expect(await client.pipeline(writeAndWait)).toEqual(['OK', 1]);
+  }
+});
+
+test('a WAIT that a follower has accepted before an election confirms no write of the lost leader', async () => {
+  const [leader, follower] = await group.start(3, { 'durability-rule': ['fast:*', 'everysec'] });
+  const client = await follower.connect();
+  expect(await client.call('SET', 'fast:a', 1)).toBe('OK');
+  await leader.kill();
+  expect(await client.call('WAIT', 1, 0)).toEqual(UNBLOCKED);
+});
+
+test('with MOVED redirects, WAIT at a former leader confirms no write that a rule has acknowledged there', async () => {
+  const options = { 'durability-rule': ['fast:*', 'everysec'], 'raft-redirect': 'moved' };
+  const [first, second] = await group.start(2, options);
+  const client = await first.connect();
+  expect(await client.call('SET', 'fast:a', 1)).toBe('OK');
+  await group.takeOver(second);
+  expect(await client.call('WAIT', 1, 0)).toEqual(UNBLOCKED);
+});
+
+test('WAIT confirms a repeated write that changes nothing, because the first attempt has survived', async () => {
+  const [first, second] = await group.start(2, { 'durability-rule': ['fast:*', 'everysec'] });
+  const [add, count] = [
+    ['SADD', 'fast:a', 1],
+    ['SCARD', 'fast:a'],
+  ];
+  const cases = [];
+  for (const node of [first, second])
+    for (const repeat of [[add], [add, count], [['MULTI'], add, count, ['EXEC']]]) {
+      const client = await node.connect();
+      expect(await client.call('SADD', 'fast:a', cases.length)).toBe(1);
+      cases.push({ client, repeat });
+    }
+  await group.takeOver(second);
+  for (const { client, repeat } of cases) {
+    await client.pipeline([count, ['MULTI'], count, ['EXEC']]);
+    expect(await client.call('WAIT', 1, 0)).toEqual(UNBLOCKED);
+    await client.pipeline(repeat);
+    expect(await client.call('WAIT', 1, 0)).toBe(1);
   }
 });
 

@@ -9,15 +9,17 @@ import type { BlockedCommand } from '../../../engine/api/session/waiting.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
 import type { WaitOptions, waitOptions } from '../../replication/wait.ts';
-import { raftClient } from '../raft-client.ts';
+import { type RaftClient, raftClient } from '../raft-client.ts';
 import { MODE, type SharedRegionState, STATUS } from '../raft-memory.ts';
 
-const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last write';
+export const NOT_LEADER = 'UNBLOCKED This node does not lead the region of the last write';
 /**
  * A journal position that never becomes durable. Waiting for it keeps the worker registered for every wake-up from the
  * Raft thread.
  */
 const NEVER_DURABLE = [0, Number.POSITIVE_INFINITY];
+
+type LastWrite = Pick<RaftClient, 'lastWriteRegion' | 'lastWriteTerm'>;
 
 /**
  * Returns true if a WAIT may run again at the next leader, where it covers that leader's whole log. That log can lack
@@ -33,8 +35,10 @@ export function waitsAcrossLeaders({ awaited, session }: BlockedCommand): boolea
 }
 
 /** Returns true if a durability rule may have acknowledged the last write, and its leader has lost it afterwards. */
-export function mayHaveLostLastWrite(session: Session): boolean {
-  const { lastWriteRegion, lastWriteTerm } = raftClient(session);
+export function mayHaveLostLastWrite(
+  session: Session,
+  { lastWriteRegion, lastWriteTerm }: LastWrite = raftClient(session),
+): boolean {
   if (lastWriteRegion < 0 || !hasRules(session)) return false;
   return session.server.features.raft!.regions[lastWriteRegion].status[STATUS.term] !== lastWriteTerm;
 }

@@ -23,10 +23,12 @@ import {
 } from '../../../engine/dispatch/reply/reply-ledger.ts';
 import type { Args } from '../../../resp/args.ts';
 import type { ReplyWriter } from '../../../resp/reply-writer.ts';
+import { mayHaveLostLastWrite } from '../commands/quorum-wait.ts';
 import { Deposals } from '../failover/deposals.ts';
 import { tagOfSession } from '../failover/fatal-requests.ts';
 import { writeEmptyReceipt, writeServedReceipt } from '../failover/receipt-writer.ts';
 import { NOT_KEPT, RequestRing } from '../failover/request-ring.ts';
+import { mayChange } from '../proxy/command-routes.ts';
 import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState } from '../raft-memory.ts';
 import { LINK_STATE } from '../relayed.ts';
@@ -138,7 +140,8 @@ export class DataReplies implements ReplyLedger {
       shard = [...ctx.commandShards].find((one) => ctx.mayUse(one) && ctx.leads(one)) ?? -1;
       if (shard >= 0 && receipts === null) writeEmptyReceipt(ctx, shard);
     }
-    if (shard < 0 || session === null) return;
+    if (session === null) return;
+    if (shard < 0) return this.recordNoChange(ctx, session, command);
     receipts?.write(ctx, shard, this.raft.regionOfShard[shard], reply, firstAt, start);
     // A read publishes records only when it deletes an expired key, which does not count as a write by the client.
     if (isBlocked || !(command.isWrite || command.isScript || command.runsTransaction)) return;
@@ -146,6 +149,15 @@ export class DataReplies implements ReplyLedger {
     const isWide = this.raft.count > 1 && command.reach === REACH.all;
     this.openMark(session, start, shard);
     this.markWrites(session, firstAt, isWide ? WIDE_WRITE : shard, this.server.journals[shard].latchedHead() + 1);
+  }
+
+  /**
+   * Lets a write that has changed nothing replace a last write that may be lost. A client repeats such a write after
+   * WAIT has failed, and if the first attempt has survived, WAIT would otherwise fail for ever.
+   */
+  private recordNoChange({ commandShards }: OperationContext, session: Session, command: CommandInfo): void {
+    if (commandShards.count > 0 && mayChange(session, command) && mayHaveLostLastWrite(session))
+      raftClient(session).recordWrite(this.raft.regionOf(commandShards.ids[0]));
   }
 
   /** True if the running transaction or script has published messages. */

@@ -49,7 +49,8 @@ export class CommandRegions {
     if (route < ROUTE.data || route === ROUTE.subscribe) return HERE;
     // While a script is busy on this node, run the command here, because SCRIPT KILL is meant for that script.
     if (route >= ROUTE.leader && (bits & BUSY_BITS) !== 0) return HERE;
-    if (route === ROUTE.lastWrite && !this.redirects) return this.ofLastWrite(session);
+    if (route === ROUTE.lastWrite && (!this.redirects || raftClient(session).lastWriteRegion >= 0))
+      return this.ofLastWrite(session);
     if (route >= ROUTE.leader) return this.withoutKeys(route);
     const isBound = requests !== undefined && (requests.watch === 'open' || requests.snapshot === 'open');
     const { readMode } = raftClient(session);

@@ -38,7 +38,7 @@ import { raftClient } from '../raft-client.ts';
 import { MODE, READ_MODE, type SharedRaftState, STATUS } from '../raft-memory.ts';
 import { deposedError, LINK_STATE } from '../relayed.ts';
 import { CommandRegions } from './command-regions.ts';
-import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
+import { mayChange, mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { GroupChanges } from './group-changes.ts';
 import { NO_LEADER, SNAPSHOT_LOST, WATCH_LOST } from './leader-requests.ts';
 import { LeaderTunnel } from './leader-tunnel.ts';
@@ -46,7 +46,6 @@ import { notLeaderError, STEP } from './link-protocol.ts';
 import { runAck, runStep } from './link-steps.ts';
 import { OutputRecovery } from './output-recovery.ts';
 import { RelayedClient } from './relayed-client.ts';
-import { CHANGES } from './request-writer.ts';
 import { boundedWaitMs, leaderWaitMs } from './wait-limits.ts';
 
 const ONLY_AT_LEADER = 'ERR This command needs the leader and cannot be forwarded: connect to the leader';
@@ -439,9 +438,4 @@ export class CommandRelay implements Relay {
     this.worker.reply.error(notLeaderError(raftClient(session).linkNonce));
     return ANSWERED;
   }
-}
-
-/** Returns true if a command, or the transaction that it ends, may change data. */
-function mayChange({ multi }: Session, command: CommandInfo): boolean {
-  return ((multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0;
 }

@@ -3,8 +3,11 @@
  * node: CONFIG, SHUTDOWN, ACL, INFO …
  */
 
+import type { Session } from '../../../engine/api/session/session.ts';
 import type { CommandInfo } from '../../../engine/api/spec/command-info.ts';
 import { FLAG } from '../../../engine/api/spec/spec.ts';
+
+export const CHANGES = FLAG.write | FLAG.may_replicate;
 
 /** The routes. Values from `subscribe` upwards need handling by the relay even on a node that leads all regions. */
 export const ROUTE = {
@@ -49,6 +52,11 @@ export function routeOf(command: CommandInfo): number {
   if ((command.flagBits & FLAG.protected) !== 0) return ROUTE.local;
   if (command.usesData) return ROUTE.data;
   return command.spec.showsStream || AT_LEADER.test(command.fullName) ? ROUTE.leader : ROUTE.local;
+}
+
+/** Returns true if a command, or the transaction that it ends, may change data. */
+export function mayChange({ multi }: Session, command: CommandInfo): boolean {
+  return ((multi?.gateFlags(command) ?? command.flagBits) & CHANGES) !== 0;
 }
 
 /**

@@ -20,10 +20,10 @@ import { endedOutages, hasOutageSince, leaderOf, openRegions } from '../group-vi
 import { raftClient } from '../raft-client.ts';
 import { MODE } from '../raft-memory.ts';
 import { firstSlot } from './command-regions.ts';
-import { mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
+import { CHANGES, mayForwardInTransaction, ROUTE, routeOf } from './command-routes.ts';
 import { LastIdQuery } from './last-id-query.ts';
 import type { LeaderRequests } from './leader-requests.ts';
-import { type Call, CHANGES, type RequestWriter } from './request-writer.ts';
+import type { Call, RequestWriter } from './request-writer.ts';
 import { ALL_REGIONS, type Outcome, ResendRule } from './unanswered-requests.ts';
 import { leaderWaitMs } from './wait-limits.ts';
 

@@ -9,14 +9,15 @@ import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { refuseInExec } from '../../../engine/dispatch/admit/rights.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
-import { mayRepeatWait } from '../commands/quorum-wait.ts';
-import { ROUTE } from './command-routes.ts';
+import { mayHaveLostLastWrite, mayRepeatWait, NOT_LEADER } from '../commands/quorum-wait.ts';
+import { raftClient } from '../raft-client.ts';
+import { CHANGES, ROUTE } from './command-routes.ts';
 import { LastIdQuery } from './last-id-query.ts';
 import type { LeaderRequests } from './leader-requests.ts';
 import { STEP } from './link-protocol.ts';
 import { REQUEST } from './request-queue.ts';
 
-export const CHANGES = FLAG.write | FLAG.may_replicate;
+const WRITE_MAY_BE_LOST = Buffer.from(`-${NOT_LEADER}\r\n`);
 
 /** A command with its arguments. */
 export type Call = readonly [command: CommandInfo, args: Args];
@@ -46,6 +47,7 @@ export class RequestWriter {
     this.writeSteps(command);
     if (command.runsTransaction) this.sendTransaction(args, bits, region);
     else if (query !== null) this.sendAfterQuery(command, query, bits, region, caching);
+    else if (route === ROUTE.lastWrite) this.sendWait(bits | this.writeCall(command, args), region);
     else requests.add(bits | this.writeCall(command, args), region);
     if (route === ROUTE.watch && requests.watch === 'none') requests.watch = 'open';
     if (route === ROUTE.snapshot || (command.runsTransaction && requests.snapshot === 'open'))
@@ -85,6 +87,23 @@ export class RequestWriter {
       requests.add(bits | this.writeCall(command, args), region);
     };
     requests.add(bits | this.writeCall(command, query.args) | REQUEST.silent, region, { onReply });
+  }
+
+  /**
+   * Completes the request of a WAIT or WAITAOF, and checks its reply. The request may reach a later leader than the
+   * last write did, and that leader cannot know whether it has the write.
+   */
+  private sendWait(bits: number, region: number): void {
+    const { requests, session } = this;
+    const { lastWriteRegion, lastWriteTerm } = raftClient(session);
+    const onReply = (reply: Buffer): void => {
+      if ((bits & REQUEST.silent) !== 0) return;
+      const mayBeLost = reply[0] !== MINUS && mayHaveLostLastWrite(session, { lastWriteRegion, lastWriteTerm });
+      const answer = mayBeLost ? WRITE_MAY_BE_LOST : reply;
+      if (mayBeLost) session.server.errorStats.count(answer, 1, answer.length);
+      requests.deliver(answer, 0, answer.length);
+    };
+    requests.add(bits | REQUEST.silent, region, { onReply });
   }
 
   /** Asks the leader whether the client has a snapshot after the last request. */
