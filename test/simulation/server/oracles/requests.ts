@@ -196,6 +196,8 @@ export function checkWatches(history: History, twin: Twin): void {
     const [from, to] = [finalExecution(watch), finalExecution(request)];
     if (!from || !to || fateOf(from) !== 'lasts' || fateOf(to) !== 'lasts' || String(watch.replies![0]) !== '+OK\r\n')
       continue;
+    // A WATCH that was redirected can return to the same connection after its transaction has run there.
+    if (watch.attempts > 1 && from.seq > to.seq) continue;
     const [id] = from.accesses.keys();
     const changes = (other: Execution): boolean => {
       const { seq, before, after } = other.accesses.get(id)!;
