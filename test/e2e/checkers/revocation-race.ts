@@ -49,6 +49,8 @@ export async function killRace(server: ServerProcess, clients: number): Promise<
   const admin = await server.connect();
   await admin.must('DEL', ...KEYS);
   const writers = await Promise.all(Array.from({ length: clients }, () => server.connect()));
+  // CLIENT KILL cannot see a connection that the server has not accepted yet, and its writer would never end.
+  for (const writer of writers) await writer.must('PING');
   const commands = Array.from({ length: 25 }, burst).flat();
   const writing = writers.map(async (writer) => {
     for (;;) await writer.pipelineRaw(commands);
