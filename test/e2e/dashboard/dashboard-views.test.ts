@@ -147,7 +147,9 @@ describeWith([CHROMIUM], 'the dashboard', () => {
     await hotKeys.getByRole('button', { name: 'Stop' }).click();
     await page.getByRole('button', { name: 'Search' }).click();
     const largest = page.getByRole('region', { name: 'Biggest keys' }).getByRole('row').nth(1);
-    await waitUntil('the big key', async () => (await largest.textContent())?.startsWith('enormousstring') === true);
+    await page.getByRole('button', { name: 'Search again' }).waitFor();
+    // The table has a column for the database if another test has left keys in one.
+    expect(await largest.textContent()).toMatch(/^enormous0?string/);
     const slow = page.getByRole('region', { name: 'Slow commands' });
     await waitUntil('a command with its client', async () => {
       // Repeats the command on each poll, because the page's own commands push it out of the newest SLOWLOG entries.
