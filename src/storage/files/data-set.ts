@@ -28,6 +28,7 @@ import {
   writeSynced,
 } from '../../env/files.ts';
 import type { Random } from '../../env/random.ts';
+import { THRESHOLDS } from '../../thresholds.ts';
 import {
   FIRST_SEQUENCE,
   formatManifest,
@@ -241,8 +242,8 @@ export function beginCreation(location: DataSetLocation, shards: number): string
 
 /**
  * Completes the data set started by `beginCreation`. Each shard's directory must contain `base`, on stable storage.
- * `starts` gives the first position of each increment, by default 0. Returns the increments that it has created. If
- * `starts` is null, the caller has begun them, and may be appending to them.
+ * `starts` gives the first position of each increment, by default that of a new journal. Returns the increments that it
+ * has created. If `starts` is null, the caller has begun them, and may be appending to them.
  */
 export function sealCreation(
   location: DataSetLocation,
@@ -258,7 +259,8 @@ export function sealCreation(
   const created: BegunIncrement[] = [];
   for (let shard = 0; shard < shards; shard++) {
     const directory = `${making}/${shardDirectoryName(shard)}`;
-    const order = { files, random, directory, prefix, sequence, shard, shards, start: starts?.[shard] ?? 0 };
+    const start = starts?.[shard] ?? THRESHOLDS.firstPosition;
+    const order = { files, random, directory, prefix, sequence, shard, shards, start };
     if (starts !== null) created.push(createIncrement(order));
     else withFile(files, `${directory}/${increment.name}`, OPEN.update, (fd) => files.syncData(fd));
     replaceFile(files, directory, manifestFileName(prefix), manifest, fileRightsIn(making));

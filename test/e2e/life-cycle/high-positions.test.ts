@@ -19,29 +19,22 @@ const servers = new ServerGroup();
 afterEach(() => servers.removeAll());
 
 function startingBelow(limit: number) {
-  const start = limit - (WRITES * VALUE.length) / 2;
-  const plant = (file: string, text: string, replacement: string) => ({ file: `src/${file}.ts`, text, replacement });
-  const before = (file: string, text: string, code: string) => plant(file, text, `${code}; ${text}`);
-  return planted(
-    [
-      plant('storage/files/data-set', 'start: 0 }', `start: ${start} }`),
-      plant('storage/journal/journal-memory', '{ position: 0,', `{ position: ${start},`),
-      before(
-        'storage/journal/journal-memory',
-        'initChain(words);',
-        `words.i32[GLOBAL.epochEntered] = words.i32[GLOBAL.epochLeft] = ${limit - 20}`,
-      ),
-      plant(
-        'engine/pubsub/event-log',
-        'Int32Array(memory.control);',
-        `Int32Array(memory.control); this.i32[VERSION] ||= ${limit - 20};`,
-      ),
-      before('storage/backlog/replication-memory', 'words.ids.write(', `words.f64[words.head] = ${start}`),
-      plant('engine/pubsub/event-log', 'control, 0, 2);', `control, 0, 2); this.f64[HEAD] ||= ${start};`),
-      plant('engine/stats/client-records', '1n)) + 1;', `1n)) + ${limit - 1};`),
-    ],
-    { SKEIN_ASSERT_LATCHES: 'yes' },
-  );
+  const values = {
+    firstPosition: limit - (WRITES * VALUE.length) / 2,
+    firstCount: limit - 2,
+    firstEpochCount: limit - 20,
+  };
+  const plants = Object.entries(values).map(([name, value]) => ({
+    file: 'src/thresholds.ts',
+    text: `${name}: 0,`,
+    replacement: `${name}: ${value},`,
+  }));
+  const eventVersion = {
+    file: 'src/engine/pubsub/event-log.ts',
+    text: 'Int32Array(memory.control);',
+    replacement: `Int32Array(memory.control); this.i32[VERSION] ||= ${limit - 20};`,
+  };
+  return planted([...plants, eventVersion], { SKEIN_ASSERT_LATCHES: 'yes' });
 }
 
 /** Runs cross-shard transactions until every position has passed the limit. */
