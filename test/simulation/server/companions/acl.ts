@@ -203,10 +203,10 @@ export class AclChanges implements Companion {
     const isLagging = this.mayLag && !isCommitted;
     if (isLagging) history.reach('the ACL oracle allows earlier rules: a Raft member may lag');
     const possible = this.rulesAt(life.server, isLagging ? 0 : admittedSeq, seq);
-    // With several lines, another line may have made the change, such as FLUSHDB. As in Redis, XREADGROUP needs only
-    // the permission to read its streams.
+    // With several lines, another line may have made the change, such as FLUSHDB. As in Redis, XREADGROUP and PFDEBUG
+    // need only the permission to read their keys.
     const written =
-      lines.length > 1 || command.fullName === 'xreadgroup'
+      lines.length > 1 || ['xreadgroup', 'pfdebug'].includes(command.fullName)
         ? []
         : changed.map(([id]) => parseKeyId(id).key).filter((key) => keys.includes(key));
     const allows = (rules: Rules): boolean =>
