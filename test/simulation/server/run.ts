@@ -246,7 +246,9 @@ export class Run {
       toSeq: Infinity,
     }));
     life.periods.push(...next);
+    const endCause = this.log.allow('new durability rules', 'durability-rule' in change ? ['a stopped rewrite'] : []);
     const reply = await this.call(server, 'CONFIG', 'SET', ...Object.entries(change).flat());
+    endCause();
     this.configuring.delete(server);
     // Without a reply, both settings stay possible.
     if (reply !== null) for (const period of reply === 'OK' ? old : next) period.toSeq = this.history.nextSeq();

@@ -183,7 +183,6 @@ export const PERSISTENCE_OPERATIONS = {
   },
   'a durability rule and back': {
     topologies: WITHOUT_RAFT,
-    causes: ['a stopped rewrite'],
     async run(operator, server, choice) {
       const rule = server.settings['durability-rule'] ?? '';
       await operator.configure(server, {
