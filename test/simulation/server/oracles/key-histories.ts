@@ -51,7 +51,7 @@ export function checkKeyHistories(history: History, twin: Twin): Observation[] {
   let first: { seq: number; id: string; text: string; oracle: string } | null = null;
   for (const [id, list] of uses) {
     if (isServersOwn(id)) continue;
-    const key = new KeyHistory(id, history, twin, observations);
+    const key = new KeyHistory(id, history, twin, observations, moves.get(id) ?? []);
     for (const [execution, access] of list.sort(([, a], [, b]) => a.seq - b.seq)) {
       // As in Redis, a replica does not know that its master moves a slot, so it shows a moved key as missing.
       const hasMoved =
@@ -92,6 +92,7 @@ class KeyHistory {
   private readonly history: History;
   private readonly observations: Observation[];
   private readonly twin: Twin;
+  private readonly moves: readonly number[];
   private readonly windows: readonly LossWindow[];
   private readonly versions: Version[] = [{ value: ABSENT, origin: null, visibleUntil: Infinity }];
   /** The versions that a write may find, oldest first. */
@@ -101,7 +102,9 @@ class KeyHistory {
   /** For each process, its last use of the key, and the index of the oldest version that it can have had afterwards. */
   private readonly lastUses = new Map<Life, { execution: Execution; index: number }>();
 
-  constructor(id: string, history: History, twin: Twin, observations: Observation[]) {
+  /** `moves` are the sequence numbers at which a node has given the key away. */
+  constructor(id: string, history: History, twin: Twin, observations: Observation[], moves: readonly number[]) {
+    this.moves = moves;
     this.id = id;
     this.history = history;
     this.twin = twin;
@@ -164,7 +167,9 @@ class KeyHistory {
     const { life, loadSeq, seq, request, horizonMs } = execution;
     const last = this.lastUses.get(life);
     // A slot can return with what another process has left of it.
-    const mayImport = life.server.settings['cluster-enabled'] === 'yes' && this.history.events.has('change the shape');
+    const hasMoved = last !== undefined && this.moves.some((one) => last.execution.seq < one && one < seq);
+    const mayImport =
+      life.server.settings['cluster-enabled'] === 'yes' && (hasMoved || this.history.events.has('change the shape'));
     const mayLose = (window: LossWindow): boolean =>
       window.fromSeq <= seq && window.toSeq >= last!.execution.seq && (mayImport || !isBetweenProcesses(window));
     const isBound = last?.execution.loadSeq === loadSeq && loadSeq !== Infinity && !this.windows.some(mayLose);
