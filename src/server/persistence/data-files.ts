@@ -58,7 +58,8 @@ export class DataFiles {
   async run<Result>(state: Exclude<FilesState, 'idle'>, operation: () => Promise<Result>): Promise<Result> {
     const { host, snapshots } = this.deps;
     while (this.current !== 'idle') {
-      if (this.current === 'rewriting') await snapshots.stop();
+      // A save may follow the rewrite at once, such as the last one of a shutdown, which stops the rewrite itself.
+      await snapshots.stop(() => this.current === 'rewriting' && !this.isShuttingDown);
       await host.pause(POLL_MS);
     }
     this.current = state;

@@ -467,9 +467,9 @@ export class Snapshots {
     return this.savesInBackground;
   }
 
-  /** Stops the running snapshot, if any, and waits until it has finished. */
-  async stop(): Promise<void> {
-    while (this.busy) {
+  /** Stops the running snapshot, and any that follows at once, while `isWanted` returns true. Waits for their end. */
+  async stop(isWanted = (): boolean => true): Promise<void> {
+    while (this.busy && isWanted()) {
       this.deps.saves[SAVE.stop] = 1;
       await this.deps.host.pause(STOP_POLL_MS);
     }
