@@ -218,6 +218,11 @@ describe('lists', () => {
           if (one !== undefined) play(lists, model, one);
           lists.check(lists.root, lists.encoding);
         }
+        // Insertions can push nodes beyond the end of a pass, so ListConversionPass repeats one that has found work.
+        for (let more = mover.hits > 0; more && lists.encoding === LIST_ENCODING.quick;) {
+          mover.budget = 20;
+          more = lists.quick.convert(lists.root, mover, () => true);
+        }
         expect(contents(lists)).toEqual(model);
         expect(counts.values).toBe(checkedCompressedNodes(lists, to));
         while (lists.releaseStep(lists.root, lists.encoding, 100));
