@@ -133,6 +133,8 @@ export class History {
   readonly fullPauses: [fromMs: number, toMs: number][] = [];
   /** The times at which the leader of a Raft group with one region has crashed. */
   readonly leaderLossesMs: number[] = [];
+  /** When a running member of a Raft group has ceased to lead a region. */
+  readonly stepDowns: { readonly member: string; readonly atMs: number }[] = [];
   readonly trace: TraceLine[] = [];
   /** The faults and operations that have taken place, with their counts. */
   readonly events = new Map<string, number>();
@@ -160,6 +162,10 @@ export class History {
 
   note(who: string, text: TraceLine['text'], kind: TraceLine['kind'] = 'event'): void {
     this.trace.push({ atMs: this.scheduler.nowMs, who, text, kind });
+  }
+
+  recordStepDown(member: string): void {
+    this.stepDowns.push({ member, atMs: this.scheduler.nowMs });
   }
 
   countEvent(name: string, change: number): void {

@@ -55,7 +55,10 @@ Region.prototype.publish = function (this: Region) {
 /** Checks each state of a member against those of all members of the run. */
 export function watchMember(thread: RaftThread, name: string, history: History): void {
   const regions = REGIONS.getOrInsertComputed(history, () => new Map());
+  const led = new Set<number>();
   CHECKS.set(thread, (region) => {
+    if (region.core.role === 'leader') led.add(region.number);
+    else if (led.delete(region.number)) history.recordStepDown(name);
     const key = `${thread.data.identity.group.id} ${region.number}`;
     const violation = regions.getOrInsertComputed(key, () => new RegionHistory()).observe(region);
     if (violation !== null) history.fail('Raft', `${name}, region ${region.number}: ${violation}`);

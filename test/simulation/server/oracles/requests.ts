@@ -108,8 +108,12 @@ export function checkDepartures(history: History, twin: Twin, servers: readonly 
     const hasLostLeader = history.leaderLossesMs.some(
       (ms) => ms > Math.max(startMs, waitsSinceMs - electionMs) && ms + electionMs < run.connectedMs,
     );
+    // While its own member leads, a request waits as on a single server, which also runs it after a stall.
+    const ledUntilMs = history.stepDowns.findLast(
+      (one) => one.member === entry.name && one.atMs <= run.connectedMs,
+    )?.atMs;
     // A leader without memory closes relay links, so that the backlog advances without any request taking effect.
-    const hasStalled = run.atMs > waitsSinceMs + 2 * electionMs && !run.life.hadSystemError;
+    const hasStalled = run.atMs > Math.max(waitsSinceMs, ledUntilMs ?? 0) + 2 * electionMs && !run.life.hadSystemError;
     // CLIENT PAUSE can postpone the two subscriptions of a RESP3 greeting until the departure is seen.
     const greetingMs = request.resp === 3 && !progressMs.has(socket) && !hasLostLeader ? 2 * GREETING_MS : 0;
     const dueMs = Math.max(sawDepartureMs + greetingMs, waitsSinceMs) + FORWARDING_MS;
