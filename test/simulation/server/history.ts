@@ -90,6 +90,8 @@ export interface Execution {
   isArrival: boolean;
   /** True if the server has rolled the execution back. */
   isUndone: boolean;
+  /** True if the client has given up the connection before this reply, because its AUTH has failed. */
+  isUnread?: boolean;
 }
 
 /** After these events, a server may have older data than another one had. A process that keeps its data loses none. */
@@ -291,7 +293,7 @@ export function finalExecution(request: Request): Execution | undefined {
   const { executions, answeredSeq } = request;
   // After UNKNOWN, a request may still take effect later (docs/guide/consistency.md).
   const mayCount = (seq: number): boolean => seq < answeredSeq || outcomeOf(request) === 'unknown';
-  const candidates = executions.filter(({ seq, isUndone }) => !isUndone && mayCount(seq));
+  const candidates = executions.filter(({ seq, isUndone, isUnread }) => !isUndone && !isUnread && mayCount(seq));
   // After a forced failover, a delayed attempt can run on the former master. A retry under CLIENT ONCE still gets the
   // reply that its own server has stored.
   const isOfRetry = ({ life: { server } }: Execution): boolean =>

@@ -68,7 +68,7 @@ export class AclChanges implements Companion {
       this.calls.push({ execution, command, keys, hasUser: session?.user.name === USER, admittedSeq });
       // Each user has its own sessions of CLIENT ONCE, so a retry does not find that of an attempt after a failed AUTH.
       if (!request!.unit.isOnce || session?.user.name !== 'default') return;
-      request!.mayRepeat = true;
+      request!.mayRepeat = execution.isUnread = true;
       run.history.reach('a request under CLIENT ONCE may run twice: its AUTH has failed');
     });
   }
