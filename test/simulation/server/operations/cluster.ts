@@ -58,10 +58,12 @@ async function untilMigrationEnds(operator: Operator, move: Move): Promise<Map<s
   return job;
 }
 
-/** A migration is aborted by a flush or by a full target (docs/guide/cluster.md). */
+/** A migration is aborted by a flush, a full target or `snapshot-memory` (docs/guide/cluster.md). */
 function expectState(operator: Operator, job: Map<string, string>, states: readonly string[]): boolean {
   if (states.includes(job.get('state')!)) return job.get('state') === states[0];
   if (operator.hasMetFlush) return operator.exempt('a flush');
+  const hasSnapshotLimit = operator.run.servers.some(({ settings }) => (settings['snapshot-memory'] ?? '0') !== '0');
+  if (hasSnapshotLimit && job.get('message')!.endsWith('(snapshot-memory)')) return operator.exempt('snapshot-memory');
   operator.require(operator.hasMemoryLimit && /OOM|memory/.test(job.get('message')!), `it ends as ${textOf(job)}`);
   return operator.exempt('a memory limit');
 }
