@@ -9,6 +9,7 @@ const INSTALL = 'node test/support/own-packages.ts bench';
 
 /** The benchmarks that write a page in bench/results or the tables of a guide. */
 const WRITING: NamedRuns = {
+  'first-look': ['memtier_benchmark and autocannon against a new server', 'node bench/server/first-look.ts'],
   applications: [
     'ioredis and BullMQ: CPU, rate and p99',
     `${INSTALL} && node bench/server/applications/applications.ts`,

@@ -19,10 +19,18 @@ export function totalsOf(report: string): { perSecond: number; p50Ms: number; p9
   return { perSecond: figure('Ops/sec'), p50Ms: figure('p50'), p99Ms: figure('p99') };
 }
 
-async function memtier({ port }: ServerProcess, { keys, valueBytes }: Workload, options: object): Promise<string> {
-  const all = { server: '127.0.0.1', port, 'data-size': valueBytes, 'key-minimum': 1, 'key-maximum': keys, ...options };
-  const args = Object.entries(all).map(([name, value]) => `--${name}=${value}`);
-  return (await promisify(execFile)(MEMTIER, [...args, '--hide-histogram', '--distinct-client-seed'])).stdout;
+/** Runs memtier_benchmark against a server, and returns its totals. */
+export async function runMemtier({ port }: ServerProcess, args: readonly string[]) {
+  const common = ['--server=127.0.0.1', `--port=${port}`, '--hide-histogram', '--distinct-client-seed'];
+  return totalsOf((await promisify(execFile)(MEMTIER, [...common, ...args])).stdout);
+}
+
+function memtier(server: ServerProcess, { keys, valueBytes }: Workload, options: object) {
+  const all = { 'data-size': valueBytes, 'key-minimum': 1, 'key-maximum': keys, ...options };
+  return runMemtier(
+    server,
+    Object.entries(all).map(([name, value]) => `--${name}=${value}`),
+  );
 }
 
 /** Sets each key once, so that every GET finds a value. */
@@ -38,9 +46,9 @@ export async function fillByMemtier(server: ServerProcess, workload: Workload): 
 }
 
 /** Runs the workload's mix of GET and SET. `seconds` must be an integer, and `threads` must divide the clients. */
-export async function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number, threads = 1) {
+export function measureByMemtier(server: ServerProcess, workload: Workload, seconds: number, threads = 1) {
   const { mix, pipeline } = workload;
   const clients = workload.clients / threads;
   const ratio = `${mix['set']}:${mix['get']}`;
-  return totalsOf(await memtier(server, workload, { threads, clients, pipeline, ratio, 'test-time': seconds }));
+  return memtier(server, workload, { threads, clients, pipeline, ratio, 'test-time': seconds });
 }

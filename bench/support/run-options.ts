@@ -1,5 +1,6 @@
 /** The options and the output that benchmarks share. */
 import { bundleServer } from '../../build/cached-build.ts';
+import { sumOf } from '../../src/tools/tune/workload.ts';
 import { type ServerCommand, SKEIN_FROM_SOURCE } from '../../test/support/server-command.ts';
 import type { Options } from '../../test/support/server-process.ts';
 
@@ -16,6 +17,10 @@ export function settingsOf(pairs: readonly string[] = []): Options {
       return pair.split(/=(.*)/, 2);
     }),
   );
+}
+
+export function geometricMean(values: readonly number[]): number {
+  return Math.exp(sumOf(values.map(Math.log)) / values.length);
 }
 
 export function tableLine(cells: readonly (string | number)[]): string {

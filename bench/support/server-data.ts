@@ -24,19 +24,27 @@ export async function sendAll(server: ServerProcess, commands: Iterable<Command>
   }
 }
 
+/** Waits until no AOF rewrite is running or scheduled. Throws if the last one has failed. */
+export function untilRewritten(server: ServerProcess): Promise<void> {
+  return withLink(server, async (link) => {
+    let info = await askInfo(link, 'persistence');
+    while (info.get('aof_rewrite_in_progress') === '1' || info.get('aof_rewrite_scheduled') === '1') {
+      await sleep(POLL_MS);
+      info = await askInfo(link, 'persistence');
+    }
+    if (info.get('aof_last_bgrewrite_status') !== 'ok') throw new Error(`the rewrite failed:\n${server.log()}`);
+  });
+}
+
 /**
  * Rewrites the AOF if it has grown large, so that a long benchmark does not fill the disk. Throws if the rewrite fails.
  */
 export function compactJournal(server: ServerProcess): Promise<void> {
   return withLink(server, async (link) => {
-    let info = await askInfo(link, 'persistence');
+    const info = await askInfo(link, 'persistence');
     const growth = Number(info.get('aof_current_size') ?? 0) - Number(info.get('aof_base_size') ?? 0);
     if (growth < MAX_JOURNAL_GROWTH_BYTES) return;
     await ask(link, 'BGREWRITEAOF');
-    do {
-      await sleep(POLL_MS);
-      info = await askInfo(link, 'persistence');
-    } while (info.get('aof_rewrite_in_progress') === '1' || info.get('aof_rewrite_scheduled') === '1');
-    if (info.get('aof_last_bgrewrite_status') !== 'ok') throw new Error(`the rewrite failed:\n${server.log()}`);
+    await untilRewritten(server);
   });
 }

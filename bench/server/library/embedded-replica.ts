@@ -5,12 +5,12 @@
  *   --rounds 15    --seconds 0.3    --products 20000
  */
 import { type ChildProcess, fork } from 'node:child_process';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { bundleLibrary } from '../../../build/cached-build.ts';
 import { median, mediansOf, runInterleaved } from '../../../src/tools/tune/rounds.ts';
 import { ServerProcess } from '../../../test/support/server-process.ts';
+import { measureByAutocannon } from '../../support/autocannon.ts';
 import { peers } from '../../support/peers.ts';
 import { cpuMs } from '../../support/process-use.ts';
 import { ResultPage } from '../../support/result-page.ts';
@@ -53,17 +53,6 @@ interface Service {
   readonly port: number;
 }
 
-/** The part of autocannon that is used here. The package has no types. */
-type Autocannon = (options: { url: string; connections: number; duration: number; sampleInt: number }) => Promise<{
-  requests: { total: number };
-  duration: number;
-  non2xx: number;
-  errors: number;
-}>;
-
-const autocannon: Autocannon = createRequire(import.meta.url)('autocannon');
-/** The sampling interval of autocannon, which ends a run only at the first sample after its duration. */
-const SAMPLE_MS = 50;
 /**
  * V8 optimizes code during the first seconds of a workload, and takes longer the more code runs. The warm-up excludes
  * that phase, which a long-running service has completed.
@@ -99,14 +88,12 @@ async function measure(
   seconds: number,
 ): Promise<Stats> {
   const url = `http://127.0.0.1:${service.port}${load.route}`;
-  const run = { url, connections: load.connections, duration: seconds, sampleInt: SAMPLE_MS };
   const [serviceMs, redisMs] = [cpuMs(service.pid), cpuMs(redis.pid)];
-  const { requests, duration, non2xx, errors } = await autocannon(run);
-  if (non2xx + errors > 0) throw new Error(`${service.name}: ${non2xx} non-2xx responses, ${errors} errors`);
+  const { requests, perSecond } = await measureByAutocannon({ url, connections: load.connections, duration: seconds });
   return {
-    perSecond: requests.total / duration,
-    service: ((cpuMs(service.pid) - serviceMs) * 1000) / requests.total,
-    redis: ((cpuMs(redis.pid) - redisMs) * 1000) / requests.total,
+    perSecond,
+    service: ((cpuMs(service.pid) - serviceMs) * 1000) / requests,
+    redis: ((cpuMs(redis.pid) - redisMs) * 1000) / requests,
   };
 }
 

@@ -1,8 +1,7 @@
 /** Formats the results of the sweep. The first server is the peer to which the ratios refer. */
-import { sumOf } from '../../../src/tools/tune/workload.ts';
 import type { ServerSpec } from '../../support/lineup.ts';
 import { type Costs, ratioCell } from '../../support/operation-costs.ts';
-import { fixed, tableHead, tableLine } from '../../support/run-options.ts';
+import { fixed, geometricMean, tableHead, tableLine } from '../../support/run-options.ts';
 import { CAUSES } from './sweep-loads.ts';
 
 export interface SweepRow {
@@ -14,10 +13,6 @@ export interface SweepRow {
 const CLIFF_RATIO = 2;
 /** A workload above this CPU ratio needs an entry in CAUSES. */
 export const EXPLAINED_RATIO = 4;
-
-function geometricMean(values: readonly number[]): number {
-  return Math.exp(sumOf(values.map(Math.log)) / values.length);
-}
 
 /** Returns the table line of one load. */
 export function loadLine(specs: readonly ServerSpec[], { template, costs }: SweepRow): string {
