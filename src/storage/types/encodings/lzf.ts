@@ -5,6 +5,8 @@
  *   LLLddddd dddddddd             L + 2 bytes (L < 7) from d + 1 bytes before here
  *   111ddddd LLLLLLLL dddddddd    L + 9 bytes from d + 1 bytes before here
  */
+import { copyByView, LastView } from '../../../../native-free-shm/bytes.ts';
+
 const HASH_BITS = 14;
 const MAX_DISTANCE = 8192;
 const MAX_LITERALS = 32;
@@ -14,6 +16,8 @@ const SAMPLE_BYTES = 1024;
 const SAMPLE_INTERVAL_BYTES = 16 * 1024;
 
 const sampleOutput = Buffer.alloc(SAMPLE_BYTES);
+const inputViews = new LastView();
+const outputViews = new LastView();
 
 /**
  * The hash table of the compressor: the last position of each 3-byte sequence. Positions keep increasing across calls,
@@ -46,56 +50,54 @@ export function isWorthCompressing(from: Buffer, start: number, end: number): bo
 
 /** Compresses from[start, end) into to[0, limit); returns the bytes written, or 0 if they do not fit. */
 export function lzfCompress(from: Buffer, start: number, end: number, to: Buffer, limit = to.length): number {
+  const input = inputViews.of(from);
+  const output = outputViews.of(to);
   const bias = takePositions(end - start) - start;
-  let out = 1;
-  let literals = 0;
-  let i = start;
-  while (i < end) {
-    let match = 0;
-    if (i + 2 < end) {
-      const key = (from[i] << 16) | (from[i + 1] << 8) | from[i + 2];
-      const slot = (Math.imul(key, 0x9e3779b1) >>> (32 - HASH_BITS)) | 0;
-      const seen = lastSeen[slot] - bias;
-      lastSeen[slot] = i + bias;
-      if (seen >= start && i - seen <= MAX_DISTANCE) match = matchLength(from, seen, i, end);
-      if (match >= 3) {
-        if (out + 4 >= limit) return 0;
-        // Write the length of the literal run that precedes the match. If the run is empty, reuse the byte that was
-        // reserved for its length.
-        if (literals > 0) to[out - literals - 1] = literals - 1;
-        else out--;
-        const distance = i - seen - 1;
-        const length = match - 2;
-        if (length < 7) {
-          to[out++] = (length << 5) | (distance >> 8);
-        } else {
-          to[out++] = 0xe0 | (distance >> 8);
-          to[out++] = length - 7;
-        }
-        to[out++] = distance & 255;
-        out++;
-        literals = 0;
-        i += match;
-        continue;
-      }
+  let out = 0;
+  let literalsAt = start;
+  for (let i = start; i + 4 <= end;) {
+    const key = input.getInt32(i, true) << 8;
+    const slot = Math.imul(key, 0x9e3779b1) >>> (32 - HASH_BITS);
+    const seen = lastSeen[slot] - bias;
+    lastSeen[slot] = i + bias;
+    if (seen < start || i - seen > MAX_DISTANCE || input.getInt32(seen, true) << 8 !== key) {
+      i++;
+      continue;
     }
-    if (out + 1 >= limit) return 0;
-    to[out++] = from[i++];
-    if (++literals === MAX_LITERALS) {
-      to[out - MAX_LITERALS - 1] = MAX_LITERALS - 1;
-      literals = 0;
-      out++;
-    }
+    if (out + literalBytes(i - literalsAt) + 3 > limit) return 0;
+    out = writeLiterals(input, literalsAt, i, output, out);
+    const match = matchLength(input, seen, i, end);
+    const distance = i - seen - 1;
+    to[out++] = (Math.min(match - 2, 7) << 5) | (distance >> 8);
+    if (match >= 9) to[out++] = match - 9;
+    to[out++] = distance & 255;
+    literalsAt = i += match;
   }
-  if (literals > 0) to[out - literals - 1] = literals - 1;
-  else out--;
-  return out <= limit ? out : 0;
+  return out + literalBytes(end - literalsAt) > limit ? 0 : writeLiterals(input, literalsAt, end, output, out);
 }
 
-function matchLength(from: Buffer, a: number, b: number, end: number): number {
+/** Returns the size of `count` literals with their control bytes. */
+function literalBytes(count: number): number {
+  return count + ((count + MAX_LITERALS - 1) >> 5);
+}
+
+/** Writes input[start, end) as runs of literals. Returns the new end of the output. */
+function writeLiterals(input: DataView, start: number, end: number, output: DataView, out: number): number {
+  for (; start < end; start += MAX_LITERALS) {
+    const run = Math.min(MAX_LITERALS, end - start);
+    output.setUint8(out, run - 1);
+    copyByView(output, out + 1, input, start, run);
+    out += 1 + run;
+  }
+  return out;
+}
+
+/** Returns the length of the match at `b`, whose first three bytes are known to equal those at `a`. */
+function matchLength(input: DataView, a: number, b: number, end: number): number {
   const max = Math.min(MAX_MATCH, end - b);
-  let n = 0;
-  while (n < max && from[a + n] === from[b + n]) n++;
+  let n = 3;
+  while (n + 8 <= max && input.getBigInt64(a + n, true) === input.getBigInt64(b + n, true)) n += 8;
+  while (n < max && input.getUint8(a + n) === input.getUint8(b + n)) n++;
   return n;
 }
 
