@@ -79,6 +79,26 @@ describe('the CRC-64', () => {
       }),
     );
   });
+
+  test('of a long input, which is folded, equals that of its short pieces', async () => {
+    const noise = createHash('shake128', { outputLength: 60_000 }).digest();
+    // The lengths lie around the shortest folded input, and around the ends of the first blocks.
+    const nearEdge = fc.tuple(fc.constantFrom(4032, 18_400, 34_784), fc.integer({ min: -9, max: 9 }));
+    const lengths = fc.oneof(
+      fc.nat(50_000),
+      nearEdge.map(([edge, offset]) => edge + offset),
+    );
+    await fc.assert(
+      fc.property(fc.nat(100), lengths, (start, length) => {
+        const [whole, pieces, end] = [new Crc64(), new Crc64(), start + length];
+        for (const crc of [whole, pieces]) crc.update(noise, 0, start);
+        whole.update(noise, start, end);
+        for (let at = start; at < end; at += 1000) pieces.update(noise, at, Math.min(at + 1000, end));
+        expect([whole.low, whole.high]).toEqual([pieces.low, pieces.high]);
+      }),
+    );
+    expect(crcOf(noise)).toBe(plainCrc(noise));
+  });
 });
 
 describe('LZF', () => {
@@ -103,6 +123,24 @@ describe('LZF', () => {
       }),
     );
     expect(shorter).toBeGreaterThan(10);
+  });
+
+  test('compresses a range of a buffer within the limit', async () => {
+    const words = fc.array(
+      fc.oneof(fc.constantFrom('abc', 'abcdefghi', 'x'.repeat(300)), fc.string({ maxLength: 70 })),
+    );
+    await fc.assert(
+      fc.property(words, fc.nat(9), fc.nat(400), (parts, start, limit) => {
+        const text = parts.join('');
+        const bytes = Buffer.from('x'.repeat(start) + text + text);
+        const [packed, back] = [Buffer.alloc(limit + 16, 7), Buffer.alloc(text.length)];
+        const length = lzfCompress(bytes, start, start + text.length, packed, limit);
+        expect(packed.subarray(limit)).toEqual(Buffer.alloc(16, 7));
+        if (length === 0) return;
+        expect(lzfExpand(packed, 0, length, back, text.length)).toBe(true);
+        expect(String(back)).toBe(text);
+      }),
+    );
   });
 
   test('never writes or reads beyond its buffers, whatever it is given', async () => {
