@@ -277,6 +277,8 @@ export const THRESHOLDS = {
   longOutputBytes: 32 * 1024,
   /** Staged outputs are sent early once they exceed this total size, because more would not fit into the CPU caches. */
   stagedOutputBytes: 128 * 1024,
+  /** The same for outputs that need writes to the AOF first. The reply buffer then stays small enough to be reused. */
+  undrainedOutputBytes: 512 * 1024,
   /**
    * With this many writes of a socket in flight, further output is queued, because each write keeps several objects and
    * a whole reply buffer alive.

@@ -229,13 +229,14 @@ export class Outbox {
   }
 
   /**
-   * Sends the staged outputs before the turn ends, if a client without pipelining has been waiting for a bulk load.
-   * Call it after each quantum, once the replies of the blocked clients that it has served are staged.
+   * Sends the staged outputs before the turn ends, if they are large, or if a client without pipelining has been
+   * waiting for a bulk load. Call it after each quantum, once the replies of the blocked clients that it has served are staged.
    * Returns true if it may have written to files or sockets.
    */
   limitDelay(isPipeline: boolean, uptimeMs: number): boolean {
     if (!isPipeline && this.stagedCount > 0) this.dueMs = Math.min(this.dueMs, uptimeMs + MAX_DELAY_MS);
-    if (!isPipeline || uptimeMs < this.dueMs || this.waitingStaged) return false;
+    const isLarge = this.stagedCount > 0 && this.reply.pos > THRESHOLDS.undrainedOutputBytes;
+    if (!(isLarge || (isPipeline && uptimeMs >= this.dueMs)) || this.waitingStaged) return false;
     if (this.drain() < 0) {
       this.sendStaged();
       this.deps.transport.flush();

@@ -88,7 +88,7 @@ const TINY: readonly Thresholds[] = [
   { defragStepBytes: 1024 },
   { commandsPerClockRead: 2 },
   { readAheadBytes: 256 },
-  { longOutputBytes: 256, stagedOutputBytes: 1024 },
+  { longOutputBytes: 256, stagedOutputBytes: 1024, undrainedOutputBytes: 2048 },
   { unfinishedWrites: 1 },
   { linkWriteBytes: 256 },
   { dumpStepBytes: 64, dumpElementsPerCheck: 1 },

@@ -21,6 +21,7 @@ import {
   type Policy,
   releaseWord,
 } from '../../../../src/storage/journal/journal-memory.ts';
+import { THRESHOLDS } from '../../../../src/thresholds.ts';
 import { waitUntil } from '../../../support/wait-until.ts';
 import { MemoryFiles } from '../../storage/journal/memory-files.ts';
 
@@ -513,6 +514,20 @@ test.each([
   let turn = 0;
   while (pacing.gathersMore(outputsAt(turn), 0.06)) nowMs = ++turn / 128;
   expect(outputsAt(turn)).toBe(expected);
+});
+
+test('large outputs are sent within the turn, after their journal is written', () => {
+  const world = new World(1);
+  const [first, second] = [new Sink(), new Sink()];
+  const half = 'x'.repeat(THRESHOLDS.undrainedOutputBytes / 2);
+  world.write(0);
+  world.dependencies(first, half, 0);
+  expect(world.outbox.limitDelay(false, 10)).toBe(false);
+  world.dependencies(second, half, 0);
+  expect(first.sent).toBe('');
+  expect(world.outbox.limitDelay(false, 10)).toBe(true);
+  expect([first.sent, second.sent].map(({ length }) => length)).toEqual([half.length + 3, half.length + 3]);
+  expect(world.journals[0].undrained()).toBe(false);
 });
 
 describe('the reply to a single command', () => {
