@@ -207,10 +207,15 @@ export class Run {
   }
 
   /** Runs an operator's command. Resolves with null if there is no reply. */
-  async call(server: Server, ...words: string[]): Promise<Reply> {
+  call(server: Server, ...words: string[]): Promise<Reply> {
+    return this.callSlow(0, server, ...words);
+  }
+
+  /** Works like `call` for a command that may take `extraMs` longer. */
+  async callSlow(extraMs: number, server: Server, ...words: string[]): Promise<Reply> {
     const isShown = !/^(INFO|CLUSTER (NODES|INFO|GET))/.test(words.join(' '));
     if (isShown) this.history.note('operator', `sends to ${server.name}: ${shownCommands([words])}`);
-    const reply = (await callAll(this, server.ip, [words], CALL_TIMEOUT_MS))?.[0] ?? null;
+    const reply = (await callAll(this, server.ip, [words], CALL_TIMEOUT_MS + extraMs))?.[0] ?? null;
     if (isShown && reply !== null)
       this.history.reach(`${operationOf(words)} ${reply instanceof ReplyError ? 'fails' : 'succeeds'}`);
     if (isShown && reply !== 'OK')

@@ -6,6 +6,8 @@ import { type Operation, type Operator, textOf } from './operator.ts';
 import { linksOf } from './replication.ts';
 
 const ONLY = ['cluster'] as const;
+/** With tiny thresholds a RESTORE has thousands of steps, after each of which its worker may be stopped. */
+const SLOW_RESTORE_MS = 60_000;
 
 interface Move {
   readonly cluster: Cluster;
@@ -108,7 +110,7 @@ export const CLUSTER_OPERATIONS = {
       const move = drawMove(operator, choice);
       // These keys may exceed a limit of the target, which the operator lifts only after the load.
       if (operator.hasMemoryLimit || run.plan.features.includes('large values')) return false;
-      await move.cluster.beginMove(move.slot, move.source, move.target, 5);
+      await move.cluster.beginMove(move.slot, move.source, move.target, 5, SLOW_RESTORE_MS);
       operator.require(!move.cluster.hasOpenMove, 'one of its commands has failed');
       return expectOwner(operator, move, move.target);
     },

@@ -43,7 +43,7 @@ export class Cluster implements Topology {
   private excuseLoss = (): void => {};
   private isMoving = false;
   /** A slot that the operator has begun to move key by key, and must finish. */
-  private openMove: { slot: number; source: Server; target: Server; stepMs: number } | null = null;
+  private openMove: { slot: number; source: Server; target: Server; stepMs: number; extraMs: number } | null = null;
 
   constructor(run: Run) {
     this.run = run;
@@ -185,7 +185,8 @@ export class Cluster implements Topology {
     return this.run.servers.find(({ ip }) => ip === owner?.ip)!;
   }
 
-  async beginMove(slot: number, source: Server, target: Server, stepMs: number): Promise<void> {
+  /** Moves a slot key by key. Each MIGRATE may take `extraMs` longer than usual. */
+  async beginMove(slot: number, source: Server, target: Server, stepMs: number, extraMs = 0): Promise<void> {
     const jobs = await Promise.all(
       this.run.servers.map((server) => this.run.call(server, 'CLUSTER', 'GETSLOTMIGRATIONS')),
     );
@@ -193,14 +194,14 @@ export class Cluster implements Topology {
       /success|failed|cancelled/.test(String((job as Map<string, string>).get('state')));
     const owner = (await this.nodesOf(source)).find(({ slots }) => slots.some((range) => contains(range, slot)));
     if (!jobs.every((list) => Array.isArray(list) && list.every(hasEnded)) || owner?.ip !== source.ip) return;
-    this.openMove = { slot, source, target, stepMs };
+    this.openMove = { slot, source, target, stepMs, extraMs };
     await this.finishMove();
   }
 
   /** Works like `redis-cli --cluster reshard`, and can be repeated after a failure. Returns true once it is done. */
   private async finishMove(): Promise<boolean> {
     const { run } = this;
-    const { source, target, stepMs } = this.openMove!;
+    const { source, target, stepMs, extraMs } = this.openMove!;
     const slot = String(this.openMove!.slot);
     const owns = async (server: Server) =>
       (await this.nodesOf(server)).some(
@@ -219,24 +220,25 @@ export class Cluster implements Topology {
         const keys = await run.call(source, 'CLUSTER', 'GETKEYSINSLOT', slot, '3');
         if (!Array.isArray(keys)) return false;
         if (keys.length === 0) break;
-        const migrate = (timeoutMs: string) =>
-          run.call(
+        const migrate = (ms: number) =>
+          run.callSlow(
+            extraMs,
             source,
             'MIGRATE',
             target.ip,
             String(PORT),
             '',
             '0',
-            timeoutMs,
+            String(ms + extraMs),
             'REPLACE',
             'KEYS',
             ...(keys as string[]),
           );
-        let reply = await migrate('1000');
+        let reply = await migrate(1000);
         // As in Redis, the target disconnects if the payload of a value exceeds its limit for one argument.
         if (!run.isUnderLoad && reply instanceof ReplyError && /invalid bulk length|^IOERR/.test(reply.message)) {
           await run.configure(target, { 'proto-max-bulk-len': '512mb' });
-          reply = await migrate('5000');
+          reply = await migrate(5000);
           await run.configure(target, { 'proto-max-bulk-len': COMMON_SETTINGS['proto-max-bulk-len'] });
         }
         if (reply === 'OK' || reply === 'NOKEY') continue;
