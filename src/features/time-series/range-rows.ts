@@ -8,13 +8,17 @@ import type { Budget } from '../../engine/api/budget.ts';
 import { NO_LATCH, type Steps } from '../../engine/api/command-steps.ts';
 import { Aggregate, type Aggregator, bucketEnd, bucketStart } from './aggregate.ts';
 import { ALLOWED_BYTES_PER_SAMPLE, WORK_PER_SAMPLE } from './edited-series.ts';
-import { CHUNK_HEADER_BYTES, ChunkReader, chunkBytes, type Sample, startChunk } from './gorilla.ts';
+import { CHUNK, CHUNK_HEADER_BYTES, ChunkReader, chunkBytes, type Sample, startChunk } from './gorilla.ts';
 import type { Aggregation, RangeQuery } from './range-query.ts';
 import type { Series } from './series-access.ts';
 
 const FIRST_ROWS = 16;
 const SAMPLES_PER_CHECK = 256;
 const WORK_PER_VALUE = 16;
+const CHUNK_ENDS = [
+  [CHUNK.firstTimestamp, CHUNK.firstValue],
+  [CHUNK.lastTimestamp, CHUNK.lastValue],
+];
 
 /**
  * Charges work, and returns true if the step should yield. Throws BudgetError if a command without steps needs too
@@ -86,15 +90,14 @@ export interface RangeCopy {
 export function copyRange(series: Series, query: RangeQuery, latest: Sample | null, budget: Budget): RangeCopy {
   const { ks, store, entry, root } = series;
   const from = Math.max(query.from, store.oldestRetained(root));
-  const needed = query.aggregation === null && !query.hasSampleFilter ? query.count : Number.POSITIVE_INFINITY;
+  const countRows = rowCounter(series, query, from);
   const chunks: Handle[] = [];
   let [samples, bytes] = [1, CHUNK_HEADER_BYTES];
   store.forEachChunk(root, from, query.to, query.isReverse, (chunk) => {
     chunks.push(chunk);
     samples += store.samplesIn(chunk);
     bytes += chunkBytes(store.viewOf(chunk), byteIndex(chunk));
-    // The first chunk may have no sample in the range.
-    return samples - store.samplesIn(chunks[0]) <= needed;
+    return countRows(chunk) < query.count;
   });
   budget.allowFor(ks.hashOf(entry), ALLOWED_BYTES_PER_SAMPLE * store.count(root));
   budget.spend(bytes / 8);
@@ -106,6 +109,32 @@ export function copyRange(series: Series, query: RangeQuery, latest: Sample | nu
   const view = new DataView(copy.buffer, copy.byteOffset, latest === null ? at : bytes);
   if (latest !== null) startChunk(view, at, latest.timestamp, latest.value);
   return { chunks: view, samples, from, ...neighboursOf(series, query, from, budget) };
+}
+
+/**
+ * Returns a function that takes the chunks of a range in the query's order, and returns how many complete rows they are
+ * certain to give so far. It reads only their headers, which have the first and the last sample.
+ */
+function rowCounter({ store }: Series, query: RangeQuery, from: number): (chunk: Handle) => number {
+  const { aggregation } = query;
+  let rows = -1;
+  if (aggregation === null && !query.hasSampleFilter)
+    // The first chunk may have no sample in the range.
+    return (chunk) => (rows = rows < 0 ? 0 : rows + store.samplesIn(chunk));
+  if (aggregation?.lists.some((list) => list.every((one) => one === 'countnan'))) return () => 0;
+  // A bucket is complete once a sample of the next one has been seen.
+  let lastBucket = -1;
+  const count = (timestamp: number, value: number): void => {
+    if (timestamp < from || timestamp > query.to || Number.isNaN(value) || !query.accepts(timestamp, value)) return;
+    const bucket = aggregation === null ? timestamp : bucketEnd(aggregation, timestamp);
+    if (bucket !== lastBucket) rows++;
+    lastBucket = bucket;
+  };
+  const ends = query.isReverse ? CHUNK_ENDS.toReversed() : CHUNK_ENDS;
+  return (chunk) => {
+    for (const [timestamp, value] of ends) count(store.number(chunk, timestamp), store.number(chunk, value));
+    return rows;
+  };
 }
 
 function neighboursOf({ store, root }: Series, query: RangeQuery, from: number, budget: Budget) {
