@@ -1,5 +1,7 @@
 /**
- * Runs a program compiled by re2js as a Thompson NFA, and charges a budget for each instruction visited.
+ * Runs a program compiled by re2js as a Thompson NFA, and charges a budget for each instruction visited. Its steps are
+ * cached as a lazy DFA, as in RE2, so that most characters cost one lookup. A search that leaves the bounded cache
+ * continues with the NFA.
  *
  * The matchers of re2js cannot be interrupted, so their worst case (every instruction at every character) would have to
  * be charged in advance. An ordinary pattern such as `\w{1,64}@\w{1,255}` needs a hundredth of that.
@@ -18,6 +20,17 @@ const AT = { lineStart: 1, lineEnd: 2, textStart: 4, textEnd: 8, wordBoundary: 1
 const NO_BYTE = -1;
 const WORK_PER_INSTRUCTION = 4;
 
+/** The limits of the DFA, which together keep it below 1 MB. */
+const MAX_STATES = 512;
+const MAX_STATE_THREADS = 64;
+const MAX_WIDE_TRANSITIONS = 4096;
+/** A state has a transition for each ASCII character, and one for the end of the text. */
+const END_COLUMN = 128;
+const COLUMNS = END_COLUMN + 1;
+const CODE_POINTS = 0x110000;
+/** A transition leads to one of these results, or to the number of a state. No transition leads to state 0. */
+const TRANSITION = { unknown: 0, match: -1, failure: -2 } as const;
+
 interface Instruction {
   readonly op: number;
   /** The index of the next instruction. */
@@ -35,6 +48,13 @@ export class PatternMatcher {
   /** For each instruction, the last generation that visited it. Each position of each search is a new generation. */
   private readonly visited: number[];
   private generation = 0;
+  /** The threads of each state of the DFA. State 0 is that at the start of the text. */
+  private readonly states: (readonly number[])[];
+  private readonly stateNumbers = new Map<string, number>();
+  private readonly transitions = new Int16Array(MAX_STATES * COLUMNS);
+  /** The transitions for characters beyond ASCII, by state * CODE_POINTS + code point. */
+  private readonly wideTransitions = new Map<number, number>();
+  private reached = 0;
 
   constructor(compiled: RE2JS) {
     const { prog } = compiled.re2();
@@ -42,13 +62,71 @@ export class PatternMatcher {
     this.start = prog.start;
     this.isAnchored = (prog.startCond() & AT.textStart) !== 0;
     this.visited = this.instructions.map(() => 0);
+    this.states = [[this.start]];
   }
 
   /** Returns true if the pattern matches somewhere in `subject`, which is valid UTF-8. Throws BudgetError. */
   test(subject: Buffer, budget: Budget): boolean {
-    let threads = [this.start];
+    const { transitions } = this;
+    const { length } = subject;
+    for (let state = 0, at = 0; ;) {
+      at = this.followKnown(state, subject, at);
+      state = this.reached;
+      const byte = at < length ? subject[at] : NO_BYTE;
+      const isWide = byte >= END_COLUMN;
+      const key = isWide
+        ? state * CODE_POINTS + codePointAt(subject, at)
+        : state * COLUMNS + (byte < 0 ? END_COLUMN : byte);
+      let next = isWide ? (this.wideTransitions.get(key) ?? TRANSITION.unknown) : transitions[key];
+      if (next === TRANSITION.unknown) {
+        next = this.explore(state, subject, at, budget);
+        if (next === TRANSITION.unknown || (isWide && this.wideTransitions.size === MAX_WIDE_TRANSITIONS))
+          return this.testByNfa([...this.states[state]], subject, at, budget);
+        if (isWide) this.wideTransitions.set(key, next);
+        else transitions[key] = next;
+      }
+      if (next < 0) {
+        budget.spend(at);
+        return next === TRANSITION.match;
+      }
+      state = next;
+      at += isWide ? sequenceLength(byte) : 1;
+    }
+  }
+
+  /** Follows the known transitions of ASCII characters to further states. Returns their end, and sets `reached`. */
+  private followKnown(from: number, subject: Buffer, start: number): number {
+    const { transitions } = this;
+    let state = from | 0;
+    let at = start | 0;
+    for (const { length } = subject; at < length && subject[at] < END_COLUMN; at++) {
+      const next = transitions[state * COLUMNS + subject[at]];
+      if (next <= 0) break;
+      state = next;
+    }
+    this.reached = state;
+    return at;
+  }
+
+  /** Computes the transition of a state for the character at `at`. It stays unknown if the DFA has no room for it. */
+  private explore(state: number, subject: Buffer, at: number, budget: Budget): number {
+    const next: number[] = this.isAnchored ? [] : [this.start];
+    if (this.step(subject, at, [...this.states[state]], next, budget)) return TRANSITION.match;
+    if (at >= subject.length || next.length === 0) return TRANSITION.failure;
+    if (next.length > MAX_STATE_THREADS) return TRANSITION.unknown;
+    const threads = [...new Set(next)].sort((a, b) => a - b);
+    // The assertions of the next step depend on this character, so its kind belongs to the state.
+    const name = `${subject[at] === LF} ${isWordByte(subject[at])} ${threads}`;
+    if (!this.stateNumbers.has(name) && this.states.length < MAX_STATES)
+      this.stateNumbers.set(name, this.states.push(threads) - 1);
+    return this.stateNumbers.get(name) ?? TRANSITION.unknown;
+  }
+
+  /** Continues a search whose threads are at `from`. */
+  private testByNfa(threads: number[], subject: Buffer, from: number, budget: Budget): boolean {
     let next: number[] = [];
-    for (let at = 0; threads.length > 0; at += sequenceLength(subject[at])) {
+    budget.spend(from);
+    for (let at = from; threads.length > 0; at += sequenceLength(subject[at])) {
       if (this.step(subject, at, threads, next, budget)) return true;
       if (at >= subject.length) break;
       const emptied = threads;

@@ -3,6 +3,7 @@ import { RE2JS } from 're2js';
 import { expect, test } from 'vitest';
 import { Budget, NO_SHARD_LIMITS, TOO_MUCH_WORK } from '../../../../src/engine/api/budget.ts';
 import { PatternMatcher } from '../../../../src/features/json/path/pattern-matcher.ts';
+import { SeededChoice } from '../../../e2e/differential/seeded-choice.ts';
 import { JsonServer } from './json-server.ts';
 
 const server = new JsonServer();
@@ -26,6 +27,23 @@ test('the matcher agrees with re2js', () => {
   }
 });
 
+test.each([
+  ['many states', 'a[ab]{12}c', 'ab'],
+  ['many threads', 'a[ab]{80}c', 'ab'],
+  ['many characters', '[一-丐].{7}c', String.fromCharCode(...Array.from({ length: 40 }, (_, i) => 0x4e00 + i))],
+])('the matcher agrees with re2js when %s overflow its DFA', (_, pattern, alphabet) => {
+  const choice = new SeededChoice(1);
+  const compiled = RE2JS.compile(pattern);
+  const matcher = new PatternMatcher(compiled);
+  const budget = new Budget('record', NO_SHARD_LIMITS);
+  const text = (): string => Array.from({ length: 120 }, () => choice.one([...alphabet])).join('');
+  const subjects = Array.from({ length: 600 }, () => `${text()}c`);
+  const found = subjects.filter((subject) => matcher.test(Buffer.from(subject), budget));
+  expect(found).toEqual(subjects.filter((subject) => compiled.matcher(subject).find()));
+  expect(found.length).toBeGreaterThan(0);
+  expect(found.length).toBeLessThan(subjects.length);
+});
+
 const LOCAL = "[a-zA-Z0-9!#$%&'*+/=?^_`{|}~-]";
 const LABEL = '[a-zA-Z0-9](?:[a-zA-Z0-9-]{0,61}[a-zA-Z0-9])?';
 
@@ -42,7 +60,7 @@ test.each([
 test('a pathological regex fails at the work limit, on one string or many, and still matches afterwards', () => {
   const pattern = '(x?){1000}y';
   expect(filter(['x'.repeat(30_000)], pattern)).toBe(`-${TOO_MUCH_WORK}`);
-  expect(filter(new Array(10_000).fill(''), pattern)).toBe(`-${TOO_MUCH_WORK}`);
+  expect(filter(new Array(10_000).fill('x'), pattern)).toBe(`-${TOO_MUCH_WORK}`);
   expect(filter(['xy', 'x'], pattern)).toBe('["xy"]');
 });
 
