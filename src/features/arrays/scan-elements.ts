@@ -110,9 +110,14 @@ function exactPredicate(pattern: Buffer, ignoresCase: boolean, budget: Budget): 
 }
 
 function substringPredicate(pattern: Buffer, ignoresCase: boolean, budget: Budget): Predicate {
+  if (pattern.length === 0) return () => true;
+  // An occurrence can begin only where the first byte matches. Setting this bit folds the case of a letter.
+  const caseBit = ignoresCase ? 0x20 : 0;
+  const first = pattern[0] | caseBit;
   return ({ buf, start, end }) => {
-    for (let at = start; at + pattern.length <= end; at++)
-      if (occursAt(buf, at, pattern, ignoresCase, budget)) return true;
+    budget.spend(end - start);
+    for (let at = start, last = end - pattern.length; at <= last; at++)
+      if ((buf[at] | caseBit) === first && occursAt(buf, at, pattern, ignoresCase, budget)) return true;
     return false;
   };
 }

@@ -147,6 +147,16 @@ describe('ARGREP and AROP', () => {
     expect(call('AROP', 'a', 0, LAST_INDEX, 'SUM')).toBe(TOO_MUCH_WORK);
   });
 
+  test('search 50,000 log lines for one of eight words within the work limit', () => {
+    const { call } = newServer();
+    const line = (i: number): string => `10:${i % 60} host${i % 97} GET /api/v1/items/${i} completed in ${i % 900} ms`;
+    const lines = Array.from({ length: 1000 }, (_, i) => line(i).repeat(3));
+    for (let at = 0; at < 50_000; at += lines.length) call('ARSET', 'a', at, ...lines);
+    call('ARSET', 'a', 50_000, 'Connection REFUSED');
+    const words = 'error|fatal|panic|timeout|refused|denied|corrupt|overflow';
+    expect(call('ARGREP', 'a', '-', '+', 'NOCASE', 'RE', words)).toEqual([50_000]);
+  });
+
   // The shorter text is almost halfway between two doubles, so Redis 8.8 keeps only the longer one as a double.
   test.each([
     ['76.972793523', '76.972793523'],
