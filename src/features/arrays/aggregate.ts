@@ -5,6 +5,7 @@ import type { Args } from '../../resp/args.ts';
 import { addLongDoubles, compareLongDoubles } from '../../resp/long-double.ts';
 import type { ReplyWriter } from '../../resp/reply-writer.ts';
 import { indexArgument, scanKey } from './array-access.ts';
+import { addDoubleDoubles, type DoubleDouble } from './double-doubles.ts';
 import { type ElementNumber, formatNumber, int64Of, numberOf, widened } from './element-numbers.ts';
 import type { Element } from './slices.ts';
 
@@ -23,13 +24,20 @@ const BITWISE = new Map<string, Combine<bigint>>([
 /** Longer than every name of an operation. */
 const MAX_NAME_BYTES = 6;
 
+function asDoubleDouble(value: ElementNumber): DoubleDouble | null {
+  return typeof value === 'number' ? { high: value, low: 0 } : 'high' in value ? value : null;
+}
+
 function add(a: ElementNumber, b: ElementNumber): ElementNumber {
   if (typeof a === 'number' && typeof b === 'number' && Number.isSafeInteger(a + b)) return a + b;
-  return addLongDoubles(widened(a), widened(b));
+  const [x, y] = [asDoubleDouble(a), asDoubleDouble(b)];
+  return (x && y && addDoubleDoubles(x, y)) ?? addLongDoubles(widened(a), widened(b));
 }
 
 function compare(a: ElementNumber, b: ElementNumber): number {
-  return typeof a === 'number' && typeof b === 'number' ? a - b : compareLongDoubles(widened(a), widened(b));
+  if (typeof a === 'number' && typeof b === 'number') return a - b;
+  const [x, y] = [asDoubleDouble(a), asDoubleDouble(b)];
+  return x && y ? x.high - y.high || x.low - y.low : compareLongDoubles(widened(a), widened(b));
 }
 
 /** AROP key start end SUM | MIN | MAX | AND | OR | XOR | MATCH value | USED */

@@ -1,11 +1,13 @@
 /** Elements as numbers. Redis computes with long doubles, and keeps some decimal numbers as doubles. */
 import type { Budget } from '../../engine/api/budget.ts';
-import { LONG_DOUBLE_ZERO, type LongDouble, parseLongDouble } from '../../resp/long-double.ts';
+import { MINUS, POINT, ZERO } from '../../resp/ascii.ts';
+import { addLongDoubles, LONG_DOUBLE_ZERO, type LongDouble, parseLongDouble } from '../../resp/long-double.ts';
 import { formatDouble, parseInteger } from '../../resp/numbers.ts';
+import { type DoubleDouble, lastBitOf, quotientOf } from './double-doubles.ts';
 import type { Element } from './slices.ts';
 
-/** A `number` is a safe integer, which most elements are and which needs no emulated arithmetic. */
-export type ElementNumber = number | LongDouble;
+/** A `number` is a safe integer. Those and short decimals, as DoubleDoubles, need no arithmetic with BigInts. */
+export type ElementNumber = number | DoubleDouble | LongDouble;
 
 /** Redis does not treat a longer text as a number. */
 const MAX_NUMBER_BYTES = 5 * 1024 - 1;
@@ -21,6 +23,8 @@ const HALF_GAP = 1024;
 const GRISU_MARGIN = 32;
 /** At most one decimal number of this length rounds to a given double. */
 const MAX_UNIQUE_BYTES = 16;
+/** `formatDouble` uses no exponent between these sizes, nor above them for up to six decimals. */
+const FIXED = { min: 1e-3, max: 1e4, maxDivisor: 1e6 };
 
 /** The powers 10^k that Grisu2 needs here, each as `power` * 2^(`bits` - 63). */
 const CACHED_POWERS = [-12, -4, 4, 12].map((k) => {
@@ -68,7 +72,8 @@ function grisu2(x: number): string {
 export function numberOf({ buf, start, end }: Element, budget: Budget): ElementNumber | null {
   const integer = parseInteger(buf, start, end);
   if (!Number.isNaN(integer)) return integer;
-  if (end - start > MAX_NUMBER_BYTES) return null;
+  const short = end - start > MAX_UNIQUE_BYTES ? null : shortDecimalOf(buf, start, end);
+  if (short !== null || end - start > MAX_NUMBER_BYTES) return short;
   const text = buf.toString('latin1', start, end);
   if (!/^[+-]?(?:[\d.]|inf)/i.test(text)) return null;
   budget.spend(WORK_PER_NUMBER + WORK_PER_DIGIT * text.length);
@@ -76,6 +81,29 @@ export function numberOf({ buf, start, end }: Element, budget: Budget): ElementN
   if (exponent !== undefined) budget.spend(WORK_PER_POWER_OF_TEN * Math.min(Number(exponent), MAX_EXPONENT));
   const parsed = parseLongDouble(buf, start, end);
   return parsed !== null && isRoundedToDouble(text, parsed, budget) ? widened(Number(text)) : parsed;
+}
+
+/** Works like `numberOf` for a short text such as -12.50. Returns null for all others, and in rare doubtful cases. */
+function shortDecimalOf(buf: Buffer, start: number, end: number): DoubleDouble | null {
+  const first = buf[start] === MINUS ? start + 1 : start;
+  let [digits, divisor, point] = [0, 1, -1];
+  for (let i = first; i < end; i++) {
+    const digit = buf[i] - ZERO;
+    if (buf[i] === POINT && point < 0) point = i;
+    else if (digit >>> 0 > 9) return null;
+    else {
+      digits = digits * 10 + digit;
+      if (point >= 0) divisor *= 10;
+    }
+  }
+  if (point <= first || divisor === 1 || digits < FIXED.min * divisor) return null;
+  const parsed = quotientOf(first > start ? -digits : digits, divisor);
+  // The rest decides as `isRoundedToDouble` does.
+  const { high, low } = parsed;
+  const isShortest = buf[end - 1] !== ZERO && (buf[first] !== ZERO || point === first + 1);
+  if (!isShortest || (Math.abs(high) >= FIXED.max && divisor > FIXED.maxDivisor)) return parsed;
+  if (Math.abs(low) >= (HALF_GAP - GRISU_MARGIN) * lastBitOf(high)) return null;
+  return truncated(high) === high ? { high, low: 0 } : parsed;
 }
 
 /** Returns true if Redis keeps the element `text` as a double that differs from the long double `parsed`. */
@@ -91,7 +119,8 @@ function isRoundedToDouble(text: string, parsed: LongDouble, budget: Budget): bo
 
 /** Converts a number to a long double, exactly. A double must be finite and not subnormal. */
 export function widened(value: ElementNumber): LongDouble {
-  if (typeof value !== 'number') return value;
+  if (typeof value !== 'number')
+    return 'high' in value ? addLongDoubles(widened(value.high), widened(value.low)) : value;
   if (value === 0) return LONG_DOUBLE_ZERO;
   scratch.setFloat64(0, Math.abs(value));
   const mantissa = BigInt.asUintN(64, (scratch.getBigUint64(0) << 11n) | (1n << 63n));
@@ -102,7 +131,7 @@ export function widened(value: ElementNumber): LongDouble {
 export function int64Of(value: ElementNumber | null): bigint | null {
   if (value === null) return null;
   if (typeof value === 'number') return BigInt(value);
-  const { negative, mantissa, exponent, range } = value;
+  const { negative, mantissa, exponent, range } = widened(value);
   if (range !== 'finite' || exponent > 0) return null;
   const limit = negative ? 2n ** 63n : 2n ** 63n - 1n;
   if (exponent >= -1 && mantissa > limit << BigInt(-exponent)) return null;
@@ -113,7 +142,7 @@ export function int64Of(value: ElementNumber | null): bigint | null {
 /** Formats like printf("%.17Lg") in C. */
 export function formatNumber(value: ElementNumber): string {
   if (typeof value === 'number') return String(value);
-  const { negative, mantissa, exponent, range } = value;
+  const { negative, mantissa, exponent, range } = widened(value);
   const sign = negative ? '-' : '';
   if (range !== 'finite') return range === 'nan' ? 'nan' : `${sign}inf`;
   if (mantissa === 0n) return `${sign}0`;
