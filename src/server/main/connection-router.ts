@@ -186,8 +186,8 @@ export class ConnectionRouter {
     // The load reports are older than this CPU reading: when a load ends, they still show busy workers while the cores
     // are already idle. Scale the reported utilization down accordingly.
     const current = own < sum('cpu') ? own / sum('cpu') : 1;
-    // The CPU time of this process's other threads also counts as available. Most of it is V8's compiler, which is
-    // active when a load begins and when a worker is added.
+    // The CPU time of this process's other threads counts as available for the workers that serve. Most of it is V8's
+    // compiler, which is active for a while when a worker is added.
     const spareCores = hasJob ? idle : UNLIMITED;
     return { busy: busy * current, cores: own + idle, backgroundCores: Math.max(0, own - sum('cpu')), spareCores };
   }

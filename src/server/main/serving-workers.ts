@@ -15,17 +15,18 @@ const BUSY = 0.8;
 /** The maximum utilization per worker after scaling down. The gap to BUSY provides hysteresis. */
 const RELAXED = 0.6;
 /**
- * The fraction of a core that must be available to add a worker, and to keep that worker serving. With less, the worker
- * would compete with the clients for CPU time. Two workers that got 1.4 cores had 1.19 times the throughput of one, and
- * with 1.2 cores they gained nothing.
+ * The fraction of a core that must be idle to add a worker, and available to keep that worker serving. With less, the
+ * worker would compete with the clients for CPU time. Two workers that got 1.4 cores had 1.19 times the throughput of
+ * one, and with 1.2 cores they gained nothing. The core that V8's compiler uses is not idle: a new load is slow until
+ * it is compiled, which makes its clients look cheap, and another worker would compile everything again.
  */
 const CORE_TO_JOIN = 0.75;
 const CORE_TO_STAY = 0.3;
 /**
- * A smaller fraction suffices to add a worker if it has been idle, on average over ROUNDS_FOR_IDLE_CORE busy rounds. A
- * worker that is busy only until V8 has compiled its code does not qualify, because the compiler uses that core.
+ * A smaller fraction suffices to add a worker if it has been idle, on average over ROUNDS_FOR_IDLE_CORE busy rounds. With
+ * half a core a second worker lost throughput, because faster clients need a part of that core too.
  */
-const IDLE_CORE_TO_JOIN = 0.45;
+const IDLE_CORE_TO_JOIN = 0.6;
 const ROUNDS_FOR_IDLE_CORE = 5;
 /**
  * The utilization of the busiest latch up to which a worker is added, and from which a worker is removed. With one
@@ -95,10 +96,10 @@ export class ServingWorkers {
   }
 
   /** Returns the number of workers that this round asks for. `latch` is null if no worker may be added. */
-  private request({ busy, cores, spareCores }: Demand, latch: number | null): number {
+  private request({ busy, cores, backgroundCores, spareCores }: Demand, latch: number | null): number {
     const { count, freeCores } = this;
     const free = freeCores.reduce((sum, one) => sum + one, 0) / ROUNDS_FOR_IDLE_CORE;
-    const usable = Math.max(cores - CORE_TO_JOIN, free - IDLE_CORE_TO_JOIN);
+    const usable = Math.max(cores - backgroundCores - CORE_TO_JOIN, free - IDLE_CORE_TO_JOIN);
     const capacity = Math.floor(1 + Math.min(usable, count + spareCores - CORE_TO_JOIN));
     // By the utilization law, the latch would be saturated with busy / latch workers.
     if (latch !== null && busy >= count * BUSY && capacity > count)

@@ -129,9 +129,13 @@ describe('serving workers', () => {
     expect(countsAfter([50, 1, 1.1], [2, 1, 3], [50, 3, 2.6], [10, 3, 1.1])).toEqual([1, 3, 3, 1]);
   });
 
-  test('use half a core only if it stays idle, and not while the compiler or a snapshot uses it', () => {
-    expect(countsAfter([4, 1, 1.5], [2, 1, 1.5], [50, 1.8, 1.35, 0, 0.3], [10, 1.8, 1.2])).toEqual([1, 2, 2, 1]);
-    expect(countsAfter([50, 1, 1.4], [50, 1, 1.7, 0, 0.4])).toEqual([1, 1]);
+  test('use two thirds of a core only if they stay idle', () => {
+    expect(countsAfter([4, 1, 1.67], [2, 1, 1.67], [50, 1.8, 1.35, 0, 0.3], [10, 1.8, 1.2])).toEqual([1, 2, 2, 1]);
+    expect(countsAfter([50, 1, 1.5])).toEqual([1]);
+  });
+
+  test('take no core that the compiler or a snapshot uses, however cheap the clients are', () => {
+    expect(countsAfter([50, 1, 1.9, 0, 0.4], [2, 1, 1.9, 0, 0.1])).toEqual([1, 2]);
   });
 });
 
