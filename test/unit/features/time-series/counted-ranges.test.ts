@@ -8,7 +8,7 @@ import { SeriesServer } from './series-server.ts';
 const server = new SeriesServer();
 
 /** Creates the series `k` with short chunks, from pairs of a time step and a value. */
-function fill(samples): void {
+function fill(samples: (readonly [number, number | string])[]): void {
   let at = 0;
   server.must('DEL k', 'TS.CREATE k CHUNK_SIZE 48');
   for (const [step, value] of samples) server.must(`TS.ADD k ${(at += step)} ${value}`);
@@ -37,7 +37,7 @@ test('COUNT returns the first rows of the query without it', async () => {
     fc.property(samples, fc.array(query, { minLength: 5 }), fc.integer({ min: 1, max: 6 }), (all, queries, count) => {
       fill(all);
       for (const line of queries.map((parts) => parts.join('')))
-        expect(server.must(`${line} COUNT ${count}`), line).toEqual(server.must(line).slice(0, count));
+        expect(server.must(`${line} COUNT ${count}`), line).toEqual((server.must(line) as unknown[]).slice(0, count));
     }),
   );
 });
@@ -49,6 +49,6 @@ test.each(['AGGREGATION avg 10', 'FILTER_BY_VALUE 0 5000'])(
     using opens = vi.spyOn(ChunkReader.prototype, 'open');
     expect(server.must(`TS.REVRANGE k - + COUNT 1 ${option}`)).toEqual([[2000, '1999.1']]);
     expect(opens.mock.calls.length).toBeLessThan(4);
-    expect(server.info('k').chunkCount).toBeGreaterThan(50);
+    expect(server.info('k')['chunkCount']).toBeGreaterThan(50);
   },
 );
