@@ -43,7 +43,8 @@ export function mayHaveLostLastWrite(
   return session.server.features.raft!.regions[lastWriteRegion].status[STATUS.term] !== lastWriteTerm;
 }
 
-function hasRules({ server }: Session): boolean {
+/** Returns true if the group has a durability rule. */
+export function hasRules({ server }: Session): boolean {
   return server.settings.text('durability-rule') !== '';
 }
 

@@ -9,7 +9,7 @@ import { FLAG } from '../../../engine/api/spec/spec.ts';
 import { refuseInExec } from '../../../engine/dispatch/admit/rights.ts';
 import type { Args } from '../../../resp/args.ts';
 import { MINUS } from '../../../resp/ascii.ts';
-import { mayHaveLostLastWrite, mayRepeatWait, NOT_LEADER } from '../commands/quorum-wait.ts';
+import { hasRules, mayHaveLostLastWrite, mayRepeatWait, NOT_LEADER } from '../commands/quorum-wait.ts';
 import { raftClient } from '../raft-client.ts';
 import { CHANGES, ROUTE } from './command-routes.ts';
 import { LastIdQuery } from './last-id-query.ts';
@@ -47,7 +47,8 @@ export class RequestWriter {
     this.writeSteps(command);
     if (command.runsTransaction) this.sendTransaction(args, bits, region);
     else if (query !== null) this.sendAfterQuery(command, query, bits, region, caching);
-    else if (route === ROUTE.lastWrite) this.sendWait(bits | this.writeCall(command, args), region);
+    else if (route === ROUTE.lastWrite && hasRules(session))
+      this.sendWait(bits | this.writeCall(command, args), region);
     else requests.add(bits | this.writeCall(command, args), region);
     if (route === ROUTE.watch && requests.watch === 'none') requests.watch = 'open';
     if (route === ROUTE.snapshot || (command.runsTransaction && requests.snapshot === 'open'))
@@ -90,7 +91,7 @@ export class RequestWriter {
   }
 
   /**
-   * Completes the request of a WAIT or WAITAOF, and checks its reply. The request may reach a later leader than the
+   * Completes the request of a WAIT or WAITAOF under a durability rule, and checks its reply. The request may reach a later leader than the
    * last write did, and that leader cannot know whether it has the write.
    */
   private sendWait(bits: number, region: number): void {
