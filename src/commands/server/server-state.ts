@@ -69,6 +69,5 @@ export function shutdown(session: Session, args: Args, reply: ReplyWriter): void
   if (refusal !== null) return reply.error(refusal);
   if (!abort) return control.ask(session, { kind: 'shutdown', request });
   if (hasOptions) return reply.error(ERR.SYNTAX);
-  if (session.server.replication.shutdownMs === 0) return reply.error(ERR.NO_SHUTDOWN);
   control.ask(session, { kind: 'abort-shutdown' });
 }

@@ -9,7 +9,6 @@ export const ERR = {
   CROSS_REGION: "CROSSSLOT Keys in request don't belong to the same region",
   WRONGTYPE: 'WRONGTYPE Operation against a key holding the wrong kind of value',
   BAD_SLOT: 'ERR Invalid or out of range slot',
-  NO_SHUTDOWN: 'ERR No shutdown in progress.',
   SYNTAX: 'ERR syntax error',
   NOT_INTEGER: 'ERR value is not an integer or out of range',
   NOT_FLOAT: 'ERR value is not a valid float',

@@ -2,7 +2,6 @@
 
 import { heldByMe } from '../../../native-free-shm/sync/latch-watch.ts';
 import { configSetError } from '../../config/settings-config.ts';
-import { ERR } from '../../engine/api/errors.ts';
 import type { Requester } from '../../engine/api/session/acceptor-requests.ts';
 import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { answerClaim, claimsOf } from '../persistence/directory-claim.ts';
@@ -40,7 +39,7 @@ export function acceptorHandlers(acceptor: Acceptor): MessageHandlers<FromWorker
       answer(message)('+OK\r\n');
     },
     shutdown: (message) => shutdown.request(message.request, answer(message)),
-    'abort-shutdown': (message) => answer(message)(shutdown.abort() ? '+OK\r\n' : `-${ERR.NO_SHUTDOWN}\r\n`),
+    'abort-shutdown': (message) => answer(message)(shutdown.abort() ? '+OK\r\n' : '-ERR No shutdown in progress.\r\n'),
     listen: async (message) => answer(message)(await listen(acceptor)),
     files: async (message) => answer(message)(await acceptor.journalSwitch.request(message)),
     resize: async (message) => {

@@ -107,6 +107,8 @@ export class Shutdown {
   private hasFinalSnapshot = false;
   /** The callbacks of all clients that requested the shutdown in progress, or that wait for its outcome. */
   private readonly refusals: ((reply: string) => void)[] = [];
+  /** The requests that wait for an operation on the files, and can be aborted. As in Redis, one with NOW cannot. */
+  private readonly waitingForFiles = new Set<ShutdownRequest>();
   /** True after SHUTDOWN FORCE, which ignores errors. */
   private forced = false;
   /** True once the initial load has completed, after which the journal thread can run the final fsync. */
@@ -210,7 +212,11 @@ export class Shutdown {
     const refusal = this.refusalOf(request);
     if (refusal !== null) return refuse(refusal);
     if (!request.force && this.deps.dataFiles.isTurningOn) log.line('warning', WAITS_FOR_AOF);
-    while (this.waitsForFiles(request)) await this.deps.host.pause(FILES_POLL_MS);
+    while (this.waitsForFiles(request)) {
+      if (!request.now) this.waitingForFiles.add(request);
+      await this.deps.host.pause(FILES_POLL_MS);
+      if (!request.now && !this.waitingForFiles.delete(request)) return refuse(REFUSED);
+    }
     if (this.isLoading) return this.exitWhileLoading();
     if (this.deps.isBusy()) {
       // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
@@ -265,11 +271,13 @@ export class Shutdown {
   }
 
   /**
-   * Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas. The later steps of a shutdown cannot be
-   * aborted.
+   * Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas or for new files. The later steps of a
+   * shutdown cannot be aborted.
    */
   abort(): boolean {
-    const isAborted = this.interruptDrain('aborted');
+    const isAborted = this.interruptDrain('aborted') || this.waitingForFiles.size > 0;
+    if (this.waitingForFiles.size > 0) this.signalledMs = Number.NEGATIVE_INFINITY;
+    this.waitingForFiles.clear();
     if (isAborted) this.deps.log.line('notice', 'Shutdown manually aborted.');
     return isAborted;
   }

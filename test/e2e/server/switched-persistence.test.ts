@@ -206,6 +206,16 @@ test('a shutdown waits for the AOF that is being turned on', async () => {
   expect(await countKeysAfterRestart()).toBe(2);
 });
 
+test('SHUTDOWN ABORT cancels a shutdown that waits for the AOF', async () => {
+  const { server, client, finish } = await startTurningOn();
+  const refusal = (await server.connect()).call('SHUTDOWN');
+  await waitUntil('the shutdown waits', () => server.log().includes('waits for the new AOF'));
+  expect(await client.call('SHUTDOWN', 'ABORT')).toBe('OK');
+  expect(await refusal).toEqual(errorLike(/Errors trying to SHUTDOWN/));
+  await finish();
+  expect(await client.call('SHUTDOWN', 'ABORT')).toEqual(errorLike(/No shutdown in progress/));
+});
+
 test('KEYSHARD shows the old durability rules until the files match the new ones', async () => {
   const options = { appendonly: 'yes', 'rdb-key-save-delay': 1e8 };
   const server = await servers.start({ command: SKEIN, options });

@@ -198,7 +198,6 @@ describe('other server commands', () => {
     for (const bad of [['x'], ['SAVE', 'NOSAVE'], ['ABORT', 'NOW'], ['NOSAVE', 'ABORT']]) {
       expect(server.run('SHUTDOWN', ...bad)).toBe('-ERR syntax error\r\n');
     }
-    expect(server.run('SHUTDOWN', 'ABORT')).toBe('-ERR No shutdown in progress.\r\n');
     expect(server.run('SHUTDOWN', 'nosave', 'NOW', 'FORCE')).toBe('');
     expect(calls).toEqual([{ kind: 'shutdown', request: { save: false, now: true, force: true } }]);
   });
