@@ -51,7 +51,7 @@ export class PatternMatcher {
   /** The threads of each state of the DFA. State 0 is that at the start of the text. */
   private readonly states: (readonly number[])[];
   private readonly stateNumbers = new Map<string, number>();
-  private readonly transitions = new Int16Array(MAX_STATES * COLUMNS);
+  private transitions = new Int16Array(COLUMNS);
   /** The transitions for characters beyond ASCII, by state * CODE_POINTS + code point. */
   private readonly wideTransitions = new Map<number, number>();
   private reached = 0;
@@ -67,31 +67,29 @@ export class PatternMatcher {
 
   /** Returns true if the pattern matches somewhere in `subject`, which is valid UTF-8. Throws BudgetError. */
   test(subject: Buffer, budget: Budget): boolean {
-    const { transitions } = this;
-    const { length } = subject;
-    for (let state = 0, at = 0; ;) {
+    for (let state = 0, at = 0; ; at += sequenceLength(subject[at])) {
       at = this.followKnown(state, subject, at);
-      state = this.reached;
-      const byte = at < length ? subject[at] : NO_BYTE;
-      const isWide = byte >= END_COLUMN;
-      const key = isWide
-        ? state * CODE_POINTS + codePointAt(subject, at)
-        : state * COLUMNS + (byte < 0 ? END_COLUMN : byte);
-      let next = isWide ? (this.wideTransitions.get(key) ?? TRANSITION.unknown) : transitions[key];
-      if (next === TRANSITION.unknown) {
-        next = this.explore(state, subject, at, budget);
-        if (next === TRANSITION.unknown || (isWide && this.wideTransitions.size === MAX_WIDE_TRANSITIONS))
-          return this.testByNfa([...this.states[state]], subject, at, budget);
-        if (isWide) this.wideTransitions.set(key, next);
-        else transitions[key] = next;
-      }
-      if (next < 0) {
-        budget.spend(at);
-        return next === TRANSITION.match;
-      }
-      state = next;
-      at += isWide ? sequenceLength(byte) : 1;
+      const { reached } = this;
+      state = this.transitionOf(reached, subject, at, budget);
+      if (state > 0) continue;
+      budget.spend(at);
+      if (state === TRANSITION.unknown) return this.testByNfa([...this.states[reached]], subject, at, budget);
+      return state === TRANSITION.match;
     }
+  }
+
+  /** Returns the transition of a state for the character at `at`, and caches it. It stays unknown without room. */
+  private transitionOf(state: number, subject: Buffer, at: number, budget: Budget): number {
+    const { wideTransitions } = this;
+    if (at < subject.length && subject[at] >= END_COLUMN) {
+      const key = state * CODE_POINTS + codePointAt(subject, at);
+      if (wideTransitions.size < MAX_WIDE_TRANSITIONS && !wideTransitions.has(key))
+        wideTransitions.set(key, this.explore(state, subject, at, budget));
+      return wideTransitions.get(key) ?? TRANSITION.unknown;
+    }
+    const index = state * COLUMNS + (at < subject.length ? subject[at] : END_COLUMN);
+    const next = this.transitions[index] || this.explore(state, subject, at, budget);
+    return (this.transitions[index] = next);
   }
 
   /** Follows the known transitions of ASCII characters to further states. Returns their end, and sets `reached`. */
@@ -108,7 +106,7 @@ export class PatternMatcher {
     return at;
   }
 
-  /** Computes the transition of a state for the character at `at`. It stays unknown if the DFA has no room for it. */
+  /** Computes a transition with the NFA. */
   private explore(state: number, subject: Buffer, at: number, budget: Budget): number {
     const next: number[] = this.isAnchored ? [] : [this.start];
     if (this.step(subject, at, [...this.states[state]], next, budget)) return TRANSITION.match;
@@ -117,15 +115,21 @@ export class PatternMatcher {
     const threads = [...new Set(next)].sort((a, b) => a - b);
     // The assertions of the next step depend on this character, so its kind belongs to the state.
     const name = `${subject[at] === LF} ${isWordByte(subject[at])} ${threads}`;
-    if (!this.stateNumbers.has(name) && this.states.length < MAX_STATES)
-      this.stateNumbers.set(name, this.states.push(threads) - 1);
+    if (!this.stateNumbers.has(name) && this.states.length < MAX_STATES) this.addState(name, threads);
     return this.stateNumbers.get(name) ?? TRANSITION.unknown;
+  }
+
+  private addState(name: string, threads: readonly number[]): void {
+    const { states, transitions } = this;
+    this.stateNumbers.set(name, states.push(threads) - 1);
+    if (states.length * COLUMNS <= transitions.length) return;
+    this.transitions = new Int16Array(Math.min(4 * states.length, MAX_STATES) * COLUMNS);
+    this.transitions.set(transitions);
   }
 
   /** Continues a search whose threads are at `from`. */
   private testByNfa(threads: number[], subject: Buffer, from: number, budget: Budget): boolean {
     let next: number[] = [];
-    budget.spend(from);
     for (let at = from; threads.length > 0; at += sequenceLength(subject[at])) {
       if (this.step(subject, at, threads, next, budget)) return true;
       if (at >= subject.length) break;
