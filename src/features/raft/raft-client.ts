@@ -35,6 +35,8 @@ export class RaftClient extends ClientState {
   /** The region of the last write, also of a forwarded one, or -1; and the term of that region at the time. */
   lastWriteRegion = -1;
   lastWriteTerm = 0;
+  /** True once the connection has written in several regions. Its last write then does not imply the earlier ones. */
+  spansRegions = false;
   /** By shard: the journal position of the last write whose reply CLIENT REPLY has suppressed. */
   silentWrites: number[] | null = null;
   /** The position of the running request in the worker's RequestRing, or -1. */
@@ -63,6 +65,7 @@ export class RaftClient extends ClientState {
   }
 
   recordWrite({ number, status }: SharedRegionState, shard = -1, position = 0): void {
+    this.spansRegions ||= this.lastWriteRegion >= 0 && this.lastWriteRegion !== number;
     this.lastWriteShard = shard;
     this.lastWritePosition = position;
     this.lastWriteRegion = number;

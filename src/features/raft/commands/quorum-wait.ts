@@ -81,14 +81,15 @@ class RegionAcks {
 }
 
 /**
- * Returns the counters that cover a connection's last write. If that write has not run in this session, they cover all
- * acknowledged writes of the regions that this node leads. Only a durability rule lets those be uncommitted.
+ * Returns the counters that cover a connection's last write. If that write has not run in this session, or the
+ * connection has written in other regions too, they cover all acknowledged writes of the regions that this node leads.
+ * Only a durability rule lets those be uncommitted.
  */
 function acksOf(session: Session): RegionAcks[] {
   const { journals, features } = session.server;
   const raft = features.raft!;
-  const { lastWriteShard, lastWritePosition } = raftClient(session);
-  if (lastWriteShard >= 0)
+  const { lastWriteShard, lastWritePosition, spansRegions } = raftClient(session);
+  if (lastWriteShard >= 0 && !spansRegions)
     return [
       new RegionAcks(raft.regionOf(lastWriteShard), () => journals[lastWriteShard].durable() >= lastWritePosition),
     ];

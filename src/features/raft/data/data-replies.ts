@@ -223,7 +223,10 @@ export class DataReplies implements ReplyLedger {
       marks[at + 1] = shard;
       marks[at + 2] = position;
     }
-    if (shard === WIDE_WRITE) return;
+    if (shard === WIDE_WRITE) {
+      raftClient(session).spansRegions = true;
+      return;
+    }
     raftClient(session).recordWrite(this.raft.regionOf(shard), shard, position);
     // The commit of this write proves that the node was still leader after the quantum arrived. This does not apply
     // with durability rules, under which the reply might not wait for the commit.
