@@ -5,7 +5,7 @@
  *              ─► snapshot, if wanted ─► listeners close ─► workers send pending replies to other workers,
  *              then to their own clients ─► journals are sealed ─► exit 0
  *   immediate  while the data is loading ─► exit 0, the files stay unchanged
- *              while a slow script runs ─► exit 0, the script's changes are lost
+ *              while a slow script runs, if no other data is lost ─► exit 0, the script's changes are lost
  *              a second signal ─► published records are written ─► exit 1
  *   crash      a thread died, or a bug ─► crash report, published records are written ─► exit 1
  *
@@ -38,6 +38,8 @@ const NO_FAILOVER = '-ERR SHUTDOWN FAILOVER needs other nodes that can take over
 const INCOMPLETE = 'The AOF could not be written completely before exiting';
 const WAITS_FOR_AOF =
   'The shutdown waits for the new AOF. To exit without it, use SHUTDOWN FORCE or repeat the signal.';
+const WAITS_FOR_SCRIPT =
+  'The shutdown waits for a slow script, and then saves the data. To exit without saving, use SHUTDOWN NOSAVE or repeat the signal.';
 const JOURNAL_STOP_MS = 60_000;
 const FILES_POLL_MS = 10;
 /** An exiting host program waits at most this long for the final fsync of its embedded server. */
@@ -107,8 +109,8 @@ export class Shutdown {
   private hasFinalSnapshot = false;
   /** The callbacks of all clients that requested the shutdown in progress, or that wait for its outcome. */
   private readonly refusals: ((reply: string) => void)[] = [];
-  /** The requests that wait for an operation on the files, and can be aborted. As in Redis, one with NOW cannot. */
-  private readonly waitingForFiles = new Set<ShutdownRequest>();
+  /** The requests that wait for new files or a script, and can be aborted. As in Redis, one with NOW cannot. */
+  private readonly waiting = new Set<ShutdownRequest>();
   /** True after SHUTDOWN FORCE, which ignores errors. */
   private forced = false;
   /** True once the initial load has completed, after which the journal thread can run the final fsync. */
@@ -162,17 +164,22 @@ export class Shutdown {
 
   /** True during a DEBUG RELOAD after which a final snapshot is due, because a restart would not load its files. */
   private get isReloadingUnsaved(): boolean {
-    const { dataFiles, settings } = this.deps;
-    const isJournalled = this.startsFromJournal && settings.flag('appendonly');
-    return ['reloading', 'syncing'].includes(dataFiles.state) && settings.text('save') !== '' && !isJournalled;
+    return ['reloading', 'syncing'].includes(this.deps.dataFiles.state) && this.reliesOnSnapshot;
+  }
+
+  /** True if a final snapshot is due, and a restart would find the newest data nowhere else. */
+  private get reliesOnSnapshot(): boolean {
+    const { settings, memory } = this.deps;
+    const isJournalled = memory.hasDurabilityProvider || (this.startsFromJournal && settings.flag('appendonly'));
+    return settings.text('save') !== '' && !isJournalled;
   }
 
   private onSignal(name: 'SIGTERM' | 'SIGINT'): void {
-    const { log, settings, host, dataFiles } = this.deps;
+    const { log, settings, host, dataFiles, isBusy } = this.deps;
     const isFirst = this.signalledMs === Number.NEGATIVE_INFINITY;
     const nowMs = host.clock.uptimeMs();
     if (MAY_DUPLICATE_SIGNAL && nowMs - this.signalledMs < DUPLICATE_SIGNAL_MS) return;
-    if (!isFirst && (this.begun || dataFiles.isTurningOn || this.control.state !== 0)) {
+    if (!isFirst && (this.begun || dataFiles.isTurningOn || isBusy() || this.control.state !== 0)) {
       log.line('warning', `Received ${name} again, exiting now without waiting for anything`);
       this.exitNow(1);
     }
@@ -211,16 +218,16 @@ export class Shutdown {
     const { log, access, supervisor, hooks } = this.deps;
     const refusal = this.refusalOf(request);
     if (refusal !== null) return refuse(refusal);
-    if (!request.force && this.deps.dataFiles.isTurningOn) log.line('warning', WAITS_FOR_AOF);
-    while (this.waitsForFiles(request)) {
-      if (!request.now) this.waitingForFiles.add(request);
+    if (this.waitsForScript(request)) log.line('warning', WAITS_FOR_SCRIPT);
+    else if (!request.force && this.deps.dataFiles.isTurningOn) log.line('warning', WAITS_FOR_AOF);
+    while (this.waitsForFiles(request) || this.waitsForScript(request)) {
+      if (!request.now) this.waiting.add(request);
       await this.deps.host.pause(FILES_POLL_MS);
-      if (!request.now && !this.waitingForFiles.delete(request)) return refuse(REFUSED);
+      if (!request.now && !this.waiting.delete(request)) return refuse(REFUSED);
     }
     if (this.isLoading) return this.exitWhileLoading();
     if (this.deps.isBusy()) {
-      // Exit without waiting: the script may never finish, and its changes are not published. Clients reach this point
-      // only with SHUTDOWN NOSAVE.
+      // Exit without waiting: the script may never finish, and its changes are not published.
       log.line('warning', 'A script is busy: exiting now, without waiting for it to finish');
       this.exitNow(0);
     }
@@ -263,11 +270,17 @@ export class Shutdown {
 
   /**
    * True while an operation on the files must end first. An AOF that is being turned on may be the only copy of
-   * acknowledged writes. A slow script ends the wait for it, because the script may hold its latches for ever.
+   * acknowledged writes. During a slow script, `waitsForScript` decides instead.
    */
   private waitsForFiles({ save, force }: ShutdownRequest): boolean {
     const { dataFiles, isBusy } = this.deps;
     return (save !== false && this.isReloadingUnsaved) || (!force && dataFiles.isTurningOn && !isBusy());
+  }
+
+  /** True while a slow script prevents a snapshot or a new AOF that the request must not go without. */
+  private waitsForScript({ save, force }: ShutdownRequest): boolean {
+    const { dataFiles, isBusy } = this.deps;
+    return isBusy() && !force && (save ?? (this.reliesOnSnapshot || dataFiles.isTurningOn));
   }
 
   /**
@@ -275,9 +288,9 @@ export class Shutdown {
    * shutdown cannot be aborted.
    */
   abort(): boolean {
-    const isAborted = this.interruptDrain('aborted') || this.waitingForFiles.size > 0;
-    if (this.waitingForFiles.size > 0) this.signalledMs = Number.NEGATIVE_INFINITY;
-    this.waitingForFiles.clear();
+    const isAborted = this.interruptDrain('aborted') || this.waiting.size > 0;
+    if (this.waiting.size > 0) this.signalledMs = Number.NEGATIVE_INFINITY;
+    this.waiting.clear();
     if (isAborted) this.deps.log.line('notice', 'Shutdown manually aborted.');
     return isAborted;
   }

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, onTestFinished, test } from 'vitest';
+import { afterEach, describe, expect, onTestFinished, test } from 'vitest';
 import { frame } from '../../support/resp-client.ts';
 import { SKEIN } from '../../support/server-command.ts';
 import { ServerGroup } from '../../support/server-process.ts';
@@ -214,6 +214,46 @@ test('SHUTDOWN ABORT cancels a shutdown that waits for the AOF', async () => {
   expect(await refusal).toEqual(errorLike(/Errors trying to SHUTDOWN/));
   await finish();
   expect(await client.call('SHUTDOWN', 'ABORT')).toEqual(errorLike(/No shutdown in progress/));
+});
+
+describe.each([
+  ['a snapshot is due', { save: '3600 1' }, []],
+  ['the AOF is being turned on', { save: '', 'rdb-key-save-delay': 1e8 }, ['CONFIG', 'SET', 'appendonly', 'yes']],
+])('a signal during a slow script, when %s', (_, options, command) => {
+  async function signalDuringScript() {
+    const all = { appendonly: 'no', 'busy-reply-threshold': 50, ...options };
+    const server = await servers.start({ command: SKEIN, directory: newDirectory(), options: all });
+    const [first, runner, client] = [await server.connect(), await server.connect(), await server.connect()];
+    await client.must('SET', 'key', 'value');
+    if (command.length > 0) {
+      first.send(frame(command));
+      await untilShown(client, /aof_enabled:1/);
+    }
+    runner.send(frame(['EVAL', 'while true do end', 0]));
+    await waitUntil('the script is busy', () => server.log().includes('A slow script'));
+    server.signal('SIGTERM');
+    await waitUntil('the shutdown waits', () => server.log().includes('waits for a slow script'));
+    return { server, client };
+  }
+
+  test('waits for the script, and keeps the data', async () => {
+    const { server, client } = await signalDuringScript();
+    await client.must('SCRIPT', 'KILL');
+    if (command.length > 0)
+      await waitUntil(
+        'the script has ended',
+        async () => (await client.call('CONFIG', 'SET', 'rdb-key-save-delay', 0)) === 'OK',
+      );
+    expect(await server.exit()).toMatchObject({ code: 0 });
+    const again = servers.add(await server.restart({ options: { appendonly: command.length > 0 ? 'yes' : 'no' } }));
+    expect(await (await again.connect()).must('GET', 'key')).toBe('value');
+  });
+
+  test('exits at once if it is repeated', async () => {
+    const { server } = await signalDuringScript();
+    server.signal('SIGTERM');
+    expect(await server.exit()).toMatchObject({ code: 1 });
+  });
 });
 
 test('KEYSHARD shows the old durability rules until the files match the new ones', async () => {
