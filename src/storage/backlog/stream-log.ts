@@ -436,9 +436,12 @@ export class StreamLog extends ChainAppender {
    */
   read(position: number, to: Buffer, end = this.headNow()): number {
     const bytes = Math.min(end - position, to.length);
+    const isGone = (): boolean => this.locked(() => this.firstKept()) > position;
+    // A position that is gone may never have had a block, as with the offset that `beginStandby` skips.
+    if (isGone()) return -1;
     this.reader.copyOut(position, position + bytes, to, 0);
-    // Checked after the copy, because a block may have been reused while it was being read.
-    return this.locked(() => this.firstKept()) > position ? -1 : bytes;
+    // Checked again, because a block may have been reused while it was being read.
+    return isGone() ? -1 : bytes;
   }
 
   /** Adjusts the number of replicas that `worker` serves by `by`. */

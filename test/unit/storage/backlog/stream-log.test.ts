@@ -48,6 +48,14 @@ test('an operation that is larger than the memory succeeds, and replicas notice 
   expect(log.read(0, Buffer.alloc(10))).toBe(-1);
 });
 
+test('a reader finds its offset gone if the leadership ends before the stream has a byte', () => {
+  const [log, other] = openLog();
+  log.adopt({ id: ID, offset: 100_000, db: 0, dialect: 'redis-8' });
+  const cursor = log.headNow();
+  log.beginStandby('b'.repeat(40));
+  expect(other.read(cursor, Buffer.alloc(10))).toBe(-1);
+});
+
 test('touchPages makes the pages of the next record resident, and changes no kept byte', () => {
   const memory = createReplicationMemory(1, ID, 4 * MEMORY_BYTES);
   const pool = PagePool.of(memory.pool);
