@@ -207,23 +207,25 @@ export class ArchiveWriter {
     if (base === undefined) return;
     const older = timelines.filter(({ number }) => number < base.timeline.number);
     const segments = filesOf(base.timeline, 'stream');
-    const files = [
-      ...filesOf(base.timeline, 'snapshot').filter(({ ms }) => ms < base.file.ms),
-      ...segments.slice(
-        0,
-        Math.max(
-          0,
-          segments.findLastIndex(({ offset }) => offset < base.file.offset),
-        ),
-      ),
-    ];
-    if (older.length + files.length === 0 || !(await this.isIntact(base.file.path))) return;
+    const oldSnapshots = filesOf(base.timeline, 'snapshot').filter(({ ms }) => ms < base.file.ms);
+    const firstNeeded = segments.findLastIndex(({ offset }) => offset < base.file.offset);
+    const oldSegments = segments.slice(0, Math.max(0, firstNeeded));
+    if (older.length + oldSnapshots.length + oldSegments.length === 0 || !(await this.isIntact(base.file.path))) return;
+    // Each deletion is durable before the next. Otherwise a power loss could bring back a timeline or a snapshot
+    // without what follows it, which a restore reports as damage.
     for (const { path } of older) {
       const temporary = join(this.directory, TEMPORARY_PREFIX + basename(path));
       this.files.rename(path, temporary);
+      this.files.syncDirectory(this.directory);
       this.files.removeDirectory(temporary);
     }
-    for (const { path } of files) this.files.remove(path);
+    // An earlier process may have ended before that sync.
+    this.files.syncDirectory(this.directory);
+    for (const { path } of oldSnapshots) {
+      this.files.remove(path);
+      this.files.syncDirectory(base.timeline.path);
+    }
+    for (const { path } of oldSegments) this.files.remove(path);
     this.log(`Deleted the files before ${base.file.path}.`);
   }
 

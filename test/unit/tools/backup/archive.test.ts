@@ -355,6 +355,31 @@ describe('the archiver', () => {
     expect(readdirSync(directory)).toEqual(['temp-photos', 'timeline-000001']);
   });
 
+  test('makes each deletion durable before it deletes what follows', async () => {
+    write(1, 2);
+    await beginTimeline(3);
+    write(4, 12);
+    addSnapshot(12);
+    const calls: string[] = [];
+    for (const name of ['rename', 'removeDirectory', 'remove', 'syncDirectory'] as const) {
+      const call: (...paths: string[]) => void = systemPlatform.files[name];
+      vi.spyOn(systemPlatform.files, name).mockImplementation((...paths: string[]) => {
+        calls.push(`${name} ${/(\w+)-[^/]*$/.exec(paths[0])![1]}`);
+        call(...paths);
+      });
+    }
+    await pruneUpTo(12);
+    expect(calls.filter((call, i) => call !== calls[i - 1])).toEqual([
+      'rename timeline',
+      'syncDirectory skein',
+      'removeDirectory temp',
+      'syncDirectory skein',
+      'remove snapshot',
+      'syncDirectory timeline',
+      'remove stream',
+    ]);
+  });
+
   test('keeps what a restore within the period needs, and everything before a damaged snapshot', async () => {
     write(1, 2);
     await beginTimeline(3);
