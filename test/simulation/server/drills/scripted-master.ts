@@ -379,10 +379,15 @@ async function applyBacklog(bench: Bench, replica: Server): Promise<void> {
   const counts = new Map<string, number>();
   for (const [i, interruption] of INTERRUPTIONS.entries()) {
     bench.begin(`a backlog with ${interruption[0]}`);
-    const keys = Array.from({ length: bench.choice.between(100, 300) }, () => `count:${bench.choice.between(0, 4)}`);
+    // The first backlog begins with a whole chunk that lacks the long key, so that at least one chunk is sorted.
+    const earliest = i === 0 ? 200 : 50;
+    const keys = Array.from(
+      { length: bench.choice.between(earliest + 50, 300) },
+      () => `count:${bench.choice.between(0, 4)}`,
+    );
     for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
     const increments: Command[] = keys.map((key) => `INCR ${key}`);
-    const backlog = increments.toSpliced(bench.choice.between(50, keys.length - 1), 0, ...interruption);
+    const backlog = increments.toSpliced(bench.choice.between(earliest, keys.length - 1), 0, ...interruption);
     // A round begins only with a read that follows short writes.
     master.stream(...backlog.slice(0, 5));
     await bench.pause(10);
