@@ -93,6 +93,9 @@ export class LogWatch {
     const { history } = this.run;
     const kind = ALL_KINDS.find((one) => KINDS[one].test(line));
     if (kind === undefined) return;
+    // The master disconnects a replica rather than delay writes, and sends the next snapshot from a file.
+    if (/^# Replica .* \(snapshot-memory\)$/.test(line) && (server.settings['snapshot-memory'] ?? '0') !== '0')
+      this.allowAll('snapshot-memory');
     const cause =
       kind === 'a save point' ? this.findSavePoint(server) : (this.findCause(kind) ?? findSlowSyncs(server, line));
     history.reach(stateOf(kind));
