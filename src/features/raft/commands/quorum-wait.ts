@@ -83,7 +83,7 @@ class RegionAcks {
 /**
  * Returns the counters that cover a connection's last write. If that write has not run in this session, or the
  * connection has written in other regions too, they cover all acknowledged writes of the regions that this node leads.
- * Only a durability rule lets those be uncommitted.
+ * Those can be uncommitted under a durability rule, and so can the connection's own writes in the same pipeline.
  */
 function acksOf(session: Session): RegionAcks[] {
   const { journals, features } = session.server;
@@ -95,7 +95,8 @@ function acksOf(session: Session): RegionAcks[] {
     ];
   const led = raft.regions.filter(({ mode }) => mode >= MODE.paused);
   return (led.length > 0 ? led : [raft.regions[0]]).map((region) => {
-    const uncommitted = hasRules(session) ? journals.filter(({ shard }) => raft.regionOf(shard) === region) : [];
+    const uncommitted =
+      spansRegions || hasRules(session) ? journals.filter(({ shard }) => raft.regionOf(shard) === region) : [];
     const heads = uncommitted.map((journal) => journal.head());
     return new RegionAcks(region, () => uncommitted.every((journal, i) => journal.durable() >= heads[i]));
   });
