@@ -206,7 +206,10 @@ export function hostNetwork(network: Network, loop: EventLoop, ip: string, liste
     createSocket: (options) => socketOf(options.handle as unknown as Endpoint, options),
     connect(options, onConnect) {
       const { host, port } = options as net.TcpNetConnectOpts;
-      const socket = socketOf(network.connect(ip, { ip: host!, port }), options);
+      const endpoint = network.connect(ip, { ip: host!, port });
+      // The microtasks of a thread still run after its end, but must leave no socket behind.
+      if (loop.hasEnded) endpoint.close();
+      const socket = socketOf(endpoint, options);
       return onConnect === undefined ? socket : socket.once('connect', onConnect);
     },
     createServer(options, accept) {
@@ -219,6 +222,7 @@ export function hostNetwork(network: Network, loop: EventLoop, ip: string, liste
           address === null ? endpoint.close(true) : server.emit('connection', socketOf(endpoint, socketOptions)),
         );
       const listen = ({ host = '0.0.0.0', port: wanted }: net.ListenOptions) => {
+        if (loop.hasEnded) return server;
         try {
           if (host.includes(':')) throw systemError('EAFNOSUPPORT', 'listen');
           const port = wanted || network.freePort();
