@@ -23,8 +23,8 @@ const RELAXED = 0.6;
 const CORE_TO_JOIN = 0.75;
 const CORE_TO_STAY = 0.3;
 /**
- * A smaller fraction suffices to add a worker if it has been idle, on average over ROUNDS_FOR_IDLE_CORE busy rounds. With
- * half a core a second worker lost throughput, because faster clients need a part of that core too.
+ * A smaller fraction suffices to add a worker if it has been idle, on average over ROUNDS_FOR_IDLE_CORE busy rounds.
+ * With half a core a second worker lost throughput, because faster clients need a part of that core too.
  */
 const IDLE_CORE_TO_JOIN = 0.6;
 const ROUNDS_FOR_IDLE_CORE = 5;

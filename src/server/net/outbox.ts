@@ -230,8 +230,8 @@ export class Outbox {
 
   /**
    * Sends the staged outputs before the turn ends, if they are large, or if a client without pipelining has been
-   * waiting for a bulk load. Call it after each quantum, once the replies of the blocked clients that it has served are staged.
-   * Returns true if it may have written to files or sockets.
+   * waiting for a bulk load. Call it after each quantum, once the replies of the blocked clients that it has
+   * served are staged. Returns true if it may have written to files or sockets.
    */
   limitDelay(isPipeline: boolean, uptimeMs: number): boolean {
     if (!isPipeline && this.stagedCount > 0) this.dueMs = Math.min(this.dueMs, uptimeMs + MAX_DELAY_MS);

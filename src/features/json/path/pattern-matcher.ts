@@ -10,6 +10,7 @@
  */
 
 import type { RE2JS } from 're2js';
+import { newArray } from '../../../../native-free-shm/available-memory.ts';
 import type { Budget } from '../../../engine/api/budget.ts';
 import { LF } from '../../../resp/ascii.ts';
 
@@ -51,7 +52,7 @@ export class PatternMatcher {
   /** The threads of each state of the DFA. State 0 is that at the start of the text. */
   private readonly states: (readonly number[])[];
   private readonly stateNumbers = new Map<string, number>();
-  private transitions = new Int16Array(COLUMNS);
+  private transitions: Int16Array = new Int16Array(COLUMNS);
   /** The transitions for characters beyond ASCII, by state * CODE_POINTS + code point. */
   private readonly wideTransitions = new Map<number, number>();
   private reached = 0;
@@ -121,10 +122,11 @@ export class PatternMatcher {
 
   private addState(name: string, threads: readonly number[]): void {
     const { states, transitions } = this;
+    if (states.length * COLUMNS === transitions.length) {
+      this.transitions = newArray(Int16Array, Math.min(4 * states.length, MAX_STATES) * COLUMNS);
+      this.transitions.set(transitions);
+    }
     this.stateNumbers.set(name, states.push(threads) - 1);
-    if (states.length * COLUMNS <= transitions.length) return;
-    this.transitions = new Int16Array(Math.min(4 * states.length, MAX_STATES) * COLUMNS);
-    this.transitions.set(transitions);
   }
 
   /** Continues a search whose threads are at `from`. */

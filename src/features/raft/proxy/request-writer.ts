@@ -91,8 +91,8 @@ export class RequestWriter {
   }
 
   /**
-   * Completes the request of a WAIT or WAITAOF under a durability rule, and checks its reply. The request may reach a later leader than the
-   * last write did, and that leader cannot know whether it has the write.
+   * Completes the request of a WAIT or WAITAOF under a durability rule, and checks its reply. The request may reach a
+   * later leader than the last write did, and that leader cannot know whether it has the write.
    */
   private sendWait(bits: number, region: number): void {
     const { requests, session } = this;
