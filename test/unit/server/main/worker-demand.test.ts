@@ -192,7 +192,12 @@ function routerAfter({ busy = 1, idle = 0, others = 0, local = 0, hasJob = true 
 
 test.each([0, 50])('during a snapshot, workers are added only for idle cores (%i local clients)', (local) => {
   const serving = (idle: number, hasJob: boolean) => routerAfter({ idle, local, hasJob }).serving;
-  expect([serving(0.5, false), serving(0.5, true), serving(1, true), serving(2, true)]).toEqual([4, 1, 2, 3]);
+  expect([serving(0.5, true), serving(1, true), serving(2, true)]).toEqual([1, 2, 3]);
+});
+
+test('without a snapshot, only local clients make a new worker wait for the cores of the compiler', () => {
+  const serving = (idle: number, local: number) => routerAfter({ idle, local, hasJob: false }).serving;
+  expect([serving(0.5, 0), serving(0.5, 50), serving(3, 50)]).toEqual([4, 1, 4]);
 });
 
 test('during a snapshot, unrelated programs do not keep workers from serving remote clients', () => {
