@@ -61,6 +61,8 @@ test('a WAIT that a follower has accepted before an election confirms no write o
   const client = await follower.connect();
   expect(await client.call('SET', 'fast:a', 1)).toBe('OK');
   await leader.kill();
+  // The follower must first see its link end. A WAIT that it still sends on that link gets UNKNOWN instead.
+  for (let turn = 0; turn < 3; turn++) await client.must('PING');
   expect(await client.call('WAIT', 1, 0)).toEqual(UNBLOCKED);
 });
 
