@@ -397,10 +397,10 @@ class FileScan {
   }
 
   private hasLostSector(from: number, to: number): boolean {
-    const next = Math.ceil(from / SECTOR_BYTES) * SECTOR_BYTES;
-    // Only the rest of the first sector must be zero, because its bytes before `from` were synced earlier or restored
-    // from the commit log.
-    if (next > from && next <= to && this.window.view(from, next - from).every((byte) => byte === 0)) return true;
+    const next = (Math.floor(from / SECTOR_BYTES) + 1) * SECTOR_BYTES;
+    // In the first sector, only the bytes of the range must be zero. Those before it were synced earlier or restored
+    // from the commit log, and those after it can have been appended after a failed fsync had dropped the page.
+    if (this.window.view(from, Math.min(next, to) - from).every((byte) => byte === 0)) return true;
     for (let at = next; at + SECTOR_BYTES <= to; at += SECTOR_BYTES)
       if (this.window.view(at, SECTOR_BYTES).equals(ZEROS)) return true;
     return false;

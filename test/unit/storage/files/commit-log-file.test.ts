@@ -164,6 +164,25 @@ test('recovery ignores a torn log entry and the zeroed rest of its sector in the
   }
 });
 
+test('a batch that a failed fsync has dropped is a torn tail, also if the next one is in the same sector', () => {
+  const world = withLog();
+  commit(world, [0], 'a');
+  const start = world.files.content(incrementPath(0)).length;
+  world.unit([0], 'dropped', 'v');
+  world.journals[0].drain();
+  const end = world.files.content(incrementPath(0)).length;
+  world.unit([0], 'later', 'v');
+  world.journals[0].drain();
+  expect(end >> 9).toBe(start >> 9);
+  const recovered = (zeroedTo: number) => {
+    const files = world.files.clone();
+    files.setContent(incrementPath(0), files.content(incrementPath(0)).fill(0, start, zeroedTo));
+    return keysOf(new JournalWorld(files, SHARDS))[0];
+  };
+  expect(recovered(end)).toEqual(['a']);
+  expect(() => recovered(end - 1)).toThrow(/damaged/);
+});
+
 test('the files are synced before the log is removed, and its removal is synced, too', () => {
   const world = withLog();
   commit(world, [0, 2], 'a');
