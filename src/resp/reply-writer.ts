@@ -433,6 +433,11 @@ export class ReplyWriter {
     return this.pos;
   }
 
+  /** The number of written bytes that `takeOver` has not given away. */
+  get ownBytes(): number {
+    return this.pos - this.floor;
+  }
+
   /** Discards the bytes written since `mark`, except those that `takeOver` has given away. */
   rewind(mark: number): void {
     if (mark <= this.truncatedAt) {

@@ -224,7 +224,7 @@ export class Outbox {
       return;
     }
     this.stage(sink, start, reply.pos, positions, wrote, writtenFrom, isLate && sink.owedBytes === 0, ledgerEntries);
-    if (free && reply.pos > THRESHOLDS.stagedOutputBytes) this.sendStaged();
+    if (free && reply.ownBytes > THRESHOLDS.stagedOutputBytes) this.sendStaged();
     if (pushes !== null) this.stageInFront(pushes);
   }
 
@@ -235,7 +235,7 @@ export class Outbox {
    */
   limitDelay(isPipeline: boolean, uptimeMs: number): boolean {
     if (!isPipeline && this.stagedCount > 0) this.dueMs = Math.min(this.dueMs, uptimeMs + MAX_DELAY_MS);
-    const isLarge = this.stagedCount > 0 && this.reply.pos > THRESHOLDS.undrainedOutputBytes;
+    const isLarge = this.stagedCount > 0 && this.reply.ownBytes > THRESHOLDS.undrainedOutputBytes;
     if (!(isLarge || (isPipeline && uptimeMs >= this.dueMs)) || this.waitingStaged) return false;
     if (this.drain() < 0) {
       this.sendStaged();

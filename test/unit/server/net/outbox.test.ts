@@ -530,6 +530,17 @@ test('large outputs are sent within the turn, after their journal is written', (
   expect(world.journals[0].undrained()).toBe(false);
 });
 
+test('a large output that a socket still holds does not make later ones leave early', () => {
+  const world = new World(1);
+  const sink = new Sink();
+  world.reply.simple('x'.repeat(THRESHOLDS.undrainedOutputBytes + 1));
+  world.reply.takeOver();
+  expect(world.reply.pos).toBeGreaterThan(THRESHOLDS.undrainedOutputBytes);
+  world.write(0);
+  world.dependencies(sink, 'short', 0);
+  expect([world.outbox.limitDelay(false, 10), sink.sent]).toEqual([false, '']);
+});
+
 describe('the reply to a single command', () => {
   /** Stages a single command's reply at the uptime 10 ms, and returns its client. */
   function stageSingle(world: World): Sink {
