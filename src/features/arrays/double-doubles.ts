@@ -1,7 +1,7 @@
 /**
  * Long doubles of ordinary size, each as the exact sum of two doubles (Dekker, "A floating-point technique for
- * extending the available precision", 1971). The results equal those of src/resp/long-double.ts, whose BigInts take
- * twenty times as long.
+ * extending the available precision", 1971). The results equal those of src/resp/long-double.ts, which needs
+ * BigInts.
  */
 
 /** The value `high` + `low` has at most 64 significant bits, and `high` is the nearest double to it. */

@@ -284,8 +284,8 @@ export class Shutdown {
   }
 
   /**
-   * Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas or for new files. The later steps of a
-   * shutdown cannot be aborted.
+   * Runs SHUTDOWN ABORT. Returns false if no shutdown is waiting for replicas, new files or a script. The later steps
+   * of a shutdown cannot be aborted.
    */
   abort(): boolean {
     const isAborted = this.interruptDrain('aborted') || this.waiting.size > 0;
