@@ -13,6 +13,7 @@ import { LOADING_BITS, STATE } from '../../storage/shard/shared-memory.ts';
 import { hasNoDirectory, NEEDS_DIRECTORY } from './data-directory.ts';
 import type { DataFiles, DataFilesDeps } from './data-files.ts';
 import { rewriteJournals, trackRewrite } from './journal-rewrite.ts';
+import { NOT_CAUGHT_UP } from './snapshots.ts';
 
 /** Save points are ignored for this long after a failed snapshot, as in Redis. */
 const SAVE_RETRY_MS = 5000;
@@ -20,6 +21,7 @@ const SAVE_RETRY_MS = 5000;
 const FIRST_REWRITE_DELAY_MS = 60_000;
 const MAX_REWRITE_DELAY_MS = 3_600_000;
 const REWRITE_STARTED = '+Background append only file rewriting started\r\n';
+const SAVE_SCHEDULED = '+Background saving scheduled\r\n';
 
 /** Returns Raft's `DurabilityProvider`, if Raft is on. A rewrite then compacts the Raft log instead of the journals. */
 type FindProvider = () => { compact(): Promise<string | null> } | undefined;
@@ -29,7 +31,7 @@ export class Saving {
   private readonly dataFiles: DataFiles;
   private readonly deps: DataFilesDeps;
   private readonly durabilityProvider: FindProvider;
-  /** True if BGSAVE SCHEDULE has requested a snapshot to start after the running one. */
+  /** True if BGSAVE SCHEDULE has requested a snapshot that could not start yet. */
   private scheduled = false;
   /** True if aof-disable-auto-gc has been on since the obsolete files were last removed. */
   private hasHistory: boolean;
@@ -53,23 +55,31 @@ export class Saving {
     if (hasNoDirectory(this.deps.settings)) return answer(`-ERR ${NEEDS_DIRECTORY}\r\n`);
     if (how === 'rewrite') return this.rewrite(answer);
     if (how === 'cancel') return answer(this.cancel());
-    if (snapshots.running) {
-      if (how === 'schedule') {
-        this.scheduled = true;
-        return answer('+Background saving scheduled\r\n');
-      }
-      return answer('-ERR Background save already in progress\r\n');
+    if (how === 'schedule' && (snapshots.running || snapshots.isBehind)) {
+      this.scheduled = true;
+      return answer(SAVE_SCHEDULED);
     }
+    if (snapshots.running) return answer('-ERR Background save already in progress\r\n');
     if (how === 'save') {
       const errorText = await snapshots.save(() => {}, false);
       return answer(errorText === null ? '+OK\r\n' : '-ERR\r\n');
     }
     let begun = false;
-    const errorText = await snapshots.save(() => {
+    const started = (): void => {
       begun = true;
       answer('+Background saving started\r\n');
-    });
-    if (!begun) answer(`-ERR Can't save in background: ${errorText}\r\n`);
+    };
+    const errorText = await (how === 'schedule' ? this.saveOrSchedule(started) : snapshots.save(started));
+    if (begun) return;
+    const isScheduled = how === 'schedule' && errorText === NOT_CAUGHT_UP;
+    answer(isScheduled ? SAVE_SCHEDULED : `-ERR Can't save in background: ${errorText}\r\n`);
+  }
+
+  /** Works like `Snapshots.save`, and schedules the save if a Raft region has fallen behind before it could begin. */
+  private async saveOrSchedule(started: () => void): Promise<string | null> {
+    const errorText = await this.deps.snapshots.save(started);
+    if (errorText === NOT_CAUGHT_UP) this.scheduled = true;
+    return errorText;
   }
 
   /** Runs BGSAVE CANCEL, and returns its reply. As in Valkey, a scheduled save is cancelled only if none is running. */
@@ -149,7 +159,7 @@ export class Saving {
     const maySave = !snapshots.isBehind;
     if (maySave && this.scheduled) {
       this.scheduled = false;
-      host.watch(snapshots.save(() => {}));
+      host.watch(this.saveOrSchedule(() => {}));
     } else if (maySave && saves[SAVE.owedByFlush] !== 0) {
       saves[SAVE.owedByFlush] = 0;
       // As in Redis, a failure does not stop writes: no save point is due, so none would soon allow them again.

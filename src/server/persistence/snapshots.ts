@@ -45,6 +45,8 @@ import { claimsOf } from './directory-claim.ts';
 /** How much copy-on-write memory is prefaulted in each page pool before the snapshot point. */
 const PREFAULTED_BYTES = 4 * 1024 * 1024;
 const STOP_POLL_MS = 2;
+/** The error of a save that found committed data missing in memory. */
+export const NOT_CAUGHT_UP = 'this member has not caught up with the committed writes of its group';
 
 /**
  * Returns the name of a temporary RDB file in `dir`. With the process id as `stem` and the default dbfilename, it is
@@ -218,7 +220,7 @@ export class Snapshots {
     }
     if (cut === null) {
       saves[SAVE.begunMs] = 0;
-      return this.recordFailure('this member has not caught up with the committed writes of its group', false);
+      return this.recordFailure(NOT_CAUGHT_UP, false);
     }
     this.savesInBackground = inBackground;
     started();

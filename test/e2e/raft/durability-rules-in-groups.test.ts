@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, test } from 'vitest';
 import { ReplyError } from '../../support/reply-reader.ts';
+import { waitUntil } from '../../support/wait-until.ts';
 import { ask, RaftGroup } from './raft-group.ts';
 
 const UNBLOCKED = new ReplyError(expect.stringMatching(/^UNBLOCKED/));
@@ -35,6 +36,9 @@ test("the first member's rules apply to all: `everysec` needs no majority, `none
   await Promise.all([first.kill(), second.kill()]);
   const alone = await group.restart(first);
   expect(await ask(alone, 'BGSAVE')).toEqual(new ReplyError(expect.stringContaining('has not caught up')));
+  expect(await ask(alone, 'BGSAVE', 'SCHEDULE')).toBe('Background saving scheduled');
+  await group.restart(second);
+  await waitUntil('the scheduled save', async () => String(await ask(alone, 'INFO')).includes('rdb_saves:1'));
 });
 
 test('WAIT confirms no write that a rule has acknowledged under an earlier leader', async () => {
