@@ -168,7 +168,8 @@ export class SnapshotWriter {
       if (this.refusesLoss && this.lossyKeys > 0) throw new SnapshotLossy();
       pace.afterSlice(this.keys);
       if (outcome === SLICE.longString) this.writeLongString();
-      output.flushIfLarge();
+      // With delays, a chunk could take longer to fill than a replica waits for bytes (repl-timeout).
+      output.flushIfLarge(pace.isSlow() ? 1 : THRESHOLDS.rdbChunkBytes);
       if (outcome === SLICE.done) return;
     }
   }

@@ -66,8 +66,8 @@ export class RdbOutput {
     this.out.length(expiries);
   }
 
-  flushIfLarge(): void {
-    if (this.out.pos >= THRESHOLDS.rdbChunkBytes) this.flush();
+  flushIfLarge(minBytes = THRESHOLDS.rdbChunkBytes): void {
+    if (this.out.pos >= minBytes) this.flush();
   }
 
   private flush(): void {
